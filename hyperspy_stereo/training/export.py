@@ -342,16 +342,16 @@ def _about_run(
 ) -> dict[str, Any]:
     """What the JSON of all weights says: what they are, how to train them, how that went."""
 
-    def endless(settings: Any) -> Any:
-        return dataclasses.replace(
-            settings, engine=dataclasses.replace(settings.engine, minutes=None)
-        )
+    def plain(settings: Any) -> Any:
+        """Without what changes nothing but the time that it takes."""
+        engine = dataclasses.replace(settings.engine, minutes=None, threads=1)
+        return dataclasses.replace(settings, engine=engine)
 
     command = {"descriptor": "matcher"}.get(kind, kind)
     committed = (
         path.stem
         for path in sorted(CONFIGS.glob(f"{command}*.json"))
-        if endless(load_config(path, type(config))) == endless(config)
+        if plain(load_config(path, type(config))) == plain(config)
     )
     # of others the content is in the JSON of the weights
     run = f"{command} --config {next(committed, 'config.json')} --out RUN"

@@ -95,7 +95,8 @@ def write(folder: str | Path, count: int, settings: ImageSettings, workers: int 
 
 
 def _write(folder: Path, settings: ImageSettings, first: int) -> None:
-    drawn = [draw(seed, settings) for seed in range(first, first + SHARD)]
+    # thin edges and steep ones in turn
+    drawn = [draw(seed, settings, steep=seed % 2 == 1) for seed in range(first, first + SHARD)]
     painted = [labels(columns, (SIDE, SIDE)) for _, columns in drawn]
     centre, atoms = (np.stack(part) for part in zip(*painted, strict=True))
     partial_ = folder / f".{first:06d}.npz"
