@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import combinations
 
 import numpy as np
-from scipy import fft
+from scipy import fft, signal
 from scipy import ndimage as ndi
 
 
@@ -15,10 +16,10 @@ from scipy import ndimage as ndi
 class MosaicSettings:
     """How overlaps are searched."""
 
-    least_overlap: float = 0.04  # of an image's area
-    peaks: int = 40  # of the correlation, that are looked at
+    least_overlap: float = 0.03  # of an image's area
+    detail: tuple[float, float] = (1.0, 5.0)  # px, blurs whose difference is compared
     alike: float = 0.1  # least correlation within an overlap
-    clear: float = 4.0  # the same in standard deviations of chance
+    clear: float = 5.0  # the same in standard deviations of chance
     contradiction: float = 1.5  # px by which overlaps may disagree
 
 
@@ -46,8 +47,8 @@ def place_images(images: Sequence[np.ndarray], settings: MosaicSettings = SETTIN
 
     Parameters
     ----------
-    images : sequence of (H, W) arrays
-        With pixels of one size; they may differ in height and width.
+    images : sequence of (H, W) or (C, H, W) arrays
+        With pixels of one size, and maybe several channels; they may differ in height and width.
     settings : MosaicSettings, optional
         How overlaps are searched.
 
@@ -62,8 +63,8 @@ def place_images(images: Sequence[np.ndarray], settings: MosaicSettings = SETTIN
 
     Notes
     -----
-    Phase correlation: C. D. Kuglin, D. C. Hines, Proc. IEEE Int. Conf. Cybernetics and Society
-    (1975) 163. Of its peaks that one is taken whose overlap is least likely by chance.
+    The correlation within the overlap is computed for all shifts at once, and the shift is taken
+    whose correlation is least likely by chance.
 
     Examples
     --------
@@ -73,7 +74,7 @@ def place_images(images: Sequence[np.ndarray], settings: MosaicSettings = SETTIN
     >>> place_images([whole[:, :60], whole[:, 45:]]).places.round(1).tolist()
     [[0.0, 0.0], [45.0, 0.0]]
     """
-    flat = [_flattened(image) for image in images]
+    flat = [_detail(image, settings) for image in images]
     shifts = {}
     for i, j in combinations(range(len(flat)), 2):
         found = _shift(flat[i], flat[j], settings)
@@ -113,67 +114,41 @@ def _unreached(number: int, shifts: dict) -> list[int]:
     return sorted(set(range(number)) - reached)
 
 
-def _flattened(image: np.ndarray) -> np.ndarray:
-    """Without slow changes of brightness, which are not the specimen's."""
-    image = np.asarray(image, np.float32)
-    return ndi.gaussian_filter(image, 0.7) - ndi.gaussian_filter(image, 0.15 * min(image.shape))
+def _detail(image: np.ndarray, settings: MosaicSettings) -> np.ndarray:
+    """(C, H, W) without the finest noise, or slow changes, which are not the specimen's."""
+    image = np.array(image, float, ndmin=3)
+    fine, coarse = (ndi.gaussian_filter(image, (0, width, width)) for width in settings.detail)
+    return fine - coarse
 
 
 def _shift(one: np.ndarray, other: np.ndarray, settings: MosaicSettings) -> np.ndarray | None:
     """x and y of the second image in pixels of the first, or None if they do not overlap."""
-    shape = tuple(fft.next_fast_len(a + b) for a, b in zip(one.shape, other.shape, strict=True))
-    product = fft.rfft2(one, shape) * np.conj(fft.rfft2(other, shape))
-    correlation = fft.irfft2(product / np.maximum(np.abs(product), 1e-9), shape)
-    correlation = ndi.gaussian_filter(correlation, 0.7, mode="wrap")
-    grain = max(_grain(one), _grain(other))
-    best: tuple[float, np.ndarray] = (0.0, np.zeros(2))
-    for flat in np.argsort(correlation.ravel())[: -1 - settings.peaks : -1]:
-        peak = np.array(np.unravel_index(flat, shape))
-        move = np.where(peak > np.array(one.shape), peak - shape, peak)
-        score = _alike(one, other, move, grain, settings)
-        if score > best[0]:
-            best = score, move
-    if not best[0]:
+    # blurs are wrong at the rim of an image, which so counts less
+    first, second = (
+        np.outer(*(signal.windows.tukey(n, 10 / n) for n in image.shape[1:]))
+        for image in (one, other)
+    )
+    summed = partial(signal.correlate, method="fft")
+    area = np.maximum(summed(first, second), 0)
+    product = sum(summed(first * a, second * b) for a, b in zip(one, other, strict=True))
+    power = summed(first * (one**2).sum(0), second) * summed(first, second * (other**2).sum(0))
+    alike = product / np.sqrt(np.maximum(power, 1e-9 * power.max() + 1e-300))
+    samples = np.maximum(area / max(_grain(one), _grain(other)) - 3, 0)
+    clear = np.arctanh(np.clip(alike, 0, 0.9999)) * np.sqrt(samples)
+    clear *= area > settings.least_overlap * min(first.size, second.size)
+    clear *= (alike == ndi.maximum_filter(alike, 3)) & (alike > settings.alike)
+    if clear.max() < settings.clear:
         return None
-    move = best[1]
-    for _ in range(4):
-        rest = _rest(one, other, move)
-        if np.abs(rest).max() <= 0.5:
-            break
-        move = move + np.round(rest).astype(int)
-    return (move + rest)[::-1]
-
-
-def _overlap(one: np.ndarray, other: np.ndarray, move: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-    """What both show, if the second lies `move` rows and columns from the first."""
-    first = np.maximum(move, 0)
-    last = np.minimum(np.array(one.shape), move + other.shape)
-    a = one[first[0] : max(last[0], first[0]), first[1] : max(last[1], first[1])]
-    start, stop = first - move, np.maximum(last, first) - move
-    return a, other[start[0] : stop[0], start[1] : stop[1]]
-
-
-def _alike(
-    one: np.ndarray, other: np.ndarray, move: np.ndarray, grain: float, settings: MosaicSettings
-) -> float:
-    """How clearly an overlap agrees, in standard deviations; 0 where it may be chance."""
-    a, b = _overlap(one, other, move)
-    if a.size < settings.least_overlap * min(one.size, other.size) or min(a.shape) < 4:
-        return 0.0
-    found = float(np.corrcoef(a.ravel(), b.ravel())[0, 1])
-    clear = np.arctanh(min(found, 0.9999)) * np.sqrt(max(a.size / grain - 3, 0))
-    return clear if found > settings.alike and clear > settings.clear else 0.0
+    row, column = np.unravel_index(clear.argmax(), clear.shape)
+    # the top of a paraboloid through the peak and its neighbours
+    y, x = np.mgrid[-1:2, -1:2].reshape(2, -1)
+    terms = np.column_stack([x, y, x * x / 2, x * y, y * y / 2, x**0])
+    fit = np.linalg.lstsq(terms, alike[row + y, column + x], rcond=None)[0]
+    rest = np.linalg.lstsq([fit[2:4], fit[3:5]], -fit[:2], rcond=None)[0]
+    return np.array([column, row]) + 1 - second.shape[::-1] + np.clip(rest, -1, 1)
 
 
 def _grain(image: np.ndarray) -> float:
     """Pixels that tell as much as one pixel of noise would: the sum of squared autocorrelation."""
     power = np.abs(fft.fft2(image)) ** 2
-    return float(image.size * (power**2).sum() / max(power.sum(), 1e-30) ** 2)
-
-
-def _rest(one: np.ndarray, other: np.ndarray, move: np.ndarray) -> np.ndarray:
-    """Part of a pixel that the second image lies further, from the slopes of the overlap."""
-    a, b = _overlap(one, other, move)
-    slopes = np.column_stack([slope.ravel() for slope in np.gradient((a + b) / 2)])
-    found = np.linalg.lstsq(slopes, (b - a).ravel(), rcond=None)[0]
-    return np.clip(found, -0.7, 0.7)
+    return float(image[0].size * (power**2).sum() / max(power.sum(), 1e-100) ** 2)

@@ -90,7 +90,7 @@ def stitch(signals: Sequence[Signal2D]) -> Signal2D:
 
 
 def _scan_images(scans: Sequence[Signal2D]) -> list[np.ndarray]:
-    """One virtual image of each scan: the part of the patterns that changes most from place to
+    """Three virtual images of each scan: the parts of the patterns that change most from place to
     place, but for what changes slowly, which is how the beam moves on the detector."""
     sums = []
     for scan in scans:
@@ -101,8 +101,8 @@ def _scan_images(scans: Sequence[Signal2D]) -> list[np.ndarray]:
         rest = values - slow @ np.linalg.lstsq(slow, values, rcond=None)[0]
         sums.append(rest.T.reshape(own.shape))
     flat = np.concatenate([own.reshape(len(own), -1) for own in sums], axis=1)
-    vector = np.linalg.eigh(np.cov(flat))[1][:, -1]
-    return [np.tensordot(vector, own, 1) for own in sums]
+    vectors = np.linalg.eigh(np.cov(flat))[1].T[-3:]
+    return [np.tensordot(vectors, own, 1) for own in sums]
 
 
 def _joined(parts: list, corners: np.ndarray, owner: np.ndarray):

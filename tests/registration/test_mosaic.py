@@ -38,9 +38,10 @@ def test_images_are_joined_as_they_were_cut(whole, lazy):
     assert joined.metadata.Stereo.Mosaic.seams[:, 2].max() < 0.3
 
 
-def test_scans_are_registered_by_their_patterns():
+@pytest.mark.parametrize("size", [3, 8])
+def test_scans_are_registered_by_their_patterns(size):
     rng = np.random.default_rng(0)
-    grain = np.digitize(ndi.gaussian_filter(rng.random((130, 140)), 3), (0.48, 0.52))
+    grain = ndi.gaussian_filter(rng.random((3, 130, 140)), (0, size, size)).argmax(axis=0)
     patterns = rng.uniform(0, 1.5, (3, 16, 16))
     scans = [
         Diffraction4DStereo(rng.poisson(patterns[grain[y : y + 80, x : x + 90]]).astype("u1"))
@@ -49,7 +50,7 @@ def test_scans_are_registered_by_their_patterns():
     joined = stitch(scans)
     assert isinstance(joined, Diffraction4DStereo)
     places = joined.metadata.Stereo.Mosaic.places
-    np.testing.assert_allclose(places, [[0, 0], [50, 0], [5, 50]], atol=0.5)
+    np.testing.assert_allclose(places, [[0, 0], [50, 0], [5, 50]], atol=0.3)
     assert joined.data.shape == (130, 140, 16, 16)
 
 
