@@ -66,13 +66,13 @@ def link_points(
             focus = drift[frame].copy()
             focus[2:] = np.median(own, axis=0)[2:] - np.median(places[alive], axis=0)[2:]
             best = np.zeros(0, int), np.zeros(0, int)
-            for start in (drift[frame].copy(), focus):
-                shift = start
+            least = np.inf
+            for shift in (drift[frame].copy(), focus):
                 for _ in range(3):  # links show the drift, and that shows better links
-                    old, new = _pairs(places[alive], own - shift, spread[alive], error, reach)
-                    if len(new) > len(best[1]):
-                        best, drift[frame] = (old, new), shift
-                    if len(new):
+                    old, new, cost = _pairs(places[alive], own - shift, spread[alive], error, reach)
+                    if cost < least:
+                        least, best, drift[frame] = cost, (old, new), shift
+                    if len(new) >= 3:  # fewer cannot tell drift from their own movement
                         shift = np.median(own[new] - places[alive[old]], axis=0)
             found[best[1]] = alive[best[0]]
         born = found < 0
@@ -87,8 +87,8 @@ def link_points(
 
 def _pairs(
     old: NDArray, new: NDArray, old_error: NDArray, new_error: NDArray, reach: float
-) -> tuple[NDArray, NDArray]:
-    """Which points of two frames are the same, each used once."""
+) -> tuple[NDArray, NDArray, float]:
+    """Which points of two frames are the same, each used once, and what these links cost."""
     usual = 0.5 * min(reach, 1e9)
     weight = usual / np.sqrt(
         usual**2 + np.median(old_error, axis=0) ** 2 + np.median(new_error, axis=0) ** 2
@@ -98,4 +98,4 @@ def _pairs(
     cost = np.minimum(distance, reach) ** 2
     rows, columns = linear_sum_assignment(cost)
     linked = distance[rows, columns] < reach
-    return rows[linked], columns[linked]
+    return rows[linked], columns[linked], float(cost[rows, columns].sum())

@@ -50,7 +50,9 @@ def denoised_views(
         original_metadata=views.original_metadata.as_dictionary(),
     )
     axes = list(result.axes_manager.as_dictionary().values())
-    result.metadata.set_item(RECORDED, plain(recorded.copy(), axes))
+    # holes would be taken for contrast by whatever measures in these
+    kept = recorded.copy() if known is None else np.where(known, recorded, result.data)
+    result.metadata.set_item(RECORDED, plain(kept, axes))
     result.metadata.set_item("Stereo.Denoising.steps", int(steps))
     return result
 

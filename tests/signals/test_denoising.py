@@ -51,7 +51,9 @@ def test_lazy_views_are_cleaned_in_memory(noisy):
 def test_positions_that_a_sparse_scan_left_out_are_filled(noisy):
     known = np.random.default_rng(1).random(noisy.shape[1:]) < 0.4
     pair = StereoPair.from_images(*(noisy * known), 6, "tiltless")
-    filled = pair.denoise(known, steps=150, show_progressbar=False).data
+    clean = pair.denoise(known, steps=150, show_progressbar=False)
+    filled, measured = clean.data, clean.metadata.Stereo.Denoising.images.data
+    np.testing.assert_array_equal(measured, np.where(known, noisy, filled))
     weight = ndi.gaussian_filter(known * 1.0, 1.5)
     blurred = [ndi.gaussian_filter(view * known, 1.5) / weight for view in noisy]
     assert error(filled) < error(np.stack(blurred))

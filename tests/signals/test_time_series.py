@@ -81,6 +81,13 @@ def test_steps_of_less_than_half_the_distance_are_linked():
     np.testing.assert_allclose(drift[-1], (20, 0, 150), atol=2.5)
 
 
+def test_a_slow_drift_is_no_movement_but_that_of_a_single_particle_is():
+    places = np.random.default_rng(0).uniform(0, 100, (20, 3))
+    frames = [places + np.array([0.5 * frame, 0, 0]) for frame in range(4)]
+    np.testing.assert_allclose(link_points(frames)[1][-1], (1.5, 0, 0), atol=1e-9)
+    assert not link_points([frame[:1] for frame in frames])[1].any()
+
+
 def test_lines_keep_their_numbers_and_sweep_an_area(tmp_path):
     def line(x):
         return np.column_stack([np.full(60, x), np.linspace(5, 95, 60), np.linspace(0, 40, 60)])
