@@ -86,7 +86,7 @@ def small(monkeypatch):
     clean = StereoPair.denoise
     monkeypatch.setattr(StereoPair, "denoise", lambda pair, mask=None: clean(pair, mask, steps=10))
 
-    quick = wave_fit.WaveFitSettings(defocus=(50.0,), rounds=0)
+    quick = wave_fit.WaveFitSettings(slabs=(5,), foci=(0.0,), rounds=0)
     monkeypatch.setattr(wave_fit, "count_by_wave", partial(wave_fit.count_by_wave, settings=quick))
 
     full = simulation.random_specimen

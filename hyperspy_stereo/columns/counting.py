@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import numpy as np
+from scipy.sparse.csgraph import connected_components
 from scipy.spatial import cKDTree
+from scipy.special import softmax
 
 #: What cross-sections scatter by beside counting: probe, vibration, neighbours (share of one atom).
 SCATTER = (0.25, 0.3, 0.4)
+#: How unlikely a step of 0, 1, 2 or more atoms is (-log), to a nearest neighbour, which stands half
+#: an atom higher anyway, and to a second one; chosen on simulated particles.
+STEPS = ((0.0, 0.1, 0.8, 1.3), (0.0, 0.6, 1.1, 1.5))
 
 
 def count_by_cross_section(
@@ -48,6 +53,46 @@ def count_by_cross_section(
     return chosen
 
 
+def whole_counts(
+    lengths: np.ndarray, measured: np.ndarray, assumed: np.ndarray, places: np.ndarray, most: int
+) -> tuple[np.ndarray, float]:
+    """(N, most + 1) probabilities of whole counts, and the standard deviation of their sum.
+
+    `lengths` were fitted with the inverse covariance `measured` + `assumed`, each (N, N). What was
+    assumed gives way to the terraces of a crystal, and many Gibbs samplers draw counts at once.
+    """
+    chains, sweeps, rng = 96, 24, np.random.default_rng(0)
+    options = np.arange(1, most + 1)
+    pull = (measured + assumed) @ lengths
+    drawn = rng.multivariate_normal(
+        lengths, np.linalg.inv(measured + assumed), chains, method="cholesky"
+    )
+    counts = np.clip(drawn.round(), 1, most).astype(int)
+    steps = np.minimum(np.abs(np.arange(most + 1)[:, None] - options), 3)
+    terraces = np.array(STEPS)[:, steps]
+    near, nearest = neighbours_of(places, 1.3), neighbours_of(places, 1.08)
+    shells = [1 - np.isin(a, b) for a, b in zip(near, nearest, strict=True)]
+    probability = np.zeros((len(lengths), most + 1))
+
+    def misfit(counts: np.ndarray) -> np.ndarray:
+        return ((counts @ measured / 2 - pull) * counts).sum(axis=1)
+
+    for sweep in range(sweeps):
+        for k, own in enumerate(measured.diagonal()):
+            force = pull[k] - counts @ measured[k] + own * counts[:, k]
+            log = force[:, None] * options - own * options**2 / 2
+            log -= terraces[shells[k], counts[:, near[k]]].sum(axis=1)
+            chance = softmax(log, axis=1)
+            counts[:, k] = 1 + (chance.cumsum(axis=1)[:, :-1] < rng.random((chains, 1))).sum(axis=1)
+            probability[k, 1:] += chance.sum(axis=0) * (sweep >= sweeps // 2)
+        # column by column a whole particle would never get an atom thicker
+        shifted = counts + rng.choice([-1, 1], (chains, 1))
+        taken = misfit(shifted) - misfit(counts) < rng.exponential(size=chains)
+        taken &= ((shifted >= 1) & (shifted <= most)).all(axis=1)
+        counts[taken] = shifted[taken]
+    return probability / probability.sum(axis=1, keepdims=True), float(counts.sum(axis=1).std())
+
+
 def likely_range(probability: np.ndarray, share: float = 0.9) -> tuple[np.ndarray, np.ndarray]:
     """Lowest and highest count that lie within a share of the probability, each (N,)."""
     below = np.cumsum(probability, axis=1)
@@ -73,6 +118,16 @@ def neighbours_of(places: np.ndarray, reach: float = 1.45) -> list[np.ndarray]:
     usual = float(np.median(tree.query(places, k=2)[0][:, 1]))
     near = tree.query_ball_point(places, reach * usual)
     return [np.array([j for j in found if j != k], int) for k, found in enumerate(near)]
+
+
+def particles_among(places: np.ndarray) -> int:
+    """Number of groups of ten or more columns with a gap of two columns between them."""
+    if len(places) < 2:
+        return 0
+    tree = cKDTree(places)
+    reach = 2.5 * np.median(tree.query(places, k=2)[0][:, 1])
+    groups = connected_components(tree.sparse_distance_matrix(tree, reach), directed=False)[1]
+    return int((np.bincount(groups) >= 10).sum())
 
 
 def missing_atoms(

@@ -10,6 +10,7 @@ from scipy import ndimage as ndi
 from scipy.sparse.linalg import splu
 from scipy.special import ndtr
 from skimage.feature import peak_local_max
+from skimage.transform import downscale_local_mean
 
 from hyperspy_stereo.columns.found import FoundColumns
 
@@ -191,7 +192,7 @@ def _fit(
         x, y, a = values[: 3 * number].reshape(3, number)
         s, level = values[-2:]
         model = np.full(image.shape, level)
-        at, which, slopes = [], [], []
+        at, slopes = [], []
         by_width = np.zeros(image.shape)
         for k in range(number):
             rows, across = _window(x[k], y[k], settings.reach * s, image.shape)
@@ -200,14 +201,10 @@ def _fit(
             part = slice(rows[0], rows[-1] + 1), slice(across[0], across[-1] + 1)
             model[part] += a[k] * shape
             by_width[part] += a[k] * shape * (dx**2 + dy**2) / s
-            pixels = (rows[:, None] * image.shape[1] + across).ravel()
-            at.append(np.tile(pixels, 3))
-            which.append(np.repeat([k, number + k, 2 * number + k], len(pixels)))
-            slopes += [
-                (a[k] * shape * dx / s).ravel(),
-                (a[k] * shape * dy / s).ravel(),
-                shape.ravel(),
-            ]
+            at.append((rows[:, None] * image.shape[1] + across).ravel())
+            slopes.append(
+                np.reshape([a[k] * shape * dx / s, a[k] * shape * dy / s, shape], (3, -1))
+            )
         weight = 1 / (noise[0] + noise[1] * np.maximum(model, 0)).ravel()
         rest = (image - model).ravel()
         cost = float(weight @ rest**2)
@@ -217,20 +214,14 @@ def _fit(
             continue
         done = last - cost < 1e-4 * cost
         last, best, damping = cost, values, damping / 5
-        pixels = np.arange(size)
-        slope = sparse.csc_matrix(
-            (
-                np.concatenate([*slopes, by_width.ravel(), np.ones(size)]),
-                (
-                    np.concatenate([*at, pixels, pixels]),
-                    np.concatenate([*which, np.repeat([3 * number, 3 * number + 1], size)]),
-                ),
-            ),
-            shape=(size, len(values)),
-        )
-        weighted = slope.multiply(weight[:, None]).tocsc()
-        normal = (slope.T @ weighted).tocsc()
-        gradient = weighted.T @ rest
+        at = 3 * at + 2 * [np.arange(size)]
+        pixels, ends = np.concatenate(at, dtype=np.int32), np.cumsum([0, *map(len, at)])
+        own = [slope[by] for by in range(3) for slope in slopes]
+        root = np.sqrt(weight)
+        entries = np.concatenate([*own, by_width.ravel(), np.ones(size)]) * root[pixels]
+        weighted = sparse.csc_matrix((entries, pixels, ends), shape=(size, len(values)))
+        normal = (weighted.T @ weighted).tocsc()
+        gradient = weighted.T @ (root * rest)
         if done:
             break
         values = best + _solved(normal, gradient, damping)
@@ -314,10 +305,14 @@ def find_by_fit(image: np.ndarray, pixel: float) -> FoundColumns:
     spacing = lattice_spacing(image, largest=10 / pixel)
     if spacing is None:
         raise ValueError(
-            "no lattice is seen in this image: are its pixels calibrated, and small enough (half "
-            "an Angstrom or less)? An average of several frames may show one."
+            "no lattice is seen in this image: it takes several columns in a row, and calibrated "
+            "pixels of half an Angstrom or less. An average of several frames may show one."
         )
-    fitted = fit_columns(image, spacing)
+    # a dozen pixels from plane to plane show all that more of them would
+    binning = max(int(spacing / 11), 1)
+    rows, columns = (n // binning * binning for n in image.shape)
+    fitted = fit_columns(downscale_local_mean(image[:rows, :columns], binning), spacing / binning)
+    pixel *= binning
     area = pixel**2
     part = 2 * np.pi * fitted.width**2 * area
     clear = fitted.height / np.maximum(fitted.height_sigma, 1e-30)

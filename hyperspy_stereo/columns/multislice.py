@@ -129,13 +129,7 @@ def image_of(wave: np.ndarray, optics: Optics, grid: float = GRID, foci: int = 1
     With one focus the focal spread damps the wave, as most programs have it. With more it is the
     mean over images of as many foci, as it happens in the microscope; some ten are needed.
     """
-    squared = frequencies_squared(wave.shape, grid)
-    length = wavelength(optics.beam_energy)
-    spread = np.pi * length * optics.focal_spread * squared
-    phase = np.pi * (
-        optics.cs * length**3 * squared**2 / 2 + optics.c5 * length**5 * squared**3 / 3
-    )
-    phase += np.pi * length * optics.defocus * squared
+    phase, spread = aberrations(optics, frequencies_squared(wave.shape, grid))
     spectrum = fft.fft2(wave) * turned(-phase)
     if foci == 1:
         return _intensity(spectrum * np.exp(-(spread**2) / 2))
@@ -145,6 +139,16 @@ def image_of(wave: np.ndarray, optics: Optics, grid: float = GRID, foci: int = 1
     for node, weight in zip(nodes, weights / weights.sum(), strict=True):
         image += np.float32(weight) * _intensity(spectrum * turned(-node * spread))
     return image
+
+
+def aberrations(optics: Optics, squared: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Phase that the lens adds at squared frequencies, and its spread over the foci, rad."""
+    length = wavelength(optics.beam_energy)
+    phase = np.pi * (
+        optics.cs * length**3 * squared**2 / 2 + optics.c5 * length**5 * squared**3 / 3
+    )
+    phase += np.pi * length * optics.defocus * squared
+    return phase, np.pi * length * optics.focal_spread * squared
 
 
 def turned(phase: np.ndarray) -> np.ndarray:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
@@ -16,7 +17,7 @@ from skimage.feature import peak_local_max
 from hyperspy_stereo.columns.counting import neighbours_of
 from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
 from hyperspy_stereo.columns.lattice import Lattice, find_lattice
-from hyperspy_stereo.columns.network_input import PIXEL, network_input
+from hyperspy_stereo.columns.network_input import CLEAREST, PIXEL, network_input
 from hyperspy_stereo.image.tiles import in_tiles, resized
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ KIND = "columns"
 class FinderSettings:
     """How the network's answer is read; lengths in Angstrom."""
 
-    likely: float = 0.75  # least confidence of a column
+    likely: float = 0.65  # least confidence of a column
     possible: float = 0.08  # least answer of a peak that is looked at
     apart: float = 1.0  # least distance of two columns
     on_site: float = 0.6  # largest distance from a site of the lattice
@@ -58,7 +59,7 @@ def answer(image: np.ndarray, pixel: float, weights: str | Path = WEIGHTS) -> np
 
     network, _ = _loaded(weights)
     rows, columns = (max(round(n * pixel / PIXEL), 16) for n in image.shape)
-    noise = pixel / PIXEL / signal_to_noise(image)
+    noise = max(pixel / PIXEL / signal_to_noise(image), 1 / CLEAREST)
     relative = np.asarray(image, np.float32) / np.float32(np.mean(image))
     given = network_input(resized(relative, (rows, columns)), noise)
 
@@ -102,8 +103,17 @@ def find_by_network(
     Lattice or None
     """
     found = answer(image, pixel, weights)
-    noise = pixel / PIXEL / signal_to_noise(image)
+    noise = max(pixel / PIXEL / signal_to_noise(image), 1 / CLEAREST)
     places, evidence, lattice = candidates(found[0], noise, settings)
+    clear = (peak_local_max(found[0], 4, threshold_abs=0.5)[:, ::-1] + 0.5) * PIXEL
+    astray = int((cKDTree(places).query(clear)[0] > settings.on_site).sum())
+    if astray > max(5, 0.15 * len(clear)):
+        warnings.warn(
+            f"{astray} of {len(clear)} clear columns do not stand on the lattice of the others, "
+            "and are left out. Are there two particles or grains? Crop the image to one of them "
+            "with isig[...].",
+            stacklevel=4,
+        )
     calibration = _loaded(weights)[1]["calibration"]
     own = calibration["lattice" if lattice is not None else "alone"]
     confidence = expit(evidence @ np.asarray(own))

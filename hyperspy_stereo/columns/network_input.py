@@ -8,6 +8,8 @@ import numpy as np
 PIXEL = 0.25
 #: Most atoms in a column that the network tells; thicker ones count as this many.
 MOST = 12
+#: Highest signal-to-noise ratio that it has learned from.
+CLEAREST = 8.0
 #: Contrast of a column, as a share of the vacuum's intensity.
 CONTRAST = 0.3
 

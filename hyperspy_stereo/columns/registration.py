@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import product
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from hyperspy_stereo.columns.lattice import Lattice, find_lattice
 from hyperspy_stereo.columns.projection import ProjectedCrystal
@@ -68,6 +70,35 @@ def placed(crystal: ProjectedCrystal, lattice: Lattice) -> Placement:
     return best
 
 
+def mismatch(lattice: Lattice, placement: Placement) -> str:
+    """Why the crystal is not that of the image; empty if it may be."""
+    if placement.strain <= LARGEST_STRAIN:
+        return ""
+    cell = ", ".join(f"{n:.3g}" for n in np.linalg.norm(lattice.cell, axis=1))
+    return (
+        f"the lattice of the image ({cell} Angstrom) is {placement.strain:.0%} off that of the "
+        "crystal: give the right crystal and zone_axis, or correct the pixel size."
+    )
+
+
+def columns_around(
+    crystal: ProjectedCrystal, placement: Placement, places: np.ndarray
+) -> tuple[np.ndarray, list[tuple[str, ...]]]:
+    """The places and then all other columns near them, with the atoms in a period of each."""
+    reach = 1.1 * np.linalg.norm(crystal.cell, axis=1).min()
+    around = placement.to_crystal(places)
+    atom, atoms = crystal.filled(around.min(axis=0) - reach, around.max(axis=0) + reach)
+    seen, elements = placement.to_image(atoms[:, :2]), np.array(crystal.elements)[atom]
+    groups = sorted({tuple(same) for same in cKDTree(seen).query_ball_point(seen, 0.1)})
+    sites = seen[[group[0] for group in groups]]
+    kinds = [tuple(sorted(elements[list(group)].tolist())) for group in groups]
+    heavy = np.flatnonzero([crystal.heavy in kind for kind in kinds])
+    own = heavy[cKDTree(sites[heavy]).query(places)[1]]
+    others = np.setdiff1d(np.flatnonzero(cKDTree(places).query(sites)[0] < reach), own)
+    return np.vstack([places, sites[others]]), [kinds[k] for k in (*own, *others)]
+
+
+@lru_cache(maxsize=8)
 def _own_lattice(crystal: ProjectedCrystal) -> Lattice:
     """The lattice of the crystal's heavy columns, with the smallest cell."""
     reach = 5 * np.linalg.norm(crystal.cell, axis=1).max()

@@ -4,41 +4,43 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from functools import partial
 
 import numpy as np
+from scipy import linalg, sparse
+from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
+from skimage.transform import downscale_local_mean
 
-from hyperspy_stereo.columns.counting import neighbours_of
-from hyperspy_stereo.columns.multislice import GRID, Optics, exit_wave, image_of
+from hyperspy_stereo.columns.counting import neighbours_of, whole_counts
+from hyperspy_stereo.columns.image_model import ImageModel, Imaging
+from hyperspy_stereo.columns.multislice import Optics
 from hyperspy_stereo.columns.projection import ProjectedCrystal
-from hyperspy_stereo.columns.registration import Placement
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.columns.registration import Placement, columns_around
 
 
 @dataclass(frozen=True)
 class WaveFitSettings:
-    """How counts are searched; lengths in Angstrom."""
+    """What is known before the image is seen; chosen on simulated ceria. Lengths in Angstrom."""
 
-    most: int = 14  # atoms in a column
-    margin: float = 6.0  # of the simulated field around the columns
-    patch: float = 2.6  # radius in which a column's count changes the image
-    apart: float = 6.0  # distance of columns that are changed together
-    defocus: tuple[float, ...] = (20.0, 30.0, 40.0, 50.0, 60.0, 70.0, 80.0, 90.0, 100.0)
-    contrasts: tuple[float, ...] = (0.7, 0.8, 0.9, 1.0)
-    rounds: int = 3
-    # What is known before: mean and standard deviation
-    contrast: tuple[float, float] = (0.95, 0.07)  # of the image, as a share of the simulated one
-    tilt: float = 0.4  # degrees, about either axis
-    # What one atom of difference to a neighbour costs, in units of chi squared, and at most
-    smooth: float = 0.8
-    largest_step: int = 4
-    # How much less sure a count is than its own misfit says, since its neighbours are not known
-    doubt: float = 1.8
-    # Signal-to-noise ratio of a pixel of 0.25 Angstrom above which what the simulation does not
-    # know counts more than noise
-    clear: float = 2.3
-    moved: float = 0.04  # how far columns are from their sites, standard deviation
+    most: int = 16  # atoms in a column
+    rounds: int = 6  # Gauss-Newton steps
+    # Where the fit may begin: slabs of so many atoms, so far from the expected focus
+    slabs: tuple[int, ...] = (2, 4, 6, 8, 11)
+    foci: tuple[float, ...] = (-25.0, -10.0, 5.0, 20.0, 35.0, 50.0)
+    absorption: float = 0.7
+    contrast: float = 0.98
+    # Standard deviations of the imaging about what is expected
+    doubt: Imaging = Imaging(40.0, 2.0, 1e4, 0.006, 0.006, 0.3, 0.04, 0.02, 0.1)  # noqa: RUF009
+    # Those of a column's length (atoms), x, y and height: against a neighbour, and by itself
+    step: tuple[float, ...] = (2.0, 0.06, 0.06, 5.0)
+    alone: tuple[float, ...] = (30.0, 0.3, 0.3, 10.0)
+    # That of the length of a light column against the heavy ones around it, and of others
+    light: float = 0.7
+    unseen: float = 3.0
+    # Share of Occam's factor that counts: whole numbers are less free than the lengths of the fit
+    occam: float = 0.6
+    # Factor of all variances with which counts are right as often as they say
+    caution: float = 1.5
 
 
 SETTINGS = WaveFitSettings()
@@ -51,7 +53,7 @@ class CountedColumns:
     Attributes
     ----------
     probability : (N, most + 1) array
-        Of each number of atoms in a column.
+        Of each number of atoms in a column; 1 for none where the fit finds a place empty.
     places : (N, 2) array
         Fitted x and y, Angstrom.
     optics : Optics
@@ -60,6 +62,10 @@ class CountedColumns:
         Of the crystal, rad.
     contrast : float
         Of the image, as a share of the simulated one.
+    total_sigma : float
+        Standard deviation of the sum of all counts, whose errors are not independent.
+    unexplained : float
+        Share of the image's contrast that neither the fit nor noise accounts for.
     """
 
     probability: np.ndarray
@@ -67,93 +73,8 @@ class CountedColumns:
     optics: Optics
     tilt: tuple[float, float]
     contrast: float
-
-
-class ImageModel:
-    """The image that columns with given numbers of atoms make."""
-
-    def __init__(
-        self,
-        crystal: ProjectedCrystal,
-        placement: Placement,
-        places: np.ndarray,
-        shape: tuple[int, int],
-        pixel: float,
-        settings: WaveFitSettings,
-    ) -> None:
-        self.crystal, self.settings, self.pixel = crystal, settings, pixel
-        self.finer = max(round(pixel / GRID), 1)
-        self.grid = pixel / self.finer
-        # the part of the image that shows columns
-        low = np.maximum(np.floor((places.min(0) - settings.margin / 2) / pixel), 0).astype(int)
-        high = np.ceil((places.max(0) + settings.margin / 2) / pixel).astype(int)
-        high = np.minimum(high, shape[::-1])
-        self.window = (slice(low[1], high[1]), slice(low[0], high[0]))
-        self.edge = int(np.ceil(settings.margin / 2 / pixel))
-        self.corner = (low - self.edge) * pixel
-        self.size = tuple((high - low)[::-1] + 2 * self.edge)
-        self.places = places
-
-        reach = 1.1 * np.linalg.norm(crystal.cell, axis=1).min()
-        around = placement.to_crystal(places)
-        atom, atoms = crystal.filled(around.min(0) - reach, around.max(0) + reach)
-        atoms[:, :2] = placement.to_image(atoms[:, :2])
-        elements = np.array(crystal.elements)[atom]
-        heavy = elements == crystal.heavy
-        # of the atoms of one period in a column that is counted, the first tells its depth
-        near = cKDTree(atoms[heavy, :2]).query(places)[1]
-        self.phase = atoms[heavy, 2][near] % crystal.spacing
-        light = atoms[~heavy]
-        tree = cKDTree(places)
-        distance, owner = tree.query(light[:, :2], k=min(3, len(places)))
-        distance, owner = distance.reshape(len(light), -1), owner.reshape(len(light), -1)
-        close = distance[:, 0] < 0.75 * reach
-        self.light, self.light_elements = light[close], elements[~heavy][close]
-        weight = np.exp(-((distance[close] / (0.4 * reach)) ** 2))
-        self.owner, self.weight = owner[close], weight / weight.sum(axis=1, keepdims=True)
-
-    def wave(
-        self, counts: np.ndarray, tilt: tuple[float, float], places: np.ndarray | None = None
-    ) -> np.ndarray:
-        """Behind columns that are centred on one plane."""
-        stand = self.places if places is None else places
-        spacing, period = self.crystal.spacing, self.crystal.repeat
-        column = np.repeat(np.arange(len(counts)), counts)
-        number = np.arange(len(column)) - np.repeat(np.cumsum(counts) - counts, counts)
-        start = np.round((-(counts - 1) / 2 * spacing - self.phase) / spacing) * spacing
-        depth = (start + self.phase)[column] + number * spacing
-        atoms = [np.column_stack([stand[column], depth])]
-        elements = [np.full(len(column), self.crystal.heavy)]
-        occupancy = [np.ones(len(column))]
-        if len(self.light):
-            # light columns end where the heavy ones around them do
-            half = (self.weight * counts[self.owner]).sum(axis=1) * spacing / 2
-            periods = np.arange(-np.ceil(half.max() / period) - 1, np.ceil(half.max() / period) + 1)
-            depth = self.light[:, 2] + period * periods[:, None]
-            share = np.clip((half - np.abs(depth)) / spacing + 0.5, 0, 1)
-            layer, atom = np.nonzero(share)
-            atoms.append(np.column_stack([self.light[atom, :2], depth[layer, atom]]))
-            elements.append(self.light_elements[atom])
-            occupancy.append(share[layer, atom])
-        all_atoms = np.vstack(atoms)
-        all_atoms[:, :2] -= self.corner
-        return exit_wave(
-            all_atoms,
-            np.concatenate(elements),
-            tuple(self.finer * n for n in self.size),
-            debye_waller=self.crystal.debye_waller,
-            spacing=spacing / 2,
-            grid=self.grid,
-            tilt=tilt,
-            occupancy=np.concatenate(occupancy),
-        )
-
-    def image(self, wave: np.ndarray, optics: Optics) -> np.ndarray:
-        """The part of the image in `window`."""
-        fine = image_of(wave, optics, self.grid)
-        rows, columns = self.size
-        binned = fine.reshape(rows, self.finer, columns, self.finer).mean(axis=(1, 3))
-        return binned[self.edge : -self.edge, self.edge : -self.edge]
+    total_sigma: float
+    unexplained: float
 
 
 def count_by_wave(
@@ -182,7 +103,7 @@ def count_by_wave(
     crystal, placement : ProjectedCrystal, Placement
         What the columns are, and how it lies in the image.
     optics : Optics, optional
-        Aberrations and energy; the defocus is fitted.
+        Energy, and the aberrations to expect: defocus within some 50 Angstrom, `cs` within 2 µm.
     settings : WaveFitSettings, optional
         How to search.
     progress : callable, optional
@@ -194,231 +115,203 @@ def count_by_wave(
 
     Notes
     -----
-    A column changes the image only nearby. So columns that are far from each other are changed
-    together, and the misfit around each of them tells whether its change was right.
+    Thicker columns at another focus look much the same, so all is fitted at once, with lengths that
+    need not be whole. Whole counts are then drawn from what the fit leaves open.
     """
-    model = ImageModel(crystal, placement, places, image.shape, pixel, settings)
-    seen = np.asarray(image[model.window], float)
-    report = progress or (lambda _: None)
-    state = _State(model, seen, noise, optics or Optics())
-    state.begin()
+    optics, report = optics or Optics(), progress or (lambda _: None)
+    # the part of the image that shows columns, in pixels no smaller than they need be
+    binning = max(int(0.27 / pixel), 1)
+    pixel, noise = pixel * binning, noise / binning
+    low = np.maximum((places.min(axis=0) - 5) // pixel, 0).astype(int)
+    high = np.minimum((places.max(axis=0) + 5) // pixel, np.array(image.shape[::-1]) // binning)
+    (left, top), (right, bottom) = low * binning, high.astype(int) * binning
+    seen = downscale_local_mean(np.asarray(image[top:bottom, left:right], float), binning)
+
+    sites, kinds = columns_around(crystal, placement, places)
+    model = ImageModel(
+        crystal, sites - low * pixel, kinds, seen.shape, pixel, optics, settings.most
+    )
+    heavy = np.array([crystal.heavy in kind for kind in kinds])
+    fit = _Fit(model, seen.ravel(), noise, sites, heavy, len(places), settings)
+    starts = [
+        min((fit.slab(atoms, focus) for focus in settings.foci), key=fit.cost)
+        for atoms in settings.slabs
+    ]
     report(0.1)
-    state.choose(reach=2)
+    values = min((fit.step(fit.step(v)) for v in sorted(starts, key=fit.cost)[:2]), key=fit.cost)
     for number in range(settings.rounds):
-        state.find_focus(state.optics.defocus + 8 / 2**number * np.arange(-2, 3))
-        state.find_tilt(0.5 / 2**number)
-        report((number + 0.4) / settings.rounds * 0.75 + 0.15)
-        state.choose()
-        state.move()
-        report((number + 1) / settings.rounds * 0.75 + 0.15)
-    probability = state.blurred(state.choose(reach=3))
+        report(0.4 + 0.5 * number / settings.rounds)
+        fit.weigh(values)
+        if number in (1, 3):
+            fit.allow_for_overfitting(values)
+        values = fit.step(values)
+
+    columns, imaging = fit.unpacked(values)
+    lengths = columns[0, : len(places)]
+    measured, assumed = np.array(fit.of_counts(values)) / settings.caution
+    probability, total_sigma = whole_counts(lengths, measured, assumed, places, settings.most)
+    probability[lengths < 0.5] = np.arange(settings.most + 1) == 0
     report(1.0)
-    return CountedColumns(probability, model.places, state.optics, state.tilt, state.contrast)
+    return CountedColumns(
+        probability,
+        places + columns[1:3, : len(places)].T,
+        replace(optics, defocus=imaging.defocus - lengths.max() * crystal.spacing / 2),
+        (imaging.tilt_x, imaging.tilt_y),
+        imaging.contrast,
+        total_sigma,
+        fit.unexplained,
+    )
 
 
-class _State:
-    """The best description so far, and steps that improve it."""
+class _Fit:
+    """The misfit of an image model, and the steps that lessen it.
+
+    Its values are the lengths of all columns; x, y and height of those that are counted, which come
+    first; and the imaging, in standard deviations from what is expected.
+    """
 
     def __init__(
         self,
         model: ImageModel,
         seen: np.ndarray,
         noise: float,
-        optics: Optics,
+        sites: np.ndarray,
+        heavy: np.ndarray,
+        counted: int,
+        settings: WaveFitSettings,
     ) -> None:
-        self.model, self.seen, self.noise, self.optics = model, seen, noise, optics
-        self.counts, self.tilt = np.ones(len(model.places), int), (0.0, 0.0)
-        self.contrast = model.settings.contrast[0]
-        self.tried: list[tuple[float, np.ndarray]] = []  # cost and counts of each focus
-        rows, columns = np.indices(seen.shape)
-        x = (columns + model.window[1].start + 0.5) * model.pixel
-        y = (rows + model.window[0].start + 0.5) * model.pixel
-        tree = cKDTree(np.column_stack([x.ravel(), y.ravel()]))
-        self.patches = tree.query_ball_point(model.places, model.settings.patch)
-        self.sites = model.places.copy()
-        self.neighbours = neighbours_of(self.sites, 1.3)
-        self.groups = _groups(self.sites, model.settings.apart)
-
-    # What a description costs: squared misfit over the noise, and what was unlikely before -------
-
-    def rest(self, image: np.ndarray) -> np.ndarray:
-        """(pixels,) squared misfit over the noise, with the present contrast."""
-        ground = self.seen.mean() - self.contrast * (image.mean() - 1)
-        return (((self.seen - ground - self.contrast * (image - 1)) / self.noise) ** 2).ravel()
-
-    def fit_contrast(self, image: np.ndarray) -> float:
-        """Take the best contrast; returns the cost of the whole image."""
-        usual, spread = self.model.settings.contrast
-        shape = image - image.mean()
-        size = (shape**2).sum() / self.noise**2
-        best = (shape * self.seen).sum() / self.noise**2 + usual / spread**2
-        self.contrast = float(best / (size + 1 / spread**2))
-        return float(self.rest(image).sum()) + ((self.contrast - usual) / spread) ** 2
-
-    def image(
-        self,
-        counts: np.ndarray | None = None,
-        tilt: tuple[float, float] | None = None,
-        places: np.ndarray | None = None,
-    ) -> np.ndarray:
-        """The image of the present description but for what is given."""
-        wave = self.model.wave(
-            self.counts if counts is None else counts,
-            self.tilt if tilt is None else tilt,
-            places,
+        self.model, self.seen, self.noise, self.settings = model, seen, noise, settings
+        self.counted, self.all = counted, len(sites)
+        self.excess, self.unexplained = 1.0, 0.0
+        lens = model.optics
+        self.expected = Imaging(
+            lens.defocus,
+            lens.focal_spread,
+            lens.cs,
+            0,
+            0,
+            settings.absorption,
+            settings.contrast,
+            1 / 24,
+            1,
         )
-        return self.model.image(wave, self.optics)
 
-    def unlikeness(self, counts: np.ndarray) -> np.ndarray:
-        """What differences to the present neighbours cost each of the counts, (N,)."""
-        largest, found = self.model.settings.largest_step, []
-        for near, count in zip(self.neighbours, counts, strict=True):
-            found.append(np.minimum(np.abs(self.counts[near] - count), largest).sum())
-        return self.model.settings.smooth * np.array(found)
+        # Other columns move with the counted ones next to them.
+        distance, nearest = cKDTree(sites[:counted]).query(sites, k=3)
+        close = distance <= 1.3 * distance[:, :1]
+        shares = (close / close.sum(axis=1, keepdims=True))[close]
+        follow = sparse.csr_array(
+            (shares, (np.nonzero(close)[0], nearest[close])), (self.all, counted)
+        )
+        self.to_columns = sparse.block_diag([sparse.eye_array(self.all), *[follow] * 3], "csc")
 
-    # Steps -------------------------------------------------------------------------------------
+        # Within the particle light columns are as long as the heavy ones; at its edge, and where no
+        # column was found, little is known.
+        around = cKDTree(sites[heavy]).query(sites, k=3)[1] < counted
+        self.filled = np.where(heavy, np.arange(self.all) < counted, around.mean(axis=1))
+        sigma = np.where(self.filled == 1, settings.light, settings.unseen)
+        alike = sparse.diags_array(self.filled) @ follow @ sparse.eye_array(counted, self.all)
+        others = sparse.diags_array(1 / sigma) @ (sparse.eye_array(self.all) - alike)
+        links = sparse.lil_array((counted, counted))
+        for number, near in enumerate(neighbours_of(sites[:counted], 1.3)):
+            links[number, near], links[number, number] = -1, len(near)
+        self.smooth, *offsets = (
+            links / step**2 + sparse.eye_array(counted) / alone**2
+            for step, alone in zip(settings.step, settings.alone, strict=True)
+        )
+        first = sparse.eye_array(counted, self.all)
+        lengths = others.T @ others + first.T @ self.smooth @ first
+        self.prior = sparse.block_diag([lengths, *offsets, np.eye(len(self.expected))], "csr")
+        self.penalty = np.zeros(self.prior.shape[0])
 
-    def begin(self) -> None:
-        """Take the focus at which slabs of one thickness each explain the columns best."""
-        settings, best = self.model.settings, np.inf
-        options = range(1, settings.most + 1)
-        slabs = [np.full(len(self.counts), count) for count in options]
-        waves = in_threads(partial(self.model.wave, tilt=self.tilt), slabs)
-        usual, spread = settings.contrast
-        for defocus in settings.defocus:
-            optics = replace(self.optics, defocus=defocus)
-            images = in_threads(partial(self.model.image, optics=optics), waves)
-            for self.contrast in settings.contrasts:
-                rests = [self.rest(image) for image in images]
-                cost = np.array([[rest[patch].sum() for rest in rests] for patch in self.patches])
-                counts = self._smoothed(cost)
-                total = cost[np.arange(len(cost)), counts].sum()
-                # patches overlap: each pixel is counted as often as the columns are close
-                total /= self._overlap()
-                total += ((self.contrast - usual) / spread) ** 2
-                self.tried.append((total, counts + 1))
-                if total < best:
-                    best, kept = total, (optics, self.contrast, counts + 1)
-        self.optics, self.contrast, self.counts = kept
+    def slab(self, atoms: int, focus: float) -> np.ndarray:
+        """Values of a particle of even thickness."""
+        values = np.zeros(self.prior.shape[0])
+        values[: self.all] = atoms * self.filled
+        to_middle = atoms * self.model.spacing / 2
+        values[-len(self.expected)] = (focus + to_middle) / self.settings.doubt.defocus
+        return values
 
-    def blurred(self, probability: np.ndarray) -> np.ndarray:
-        """Probabilities that allow for what focus and contrast leave open of all counts together.
+    def unpacked(self, values: np.ndarray) -> tuple[np.ndarray, Imaging]:
+        """Values as the model takes them."""
+        own, shared = np.split(values, [-len(self.expected)])
+        imaging = Imaging(*(self.expected + shared * self.settings.doubt).tolist())
+        return (self.to_columns @ own).reshape(4, -1), imaging
 
-        Another focus that explains the image as well comes with other counts. By how many atoms
-        they differ is what `begin` has found.
+    def image(self, values: np.ndarray) -> np.ndarray:
+        return np.maximum(self.model.image(*self.unpacked(values)), 0.05, dtype=float)
+
+    def cost(self, values: np.ndarray) -> float:
+        """Negative logarithm of the probability of the values, for counted electrons."""
+        image = self.image(values)
+        image *= self.seen.mean() / image.mean()
+        misfit = (image - self.seen * np.log(image)).sum() / (self.excess * self.noise**2)
+        return float(misfit + values @ self.prior @ values / 2 + self.penalty @ values)
+
+    def weigh(self, values: np.ndarray) -> None:
+        """Count as noise what is left at the size of a column: a support, errors of the model."""
+        image, point = self.image(values), np.zeros(self.model.shape)
+        point[0, 0] = 1
+        left, whole, white = (
+            (ndi.gaussian_filter(each.reshape(point.shape), 1.2, mode="wrap") ** 2).sum()
+            for each in ((self.seen - image) / np.sqrt(image), self.seen - self.seen.mean(), point)
+        )
+        white *= point.size * self.noise**2
+        self.excess = max(left / white, 1.0)
+        self.unexplained = float(np.sqrt(max(left - white, 0) / max(whole - white, white)))
+
+    def allow_for_overfitting(self, values: np.ndarray) -> None:
+        """Penalise the freedom to fit noise, which grows with contrast and makes counts too low.
+
+        The penalty is the slope of Occam's factor, half the log-determinant of the columns' normal
+        matrix, estimated from one random draw of their errors.
         """
-        totals = np.array([total for total, _ in self.tried])
-        weights = np.exp(-(totals - totals.min()) / 2)
-        usual = self.tried[int(totals.argmin())][1]
-        numbers = np.arange(probability.shape[1])
-        result = np.zeros_like(probability)
-        for weight, (_, counts) in zip(weights / weights.sum(), self.tried, strict=True):
-            if weight > 1e-3:
-                other = numbers - (counts - usual)[:, None]
-                inside = (other >= 1) & (other < len(numbers))
-                moved = np.take_along_axis(probability, np.clip(other, 0, len(numbers) - 1), axis=1)
-                result += weight * moved * inside
-        return result / result.sum(axis=1, keepdims=True)
+        own = len(values) - len(self.expected)
+        root = linalg.cholesky(self._equations(values)[0][:own, :own])
+        error = np.zeros(len(values))
+        error[:own] = linalg.solve_triangular(root, np.random.default_rng(0).choice([-1, 1], own))
 
-    def _overlap(self) -> float:
-        """In how many patches a pixel lies that lies in any."""
-        pixels = np.concatenate([np.asarray(patch, int) for patch in self.patches])
-        return len(pixels) / max(len(np.unique(pixels)), 1)
+        def freedom(values: np.ndarray) -> float:
+            image = self.image(values)
+            change = 20 * (self.image(values + error / 20) - image)
+            return float((change**2 / image).sum() / (2 * self.excess * self.noise**2))
 
-    def _smoothed(self, cost: np.ndarray) -> np.ndarray:
-        """The best column of a table for each place, with neighbours that are much alike."""
-        settings, options = self.model.settings, np.arange(cost.shape[1])
-        best = cost.argmin(axis=1)
-        for _ in range(3):
-            for k, others in enumerate(self.neighbours):
-                step = np.minimum(np.abs(best[others] - options[:, None]), settings.largest_step)
-                best[k] = (cost[k] + settings.smooth * step.sum(axis=1)).argmin()
-        return best
+        # along each value of the imaging, and towards a thicker particle
+        ways = np.eye(len(self.expected) + 1, len(values), own)
+        ways[-1, : self.all] = self.filled
+        now = freedom(values)
+        slopes = [20 * (freedom(values + way / 20) - now) / (way @ way) for way in ways]
+        self.penalty = self.settings.occam * np.array(slopes) @ ways
 
-    def find_focus(self, values: np.ndarray) -> None:
-        """Take the best defocus, between the values by a parabola."""
-        wave = self.model.wave(self.counts, self.tilt)
+    def step(self, values: np.ndarray) -> np.ndarray:
+        """Better values, by a Gauss-Newton step that is shortened until it helps."""
+        normal, gradient = self._equations(values)
+        change, cost = linalg.cho_solve(linalg.cho_factor(normal), gradient), self.cost(values)
+        change[: self.all] = np.clip(change[: self.all], -3, 3)
+        for share in (1, 0.5, 0.2):
+            tried = values + share * change
+            tried[: self.all] = np.clip(tried[: self.all], -1, self.settings.most)
+            if self.cost(tried) < cost:
+                return tried
+        return values
 
-        def focused(defocus: float) -> np.ndarray:
-            return self.model.image(wave, replace(self.optics, defocus=float(defocus)))
+    def of_counts(self, values: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+        """Inverse covariance of the counts whatever all else is: by the image, and assumed."""
+        normal, n = self._equations(values)[0], self.counted
+        others = linalg.cho_solve(linalg.cho_factor(normal[n:, n:]), normal[n:, :n])
+        assumed = self.smooth.toarray()
+        return normal[:n, :n] - normal[:n, n:] @ others - assumed, assumed
 
-        costs = np.array([self.fit_contrast(image) for image in in_threads(focused, values)])
-        self.optics = replace(self.optics, defocus=_lowest(values, costs))
-        self.fit_contrast(focused(self.optics.defocus))
-
-    def find_tilt(self, step: float) -> None:
-        """Take the best tilt about each axis, a step of degrees or less from the present one."""
-        usual = np.radians(self.model.settings.tilt)
-        for axis in (0, 1):
-            values = self.tilt[axis] + np.radians(step) * np.arange(-1, 2)
-            tilts = [(v, self.tilt[1]) if axis == 0 else (self.tilt[0], v) for v in values]
-            images = in_threads(lambda tilt: self.image(tilt=tilt), tilts)
-            costs = np.array([self.rest(image).sum() for image in images])
-            best = _lowest(values, costs + (values / usual) ** 2)
-            self.tilt = (best, self.tilt[1]) if axis == 0 else (self.tilt[0], best)
-
-    def choose(self, reach: int = 1) -> np.ndarray:
-        """Take the likeliest of the counts next to each column's; returns all probabilities."""
-        most = self.model.settings.most
-        cost = np.full((len(self.counts), most + 1), np.inf)
-        for group in self.groups:
-            options = []
-            for step in range(-reach, reach + 1):
-                counts = self.counts.copy()
-                counts[group] = np.clip(counts[group] + step, 1, most)
-                options.append(counts)
-            images = in_threads(lambda counts: self.image(counts), options)
-            for counts, image in zip(options, images, strict=True):
-                rest, unlike = self.rest(image), self.unlikeness(counts)
-                for k in group:
-                    cost[k, counts[k]] = rest[self.patches[k]].sum() + unlike[k]
-            self.counts[group] = cost[group].argmin(axis=1)
-        # what no count explains makes all of them less sure
-        size = np.array([max(len(patch), 1) for patch in self.patches])
-        ratio = 0.25 / self.model.pixel / self.noise
-        doubt = self.model.settings.doubt * max(ratio / self.model.settings.clear, 1.0)
-        scale = doubt * np.maximum(cost.min(axis=1) / size, 1)
-        chance = np.exp(-(cost - cost.min(axis=1, keepdims=True)) / (2 * scale[:, None]))
-        return chance / chance.sum(axis=1, keepdims=True)
-
-    def move(self, step: float = 0.1) -> None:
-        """Shift each column to where it fits best, not far from its site."""
-        usual = self.model.settings.moved
-        for group in self.groups:
-            for axis in (0, 1):
-                options = []
-                for shift in (-step, 0.0, step):
-                    places = self.model.places.copy()
-                    places[group, axis] += shift
-                    options.append(places)
-                images = in_threads(lambda places: self.image(places=places), options)
-                rests = [self.rest(image) for image in images]
-                low, middle, high = (
-                    np.array([rest[self.patches[k]].sum() for k in group]) for rest in rests
-                )
-                bend = np.maximum(high + low - 2 * middle, 0) / step**2
-                slope = (high - low) / (2 * step)
-                slope += 2 * (options[1][group, axis] - self.sites[group, axis]) / usual**2
-                shift = np.clip(-slope / (bend + 2 / usual**2), -2 * step, 2 * step)
-                self.model.places[group, axis] += shift
-
-
-def _lowest(values: np.ndarray, costs: np.ndarray) -> float:
-    """Where a curve is lowest, from the best of its points and the two next to it."""
-    best = int(np.clip(costs.argmin(), 1, len(values) - 2))
-    low, middle, high = costs[best - 1 : best + 2]
-    step = values[best + 1] - values[best]
-    bend = low + high - 2 * middle
-    if bend <= 0:
-        return float(values[costs.argmin()])
-    return float(values[best] + np.clip((low - high) / (2 * bend), -1, 1) * step)
-
-
-def _groups(places: np.ndarray, apart: float) -> list[np.ndarray]:
-    """Columns that can be changed together, since they are further apart than a distance."""
-    near = cKDTree(places).query_ball_point(places, apart)
-    group = np.full(len(places), -1)
-    for k, others in enumerate(near):
-        taken = set(group[others])
-        group[k] = next(n for n in range(len(places) + 1) if n not in taken)
-    return [np.flatnonzero(group == n) for n in range(group.max() + 1)]
+    def _equations(self, values: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+        """The normal equations of a step."""
+        doubt, image = np.array(self.settings.doubt), self.image(values)
+        own, shared = self.model.derivatives(
+            *self.unpacked(values), Imaging(*(doubt / 100).tolist())
+        )
+        weight = 1 / (self.noise * np.sqrt(self.excess * image))
+        own = sparse.diags_array(weight) @ (own @ self.to_columns)
+        shared, rest = weight[:, None] * shared * doubt, weight * (self.seen - image)
+        mixed = own.T @ shared
+        normal = np.block([[(own.T @ own).toarray(), mixed], [mixed.T, shared.T @ shared]])
+        gradient = np.r_[own.T @ rest, rest @ shared] - self.prior @ values - self.penalty
+        return normal + self.prior, gradient

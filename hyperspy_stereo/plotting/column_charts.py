@@ -1,4 +1,4 @@
-"""Figures of atomic columns: numbers on the image, and a film of a series."""
+"""Figures of atomic columns: numbers on the image, and over time."""
 
 from __future__ import annotations
 
@@ -72,6 +72,20 @@ def plot_columns(
             look = {"color": colour, "alpha": visible, "fontsize": size, "fontweight": "bold"}
             ax.text(x, y, text, ha="center", va="center", path_effects=edge, clip_on=True, **look)
     scale_bar(ax, picture.shape, pixel_size, units)
+    return ax
+
+
+def plot_counts(
+    times: ArrayLike, counts: np.ndarray, units: str, where: str, ax: Axes | None = None
+) -> Axes:
+    """Draw (T, 3) atoms over time, with the lowest and the highest number that is likely."""
+    import matplotlib.pyplot as plt
+
+    ax = ax or plt.subplots(figsize=(6, 3.2), layout="constrained")[1]
+    errors = np.abs(counts[:, 1:] - counts[:, :1]).T
+    ax.errorbar(times, counts[:, 0], errors, fmt="o-", color=OKABE_ITO["blue"], capsize=3)
+    ax.set(xlabel=f"time ({units})", ylabel=f"atoms in {where}")
+    ax.locator_params("y", integer=True)
     return ax
 
 

@@ -7,9 +7,11 @@ from typing import Any
 
 import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
+from scipy import ndimage as ndi
 from tqdm.auto import tqdm
 
 from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
+from hyperspy_stereo.columns.network_input import CLEAREST
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom
 
@@ -103,7 +105,7 @@ class AtomicImage(Signal2D):
             )
         first = self._frame(0)
         _checks.finite_image(_checks.image_array(first, "the image"), "the image")
-        mode = self._mode(first) if mode == "auto" else mode
+        mode = self._mode(first, pixel) if mode == "auto" else mode
         summed = self._summed(self._frames_to_add(first, pixel, mode) if add is None else add)
         result: ColumnMap = (LazyColumnMap if summed._lazy else ColumnMap)(
             summed.data, axes=list(summed.axes_manager.as_dictionary().values())
@@ -127,20 +129,22 @@ class AtomicImage(Signal2D):
         data = self.data.reshape(-1, *self.data.shape[-2:])
         return np.asarray(data[number])
 
-    def _mode(self, image: np.ndarray) -> str:
+    def _mode(self, image: np.ndarray, pixel: float) -> str:
         """What kind of image this is, from its metadata or its contrast."""
         known = str(
             self.metadata.get_item("Acquisition_instrument.TEM.acquisition_mode", default="")
         )
         if known.upper() in ("STEM", "TEM"):
             return "HAADF" if known.upper() == "STEM" else "HRTEM"
-        from scipy import ndimage as ndi
-
-        # against a dark ground columns are many times brighter; in transmitted electrons they
-        # change its brightness by less than a half
-        smooth = ndi.gaussian_filter(np.asarray(image, float), 2)
+        # Blurred, a column in transmitted electrons vanishes in the dark ring around it; in dark
+        # field it remains a bright spot. Noise alone is skewed a little, too.
+        smooth = ndi.gaussian_filter(np.asarray(image, float), 0.6 / pixel)
         dark, bright = np.percentile(smooth, (2, 98))
-        return "HAADF" if dark < 0.35 * bright else "HRTEM"
+        if dark < 0.3 * bright:
+            return "HAADF"
+        skew = np.mean((smooth - smooth.mean()) ** 3)
+        least = 0.3 + 0.3 * pixel / 0.25 / max(signal_to_noise(image), 1e-3)
+        return "HAADF" if skew > least * smooth.std() ** 3 else "HRTEM"
 
     def _frames_to_add(self, image: np.ndarray, pixel: float, mode: str) -> int:
         size = self.axes_manager.navigation_size
@@ -156,6 +160,12 @@ class AtomicImage(Signal2D):
             raise ValueError(f"add is the number of frames to sum, 1 to {size}; got {add!r}.")
         if add == 1:
             return self
+        if size % add:
+            warnings.warn(
+                f"{add} frames are added at a time, and the last {size % add} of {size} are left "
+                "out: to use all, give an add= that divides their number.",
+                stacklevel=3,
+            )
         series = self.inav[: size // add * add]
         # their mean, so that a share of the beam remains one
         return series.rebin(scale=(add, 1, 1)) / add
@@ -183,6 +193,14 @@ def _tell(result: Any, found: list[FoundColumns], mode: str, pixel: float) -> No
             f"detect_columns({'HRTEM' if mode == 'HAADF' else 'HAADF'!r}).",
             stacklevel=3,
         )
+    from hyperspy_stereo.columns.counting import particles_among
+
+    if (number := particles_among(found[0].places)) > 1:
+        warnings.warn(
+            f"the columns form {number} separate particles, whose atoms would be counted as those "
+            "of one: crop the image to each of them with isig[...].",
+            stacklevel=3,
+        )
     if mode == "HRTEM":
         ratio = signal_to_noise(result._frame(0)) * 0.25 / pixel
         if ratio < FAINTEST:
@@ -190,5 +208,12 @@ def _tell(result: Any, found: list[FoundColumns], mode: str, pixel: float) -> No
                 f"the signal-to-noise ratio is {ratio:.2g} in a pixel of 0.25 Angstrom "
                 f"({16 * ratio**2:.0f} electrons per square Angstrom), and below 1 many columns "
                 "are missed or false: add more frames.",
+                stacklevel=3,
+            )
+        elif ratio > 1.5 * CLEAREST:
+            warnings.warn(
+                f"the signal-to-noise ratio is {ratio:.3g} in a pixel of 0.25 Angstrom, a higher "
+                f"dose than the network was trained on (up to {CLEAREST:g}): check the result with "
+                "plot(). If the image was filtered, give it as it was recorded.",
                 stacklevel=3,
             )

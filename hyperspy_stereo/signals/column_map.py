@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -15,7 +16,7 @@ from scipy import ndimage as ndi
 from tqdm.auto import tqdm
 
 from hyperspy_stereo.columns.found import FoundColumns
-from hyperspy_stereo.columns.multislice import wavelength
+from hyperspy_stereo.columns.multislice import Optics, wavelength
 from hyperspy_stereo.columns.scattering import ScanSettings
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.signals import checks as _checks
@@ -31,8 +32,11 @@ if TYPE_CHECKING:
 TABLE = "Stereo.Columns"
 #: Atoms in the thickest column that cross-sections are simulated for, at first and at most.
 USUAL, MOST = 12, 40
-#: Columns of a map's table that only its methods need.
-INNER = ("time", "cross_section", "cross_section_sigma", "guess")
+#: Columns of a map's table that users see; the others are for its methods.
+SHOWN = (
+    *("frame", "column", "x", "y", "sigma_x", "sigma_y", "confidence"),
+    *("element", "atoms", "probability", "lowest", "highest", "thickness"),
+)
 #: Columns of a map's table that are lengths; the metadata hold them in Angstrom.
 LENGTHS = ("x", "y", "sigma_x", "sigma_y")
 #: Angstrom within which columns of two frames are the same.
@@ -41,6 +45,8 @@ SAME = 0.9
 LARGEST_SHARE = 0.8
 #: Degrees of tilt above which counts get worse.
 TILTED = 0.5
+#: Most columns that are fitted at once; memory grows with the square of their number.
+LARGEST_FIT = 1200
 
 
 def angstrom(signal: Signal2D) -> float:
@@ -113,7 +119,7 @@ class ColumnMap(Signal2D):
         is missing, and `thickness` is relative to the usual column.
         """
         table = self._table()
-        return table[[name for name in table if name not in INNER and name[:2] != "p_"]]
+        return table[[name for name in SHOWN if name in table]]
 
     def _table(self) -> pd.DataFrame:
         """All that is known of the columns in view: also the odds of each number of atoms."""
@@ -186,6 +192,7 @@ class ColumnMap(Signal2D):
         convergence_angle: float | None = None,
         detector_angles: tuple[float, float] | None = None,
         curve: Sequence[float] | None = None,
+        optics: Optics | None = None,
         show_progressbar: bool | None = None,
     ) -> ColumnMap:
         """Count the atoms in each column.
@@ -215,13 +222,17 @@ class ColumnMap(Signal2D):
         curve : sequence of float, optional
             Dark field: cross-sections of 0, 1, 2, ... atoms in square Angstrom in place of
             simulated ones.
+        optics : hyperspy_stereo.columns.Optics, optional
+            Transmitted electrons: aberrations of the lens, from which the fit starts. By default
+            those of a corrected microscope with bright atoms.
         show_progressbar : bool, optional
             By default as HyperSpy's preference says.
 
         Returns
         -------
         ColumnMap
-            With atoms, probability and range in :attr:`columns`.
+            With atoms, probability and range in :attr:`columns`. Places at which the fit finds no
+            atom are dropped.
 
         Raises
         ------
@@ -246,9 +257,15 @@ class ColumnMap(Signal2D):
         from hyperspy_stereo.crystal import crystal as crystal_of
 
         table = self._table()
+        if table.empty:
+            raise ValueError(
+                "there are no columns to count: look at plot(), and give detect_columns() a "
+                "particle of six columns or more, or more frames."
+            )
         material = crystal_of(crystal)
         seen = projected(material, tuple(zone_axis))
-        energy = beam_energy or self._instrument("beam_energy") or 300.0
+        lens = optics or Optics()
+        energy = beam_energy or self._instrument("beam_energy") or lens.beam_energy
         if self.metadata.get_item(f"{TABLE}.mode") == "HAADF":
             usual = ScanSettings()
             angle = convergence_angle or self._instrument("convergence_angle")
@@ -268,10 +285,13 @@ class ColumnMap(Signal2D):
                 )
             counted = self._by_cross_section(table, seen, settings, scale, curve)
         else:
-            counted = self._by_wave(table, seen, energy, _checks.wanted(show_progressbar))
+            lens = replace(lens, beam_energy=energy)
+            counted = self._by_wave(table, seen, lens, _checks.wanted(show_progressbar))
         result = self.deepcopy()
         own = {name: table[name].to_numpy() for name in table} | counted
         own |= {name: own[name] * angstrom(self) for name in LENGTHS}
+        if "atoms" in own:
+            own = {name: values[own["atoms"] > 0] for name, values in own.items()}
         about = {
             "crystal": material.name,
             "zone_axis": [int(n) for n in zone_axis],
@@ -301,8 +321,14 @@ class ColumnMap(Signal2D):
     ) -> dict[str, np.ndarray]:
         """Atoms of the columns of dark-field images, or their relative thickness."""
         from hyperspy_stereo.columns.counting import count_by_cross_section
+        from hyperspy_stereo.columns.lattice import find_lattice
+        from hyperspy_stereo.columns.registration import mismatch, placed
         from hyperspy_stereo.columns.scattering import cross_sections
 
+        # cross-sections need no lattice, and a twinned particle has none
+        lattice = find_lattice(table.query("frame == 0")[["x", "y"]].to_numpy() * angstrom(self))
+        if lattice is not None and (reason := mismatch(lattice, placed(crystal, lattice))):
+            warnings.warn(reason, stacklevel=3)
         measured = table["cross_section"].to_numpy()
         if scale is None:
             warnings.warn(
@@ -336,13 +362,12 @@ class ColumnMap(Signal2D):
         return _counted(chance, crystal)
 
     def _by_wave(
-        self, table: pd.DataFrame, crystal: ProjectedCrystal, energy: float, show: bool
+        self, table: pd.DataFrame, crystal: ProjectedCrystal, optics: Optics, show: bool
     ) -> dict[str, np.ndarray]:
         """Atoms of the columns of high-resolution images, by a fit of each image."""
         from hyperspy_stereo.columns.found import signal_to_noise
         from hyperspy_stereo.columns.lattice import find_lattice
-        from hyperspy_stereo.columns.multislice import Optics
-        from hyperspy_stereo.columns.registration import LARGEST_STRAIN, placed
+        from hyperspy_stereo.columns.registration import mismatch, placed
         from hyperspy_stereo.columns.wave_fit import SETTINGS, count_by_wave
 
         unit = angstrom(self)
@@ -350,6 +375,7 @@ class ColumnMap(Signal2D):
         corner = unit * np.array([x.offset - x.scale / 2, y.offset - y.scale / 2])
         chance = np.zeros((len(table), SETTINGS.most + 1))
         places = table[["x", "y"]].to_numpy() * unit - corner
+        total_sigma = np.zeros(len(table))  # of the frame that each column is in
         for frame, rows in table.groupby("frame").indices.items():
             lattice = find_lattice(places[rows], table["confidence"].to_numpy()[rows])
             if lattice is None:
@@ -359,12 +385,12 @@ class ColumnMap(Signal2D):
                     "one particle, or add more frames."
                 )
             placement = placed(crystal, lattice)
-            if placement.strain > LARGEST_STRAIN:
-                cell = ", ".join(f"{n:.3g}" for n in np.linalg.norm(lattice.cell, axis=1))
+            if reason := mismatch(lattice, placement):
+                raise ValueError(reason)
+            if len(rows) > LARGEST_FIT:
                 raise ValueError(
-                    f"the lattice of the image ({cell} Angstrom) is {placement.strain:.0%} off "
-                    "that of the crystal: give the right crystal and zone_axis, or correct the "
-                    "pixel size."
+                    f"frame {frame} has {len(rows)} columns, and {LARGEST_FIT} can be fitted at "
+                    "once: count parts of it, isig[...]."
                 )
             image = self._frame(int(frame))
             with tqdm(total=100, desc="Atoms counted", delay=2.0, disable=not show) as bar:
@@ -375,10 +401,18 @@ class ColumnMap(Signal2D):
                     lattice.nearest(places[rows])[1],
                     crystal,
                     placement,
-                    Optics(beam_energy=energy),
+                    optics,
                     progress=partial(_advance, bar),
                 )
             chance[rows], places[rows] = fit.probability, fit.places
+            total_sigma[rows] = fit.total_sigma
+            if fit.unexplained > 0.65 or fit.probability[:, -1].mean() > 0.1:
+                warnings.warn(
+                    f"no particle up to {SETTINGS.most} atoms thick explains frame {frame} "
+                    "well: do not trust its counts. Give the aberrations of your microscope, "
+                    "optics=Optics(defocus=..., cs=...), and an image that was not filtered.",
+                    stacklevel=3,
+                )
             tilt = float(np.degrees(np.hypot(*fit.tilt)))
             if tilt > TILTED:
                 warnings.warn(
@@ -387,7 +421,11 @@ class ColumnMap(Signal2D):
                     stacklevel=3,
                 )
         moved = (places + corner) / unit
-        return _counted(chance, crystal) | {"x": moved[:, 0], "y": moved[:, 1]}
+        return _counted(chance, crystal) | {
+            "x": moved[:, 0],
+            "y": moved[:, 1],
+            "total_sigma": total_sigma,
+        }
 
     def _scale(self, beam: float | None, detector: Any) -> tuple[float, float] | None:
         """Values without and with the beam on the detector; None where they are not known."""
@@ -420,6 +458,8 @@ class ColumnMap(Signal2D):
         from hyperspy_stereo.columns.counting import total_atoms
 
         total, sigma = total_atoms(self._odds(frame))
+        # counts from one fit err together
+        sigma = np.max([sigma, *self._counted_table(frame).get("total_sigma", [])])
         sigma = float(np.hypot(sigma, 0.02 * total))
         return AtomTotal(total, max(total - 1.645 * sigma, 0.0), total + 1.645 * sigma)
 
@@ -559,6 +599,40 @@ class ColumnMap(Signal2D):
             ax=ax,
             **kwargs,
         )
+
+    def plot_counts(self, column: int | None = None, ax: Axes | None = None) -> Axes:
+        """Show the number of atoms over time, with the range that holds it with 90 % probability.
+
+        Parameters
+        ----------
+        column : int, optional
+            Number of one column in :attr:`columns`; the whole particle by default.
+        ax : matplotlib.axes.Axes, optional
+            Where to draw; a new figure by default.
+
+        Returns
+        -------
+        matplotlib.axes.Axes
+
+        Raises
+        ------
+        ValueError
+            If the atoms are not counted, or there is no such column.
+        """
+        from hyperspy_stereo.plotting.column_charts import plot_counts
+
+        table = self._counted_table()
+        if column is None:
+            rows = table.drop_duplicates("frame")
+            counts = np.array([self.total_atoms(frame) for frame in rows["frame"]])
+        else:
+            rows = table[table["column"] == column]
+            counts = rows[["atoms", "lowest", "highest"]].to_numpy()
+        if rows.empty:
+            raise ValueError(f"there is no column {column!r}: take one of .columns['column'].")
+        units = [a.units for a in self.axes_manager.navigation_axes if isinstance(a.units, str)]
+        where = "the particle" if column is None else f"column {column}"
+        return plot_counts(rows["time"], counts, units[0] if units else "frames", where, ax)
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.5) -> Path:
         """Save the frames of a series with their columns as an animated GIF.

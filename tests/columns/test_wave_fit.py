@@ -1,12 +1,50 @@
 """Atoms counted by a fit of the image that they make."""
 
 import numpy as np
+import pytest
 
-from hyperspy_stereo.columns import count_by_wave, find_lattice, projected
+from hyperspy_stereo.columns import (
+    Optics,
+    count_by_wave,
+    exit_wave,
+    find_lattice,
+    image_of,
+    projected,
+)
+from hyperspy_stereo.columns.image_model import ImageModel, Imaging
 from hyperspy_stereo.columns.registration import placed
-from hyperspy_stereo.columns.wave_fit import WaveFitSettings
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.datasets.atoms import _ceria
+
+SITES = np.array([[6.1, 7.9], [9.7, 8.3]])
+
+
+def two_columns(optics):
+    model = ImageModel(
+        projected(crystal("CeO2")), SITES, [("Ce", "Ce")] * 2, (64, 64), 0.25, optics, 8
+    )
+    columns = np.array([[5.0, 3.0], [0, 0], [0, 0], [0, 0]])
+    return model, columns, Imaging(60.0, 30.0, -9e4, 0.01, 0.0, 0.0, 1.0, 1 / 32, 1.0)
+
+
+@pytest.mark.parametrize("energy", [300.0, 200.0])
+def test_columns_that_scatter_alone_make_the_image_of_the_multislice(energy):
+    ceria = projected(crystal("CeO2"))
+    optics = Optics(defocus=60 - 3 * ceria.spacing, beam_energy=energy)
+    model, columns, imaging = two_columns(optics)
+    atoms = [(*SITES[k], z * ceria.spacing) for k in (0, 1) for z in range(k - 2, 3 - k)]
+    about = {"debye_waller": ceria.debye_waller, "spacing": ceria.spacing, "tilt": (0.01, 0)}
+    wave = exit_wave(atoms, ["Ce"] * 8, (192, 192), beam_energy=energy, grid=0.25 / 3, **about)
+    exact = image_of(wave, optics, 0.25 / 3).reshape(64, 3, 64, 3).mean(axis=(1, 3)).ravel()
+    assert np.std(model.image(columns, imaging) - exact) < 0.05 * exact.std()
+
+
+def test_derivatives_are_those_of_the_image():
+    model, columns, imaging = two_columns(Optics())
+    own, _ = model.derivatives(columns, imaging, Imaging(*[0.01] * 9))
+    for slope, step in zip(own.T.toarray(), np.eye(8).reshape(8, 4, 2) / 100, strict=True):
+        change = 50 * (model.image(columns + step, imaging) - model.image(columns - step, imaging))
+        assert np.std(slope - change) < 0.1 * change.std()
 
 
 def test_counts_are_right_within_one_and_as_sure_as_stated():
@@ -21,11 +59,10 @@ def test_counts_are_right_within_one_and_as_sure_as_stated():
         lattice.nearest(columns[:, :2])[1],
         seen,
         placed(seen, lattice),
-        settings=WaveFitSettings(rounds=1),
         progress=steps.append,
     )
     error = found.probability.argmax(axis=1) - columns[:, 2]
-    assert (np.abs(error) <= 1).mean() > 0.95 and (error == 0).mean() > 0.55
+    assert (np.abs(error) <= 1).mean() > 0.95 and (error == 0).mean() > 0.65
     assert abs(found.probability.max(axis=1).mean() - (error == 0).mean()) < 0.15
     assert 25 < found.optics.defocus < 75
     assert steps == sorted(steps) and steps[-1] == 1

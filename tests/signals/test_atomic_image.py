@@ -106,6 +106,10 @@ def test_frames_are_added_and_columns_keep_their_number(lazy, tmp_path):
     time = counted.counts_over_time()
     assert time.shape[0] == 2 and time.notna().all(axis=0).sum() > 0.9 * len(truth)
     assert len(counted.inav[1].columns) == (counted.columns.frame == 1).sum()
+    np.testing.assert_array_equal(counted.plot_counts(0).lines[0].get_ydata(), time[0])
+    assert counted.plot_counts().lines[0].get_ydata()[1] == counted.total_atoms(1).atoms
+    with pytest.warns(UserWarning, match="last 2 of 6 are left out"):
+        series.detect_columns(add=4)
     assert counted.save_film(tmp_path / "a.gif").stat().st_size > 10_000
 
 
@@ -161,3 +165,43 @@ def test_a_coarse_scan_is_warned_of(platinum):
     coarse = image.rebin(scale=(2, 2)) / 4
     with pytest.warns(UserWarning, match="too coarse for a probe"):
         coarse.detect_columns().count_atoms("Pt")
+
+
+def bare(data):
+    """An image whose metadata do not say what it is."""
+    return AtomicImage(data, axes=[{"size": n, "scale": 0.25, "units": "Å"} for n in data.shape])
+
+
+@pytest.mark.parametrize(("mode", "offset"), [("HAADF", 0.2), ("HRTEM", 0)])
+def test_the_kind_of_image_is_seen_also_above_a_dark_level(mode, offset):
+    found = bare(example_atoms(mode)[0].data + offset).detect_columns()
+    assert found.metadata.Stereo.Columns.mode == mode
+
+
+@pytest.mark.parametrize("mode", ["HAADF", "HRTEM"])
+def test_two_particles_are_warned_of(mode):
+    one = example_atoms(mode, dose=1e4 if mode == "HAADF" else 256)[0].data
+    gap = np.tile(one[:, :2], 10)
+    with pytest.warns(UserWarning, match="(two|2 separate) particles"):
+        bare(np.hstack([one, gap, np.rot90(one)])).detect_columns(mode)
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize(("mode", "ground"), [("HAADF", 0.05), ("HRTEM", 1)])
+def test_one_column_is_not_counted(mode, ground):
+    y, x = np.mgrid[-48:48, -48:48]
+    spot = np.random.default_rng(0).poisson(30 * (ground + np.exp(-(x**2 + y**2) / 5))) / 300
+    with pytest.raises(ValueError, match=r"(several|six) columns"):
+        bare(spot).detect_columns(mode).count_atoms("CeO2")
+
+
+def test_a_wrong_crystal_is_warned_of_in_dark_field(platinum):
+    with pytest.warns(UserWarning, match="off that of the crystal"):
+        platinum[1].count_atoms("CeO2", curve=np.arange(20) / 20)
+
+
+def test_a_dose_beyond_the_training_is_warned_of_and_read():
+    image, truth = example_atoms("HRTEM", dose=1e5)
+    with pytest.warns(UserWarning, match="higher dose than the network"):
+        _, found, false = errors(image.detect_columns().columns, truth)
+    assert found > 0.95 and false <= 2
