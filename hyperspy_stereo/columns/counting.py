@@ -53,6 +53,26 @@ def count_by_cross_section(
     return chosen
 
 
+def with_neighbours(probability: np.ndarray, noise: np.ndarray, places: np.ndarray) -> np.ndarray:
+    """Let the terraces of a particle decide what counting noise, (N,) in atoms, leaves open.
+
+    In a clear image each column speaks for itself, so that no vacancy is smoothed away.
+    """
+    options = np.arange(probability.shape[1])
+    terraces = np.array(STEPS)[:, np.minimum(np.abs(options[:, None] - options), 3)]
+    heard = np.log(probability @ np.exp(-terraces))
+    log = np.array([heard[shell, near].sum(axis=0) for near, shell in _shells(places)])
+    weight = noise**2 / (noise**2 + SCATTER[0] ** 2)
+    chance = probability * np.exp(weight[:, None] * log)
+    return chance / chance.sum(axis=1, keepdims=True)
+
+
+def _shells(places: np.ndarray) -> list[tuple[np.ndarray, np.ndarray]]:
+    """The neighbours of each column, and their rows of `STEPS`."""
+    both = zip(neighbours_of(places, 1.3), neighbours_of(places, 1.08), strict=True)
+    return [(near, 1 - np.isin(near, nearest)) for near, nearest in both]
+
+
 def whole_counts(
     lengths: np.ndarray, measured: np.ndarray, assumed: np.ndarray, places: np.ndarray, most: int
 ) -> tuple[np.ndarray, float]:
@@ -70,8 +90,7 @@ def whole_counts(
     counts = np.clip(drawn.round(), 1, most).astype(int)
     steps = np.minimum(np.abs(np.arange(most + 1)[:, None] - options), 3)
     terraces = np.array(STEPS)[:, steps]
-    near, nearest = neighbours_of(places, 1.3), neighbours_of(places, 1.08)
-    shells = [1 - np.isin(a, b) for a, b in zip(near, nearest, strict=True)]
+    near, shells = zip(*_shells(places), strict=True)
     probability = np.zeros((len(lengths), most + 1))
 
     def misfit(counts: np.ndarray) -> np.ndarray:

@@ -105,19 +105,19 @@ def find_by_network(
     found = answer(image, pixel, weights)
     noise = max(pixel / PIXEL / signal_to_noise(image), 1 / CLEAREST)
     places, evidence, lattice = candidates(found[0], noise, settings)
-    clear = (peak_local_max(found[0], 4, threshold_abs=0.5)[:, ::-1] + 0.5) * PIXEL
-    astray = int((cKDTree(places).query(clear)[0] > settings.on_site).sum())
-    if astray > max(5, 0.15 * len(clear)):
-        warnings.warn(
-            f"{astray} of {len(clear)} clear columns do not stand on the lattice of the others, "
-            "and are left out. Are there two particles or grains? Crop the image to one of them "
-            "with isig[...].",
-            stacklevel=4,
-        )
     calibration = _loaded(weights)[1]["calibration"]
     own = calibration["lattice" if lattice is not None else "alone"]
     confidence = expit(evidence @ np.asarray(own))
     places, confidence = places[keep := confidence > settings.likely], confidence[keep]
+    clear = (peak_local_max(found[0], 4, threshold_abs=0.5)[:, ::-1] + 0.5) * PIXEL
+    # nearer ones may be the light columns of the same particle
+    astray = clear[cKDTree(places).query(clear)[0] > 2.8]
+    if len(astray) >= 15 and find_lattice(astray) is not None:
+        warnings.warn(
+            f"{len(astray)} columns stand on another lattice than the others, and are left out. "
+            "Are there two particles or grains? Crop the image to one of them with isig[...].",
+            stacklevel=4,
+        )
     rows, columns = np.floor(places.T[::-1] / PIXEL).astype(int)
     rows, columns = np.clip(rows, 0, found.shape[1] - 1), np.clip(columns, 0, found.shape[2] - 1)
     atoms = found[1:, rows, columns].argmax(axis=0) + 1

@@ -320,7 +320,7 @@ class ColumnMap(Signal2D):
         curve: Sequence[float] | None,
     ) -> dict[str, np.ndarray]:
         """Atoms of the columns of dark-field images, or their relative thickness."""
-        from hyperspy_stereo.columns.counting import count_by_cross_section
+        from hyperspy_stereo.columns.counting import count_by_cross_section, with_neighbours
         from hyperspy_stereo.columns.lattice import find_lattice
         from hyperspy_stereo.columns.registration import mismatch, placed
         from hyperspy_stereo.columns.scattering import cross_sections
@@ -353,6 +353,10 @@ class ColumnMap(Signal2D):
         if curve is None and measured.max(initial=0) > 0.95 * known[-1]:
             known = cross_sections(crystal, settings, MOST)
         chance = count_by_cross_section(measured, sigma, np.asarray(known, float))
+        noise = sigma / np.gradient(known)[chance.argmax(axis=1)]
+        places = table[["x", "y"]].to_numpy()
+        for rows in table.groupby("frame").indices.values():
+            chance[rows] = with_neighbours(chance[rows], noise[rows], places[rows])
         if (chance.argmax(axis=1) == chance.shape[1] - 1).any():
             warnings.warn(
                 f"some columns scatter as much as {chance.shape[1] - 1} atoms or more, the end of "

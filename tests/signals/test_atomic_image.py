@@ -87,6 +87,16 @@ def test_a_missing_atom_is_named(platinum):
     assert len(platinum[1].vacancies(false_alarms=0.01)) <= 2
 
 
+@pytest.mark.parametrize(("noise", "atoms"), [(0.5, 3), (0.02, 2)])
+def test_neighbours_decide_only_what_noise_leaves_open(noise, atoms):
+    from hyperspy_stereo.columns.counting import with_neighbours
+
+    odds = np.tile([0, 0, 0, 1.0], (9, 1))
+    odds[4] = [0, 0, 0.55, 0.45]
+    places = np.indices((3, 3)).reshape(2, -1).T
+    assert with_neighbours(odds, np.full(9, noise), places)[4].argmax() == atoms
+
+
 def test_strain_and_brightness_have_a_row_for_each_column(platinum):
     _, counted, _ = platinum
     strain = counted.strain()
