@@ -12,8 +12,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from tqdm.auto import tqdm
 
+from hyperspy_stereo.image.tiles import resized
 from hyperspy_stereo.lines.detector_weights import thresholds, weights_name
-from hyperspy_stereo.lines.network_detector import unet_probability
+from hyperspy_stereo.lines.line_width import line_width
+from hyperspy_stereo.lines.network_detector import BEST_WIDTH, SEEN_WELL, unet_probability
 from hyperspy_stereo.training.config import EngineSettings, training_seed
 from hyperspy_stereo.training.detector.config import DataSettings, DetectorConfig, ModelSettings
 from hyperspy_stereo.training.detector.losses import LossWeights
@@ -22,7 +24,7 @@ from hyperspy_stereo.training.engine import Batch, load_state, train
 from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene, write_labelled
 from hyperspy_stereo.training.recipe.painted import painted_scene
-from hyperspy_stereo.training.recipe.scene import Scene
+from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
 from hyperspy_stereo.training.recipe.shards import write_shard
 from hyperspy_stereo.weights.loading import load_weights, save_weights
 
@@ -134,7 +136,7 @@ def adapt(
         painted = [painted_scene(training_seed(5_400_000 + n)) for n in range(PAINTED)]
         for number, seen in enumerate(rounds):
             data = folder / f"data{number}"
-            write_labelled(data / "mine", seen)
+            write_labelled(data / "mine", [_as_seen(scene) for scene in seen])
             write_shard(data / "painted" / "shard_0", painted)
             engine = replace(config.engine, seed=number)
             batches = batches_of(data, config.data, number, inventory(data, config.data))
@@ -164,6 +166,23 @@ def _scene(label: Any) -> Scene:
     edges = label.attached("boundary")
     edges = None if edges is None else edges[[first, last]] > 0.5
     return labelled_pair(images[first], images[last], masks[first], masks[last], boundary=edges)
+
+
+def _as_seen(scene: Scene) -> Scene:
+    """A picture of wide lines at the smaller size at which the detector will look at it."""
+    width = line_width(scene.clean[0], scene.label[0] & LINE)
+    if width is None or width <= SEEN_WELL[1]:
+        return scene
+    factor = BEST_WIDTH / width
+    rows, columns = (round(factor * n) for n in scene.clean.shape[1:])
+
+    def smaller(views: np.ndarray) -> np.ndarray:
+        return np.stack([resized(view.astype(np.float32), (rows, columns)) for view in views])
+
+    (left, right), lines = smaller(scene.clean), smaller(scene.label & LINE > 0) > factor / 2
+    boundary, ignore = (smaller(scene.label & bit > 0) > 0.5 for bit in (BOUNDARY, IGNORE))
+    second = lines[1] if lines[1].any() else None
+    return labelled_pair(left, right, lines[0], second, boundary=boundary, ignore=ignore)
 
 
 def _f1(scene: Scene, weights: str | Path) -> float:

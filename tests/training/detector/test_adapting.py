@@ -52,3 +52,13 @@ def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
     assert "second picture" in repr(alone)
     with pytest.raises(ValueError, match="no labels"):
         adapting.adapt([], tmp_path / "none.safetensors")
+
+
+def test_wide_lines_are_learned_at_the_size_at_which_they_are_detected():
+    image, mask = picture(0)
+    narrow = labelled_pair(image, image, mask)
+    assert adapting._as_seen(narrow) is narrow
+    image, mask = (np.kron(each, np.ones((4, 4))) for each in (image, mask))
+    seen = adapting._as_seen(labelled_pair(image, image, mask))
+    assert seen.clean.shape[1] == pytest.approx(512 * 5 / 12, rel=0.2)
+    assert seen.clean[0][seen.label[0] == 1].mean() < 0.85 * seen.clean[0].mean()
