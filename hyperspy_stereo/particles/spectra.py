@@ -35,12 +35,7 @@ def particle_spectra(
     empty = ~masks.any(axis=(1, 2)) & (across.min(axis=1) <= (x.scale / 2) ** 2)
     empty &= down.min(axis=1) <= (y.scale / 2) ** 2
     masks[empty, down[empty].argmin(axis=1), across[empty].argmin(axis=1)] = True
-    data = spectrum_image.data
-    sums = (
-        (data[None] * masks[..., None]).sum(axis=(1, 2))
-        if spectrum_image._lazy
-        else (np.tensordot(masks.astype(float), data, 2))
-    )
+    sums = np.tensordot(masks.astype(float), spectrum_image.data, 2)
     energy = axes.signal_axes[0].get_axis_dictionary()
     number = {"name": "particle", "size": len(points), "scale": 1, "offset": 0}
     result = spectrum_image.__class__(sums, axes=[number | {"navigate": True}, energy])
