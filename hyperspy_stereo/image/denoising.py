@@ -40,7 +40,7 @@ class DenoisingSettings:
     tile: int = 12
     tested: float = 0.15
     test_every: int = 50
-    # How often they are looked at, each time with other noise.
+    # How often they are looked at, each time with other noise; less often above 256 x 256 px.
     tests: int = 4
 
 
@@ -108,9 +108,10 @@ def denoised(
         for first in range(0, own, together)
     ]
     # several times, as their own noise hides how good an answer is
+    draws = int(np.ceil(SETTINGS.tests * min(256**2 / seen.size, 1)))
     tests = [
         (noisy[group], truth[group])
-        for noisy, truth in (recorrupted() for _ in range(SETTINGS.tests))
+        for noisy, truth in (recorrupted() for _ in range(draws))
         for group in groups[:: len(groups) // 4 + 1]
     ]
 
@@ -122,6 +123,7 @@ def denoised(
     with torch.random.fork_rng(devices=[]):
         torch.manual_seed(0)
         network = ResidualUNet(SETTINGS.widths, 2 * together + 1, together)
+    network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
     for parameter in network.head.parameters():  # the blur is what it begins with
         torch.nn.init.zeros_(parameter)
 
@@ -148,7 +150,7 @@ def denoised(
         return float(np.mean(np.square(found)))
 
     best, state = left(), deepcopy(network.state_dict())
-    optimiser = torch.optim.AdamW(network.parameters(), SETTINGS.rate)
+    optimiser = torch.optim.AdamW(network.parameters(), SETTINGS.rate, foreach=True)
     rates = torch.optim.lr_scheduler.OneCycleLR(optimiser, SETTINGS.rate, total_steps=steps)
     lessons = _lessons(
         recorrupted, groups, seen, learned, width, 0 if known is None else SETTINGS.hidden, rng
