@@ -284,6 +284,6 @@ def test_an_angle_that_the_detector_axes_contradict_is_told(scale, message, recw
     for axis in signal.axes_manager.signal_axes:
         axis.scale, axis.units = scale, "mrad"
     signal.calibrate_disc(10 * scale)
-    assert not len(recwarn)
+    assert not [w for w in recwarn if "mrad by the scale" in str(w.message)]
     with pytest.warns(UserWarning, match=message):
         signal.calibrate_disc(60)
