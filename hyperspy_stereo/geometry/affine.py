@@ -11,12 +11,7 @@ from numpy.typing import ArrayLike
 
 
 def identity_affine() -> np.ndarray:
-    """The map that changes nothing.
-
-    Returns
-    -------
-    numpy.ndarray
-        (2, 3), float64.
+    """The (2, 3) map that changes nothing.
 
     Examples
     --------
@@ -28,22 +23,12 @@ def identity_affine() -> np.ndarray:
 
 
 def as_affine(matrix: ArrayLike | None) -> np.ndarray:
-    """Check an affine map and return it as a (2, 3) float64 array.
-
-    Parameters
-    ----------
-    matrix : array-like of shape (2, 3) or (3, 3), or None
-        None is the identity. Of a (3, 3) matrix the last row must be (0, 0, 1).
-
-    Returns
-    -------
-    numpy.ndarray
-        (2, 3), float64.
+    """Check an affine map, (2, 3) or (3, 3), and return it as (2, 3); None is the identity.
 
     Raises
     ------
     ValueError
-        If the shape is another one, a number is not finite, or the map cannot be inverted.
+        If it has another shape, is not finite or cannot be inverted, or a third row is not 0, 0, 1.
 
     Examples
     --------
@@ -71,19 +56,7 @@ def as_affine(matrix: ArrayLike | None) -> np.ndarray:
 
 
 def apply_affine(matrix: ArrayLike | None, points: ArrayLike) -> np.ndarray:
-    """Map points (x, y).
-
-    Parameters
-    ----------
-    matrix : (2, 3) array or None
-        None is the identity.
-    points : array-like of shape (..., 2)
-        x, y in pixels.
-
-    Returns
-    -------
-    numpy.ndarray
-        (..., 2), float64.
+    """Map points (..., 2), x and y in px, by a (2, 3) matrix; None is the identity.
 
     Raises
     ------
@@ -103,17 +76,7 @@ def apply_affine(matrix: ArrayLike | None, points: ArrayLike) -> np.ndarray:
 
 
 def invert_affine(matrix: ArrayLike) -> np.ndarray:
-    """The map back.
-
-    Parameters
-    ----------
-    matrix : (2, 3) array
-        Must not be singular.
-
-    Returns
-    -------
-    numpy.ndarray
-        (2, 3), float64.
+    """The inverse of a (2, 3) map.
 
     Examples
     --------
@@ -127,17 +90,7 @@ def invert_affine(matrix: ArrayLike) -> np.ndarray:
 
 
 def affine_scale(matrix: ArrayLike) -> float:
-    """How many times as long things become, in the mean over all directions.
-
-    Parameters
-    ----------
-    matrix : (2, 3) array
-        Affine map.
-
-    Returns
-    -------
-    float
-        Square root of the change of area.
+    """Magnification of a (2, 3) map: the square root of the change of area.
 
     Examples
     --------
@@ -148,17 +101,7 @@ def affine_scale(matrix: ArrayLike) -> float:
 
 
 def compose_affine(second: ArrayLike, first: ArrayLike) -> np.ndarray:
-    """The map that applies `first`, then `second`.
-
-    Parameters
-    ----------
-    second, first : (2, 3) arrays
-        Affine maps.
-
-    Returns
-    -------
-    numpy.ndarray
-        (2, 3), float64.
+    """The (2, 3) map that applies `first`, then `second`.
 
     Examples
     --------
@@ -173,24 +116,15 @@ def compose_affine(second: ArrayLike, first: ArrayLike) -> np.ndarray:
 def rotation_affine(
     angle: float, centre: ArrayLike = (0.0, 0.0), centre_out: ArrayLike | None = None
 ) -> np.ndarray:
-    """Turn about a point: R = [[cos, -sin], [sin, cos]] on (x, y), y down.
-
-    A positive angle turns x towards y, which is clockwise as an image is shown.
+    """The (2, 3) map that rotates about a point: R = [[cos, -sin], [sin, cos]] on (x, y), y down.
 
     Parameters
     ----------
     angle : float
-        Degrees.
-    centre : (x, y)
-        The point that is turned about, px.
-    centre_out : (x, y), optional
-        Where `centre` lands; itself by default. Give the centre of the larger grid when an image
-        is rotated onto one.
-
-    Returns
-    -------
-    numpy.ndarray
-        (2, 3), float64.
+        Degrees from x towards y, which is clockwise as an image is shown.
+    centre, centre_out : (x, y)
+        The centre of rotation, px, and where it lands, by default on itself. Give the centre of the
+        larger grid when an image is rotated onto one.
 
     Examples
     --------
@@ -198,7 +132,7 @@ def rotation_affine(
     array([[0., 1.]])
     """
     c, s = np.cos(np.deg2rad(angle)), np.sin(np.deg2rad(angle))
-    turn = np.array([[c, -s], [s, c]])
+    rotation = np.array([[c, -s], [s, c]])
     origin = np.asarray(centre, dtype=np.float64)
     target = origin if centre_out is None else np.asarray(centre_out, dtype=np.float64)
-    return np.column_stack([turn, target - turn @ origin])
+    return np.column_stack([rotation, target - rotation @ origin])

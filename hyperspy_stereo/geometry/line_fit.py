@@ -1,4 +1,4 @@
-"""Straight lines and planes through points whose depth is known worse than their place."""
+"""Straight lines and planes through points whose depth is less certain than their position."""
 
 from __future__ import annotations
 
@@ -75,10 +75,6 @@ def fit_line(
         Number of points with errors of their own; neighbours share theirs where a line was
         smoothed. Default: all.
 
-    Returns
-    -------
-    LineFit
-
     Raises
     ------
     ValueError
@@ -87,7 +83,7 @@ def fit_line(
     Notes
     -----
     Weighted orthogonal regression (P. T. Boggs, J. E. Rogers, Contemporary Mathematics 112 (1990)
-    183): the points' places along the line and the line itself are improved in turn.
+    183): the points' positions along the line and the line itself are improved in turn.
 
     Examples
     --------
@@ -104,14 +100,14 @@ def fit_line(
     if not np.any(along):
         along = np.linalg.svd(xyz - xyz.mean(axis=0))[2][0]
     direction = along / np.linalg.norm(along)
-    centre = _mean(xyz, weights)
+    centre = mean = np.average(xyz, axis=0, weights=weights)
     for _ in range(ROUNDS):
         pull = weights * direction
         t = ((xyz - centre) * pull).sum(axis=1) / (pull * direction).sum(axis=1)
         middle = (weights * t[:, None]).sum(axis=0) / weights.sum(axis=0)
         off = t[:, None] - middle
         slope = (weights * off * xyz).sum(axis=0) / (weights * off**2).sum(axis=0)
-        centre = _mean(xyz, weights) - slope * middle
+        centre = mean - slope * middle
         direction = slope / np.linalg.norm(slope)
     pull = weights * direction
     t = ((xyz - centre) * pull).sum(axis=1) / (pull * direction).sum(axis=1)
@@ -119,9 +115,9 @@ def fit_line(
     chi2 = float((weights * rest**2).sum()) / max(2 * len(xyz) - 4, 1)
     middle = (weights * t[:, None]).sum(axis=0) / weights.sum(axis=0)
     variance = 1 / (weights * (t[:, None] - middle) ** 2).sum(axis=0)
-    return LineFit(
-        direction, _across(np.diag(variance), direction) * max(chi2, 1.0) / share, centre, chi2
-    )
+    across = np.eye(3) - np.outer(direction, direction)  # only this part rotates a unit vector
+    covariance = across @ np.diag(variance) @ across
+    return LineFit(direction, covariance * max(chi2, 1.0) / share, centre, chi2)
 
 
 def fit_plane(
@@ -134,11 +130,7 @@ def fit_plane(
     points : (n, 3) array_like
         x, y, z; 4 or more.
     sigma, lateral, independent
-        As of `fit_line`.
-
-    Returns
-    -------
-    PlaneFit
+        As in `fit_line`.
 
     Raises
     ------
@@ -150,7 +142,7 @@ def fit_plane(
     The deviation of a point along the normal n has the variance n.C.n of its own errors C, which
     depends on n: the weights follow n until both settle. n is the least generalised eigenvector of
     the scatter against the noise (K. Kanatani, IEEE PAMI 16 (1994) 320); that of the scatter alone
-    is drawn aside where the noise is mostly in z.
+    is biased where the noise is mostly in z.
 
     Examples
     --------
@@ -208,13 +200,3 @@ def _share(independent: float | None, count: int) -> float:
     if not independent > 0:
         raise ValueError(f"independent must be above 0 points; got {independent!r}.")
     return min(float(independent) / count, 1.0)
-
-
-def _mean(points: np.ndarray, weights: np.ndarray) -> np.ndarray:
-    return (weights * points).sum(axis=0) / weights.sum(axis=0)
-
-
-def _across(covariance: np.ndarray, direction: np.ndarray) -> np.ndarray:
-    """The part of a covariance that turns a unit vector."""
-    turn = np.eye(3) - np.outer(direction, direction)
-    return turn @ covariance @ turn

@@ -1,14 +1,49 @@
-"""Lines of straight pieces."""
+"""Lines of straight pieces: lengths, directions and resampling."""
 
 from __future__ import annotations
 
 import numpy as np
 from numpy.typing import ArrayLike
+from scipy.ndimage import uniform_filter1d
+
+
+def arc_length(points: np.ndarray) -> np.ndarray:
+    """(n,) length along a line (n, 2) or (n, 3) up to each of its points."""
+    return np.concatenate([[0.0], np.cumsum(np.linalg.norm(np.diff(points, axis=0), axis=1))])
+
+
+def point_lengths(points: np.ndarray, line: np.ndarray) -> np.ndarray:
+    """Length of line that each point stands for: half of the segments on its two sides."""
+    out = np.zeros(len(points))
+    segment = np.linalg.norm(np.diff(points, axis=0), axis=1) * (np.diff(line) == 0)
+    out[:-1] += segment / 2
+    out[1:] += segment / 2
+    return out
+
+
+def tangents(points: np.ndarray) -> np.ndarray:
+    """(n, 2) unit vectors along a line in the image; over 5 points, as masks have steps."""
+    if len(points) < 2:
+        return np.zeros((len(points), 2))
+    step = np.gradient(uniform_filter1d(points[:, :2], 5, axis=0, mode="nearest"), axis=0)
+    return step / np.maximum(np.hypot(*step.T), 1e-12)[:, None]
+
+
+def runs(chosen: np.ndarray, line: np.ndarray) -> list[np.ndarray]:
+    """Split rising point numbers into runs of neighbours on one line."""
+    cuts = (np.diff(chosen) > 1) | (np.diff(line[chosen]) != 0)
+    return np.split(chosen, np.flatnonzero(cuts) + 1)
+
+
+def bridge(start: np.ndarray, end: np.ndarray, step: float) -> np.ndarray:
+    """Points strictly between two, about `step` apart in x and y; all columns are interpolated."""
+    count = max(round(float(np.hypot(*(end - start)[:2])) / step), 1)
+    return start + np.linspace(0, 1, count + 1)[1:-1, None] * (end - start)
 
 
 def evenly(points: ArrayLike, step: float = 4.0) -> np.ndarray:
     """The same polyline with points about every `step`; both ends are kept."""
     points = np.asarray(points, dtype=float)
-    arc = np.concatenate([[0.0], np.cumsum(np.linalg.norm(np.diff(points, axis=0), axis=1))])
-    places = np.linspace(0.0, arc[-1], max(int(np.ceil(arc[-1] / step - 1e-9)), 1) + 1)
-    return np.column_stack([np.interp(places, arc, column) for column in points.T])
+    arc = arc_length(points)
+    at = np.linspace(0.0, arc[-1], max(int(np.ceil(arc[-1] / step - 1e-9)), 1) + 1)
+    return np.column_stack([np.interp(at, arc, column) for column in points.T])

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import ArrayLike
 
-# Spread of views across the direction of their widest spread, relative to it, from which on no
-# direction is the special one.
+# Ratio of the narrowest to the widest spread of views above which no direction stands out.
 ALIKE = 0.7
 
 # A view at right angles to the beam (1571 mrad) shows no parallax that could be used; what lies
@@ -17,17 +16,7 @@ MAX_MRAD = 1500.0
 
 
 def as_incidence(incidence: ArrayLike) -> np.ndarray:
-    """Check incidences and return them as a (V, 2) float64 array.
-
-    Parameters
-    ----------
-    incidence : array-like of shape (V, 2) or (2,)
-        theta_x, theta_y in mrad.
-
-    Returns
-    -------
-    numpy.ndarray
-        (V, 2), mrad.
+    """Check incidences (V, 2) or (2,), theta_x and theta_y in mrad; return them as (V, 2).
 
     Raises
     ------
@@ -66,17 +55,7 @@ def as_incidence(incidence: ArrayLike) -> np.ndarray:
 
 
 def slopes(incidence: ArrayLike) -> np.ndarray:
-    """Slopes tan(theta) of incidences.
-
-    Parameters
-    ----------
-    incidence : array-like of shape (V, 2) or (2,)
-        mrad.
-
-    Returns
-    -------
-    numpy.ndarray
-        (V, 2), displacement in the image per unit of depth (dimensionless).
+    """Slopes tan(theta), (V, 2), of incidences in mrad: displacement per unit of depth.
 
     Examples
     --------
@@ -95,17 +74,7 @@ def sines(incidence: ArrayLike) -> np.ndarray:
 
 
 def incidence_from_slopes(slope: ArrayLike) -> np.ndarray:
-    """Incidences (mrad) of slopes; the inverse of :func:`slopes`.
-
-    Parameters
-    ----------
-    slope : array-like of shape (V, 2) or (2,)
-        tan(theta).
-
-    Returns
-    -------
-    numpy.ndarray
-        (V, 2), mrad.
+    """Incidences (V, 2) in mrad from slopes tan(theta); the inverse of :func:`slopes`.
 
     Examples
     --------
@@ -116,17 +85,7 @@ def incidence_from_slopes(slope: ArrayLike) -> np.ndarray:
 
 
 def incidence_pair(angle: float) -> np.ndarray:
-    """Incidences of a symmetric pair: the left view at +angle/2, the right one at -angle/2.
-
-    Parameters
-    ----------
-    angle : float
-        Stereo angle, degrees, above 0 and below 90.
-
-    Returns
-    -------
-    numpy.ndarray
-        (2, 2), mrad.
+    """Incidences (2, 2) in mrad of views `angle` degrees apart: the left one at +angle/2.
 
     Raises
     ------
@@ -165,17 +124,7 @@ def check_stereo_angle(angle: float) -> float:
 
 
 def stereo_angle(incidence: ArrayLike) -> float:
-    """Stereo angle of a set of views: the largest angle between two of them.
-
-    Parameters
-    ----------
-    incidence : array-like of shape (V, 2)
-        mrad, V >= 2.
-
-    Returns
-    -------
-    float
-        Degrees. For two views ``|theta_0 - theta_1|``.
+    """The largest angle between two views, degrees, of incidences (V, 2) in mrad.
 
     Raises
     ------
@@ -195,21 +144,10 @@ def stereo_angle(incidence: ArrayLike) -> float:
 
 
 def parallax_axis(incidence: ArrayLike) -> np.ndarray:
-    """Direction along which views lie apart.
+    """Unit vector along which incidences (V, 2) spread; its larger component is positive.
 
-    Views are turned so that the Kikuchi line, and the parallax of a pair, run along their rows. A
-    set that spreads about alike in all directions, such as one that fills the disc, does not tell a
-    direction of its own: then it is the rows.
-
-    Parameters
-    ----------
-    incidence : array-like of shape (V, 2)
-        mrad.
-
-    Returns
-    -------
-    numpy.ndarray
-        (2,), of length 1; its larger component is positive.
+    Views are rotated so that the Kikuchi line runs along their rows. A set that spreads about
+    equally in all directions, such as one that fills the disc, therefore gets that of the rows.
 
     Examples
     --------
@@ -226,7 +164,7 @@ def parallax_axis(incidence: ArrayLike) -> np.ndarray:
 
 
 def rotate_incidence(incidence: ArrayLike, angle: float, flip: bool = False) -> np.ndarray:
-    """Incidences in the scan frame from incidences in the detector frame.
+    """Incidences (V, 2) in the scan frame from those in the detector frame.
 
     Parameters
     ----------
@@ -237,11 +175,6 @@ def rotate_incidence(incidence: ArrayLike, angle: float, flip: bool = False) -> 
     flip : bool
         The detector is mirrored: its y is negated before the rotation. A mirrored detector
         mirrors depth, so this must be right. Default False.
-
-    Returns
-    -------
-    numpy.ndarray
-        (V, 2), mrad, scan axes.
 
     Examples
     --------
@@ -269,19 +202,9 @@ def check_geometry(geometry: str) -> str:
 
 
 def disparity_per_depth(angle: float, geometry: str = "tiltless") -> float:
-    """Disparity of a symmetric pair per unit of depth.
+    """Disparity per unit of depth, of a symmetric pair with a stereo angle phi in degrees.
 
-    Parameters
-    ----------
-    angle : float
-        Stereo angle phi, degrees.
-    geometry : {"tiltless", "tilt"}
-        2 tan(phi/2), or 2 sin(phi/2).
-
-    Returns
-    -------
-    float
-        Dimensionless.
+    That is 2 tan(phi/2) for the geometry "tiltless", and 2 sin(phi/2) for "tilt".
 
     Examples
     --------
@@ -295,24 +218,11 @@ def disparity_per_depth(angle: float, geometry: str = "tiltless") -> float:
 def depth_from_disparity(
     disparity: ArrayLike, angle: float, geometry: str = "tiltless"
 ) -> np.ndarray:
-    """Depth of a symmetric pair from its disparity d = x_right - x_left.
+    """Depth along the beam from the disparity d = x_right - x_left, in the same unit.
 
     Zero disparity is depth 0; nothing is recentred. Only differences of depth are measured: a
-    defocus adds a shift that is linear in the incidence, as a depth does.
-
-    Parameters
-    ----------
-    disparity : array-like
-        Any length unit (px, nm).
-    angle : float
-        Stereo angle, degrees.
-    geometry : {"tiltless", "tilt"}
-        See :func:`disparity_per_depth`.
-
-    Returns
-    -------
-    numpy.ndarray
-        Depth in the unit of the disparity, growing along the beam.
+    defocus adds a shift that is linear in the incidence, as a depth does. For `angle` (degrees)
+    and `geometry` see :func:`disparity_per_depth`.
 
     Examples
     --------
@@ -323,21 +233,7 @@ def depth_from_disparity(
 
 
 def disparity_from_depth(depth: ArrayLike, angle: float, geometry: str = "tiltless") -> np.ndarray:
-    """Disparity of a symmetric pair from depth; the inverse of :func:`depth_from_disparity`.
-
-    Parameters
-    ----------
-    depth : array-like
-        Any length unit.
-    angle : float
-        Stereo angle, degrees.
-    geometry : {"tiltless", "tilt"}
-        See :func:`disparity_per_depth`.
-
-    Returns
-    -------
-    numpy.ndarray
-        In the unit of the depth.
+    """Disparity from depth, in the same unit; the inverse of :func:`depth_from_disparity`.
 
     Examples
     --------
@@ -348,21 +244,7 @@ def disparity_from_depth(depth: ArrayLike, angle: float, geometry: str = "tiltle
 
 
 def depth_sigma(sigma: ArrayLike, angle: float, geometry: str = "tiltless") -> np.ndarray:
-    """Standard deviation of the depth from that of the disparity.
-
-    Parameters
-    ----------
-    sigma : array-like
-        1-sigma of the disparity, any length unit, not negative.
-    angle : float
-        Stereo angle, degrees.
-    geometry : {"tiltless", "tilt"}
-        See :func:`disparity_per_depth`.
-
-    Returns
-    -------
-    numpy.ndarray
-        In the unit of `sigma`.
+    """1-sigma of the depth from that of the disparity, as :func:`depth_from_disparity`.
 
     Examples
     --------
@@ -373,23 +255,11 @@ def depth_sigma(sigma: ArrayLike, angle: float, geometry: str = "tiltless") -> n
 
 
 def view_offsets(incidence: ArrayLike, geometry: str = "tiltless") -> np.ndarray:
-    """Offsets b of views: view v shows a feature at r_mid + b_v * d.
+    """Offsets b, (V, 2), of views with incidences in mrad: view v shows a feature at r_mid + b_v d.
 
     d is the disparity of a symmetric pair with the stereo angle of the whole set, so that
     ``b_v = -(slope_v - mean slope) / (2 tan(phi/2))``, with sines in place of tangents for tilted
     views. For a symmetric pair along x these are (-0.5, 0) and (0.5, 0).
-
-    Parameters
-    ----------
-    incidence : array-like of shape (V, 2)
-        mrad, in the frame of the images, V >= 2.
-    geometry : {"tiltless", "tilt"}
-        See :func:`disparity_per_depth`.
-
-    Returns
-    -------
-    numpy.ndarray
-        (V, 2), px of displacement per px of disparity.
 
     Raises
     ------
@@ -412,15 +282,10 @@ def view_offsets(incidence: ArrayLike, geometry: str = "tiltless") -> np.ndarray
     return -(displacement - displacement.mean(axis=0)) / per_depth
 
 
-# Share of a view's displacement that may disagree with its incidence before the two cannot
-# belong together (a rotation of 6 degrees, or a wrong view order, is beyond it).
-MAX_DISAGREEMENT = 0.1
-
-
 def projection_matrices(
     incidence: ArrayLike, geometry: str = "tiltless", centre: ArrayLike = (0.0, 0.0)
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Matrices A and shifts t with r = A @ (x, y, z) + t for each view.
+    """Matrices A, (V, 2, 3), and shifts t, (V, 2), with r = A @ (x, y, z) + t for each view.
 
     Parameters
     ----------
@@ -432,13 +297,6 @@ def projection_matrices(
         r - c = (r0 - c) cos(theta) - z sin(theta), across it nothing changes.
     centre : (x, y)
         A point of the tilt axis, same unit as the points; without effect for "tiltless".
-
-    Returns
-    -------
-    matrices : numpy.ndarray
-        (V, 2, 3).
-    shifts : numpy.ndarray
-        (V, 2), unit of the points.
 
     Examples
     --------
@@ -472,23 +330,9 @@ def project(
     geometry: str = "tiltless",
     centre: ArrayLike = (0.0, 0.0),
 ) -> np.ndarray:
-    """Where points in space appear in views.
+    """Where points (N, 3) appear: (V, N, 2) for incidences (V, 2), or (N, 2) for one (2,).
 
-    Parameters
-    ----------
-    points : array-like of shape (N, 3)
-        x, y, z, one unit.
-    incidence : array-like of shape (2,) or (V, 2)
-        mrad; one view, or several.
-    geometry : {"tiltless", "tilt"}
-        See :func:`projection_matrices`.
-    centre : (x, y)
-        A point of the tilt axis, unit of the points.
-
-    Returns
-    -------
-    numpy.ndarray
-        (N, 2) for one incidence (2,), (V, N, 2) for several.
+    The other arguments are those of :func:`projection_matrices`.
 
     Raises
     ------
@@ -500,7 +344,9 @@ def project(
     >>> project([[10.0, 20.0, 100.0]], (50.0, 0.0)).round(3)
     array([[ 4.996, 20.   ]])
     """
-    xyz = _points_in_space(points)
+    xyz = np.asarray(points, dtype=np.float64)
+    if xyz.ndim != 2 or xyz.shape[1] != 3:
+        raise ValueError(f"Points in space are an (N, 3) array of x, y, z; {xyz.shape} was given.")
     matrices, shifts = projection_matrices(incidence, geometry, centre)
     views = np.einsum("vij,nj->vni", matrices, xyz) + shifts[:, None, :]
     return views[0] if np.ndim(incidence) == 1 else views
@@ -519,22 +365,16 @@ def triangulate(
     ----------
     positions : array-like of shape (V, N, 2)
         x, y in each view; NaN where a view does not show the point.
-    incidence : array-like of shape (V, 2)
-        mrad, V >= 2.
-    geometry : {"tiltless", "tilt"}
-        See :func:`projection_matrices`.
-    centre : (x, y)
-        A point of the tilt axis, unit of the positions.
+    incidence, geometry, centre
+        As in :func:`projection_matrices`; V >= 2.
     sigma : float or array-like of shape (V,)
         1-sigma of a position along each axis, unit of the positions. Default 1: the result is
         then the error per unit of position error.
 
     Returns
     -------
-    points : numpy.ndarray
-        (N, 3); NaN where fewer than two views show the point.
-    sigma : numpy.ndarray
-        (N, 3), 1-sigma of x, y, z.
+    points, sigma : (N, 3) ndarray
+        x, y, z and their 1-sigma; NaN where fewer than two views show the point.
 
     Raises
     ------
@@ -603,14 +443,10 @@ def lift(
         px, scale of the pair.
     offsets : array-like of shape (V, 2)
         b, px per px of disparity; (-0.5, 0) and (0.5, 0) for a pair.
-    incidence : array-like of shape (V, 2)
-        mrad, in the frame of the image.
-    geometry : {"tiltless", "tilt"}
-        See :func:`projection_matrices`.
-    centre : (x, y)
-        A point of the tilt axis, px.
+    incidence, geometry, centre
+        As in :func:`projection_matrices`.
     view : int
-        The view that `points` belong to. Default 0.
+        The view that `points` belong to.
 
     Returns
     -------
@@ -643,9 +479,25 @@ def lift(
     if not 0 <= view < len(theta):
         raise ValueError(f"There is no view {view} among {len(theta)} views.")
     matrices, _ = projection_matrices(theta, geometry, centre)
-    depth_per_disparity = _depth_per_disparity(matrices, b)
+    displacement = (b - b.mean(axis=0)).ravel()
+    step = _pseudo_inverse(matrices, np.ones(len(matrices))) @ displacement
+    explained = matrices.reshape(-1, 3) @ step
+    size = np.linalg.norm(displacement)
+    # A rotation of 6 degrees, or a wrong order of the views, leaves more than a tenth unexplained.
+    if size == 0 or np.linalg.norm(explained - displacement) > 0.1 * size:
+        raise ValueError(
+            "The offsets of the views do not follow from their incidences: parallax must run along "
+            "the incidences' difference. Take offsets = geometry.view_offsets(incidence), "
+            "with the incidences in the frame of the (rectified) images."
+        )
+    if step[2] <= 0:
+        raise ValueError(
+            "The views are in reversed order: the left view (view 0) is the one with the larger "
+            "incidence along the parallax axis. Exchange the incidences or the images; depth "
+            "would be mirrored."
+        )
     seen = xy[None] + (b - b[view])[:, None, :] * d[None, :, None]
-    return triangulate(seen, theta, geometry, centre)[0], depth_per_disparity
+    return triangulate(seen, theta, geometry, centre)[0], float(step[2])
 
 
 def as_offsets(offsets: ArrayLike | None, views: int) -> np.ndarray:
@@ -663,28 +515,6 @@ def as_offsets(offsets: ArrayLike | None, views: int) -> np.ndarray:
     return b
 
 
-def _depth_per_disparity(matrices: np.ndarray, offsets: np.ndarray) -> float:
-    """dz/dd of a set of views, after checking that the two descriptions agree."""
-    displacement = (offsets - offsets.mean(axis=0)).ravel()
-    inverse = _pseudo_inverse(matrices, np.ones(len(matrices)))
-    step = inverse @ displacement
-    explained = matrices.reshape(-1, 3) @ step
-    size = np.linalg.norm(displacement)
-    if size == 0 or np.linalg.norm(explained - displacement) > MAX_DISAGREEMENT * size:
-        raise ValueError(
-            "The offsets of the views do not follow from their incidences: parallax must run along "
-            "the incidences' difference. Take offsets = geometry.view_offsets(incidence), "
-            "with the incidences in the frame of the (rectified) images."
-        )
-    if step[2] <= 0:
-        raise ValueError(
-            "The views are in reversed order: the left view (view 0) is the one with the larger "
-            "incidence along the parallax axis. Exchange the incidences or the images; depth "
-            "would be mirrored."
-        )
-    return float(step[2])
-
-
 def _pseudo_inverse(matrices: np.ndarray, sigma: np.ndarray) -> np.ndarray:
     """(3, 2V) weighted inverse of stacked projections; refuses views without parallax."""
     weight = np.repeat(1.0 / sigma, 2)
@@ -694,13 +524,6 @@ def _pseudo_inverse(matrices: np.ndarray, sigma: np.ndarray) -> np.ndarray:
             "The views look from the same direction (stereo angle 0): depth cannot be found."
         )
     return np.linalg.pinv(stacked * weight[:, None]) * weight[None, :]
-
-
-def _points_in_space(points: ArrayLike) -> np.ndarray:
-    xyz = np.asarray(points, dtype=np.float64)
-    if xyz.ndim != 2 or xyz.shape[1] != 3:
-        raise ValueError(f"Points in space are an (N, 3) array of x, y, z; {xyz.shape} was given.")
-    return xyz
 
 
 @dataclass(frozen=True, eq=False)

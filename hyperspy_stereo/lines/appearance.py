@@ -188,7 +188,7 @@ NAME = "descriptor"  # of the shipped weights
 # Kernel and dilation (rows, columns) of the layers: together they see 11 rows and 17 columns.
 _LAYERS = (((3, 5), (1, 1)), ((3, 3), (1, 2)), ((3, 3), (2, 2)), ((3, 3), (1, 2)))
 _PAD = (5, 8)
-_GROUND = 12.0  # px, sigma of the surroundings that a picture is normalised by
+_SURROUNDINGS = 12.0  # px, sigma of the surroundings that a picture is normalised by
 _CLIP = 4.0
 _TILE = 128  # rows at once: what a layer gives of them stays in the cache
 
@@ -201,9 +201,9 @@ def descriptor_input(image: np.ndarray) -> np.ndarray:
     if spread <= 1e-12:
         return np.zeros_like(image)
     image = image / np.float32(spread)
-    mean = gaussian(image, _GROUND, 2.5)
+    mean = gaussian(image, _SURROUNDINGS, 2.5)
     away = image - mean
-    variance = gaussian(away * away, _GROUND, 2.5)
+    variance = gaussian(away * away, _SURROUNDINGS, 2.5)
     floor = 0.25 * float(np.sqrt(variance.mean()))
     return np.clip(away / np.maximum(np.sqrt(variance), max(floor, 1e-6)), -_CLIP, _CLIP)
 
@@ -213,8 +213,8 @@ def descriptor_network(
 ) -> torch.nn.Sequential:
     """Build the network, with random weights: (N, 1, H, W) to (N, C, H, W).
 
-    Four convolutions that see 11 rows and 17 columns; the view's rim is repeated outwards. What
-    comes out is to be divided by its length.
+    Four convolutions that see 11 rows and 17 columns; the view's rim is repeated outwards. Its
+    output is not normalised.
 
     Parameters
     ----------
@@ -222,10 +222,6 @@ def descriptor_network(
         Channels of the three hidden layers.
     channels : int, default 24
         Length of a descriptor.
-
-    Returns
-    -------
-    torch.nn.Sequential
 
     Raises
     ------
@@ -253,14 +249,9 @@ def descriptor_network(
     return nn.Sequential(*layers)
 
 
-def _load(weights: str | Path) -> torch.nn.Module:
-    """The network of a file; read once in a process, and again if the file changes."""
-    path = file_of(weights, "descriptor")
-    return _built(path, stamp_of(path))
-
-
 @lru_cache(maxsize=4)
 def _built(path: Path, stamp: tuple[int, ...]) -> torch.nn.Module:
+    """The network of a file; read once in a process, and again if the file changes."""
     state, info = load_weights(path, "descriptor")
     return _with_state(state, info.get("architecture", {}))
 
@@ -301,8 +292,7 @@ def describe(
     weights : str, Path or mapping, optional
         Name or path of weights, or a state dict of tensors. Default: those of the package.
     along_rows : bool, default True
-        Order in memory: fit for `cosines.cosine_volume` with shifts along the rows, or with any
-        others.
+        Order in memory: suited to shifts along the rows, or to any others.
 
     Returns
     -------
@@ -321,6 +311,8 @@ def describe(
     >>> describe(np.eye(32), state).shape
     (24, 32, 32)
     """
+    import torch
+
     image = np.asarray(image, np.float32)
     if image.ndim != 2:
         raise ValueError(
@@ -334,17 +326,15 @@ def describe(
                 "`python -m hyperspy_stereo.training matcher` and give their path, or match with "
                 'MatchSettings(descriptor="correlation").'
             )
-    model = _with_state(weights, {}) if isinstance(weights, Mapping) else _load(weights)
-    return _described(model, descriptor_input(image), along_rows)
-
-
-def _described(model: torch.nn.Module, prepared: np.ndarray, along_rows: bool) -> np.ndarray:
-    """Unit vectors (C, H, W) of a whole view, tile by tile."""
-    import torch
+    if isinstance(weights, Mapping):
+        model = _with_state(weights, {})
+    else:
+        path = file_of(weights, "descriptor")
+        model = _built(path, stamp_of(path))
 
     *_, bias = model.parameters()  # of the last layer, one number for each channel
-    height, width = prepared.shape
-    padded = np.pad(prepared, ((_PAD[0], _PAD[0]), (0, 0)), mode="edge")
+    height, width = image.shape
+    padded = np.pad(descriptor_input(image), ((_PAD[0], _PAD[0]), (0, 0)), mode="edge")
     order = (len(bias), width) if along_rows else (width, len(bias))
     out = np.empty((height, *order), np.float32)
     with torch.inference_mode():
@@ -387,7 +377,7 @@ class Described:
     # (H, W) float32: As those of `Appearance`.
     flat: np.ndarray
     smooth: np.ndarray
-    # (C, H, W) float32: From `descriptor.describe`.
+    # (C, H, W) float32: From `describe`.
     vectors: np.ndarray
 
 

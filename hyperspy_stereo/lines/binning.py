@@ -1,9 +1,4 @@
-"""Views whose lines are many px wide: they are matched with several pixels joined to one.
-
-Costs, windows and descriptors of the matcher, and the strips of the fit, were made for lines 2 to
-8 px wide. Wider ones tell no more in small pixels: they match worse there, and take many times the
-memory and time.
-"""
+"""Binning of views whose lines are many pixels wide."""
 
 from __future__ import annotations
 
@@ -15,14 +10,15 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.line_width import line_width
-from hyperspy_stereo.lines.matches import CurveMatch, MatchStatus, is_ring
+from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus, is_ring
 
-# px of width that lines keep: below 8 px, pixels stay as they are.
+# px of width that lines keep. The matcher and the fit were made for lines 2 to 8 px wide: wider
+# ones hold no more information, match worse, and take many times the memory and time.
 LEAST = 4.0
 
 
-def joined_pixels(image: np.ndarray, mask: np.ndarray) -> int:
-    """How many pixels a side to join to one before lines are matched."""
+def binning_factor(image: np.ndarray, mask: np.ndarray) -> int:
+    """Binning factor for a view, from the width of the lines in its mask."""
     width = line_width(image, mask)
     smallest = min(np.shape(image)) // 64  # views must stay views
     return 1 if width is None else int(np.clip(width / LEAST, 1, max(smallest, 1)))
@@ -39,14 +35,14 @@ def measured_mean(squares: np.ndarray, axis: tuple[int, ...]) -> np.ndarray:
 
 
 def binned(
-    views: np.ndarray, size: int, join: Callable[..., np.ndarray] = measured_mean
+    views: np.ndarray, size: int, reduce: Callable[..., np.ndarray] = measured_mean
 ) -> np.ndarray:
-    """Views with squares of pixels joined to one; what is left over at the end is cut off."""
+    """Views (V, H, W) binned by a factor; incomplete bins at the end are cut off."""
     if size == 1:
         return views
     height, width = (n // size for n in views.shape[1:])
     cut = views[:, : height * size, : width * size]
-    return join(cut.reshape(len(views), height, size, width, size), axis=(2, 4))
+    return reduce(cut.reshape(len(views), height, size, width, size), axis=(2, 4))
 
 
 def spread_out(maps: np.ndarray, size: int, shape: tuple[int, int]) -> np.ndarray:
@@ -58,17 +54,17 @@ def spread_out(maps: np.ndarray, size: int, shape: tuple[int, int]) -> np.ndarra
     return np.pad(full, rest, constant_values=np.nan)
 
 
-def binned_places(places: ArrayLike, size: float) -> np.ndarray:
-    """Where places x, y in px lie in binned views."""
-    return (np.asarray(places) + 0.5) / size - 0.5
+def binned_positions(xy: ArrayLike, size: float) -> np.ndarray:
+    """Positions x, y in px of the full views, in px of the binned ones."""
+    return (np.asarray(xy) + 0.5) / size - 0.5
 
 
-def full_places(places: ArrayLike, size: float) -> np.ndarray:
-    """Where places x, y of binned views lie in the full ones, px."""
-    return (np.asarray(places) + 0.5) * size - 0.5
+def full_positions(xy: ArrayLike, size: float) -> np.ndarray:
+    """The inverse of `binned_positions`."""
+    return (np.asarray(xy) + 0.5) * size - 0.5
 
 
-def unbinned(match: CurveMatch, size: int) -> CurveMatch:
+def unbinned(match: MatchedLines, size: int) -> MatchedLines:
     """A match of binned views in the pixels of the full ones, with points about 1 px apart."""
     if size == 1 or len(match.line) == 0:
         return match
@@ -81,7 +77,7 @@ def unbinned(match: CurveMatch, size: int) -> CurveMatch:
     first, second = match.status[before], match.status[after]
     return replace(
         match,
-        points=full_places(at(match.points), size),
+        points=full_positions(at(match.points), size),
         disparity=size * at(match.disparity),
         sigma=size * at(match.sigma),
         confidence=at(match.confidence),

@@ -106,60 +106,40 @@ def through_lines(
         num_peaks=LIMITS.most,
     )
     rows, columns = np.nonzero(centre)
+    xy = np.column_stack([columns, rows]).astype(float)
     for tilt, offset in zip(tilts, offsets, strict=True):
-        fitted = _fitted(rows, columns, tilt, offset)
-        if fitted is None:
-            continue
-        on, along = fitted
-        chord = _chord(called.shape, rows[on], columns[on])
-        if chord is None or chord[1] - chord[0] < LIMITS.shortest * shorter:
-            continue
-        if boundary[rows[on], columns[on]].mean() >= LIMITS.doubt and _covers(along, chord):
+        on = _on_chord(xy, tilt, offset, called.shape)
+        if on is not None and boundary[rows[on], columns[on]].mean() >= LIMITS.doubt:
             result[rows[on], columns[on]] = True
     if not result.any():
         return result
     return called & (ndi.distance_transform_edt(~result) <= LIMITS.widen)
 
 
-def _fitted(rows, columns, tilt: float, offset: float):
-    """Pixels on the best straight line near a peak, and where they lie along it; None if few."""
-    on = np.abs(columns * np.cos(tilt) + rows * np.sin(tilt) - offset) <= 2 * LIMITS.near
+def _on_chord(
+    xy: np.ndarray, tilt: float, offset: float, shape: tuple[int, ...]
+) -> np.ndarray | None:
+    """Pixels on the line near a Hough peak; None unless they cover its chord of the view."""
+    on = np.abs(xy @ (np.cos(tilt), np.sin(tilt)) - offset) <= 2 * LIMITS.near
     for _ in range(3):
         if on.sum() < 10:
             return None
-        points = np.column_stack([columns[on], rows[on]]).astype(float)
-        middle = points.mean(axis=0)
-        direction = np.linalg.svd(points - middle, full_matrices=False)[2][0]
-        away = np.column_stack([columns, rows]) - middle
-        on = np.abs(away @ np.array([-direction[1], direction[0]])) <= LIMITS.near
-    return on, away[on] @ direction
-
-
-def _chord(shape: tuple[int, int], rows, columns) -> tuple[float, float] | None:
-    """Where the straight line through pixels enters and leaves the view, along itself."""
-    points = np.column_stack([columns, rows]).astype(float)
-    if len(points) < 10:
-        return None
-    middle = points.mean(axis=0)
-    direction = np.linalg.svd(points - middle, full_matrices=False)[2][0]
+        middle = xy[on].mean(axis=0)
+        direction = np.linalg.svd(xy[on] - middle, full_matrices=False)[2][0]
+        on = np.abs((xy - middle) @ (-direction[1], direction[0])) <= LIMITS.near
+    # Where the line enters and leaves the view, along itself.
     low, high = -np.inf, np.inf
     for at, step, size in zip(middle, direction, shape[::-1], strict=True):
         if abs(step) > 1e-9:
-            ends = sorted(((0 - at) / step, (size - 1 - at) / step))
+            ends = sorted((-at / step, (size - 1 - at) / step))
             low, high = max(low, ends[0]), min(high, ends[1])
-    return low, high
-
-
-def _covers(along: np.ndarray, chord: tuple[float, float]) -> bool:
-    """Whether pixels cover a chord well enough, without a long gap."""
-    length = chord[1] - chord[0]
-    bins = np.zeros(int(np.ceil(length)) + 1, bool)
-    place = np.rint(along - chord[0]).astype(int)
-    bins[place[(place >= 0) & (place < len(bins))]] = True
+    if on.sum() < 10 or high - low < LIMITS.shortest * min(shape):
+        return None
+    bins = np.isin(np.arange(np.ceil(high - low) + 1), np.rint((xy[on] - middle) @ direction - low))
     filled = ndi.binary_closing(np.pad(bins, 4, mode="edge"), np.ones(5))[4:-4]
-    gaps, number = ndi.label(~filled)
-    longest = np.bincount(gaps[gaps > 0]).max() if number else 0
-    return bool(filled.mean() >= LIMITS.covered and longest <= LIMITS.longest_gap * length)
+    longest_gap = np.bincount(ndi.label(~filled)[0])[1:].max(initial=0)
+    covered = filled.mean() >= LIMITS.covered and longest_gap <= LIMITS.longest_gap * (high - low)
+    return on if covered else None
 
 
 PARALLEL = np.radians(20)  # lines within a boundary and along it are taken for the boundary
@@ -212,7 +192,7 @@ def boundary_map(
     thin_line, step = _responses(small, LIMITS.thin, length)
     thick_line, _ = _responses(small, LIMITS.thick, length)
     # a line has a step on each flank, half as strong as the line itself
-    beside = ndi.maximum_filter(thin_line.score, 7)
+    nearby_line = ndi.maximum_filter(thin_line.score, 7)
     coarse_width = width[factor // 2 :: factor, factor // 2 :: factor]
     coarse_width = ndi.median_filter(coarse_width[: small.shape[0], : small.shape[1]], 3)
     pad = [(0, m - n) for m, n in zip(small.shape, coarse_width.shape, strict=True)]
@@ -225,8 +205,8 @@ def boundary_map(
     reach = np.zeros(small.shape, np.float32)
     angle = np.zeros(small.shape, np.float32)
     found = (
-        (step, step.score > 1.2 * beside, 2.5),
-        (thick_line, thick & (thick_line.score > 1.2 * beside), 1.5 * LIMITS.thick),
+        (step, step.score > 1.2 * nearby_line, 2.5),
+        (thick_line, thick & (thick_line.score > 1.2 * nearby_line), 1.5 * LIMITS.thick),
         (thin_line, band, 3.0),
     )
     for response, allowed, half_width in found:

@@ -13,7 +13,8 @@ from numpy.typing import ArrayLike
 from scipy.ndimage import binary_dilation, map_coordinates, uniform_filter1d
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.geometry.views import ViewGeometry, as_offsets, parallax_axis
+from hyperspy_stereo.geometry.polyline import point_lengths, runs, tangents
+from hyperspy_stereo.geometry.views import ViewGeometry, as_offsets
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus, is_ring
 
 if TYPE_CHECKING:
@@ -22,18 +23,6 @@ if TYPE_CHECKING:
 # Why a point is not in a line; index 0 is for points that are.
 REASONS = ("kept", "unmatched", "out of view", "low confidence", "too short", "gap")
 KEPT, NO_COUNTERPART, OUTSIDE, DOUBTFUL, SHORT, GAP = range(len(REASONS))
-
-
-def point_lengths(points: ArrayLike, line: ArrayLike) -> np.ndarray:
-    """Length of line that each point stands for: half of the segments on its two sides."""
-    xyz, label = np.asarray(points, dtype=np.float64), np.asarray(line)
-    out = np.zeros(len(xyz))
-    if len(xyz) < 2:
-        return out
-    segment = np.linalg.norm(np.diff(xyz, axis=0), axis=1) * (label[1:] == label[:-1])
-    out[:-1] += segment / 2
-    out[1:] += segment / 2
-    return out
 
 
 def network_from_matches(
@@ -170,10 +159,10 @@ class Agreement:
 
     near: float = 2.5  # px between two images of one line
     alike: float = 1.0  # px of disparity between their matches
-    turned: float = 25.0  # degrees between them
-    # Times these limits: images of one line, which move with the excitation error, lie no farther
-    # from each other. Else a line would count twice in a density.
-    beside: float = 1.6
+    angle: float = 25.0  # degrees between them
+    # Multiple of these limits within which a second line is a duplicate: the image of a line moves
+    # with the excitation error, and would count twice in a density.
+    duplicate: float = 1.6
     least_share: float = 0.2  # of the other pairs, that must agree with a point
     # Share of all views that must show a line there: fringes and edges look like one in some rows.
     seen: float = 0.5
@@ -243,32 +232,30 @@ def join_networks(
     points = np.concatenate([network.points for network in found]) / size
     starts = np.cumsum([0, *(network.n_lines for network in found)])
     line = np.concatenate([n.line_index + s for n, s in zip(found, starts, strict=False)])
-    runs = np.split(np.arange(len(line)), np.flatnonzero(np.diff(line)) + 1)
+    lines = runs(np.arange(len(line)), line)
     pair = np.repeat(np.arange(len(found)), [len(network.points) for network in found])
 
     def averaged(values: np.ndarray) -> np.ndarray:
         return np.concatenate(
-            [uniform_filter1d(values[own], limits.stretch, mode="nearest") for own in runs]
+            [uniform_filter1d(values[own], limits.stretch, mode="nearest") for own in lines]
         )
 
-    # Places and directions on one scale: within 1 of each other, two points are of one line. The
+    # Positions and directions on one scale: within 1 of each other, two points are of one line. The
     # double angle is the same for both directions of a line.
-    step = np.zeros((len(points), 2))
-    for own in runs:
-        if len(own) > 1:
-            smooth = uniform_filter1d(points[own, :2], 5, axis=0, mode="nearest")
-            step[own] = np.gradient(smooth, axis=0)
+    step = np.concatenate([tangents(points[own]) for own in lines])
     twice = 2 * np.arctan2(step[:, 1], step[:, 0])
     direction = np.column_stack([np.cos(twice), np.sin(twice)])
-    direction /= 2 * np.sin(np.deg2rad(limits.turned))
-    place = np.column_stack([points[:, :2] / limits.near, direction])
+    direction /= 2 * np.sin(np.deg2rad(limits.angle))
+    pose = np.column_stack([points[:, :2] / limits.near, direction])
 
     # How many other pairs agree with each point, and the mean depth of those and its own.
-    spot = np.column_stack([place, points[:, 2] * seen.disparity_per_depth / limits.alike])
+    pose_and_depth = np.column_stack([pose, points[:, 2] * seen.disparity_per_depth / limits.alike])
     votes, depth = np.zeros(len(points)), points[:, 2].copy()
     for number in range(pair[-1] + 1):
         theirs, others = np.flatnonzero(pair == number), np.flatnonzero(pair != number)
-        far, twin = cKDTree(spot[theirs]).query(spot[others], p=np.inf, distance_upper_bound=1.0)
+        far, twin = cKDTree(pose_and_depth[theirs]).query(
+            pose_and_depth[others], p=np.inf, distance_upper_bound=1.0
+        )
         agrees = np.isfinite(far)
         votes[others[agrees]] += 1
         depth[others[agrees]] += points[theirs[twin[agrees]], 2]
@@ -286,8 +273,8 @@ def join_networks(
     shortest = 10.0 if min_length is None else min_length / size
     agreed = votes >= limits.least_share * (len(networks) - 1)
     agreed &= averaged(shown) >= limits.seen
-    kept, covered = _best_first(agreed, votes, points, line, place, shortest)
-    left, _ = _best_first(~covered, votes + 1, points, line, place, shortest)
+    kept, covered = _best_first(agreed, votes, points, line, pose, shortest)
+    left, _ = _best_first(~covered, votes + 1, points, line, pose, shortest)
     points[:, 2] += change
 
     def tally(parts: list[np.ndarray]) -> tuple[int, float]:
@@ -305,16 +292,14 @@ def join_networks(
 
 
 def _best_first(
-    free: np.ndarray, votes: np.ndarray, points, line, place, shortest: float
+    free: np.ndarray, votes: np.ndarray, points, line, pose, shortest: float
 ) -> tuple[list[np.ndarray], np.ndarray]:
     """Pieces of lines in the order of their votes, none next to another; and points they cover."""
     free, covered = free.copy(), np.zeros(len(free), bool)
-    tree, along = cKDTree(place), point_lengths(points[:, :2], line)
+    tree, along = cKDTree(pose), point_lengths(points[:, :2], line)
 
     def pieces(own: np.ndarray) -> list[tuple[float, int, np.ndarray]]:
-        own = own[free[own]]
-        cuts = np.flatnonzero((np.diff(own) > 1) | (np.diff(line[own]) != 0)) + 1
-        long = [part for part in np.split(own, cuts) if along[part].sum() >= shortest]
+        long = [part for part in runs(own[free[own]], line) if along[part].sum() >= shortest]
         return [(-votes[part].sum(), part[0], part) for part in long if len(part) > 1]
 
     queue, kept = pieces(np.arange(len(free))), []
@@ -326,37 +311,7 @@ def _best_first(
                 heapq.heappush(queue, rest)
             continue
         kept.append(part)
-        near = tree.query_ball_point(place[part], AGREEMENT.beside, p=np.inf)
+        near = tree.query_ball_point(pose[part], AGREEMENT.duplicate, p=np.inf)
         covering = np.concatenate(near).astype(int)
         free[covering], covered[covering] = False, True
     return kept, covered
-
-
-def with_tilt_errors(
-    network: DislocationNetwork, across: float = 0.0, along: float = 0.0
-) -> DislocationNetwork:
-    """Add to sigma what grows evenly with the tilt in all views, and so looks like depth.
-
-    `across` and `along` are px by which registration left the views displaced.
-    """
-    if network.geometry != "tilt" or len(network.incidence) < 3 or network.n_lines == 0:
-        return network
-    axis = parallax_axis(network.incidence)
-    # Cotangent of the angle between line and parallax; over 5 points, as masks have steps.
-    slant = []
-    for line in network.lines:
-        if len(line) < 2:
-            slant.append(np.zeros(len(line)))
-            continue
-        way = np.gradient(uniform_filter1d(line[:, :2], 5, axis=0, mode="nearest"), axis=0)
-        parallel, crossing = np.abs(way @ axis), np.abs(way @ (-axis[1], axis[0]))
-        # Beyond 3 the match itself tells the error.
-        slant.append(np.minimum(parallel / np.maximum(crossing, 1e-9), 3.0))
-    per_depth = network.view_geometry.disparity_per_depth
-    # A line's image lies next to its core and moves along with the tilt: 3 px of depth in
-    # simulated series of 3 to 9 tilts over 12 to 32 degrees.
-    shared = [np.hypot(3.0, error / per_depth) * network.pixel_size for error in (along, across)]
-    steep = shared[1] * np.concatenate(slant)
-    new = network.replaced(sigma=np.sqrt(network.sigma**2 + shared[0] ** 2 + steep**2))
-    new.fit = network.fit
-    return new

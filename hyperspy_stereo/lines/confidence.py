@@ -11,43 +11,38 @@ from itertools import pairwise
 
 import numpy as np
 from scipy import ndimage as ndi
-from scipy.ndimage import uniform_filter1d
+from scipy.special import expit, logit
 
 from hyperspy_stereo.lines.disparity import SEARCH
-from hyperspy_stereo.lines.matches import CurveMatch, MatchStatus
+from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.tracing import Chains
 
 
 @dataclass(frozen=True)
-class ExistenceLimits:
-    """When matches are called chance."""
+class ConfidenceLimits:
+    """Limits of confidence and sigma; the last four say when two views match by chance."""
 
-    far: float = 3.0
-    most_gap: float = 40.0
-    sigma_range: tuple[float, ...] = (0.03, 3.0)
+    far: float = 3.0  # px of disparity beyond which another label is a rival
+    most_gap: float = 40.0  # cost by which a rival can be worse, at most
+    sigma_range: tuple[float, ...] = (0.03, 3.0)  # px
     # px a side: the greatest probability around a point counts, as lines are placed to about a px.
-    beside: int = 5
-    # No view is surer than this.
-    least: float = 0.01
-    # Points of a view's lines, about as many px, below which nothing can be said.
-    fewest: int = 100
-    # Share of the lines of a view that find a counterpart: of dense tangles in noise 0.62 and more,
-    # of
-    # different areas mostly less than 0.45.
+    window: int = 5
+    least: float = 0.01  # probability of being wrong that every view keeps
+    fewest: int = 100  # points of a view's lines, below which nothing can be said
+    # Share of a view's lines with a counterpart: 0.62 and more in dense, noisy tangles; mostly
+    # below 0.45 if the views show different areas.
     least_chance: float = 0.55
-    # Of the range of disparities that is searched.
-    widest: float = 0.5
-    # Share from which on lines are believed whatever their disparities.
-    nearly_all: float = 0.95
+    widest: float = 0.5  # share of the searched range that true disparities span
+    nearly_all: float = 0.95  # share of matched lines above which any disparities are believed
 
 
-LIMITS = ExistenceLimits()
+LIMITS = ConfidenceLimits()
 
 
 #: File of the constants for learned descriptors.
 LEARNED = "calibration_learned.json"
 
-#: Columns of `match_features`.
+#: What confidence and sigma are calibrated from, in the order of the calibration files.
 FEATURES = (
     "gap",
     "gap_along",
@@ -74,7 +69,7 @@ def mean_along(chains: Chains, value: np.ndarray, size: int = 21) -> np.ndarray:
     """Running mean along each line over ``size`` points."""
     out = np.empty(len(value))
     for a, b in pairwise(chains.bounds):
-        out[a:b] = uniform_filter1d(np.asarray(value[a:b], float), size, mode="nearest")
+        out[a:b] = ndi.uniform_filter1d(np.asarray(value[a:b], float), size, mode="nearest")
     return out
 
 
@@ -82,51 +77,6 @@ def second_best(marginals: np.ndarray, choice: np.ndarray, step: float) -> np.nd
     """Cost of the best label more than 3 px away from the chosen one, at most 40."""
     away = np.abs(np.arange(marginals.shape[1]) - choice[:, None]) * step > LIMITS.far
     return np.minimum(np.where(away, marginals, LIMITS.most_gap).min(1), LIMITS.most_gap)
-
-
-def match_features(
-    chains: Chains,
-    gap: np.ndarray,
-    back: np.ndarray,
-    hits: np.ndarray,
-    sine: np.ndarray,
-    unary: np.ndarray,
-    choice: np.ndarray,
-    correlation: np.ndarray,
-    partner_gap: np.ndarray,
-    residual: np.ndarray,
-    weight: np.ndarray,
-    outside: np.ndarray,
-    images: bool,
-) -> np.ndarray:
-    """How each match came about, as numbers of order one."""
-    rows = np.arange(len(chains))
-    cost = unary[rows, choice]
-    rivals = (unary < cost[:, None] + 0.7).mean(1)
-    back = np.minimum(np.nan_to_num(back, posinf=8.0), 8.0)
-    size = np.diff(chains.bounds)[chains.line]
-    edge = (choice < 2) | (choice > unary.shape[1] - 3)
-    columns = (
-        np.log1p(gap),
-        mean_along(chains, np.log1p(gap)),
-        np.log1p(back),
-        mean_along(chains, np.log1p(back)),
-        hits,
-        sine,
-        mean_along(chains, cost, 9),
-        rivals,
-        mean_along(chains, correlation, 9),
-        np.log1p(partner_gap),
-        np.log1p(np.abs(residual)),
-        mean_along(chains, np.log(weight + 0.01), 9),
-        np.log(size),
-        chains.real,
-        outside,
-        np.full(len(rows), np.log(unary.shape[1])),
-        np.full(len(rows), float(images)),
-        edge,
-    )
-    return np.column_stack([np.asarray(c, float) for c in columns])
 
 
 @cache
@@ -166,43 +116,39 @@ def confidence_and_sigma(
 
 
 def with_existence(
-    matches: Sequence[CurveMatch],
+    matches: Sequence[MatchedLines],
     probability: np.ndarray,
     offsets: np.ndarray,
     threshold: float = 0.5,
-) -> list[CurveMatch]:
+) -> list[MatchedLines]:
     """Confidence that a match is right, times the probability that there is a line."""
-    near = np.stack([ndi.maximum_filter(view, LIMITS.beside) for view in probability])
+    near = np.stack([ndi.maximum_filter(view, LIMITS.window) for view in probability])
     counted_twice = (len(near) - 1) * float(_log_odds(threshold))
-    return [_believed(match, near, offsets, -counted_twice) for match in matches]
+    out = []
+    for match in matches:
+        use, confidence = match.matched, match.confidence.copy()
+        number = np.unique(match.line[use], return_inverse=True)[1]
+        odds = np.full(number.max(initial=-1) + 1, -counted_twice)
+        for view, offset in zip(near, offsets - offsets[match.view], strict=True):
+            at = match.points[use] + match.disparity[use, None] * offset
+            values = ndi.map_coordinates(view, at.T[::-1], order=0, mode="nearest")
+            odds += _log_odds(np.bincount(number, values) / np.bincount(number))
+        confidence[use] *= expit(odds)[number]
+        out.append(replace(match, confidence=confidence))
+    return out
 
 
 def _log_odds(probability: np.ndarray | float) -> np.ndarray:
     clipped = np.clip(probability, LIMITS.least, 1 - LIMITS.least)
-    return np.log(clipped / (1 - clipped))
-
-
-def _believed(match: CurveMatch, near: np.ndarray, offsets: np.ndarray, start: float) -> CurveMatch:
-    use = match.matched
-    if not use.any():
-        return match
-    number = np.unique(match.line[use], return_inverse=True)[1]
-    odds = np.full(number.max() + 1, start)
-    for view, offset in zip(near, offsets - offsets[match.view], strict=True):
-        at = match.points[use] + match.disparity[use, None] * offset
-        values = ndi.map_coordinates(view, at.T[::-1], order=0, mode="nearest")
-        odds += _log_odds(np.bincount(number, values) / np.bincount(number))
-    confidence = match.confidence.copy()
-    confidence[use] *= (1 / (1 + np.exp(-odds)))[number]
-    return replace(match, confidence=confidence)
+    return logit(clipped)
 
 
 def chance_warnings(
-    matches: Sequence[CurveMatch],
+    matches: Sequence[MatchedLines],
     shape: tuple[int, int],
     disparity_range: tuple[float, float] | None = None,
 ) -> list[str]:
-    """Tell why the lines of two views may have been matched by chance."""
+    """Reasons why the lines of two views may have been matched by chance."""
     trusted = [match.matched & (match.confidence >= 0.5) for match in matches]
     asked = [~np.isin(m.status, (MatchStatus.NOT_REAL, MatchStatus.OUT_OF_VIEW)) for m in matches]
     if min(own.sum() for own in asked) < LIMITS.fewest:

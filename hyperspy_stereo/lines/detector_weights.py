@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def calibrated(probability: np.ndarray, table: Mapping[str, Any] | None) -> np.ndarray:
-    """Calibrated probabilities.
+    """Calibrated probabilities, float32.
 
     Parameters
     ----------
@@ -28,10 +28,6 @@ def calibrated(probability: np.ndarray, table: Mapping[str, Any] | None) -> np.n
         ``{"temperature": T, "bias": b}``: sigmoid(logit / T + b). None or an empty one changes
         nothing.
 
-    Returns
-    -------
-    array of float32
-
     Raises
     ------
     ValueError
@@ -39,7 +35,6 @@ def calibrated(probability: np.ndarray, table: Mapping[str, Any] | None) -> np.n
 
     Examples
     --------
-    >>> from hyperspy_stereo.lines.detector_weights import calibrated
     >>> calibrated([0.0, 0.2, 1.0], {"raw": [0.0, 0.4, 1.0], "right": [0.0, 0.8, 1.0]})
     array([0. , 0.4, 1. ], dtype=float32)
     """
@@ -81,7 +76,7 @@ def check_calibration(table: Mapping[str, Any] | None) -> dict[str, Any]:
 def fit_calibration(
     probability: np.ndarray, truth: np.ndarray, n_points: int = 33
 ) -> dict[str, list[float]]:
-    """Measure how often the network is right, as a curve that never falls.
+    """Measure how often the network is right: a rising curve, as a table for :func:`calibrated`.
 
     Parameters
     ----------
@@ -91,11 +86,6 @@ def fit_calibration(
         Whether they are lines.
     n_points : int, default 33
         Points of the curve; evenly spaced.
-
-    Returns
-    -------
-    dict
-        ``{"raw": [...], "right": [...]}`` for :func:`calibrated`.
 
     Raises
     ------
@@ -109,7 +99,6 @@ def fit_calibration(
     Examples
     --------
     >>> import numpy as np
-    >>> from hyperspy_stereo.lines.detector_weights import calibrated, fit_calibration
     >>> rng = np.random.default_rng(0)
     >>> said = rng.random(20000)
     >>> table = fit_calibration(said, rng.random(20000) < said**2)
@@ -123,7 +112,7 @@ def fit_calibration(
     if probability.shape != truth.shape or truth.all() or not truth.any():
         raise ValueError(
             f"{probability.size} probabilities and {truth.size} truths, of which {truth.sum()} are "
-            "true: give one truth for each probability, and pixels of lines and of ground."
+            "true: give one truth for each probability, and pixels of lines and of background."
         )
     fit = IsotonicRegression(y_min=0, y_max=1, out_of_bounds="clip").fit(probability, truth)
     raw = np.linspace(0, 1, n_points)
@@ -149,7 +138,6 @@ class DetectorWeights(Enum):
 
     Examples
     --------
-    >>> from hyperspy_stereo.lines.detector_weights import DetectorWeights
     >>> DetectorWeights.DEFAULT is DetectorWeights.LINES_2
     True
     >>> DetectorWeights.LINES_2.file
@@ -167,7 +155,7 @@ class DetectorWeights(Enum):
 
     @property
     def info(self) -> dict[str, Any]:
-        """What the JSON beside the weights says: version, hash, calibration, command and more."""
+        """What the JSON next to the weights says: version, hash, calibration, command and more."""
         return read_info(self.value, KIND)
 
     @property
@@ -205,18 +193,9 @@ def weights_name(weights: DetectorWeights | str | os.PathLike | None) -> str:
 def thresholds(info: dict[str, Any]) -> tuple[float, float]:
     """Probabilities above which a pixel is called a line, and a candidate.
 
-    How near a line is known is less than its width, so that calibrated probabilities are low at
-    its edges, and the F1 of lines is best below 0.5; where, the weights say.
-
-    Parameters
-    ----------
-    info : dict
-        What the JSON of the weights says.
-
-    Returns
-    -------
-    strict, permissive : float
-        0.5 and 0.25 where it says nothing.
+    They come from `info`, the JSON of the weights, else 0.5 and 0.25. The position of a line is
+    uncertain by its width, so that calibrated probabilities are low at its edges, and the F1 of
+    lines is best below 0.5.
 
     Raises
     ------
@@ -225,7 +204,6 @@ def thresholds(info: dict[str, Any]) -> tuple[float, float]:
 
     Examples
     --------
-    >>> from hyperspy_stereo.lines.detector_weights import thresholds
     >>> thresholds({"thresholds": [0.3, 0.12]}), thresholds({})
     ((0.3, 0.12), (0.5, 0.25))
     """

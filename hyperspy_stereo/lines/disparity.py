@@ -53,9 +53,9 @@ def _chain(cost, first, last, passes, slope, reach, jump, out):
                 out[i, d] = carried[d]
             _step(carried, cost[i], slope, reach, min(jump[i], jump[min(i + 1, last)]), padded)
     carried[:] = 0
-    for turn in range(passes):
+    for number in range(passes):
         for i in range(last, first - 1, -1):
-            if turn == passes - 1:
+            if number == passes - 1:
                 low = np.float32(1e30)
                 for d in range(n):
                     out[i, d] += carried[d] + cost[i, d]
@@ -155,7 +155,7 @@ def _nearest(index, reach):
 
 
 @compiled(nogil=True)
-def _apart(dx, dy, u, v):
+def _squared_distance(dx, dy, u, v):
     """Squared distance of a point from a piece of line, 2 px long, of direction u, v."""
     across = dx * v - dy * u
     beyond = max(abs(dx * u + dy * v) - 1.0, 0.0)
@@ -185,7 +185,10 @@ def _candidates(nearest, xy, uv):
                 known = False
                 for k in range(count):
                     known |= found[n, k] == j
-                if not known and _apart(c - xy[j, 0], r - xy[j, 1], uv[j, 0], uv[j, 1]) <= most:
+                if (
+                    not known
+                    and _squared_distance(c - xy[j, 0], r - xy[j, 1], uv[j, 0], uv[j, 1]) <= most
+                ):
                     found[n, count] = j
                     count += 1
             if count > 0:
@@ -219,15 +222,15 @@ def _geometry(ours, slot, candidates, theirs, shifts, weights, caps):
                 if j < 0:
                     break
                 u, v = theirs[j, 2], theirs[j, 3]
-                apart = _apart(qx - theirs[j, 0], qy - theirs[j, 1], u, v)
-                if apart > NO_HIT**2:
+                square = _squared_distance(qx - theirs[j, 0], qy - theirs[j, 1], u, v)
+                if square > NO_HIT**2:
                     continue
-                turn = abs(tx * v - ty * u)
+                angle = abs(tx * v - ty * u)
                 change = abs(contrast - theirs[j, 4])
                 # Squared: centre lines of detected masks are uncertain by half a pixel, which on
                 # a line along the rows would be many px of disparity.
-                value = w_distance * min(apart / c_distance**2, 1.0)
-                value += w_angle * min(turn / c_angle, 1.0)
+                value = w_distance * min(square / c_distance**2, 1.0)
+                value += w_angle * min(angle / c_angle, 1.0)
                 value += w_contrast * min(change / c_contrast, 1.0)
                 if best_j < 0 or value < best:
                     best, best_j = value, j
@@ -440,7 +443,7 @@ def estimate_range(
         doubled = {name: 2 * getattr(settings, name) for name in (*costs, "steepest")}
         settings = replace(settings, **doubled)
     solved = solve_labels(strict, permissive, appearances, offsets, labels, settings, rounds=1)
-    # Shorter lines than 6 points match anywhere; of the others every fifth point is asked.
+    # Shorter lines than 6 points match anywhere; of the others every fifth point is used.
     pieces = [
         (each, slice(a, b))
         for lines, each in zip(strict, solved, strict=True)

@@ -9,6 +9,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 from scipy.ndimage import gaussian_filter, gaussian_filter1d
 
+from hyperspy_stereo.geometry.polyline import bridge
 from hyperspy_stereo.lines.fit.refined_network import refine_network
 from hyperspy_stereo.lines.fit.reprojection import Projection, in_space
 
@@ -21,7 +22,7 @@ REACH = 12.0
 
 @dataclass(frozen=True, eq=False)
 class EditedViews:
-    """What lines are corrected by: V views, of which the first is looked at."""
+    """The V views that corrected lines are fitted to; the first one is shown."""
 
     images: np.ndarray  # (V, H, W)
     incidence: np.ndarray  # (V, 2), mrad
@@ -99,11 +100,10 @@ def with_joined_lines(
         own = np.flatnonzero(network.line_index == network.line_index[end])
         # The first part ends there, the second begins.
         parts.append(own if (end == own[-1]) == (not parts) else own[::-1])
-    a, b = network.points[parts[0][-1]], network.points[parts[1][0]]
-    steps = max(round(float(np.hypot(*(b - a)[:2])) / network.pixel_size), 1)
-    bridge = a + np.linspace(0, 1, steps + 1)[1:-1, None] * (b - a)
-    unsure = np.full(len(bridge), 2 * network.sigma[[parts[0][-1], parts[1][0]]].max())
-    points = np.concatenate([network.points[parts[0]], bridge, network.points[parts[1]]])
+    ends = np.array([parts[0][-1], parts[1][0]])
+    gap = bridge(network.points[ends[0]], network.points[ends[1]], network.pixel_size)
+    unsure = np.full(len(gap), 2 * network.sigma[ends].max())
+    points = np.concatenate([network.points[parts[0]], gap, network.points[parts[1]]])
     sigma = np.concatenate([network.sigma[parts[0]], unsure, network.sigma[parts[1]]])
     kept = np.ones(len(network.points), bool)
     kept[np.concatenate(parts)] = False

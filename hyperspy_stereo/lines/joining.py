@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.geometry.polyline import arc_length, bridge
+
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
@@ -16,14 +18,10 @@ if TYPE_CHECKING:
 class JoiningLimits:
     """When two ends belong together; chosen on simulated pairs of ``benchmarks/whole_lines.py``."""
 
-    gap: float = 24.0
-    """px between them, across another line or a faint place."""
-    tangent: float = 12.0
-    """px at an end that tell its direction."""
-    bend: float = 30.0
-    """Degrees between the two directions, and between each and the gap."""
-    disparity: float = 0.3
-    """px by which their depths may differ, beyond their errors."""
+    gap: float = 24.0  # px between them, across another line or a faint stretch
+    tangent: float = 12.0  # px at an end that give its direction
+    bend: float = 30.0  # degrees between the two directions, and between each and the gap
+    disparity: float = 0.3  # px by which their depths may differ, beyond their errors
 
 
 LIMITS = JoiningLimits()
@@ -43,16 +41,16 @@ def with_whole_lines(network: DislocationNetwork) -> DislocationNetwork:
     pairs = cKDTree(xyz[ends, :2]).query_pairs(LIMITS.gap, output_type="ndarray")
     pairs = pairs[pairs[:, 0] // 2 != pairs[:, 1] // 2]
     one, other = pairs.T
-    way = xyz[ends[other], :2] - xyz[ends[one], :2]
-    gap = np.hypot(*way.T)
-    turned = _angle(outwards[one], -outwards[other])
+    step = xyz[ends[other], :2] - xyz[ends[one], :2]
+    gap = np.hypot(*step.T)
+    kink = _angle(outwards[one], -outwards[other])
     # Over a gap of a pixel or two its direction is that of the pixels.
-    aside = np.maximum(_angle(outwards[one], way), _angle(-outwards[other], way)) * (gap > 4)
+    skew = np.maximum(_angle(outwards[one], step), _angle(-outwards[other], step)) * (gap > 4)
     sigma = network.sigma[ends] / size
     off = np.abs(xyz[ends[one], 2] - xyz[ends[other], 2]) * per_depth
     allowed = LIMITS.disparity + 2 * np.hypot(sigma[one], sigma[other]) * per_depth
-    fits = (np.maximum(turned, aside) < LIMITS.bend) & (off < allowed)
-    cost = gap / LIMITS.gap + np.maximum(turned, aside) / LIMITS.bend + off / allowed
+    fits = (np.maximum(kink, skew) < LIMITS.bend) & (off < allowed)
+    cost = gap / LIMITS.gap + np.maximum(kink, skew) / LIMITS.bend + off / allowed
     partner = np.full(len(ends), -1)
     best = np.argsort(cost[fits], kind="stable")
     for a, b in pairs[fits][best]:
@@ -63,7 +61,7 @@ def with_whole_lines(network: DislocationNetwork) -> DislocationNetwork:
 
 def _direction(line: np.ndarray) -> np.ndarray:
     """(2, 2): where the ends of a line (n, 2) point to, out of the line."""
-    arc = np.concatenate([[0.0], np.cumsum(np.hypot(*np.diff(line, axis=0).T))])
+    arc = arc_length(line)
     first = min(int(np.searchsorted(arc, LIMITS.tangent)), len(line) - 1)
     final = max(int(np.searchsorted(arc, arc[-1] - LIMITS.tangent)) - 1, 0)
     return np.stack([line[0] - line[first], line[-1] - line[final]])
@@ -98,9 +96,7 @@ def _joined(
             number = end // 2
             part = values[starts[number] : last[number] + 1][:: 1 - 2 * (end % 2)]
             if parts:
-                a, b = parts[-1][-1], part[0]
-                steps = max(round(float(np.hypot(*(b - a)[:2])) / network.pixel_size), 1)
-                parts.append(a + np.linspace(0, 1, steps + 1)[1:-1, None] * (b - a))
+                parts.append(bridge(parts[-1][-1], part[0], network.pixel_size))
             parts.append(part)
             done[number] = True
             end = partner[end ^ 1]

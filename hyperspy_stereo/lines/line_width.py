@@ -27,7 +27,7 @@ def line_width(image: np.ndarray, line: np.ndarray, threshold: float = 0.5) -> f
     ny, nx = np.cos(angle), -np.sin(angle)
 
     # The image across each line, averaged over 4 px to both sides along it; mirrored at the rim. A
-    # ground that rises by as much as the line is deep would pass for a wide line.
+    # background that rises by as much as the line is deep would pass for a wide line.
     step, reach = 0.5, 24  # px
     across, along = np.arange(-reach, reach + step / 2, step)[:, None], np.arange(-4, 5)
     rows = ys[:, None, None] + across * ny + along * nx

@@ -159,20 +159,7 @@ CurveMatch = MatchedLines
 def ViewPoints(points, disparity, sigma, confidence, line) -> MatchedLines:
     """Matched points of one view, for ``DislocationNetwork(..., views=[...])``.
 
-    Parameters
-    ----------
-    points : numpy.ndarray
-        (N, 2), x, y in px.
-    disparity, sigma : numpy.ndarray
-        (N,), px.
-    confidence : numpy.ndarray
-        (N,), 0..1.
-    line : numpy.ndarray
-        (N,), number of the line.
-
-    Returns
-    -------
-    MatchedLines
+    The arguments are the attributes of :class:`MatchedLines`.
 
     Examples
     --------

@@ -19,12 +19,12 @@ from hyperspy_stereo.lines.appearance import (
     prepare_appearance,
     shipped_weights,
 )
-from hyperspy_stereo.lines.binning import binned, joined_pixels, unbinned
+from hyperspy_stereo.lines.binning import binned, binning_factor, unbinned
 from hyperspy_stereo.lines.confidence import (
     FEATURES,
     calibration_constants,
     confidence_and_sigma,
-    match_features,
+    mean_along,
     second_best,
 )
 from hyperspy_stereo.lines.disparity import (
@@ -63,7 +63,7 @@ def check_inputs(
         )
     if min(masks.shape[1:]) < 16:
         raise ValueError(
-            f"The views are {masks.shape[1:]} px; matching needs at least {16} px a side."
+            f"The views are {masks.shape[1:]} px; matching needs at least 16 px a side."
         )
     if images is not None:
         images = np.asarray(images, np.float32)
@@ -133,9 +133,9 @@ def match_views(
     """Find the disparity of every point on the lines of two or more views.
 
     Lines, not pixels: candidates lie on the other view's lines, costs are minimised along each
-    line by the Viterbi algorithm, and views tell one another what they found. A line that is
+    line by the Viterbi algorithm, and views exchange what they found. A line that is
     detected in one view only is added to the others, where it was matched with what they show.
-    Where lines are 8 px wide or more, pixels are joined first (see
+    Where lines are 8 px wide or more, the views are binned first (see
     :mod:`~hyperspy_stereo.lines.binning`).
 
     Parameters
@@ -156,7 +156,7 @@ def match_views(
     settings : MatchSettings, optional
         Weights and limits.
     weights : str, Path or mapping, optional
-        Weights of the descriptor: a name, a file or a state dict; see `descriptor.describe`.
+        Weights of the descriptor: a name, a file or a state dict; see `appearance.describe`.
         Default: those of the package.
 
     Returns
@@ -186,7 +186,7 @@ def match_views(
     images, masks, candidates, offsets = check_inputs(images, masks, candidates, offsets)
     span = None if disparity_range is None else check_range(disparity_range, masks.shape[1:])
     most = int(masks.sum(axis=(1, 2)).argmax())  # where lines show best, so does their width
-    size = 1 if images is None else joined_pixels(images[most], masks[most])
+    size = 1 if images is None else binning_factor(images[most], masks[most])
     if images is not None and size > 1:
         images, masks = binned(images, size), binned(masks, size, np.any)
         candidates = None if candidates is None else binned(candidates, size, np.any)
@@ -225,7 +225,7 @@ class RawMatch:
 
     chains: Chains
     disparity: np.ndarray  # (N,), px
-    features: np.ndarray  # (N, F), see `match_features`
+    features: np.ndarray  # (N, F), the columns are `FEATURES`
     outside: np.ndarray  # (N,) bool: points whose counterpart leaves every other view
     alone: np.ndarray  # (N,) bool: points of lines that meet hardly any line in the other views
     learned: bool = False  # whether learned descriptors were compared
@@ -341,21 +341,30 @@ def _measured(
             partner_gap = np.maximum(partner_gap, np.where(hit >= 0, gap, 0.0))
 
     outside = (hits == BEYOND).all(0)
-    features = match_features(
-        chains,
-        second_best(marginals, choice, step),
-        back,
-        (hits >= 0).mean(0),
-        sine,
-        labelling.unary,
-        choice,
-        at_choice,
-        partner_gap,
-        value - disparity,
-        support,
-        outside,
-        bool(correlation),
-    )
+    gap = np.log1p(second_best(marginals, choice, step))
+    back, cost = np.log1p(np.minimum(back, 8.0)), labelling.unary[rows, choice]
+    # How each match came about, as numbers of order one.
+    columns = {
+        "gap": gap,
+        "gap_along": mean_along(chains, gap),
+        "back": back,
+        "back_along": mean_along(chains, back),
+        "hits": (hits >= 0).mean(0),
+        "sine": sine,
+        "cost": mean_along(chains, cost, 9),
+        "rivals": (labelling.unary < cost[:, None] + 0.7).mean(1),
+        "correlation": mean_along(chains, at_choice, 9),
+        "partner_gap": np.log1p(partner_gap),
+        "residual": np.log1p(np.abs(value - disparity)),
+        "weight": mean_along(chains, np.log(support + 0.01), 9),
+        "length": np.log(np.diff(chains.bounds)[chains.line]),
+        "real": chains.real,
+        "outside": outside,
+        "labels": np.full(len(rows), np.log(len(labels))),
+        "images": np.full(len(rows), float(bool(correlation))),
+        "edge": (choice < 2) | (choice > len(labels) - 3),
+    }
+    features = np.column_stack([columns[name] for name in FEATURES])
     seen = (hits >= 0).any(0).astype(float)
     share = np.add.reduceat(seen, chains.bounds[:-1]) / np.diff(chains.bounds)
     alone = (share < 0.1)[chains.line]

@@ -1,19 +1,11 @@
-"""Distances, angles, lengths and densities in a network, with their errors."""
+"""Distance and angles between two points in space, with their errors."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import ArrayLike
-
-from hyperspy_stereo.crystal.lines import continued_lines
-from hyperspy_stereo.geometry.affine import affine_scale
-from hyperspy_stereo.geometry.pixel_size import METRES
-
-if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
 
 
 @dataclass(frozen=True)
@@ -111,7 +103,7 @@ def measure_points(
     def error(gradient: np.ndarray) -> float:
         return float(np.sqrt((gradient**2 * variance).sum()))
 
-    # Towards a point in the same place no direction is better than another: the largest error.
+    # Towards a point at the same position no direction is better than another: the largest error.
     worst = float(np.sqrt(variance.max()))
     along = step / distance if distance > 0 else None
     across = np.array([*(step[:2] / flat), 0.0]) if flat > 0 else None
@@ -152,63 +144,3 @@ def with_error(value: float, error: float) -> str:
         return f"{value:.4g}"
     digits = max(0, 1 - int(np.floor(np.log10(error))))
     return f"{value:.{digits}f} ± {error:.{digits}f}"
-
-
-# Errors of depth within which the middle 80 % of the points of one layer lie, twice over.
-LAYER = 5.0
-
-
-def line_density(
-    lengths: np.ndarray, area: float, thickness: float, thickness_error: float = 0.0
-) -> tuple[float, float]:
-    """Line length per volume, with its standard error."""
-    volume = area * thickness
-    if not np.isfinite(volume) or volume <= 0:
-        return float("nan"), float("nan")
-    total = float(np.sum(lengths))
-    density = total / volume
-    counting = float(np.sqrt(np.sum(np.square(lengths)))) / volume
-    return density, float(np.hypot(counting, density * thickness_error / thickness))
-
-
-def density_in_si(density: float, units: str) -> tuple[float, str]:
-    """Density in m^-2 where the unit is a length, else per unit squared."""
-    if units in METRES:
-        return density / METRES[units] ** 2, "m^-2"
-    return density, f"{units}^-2"
-
-
-def network_density(network: DislocationNetwork) -> tuple[float, float]:
-    """Density of a network and its 1-sigma, in the unit of the network to the power -2."""
-    pixels = _pixels(network)
-    if pixels is None or len(network.points) == 0 or not shows_thickness(network):
-        return float("nan"), float("nan")
-    area = pixels * network.pixel_size**2
-    error = network.foil_thickness_error
-    if error is None:
-        order = np.argsort(network.points[:, 2])
-        error = float(np.hypot(network.sigma[order[0]], network.sigma[order[-1]]))
-    whole = continued_lines(network.lines, network.pixel_size)
-    lengths = np.bincount(whole, weights=network.line_lengths)
-    return line_density(lengths, area, network.foil_thickness, error)
-
-
-def shows_thickness(network: DislocationNetwork) -> bool:
-    """Whether the thickness was set, or the lines spread in depth by more than their errors."""
-    if network.foil_thickness_error is not None:
-        return True
-    low, high = np.quantile(network.points[:, 2], [0.1, 0.9])
-    # Depths are hardly ever known to less than a pixel, whatever is said of their errors.
-    return bool(high - low > LAYER * max(np.median(network.sigma), network.pixel_size))
-
-
-def _pixels(network: DislocationNetwork) -> float | None:
-    """How many pixels of the images show the specimen; None if no size is known."""
-    image, scan = network.image_shape, network.scan_shape
-    if image is not None and scan is not None:
-        from hyperspy_stereo.scan.rectified import inside_scan
-
-        return float(inside_scan(network.to_scan, image, scan).sum())
-    if image is not None:
-        return float(image[0] * image[1])
-    return None if scan is None else scan[0] * scan[1] / affine_scale(network.to_scan) ** 2

@@ -11,10 +11,11 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
-from hyperspy_stereo.lines.combining import network_from_matches, point_lengths
+from hyperspy_stereo.lines.combining import network_from_matches
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
-from hyperspy_stereo.lines.measuring import density_in_si, network_density
 from hyperspy_stereo.lines.points import (
     as_line_index,
     as_number,
@@ -50,7 +51,7 @@ class DislocationNetwork:
     sigma : array-like of shape (N,), optional
         1-sigma of z in `units`; zeros by default.
     confidence : array-like of shape (N,), optional
-        Probability that the point is matched rightly, 0..1; ones by default.
+        Probability that the point is matched correctly, 0..1; ones by default.
     units : str
         Unit of the coordinates; "px" if there is no calibration.
     pixel_size : float
@@ -147,7 +148,7 @@ class DislocationNetwork:
         """Network from matched points; the lines are those of view 0.
 
         Points are neither smoothed nor moved. A line is cut where its disparity jumps; a closed one
-        ends in the point with which it begins.
+        ends at its first point. What was left out is listed in :attr:`rejected`.
 
         Parameters
         ----------
@@ -158,14 +159,9 @@ class DislocationNetwork:
         geometry, incidence, pixel_size, units, image_shape, to_scan, scan_shape
             As for the class; incidences are needed.
         min_confidence : float
-            Least probability that a point is matched rightly. Default 0.5.
+            Least probability that a point is matched correctly. Default 0.5.
         min_length, max_gap : float, optional
             Shortest line, and longest gap that a line steps over, in `units`. Default 10 and 6 px.
-
-        Returns
-        -------
-        DislocationNetwork
-            What was left out is listed in :attr:`rejected`.
 
         Raises
         ------
@@ -303,26 +299,12 @@ class DislocationNetwork:
         return None if self._foil_thickness is None else self._foil_thickness[1]
 
     def set_foil_thickness(self, thickness: float, error: float = 0.0) -> DislocationNetwork:
-        """Set the thickness of the foil.
-
-        Parameters
-        ----------
-        thickness : float
-            In :attr:`units`.
-        error : float
-            1-sigma, in :attr:`units`.
-
-        Returns
-        -------
-        DislocationNetwork
-            This network.
+        """Set the thickness of the foil and its 1-sigma, in :attr:`units`; returns this network.
 
         Raises
         ------
-        ValueError
-            If the thickness is not positive, the error negative, or one not finite.
-        TypeError
-            If one is not a number.
+        ValueError, TypeError
+            If the thickness is not a positive number, or the error is negative or not finite.
         """
         depth = float(np.ptp(np.quantile(self.points[:, 2], [0.1, 0.9]))) if len(self.points) else 0
         self._foil_thickness = check_thickness(thickness, error, self.units, depth)
@@ -335,21 +317,25 @@ class DislocationNetwork:
         A lower bound in a foil of known thickness: lines that were not detected are missing. NaN
         without an image shape, and for lines in one layer until :meth:`set_foil_thickness`.
         """
-        return density_in_si(network_density(self)[0], self.units)[0]
+        from hyperspy_stereo.lines.density import network_density
+
+        return network_density(self)[0]
 
     @property
     def density_error(self) -> float:
         """1-sigma of :attr:`density`: lines counted in one field of view, and the thickness.
 
-        Not in it is what was not detected. The error of a thickness that was not set is taken from
+        It ignores what was not detected. The error of a thickness that was not set is taken from
         the sigma of the outermost points.
         """
-        return density_in_si(network_density(self)[1], self.units)[0]
+        from hyperspy_stereo.lines.density import network_density
+
+        return network_density(self)[1]
 
     @property
     def density_units(self) -> str:
         """Unit of :attr:`density`."""
-        return density_in_si(0.0, self.units)[1]
+        return "m^-2" if self.units in METRES else f"{self.units}^-2"
 
     def in_crystal(self, foil: FoilOrientation, lateral: float | None = None) -> CrystalLines:
         """Directions, habit planes, Burgers vectors: `crystal.lines.crystal_lines`."""
@@ -393,8 +379,7 @@ class DislocationNetwork:
         azimuth: float = 0.0,
         show_progressbar: bool = False,
     ) -> DislocationNetwork:
-        """Fit depths to all of `views`:
-        :func:`hyperspy_stereo.lines.fit.refined_network.refine_network`."""
+        """Fit the depths to `views`: `lines.fit.refined_network.refine_network`."""
         from hyperspy_stereo.lines.fit.refined_network import refine_network
 
         return refine_network(self, views, incidence, azimuth, show_progressbar)
@@ -428,7 +413,7 @@ class DislocationNetwork:
         view : int
             Number of the view. Default 0, the left one of a pair.
         width : float
-            Width of the drawn lines, 0 to 100 px. Default 3, so that the pixels of a mask beside
+            Width of the drawn lines, 0 to 100 px. Default 3, so that the pixels of a mask next to
             the centre line have values too.
 
         Returns

@@ -46,9 +46,9 @@ LIMIT = 5.0  # both channels are clipped to this on either side
 def normalised(image: np.ndarray) -> np.ndarray:
     """The two input channels of the detector, free of the view's brightness and contrast.
 
-    The first channel tells a line from the ground beside it wherever the thickness or a bend
-    contour changes that ground; the second keeps what is dark or bright in the whole view, which
-    tells an empty or shadowed area from a flat one. Training and detection share this function.
+    The first channel shows a line against its local background, which thickness and bend contours
+    change; the second keeps what is dark or bright in the whole view, such as an empty or shadowed
+    area. Training and detection share this function.
 
     Parameters
     ----------
@@ -70,8 +70,6 @@ def normalised(image: np.ndarray) -> np.ndarray:
 
     Examples
     --------
-    >>> import numpy as np
-    >>> from hyperspy_stereo.lines.network_detector import normalised
     >>> image = np.random.default_rng(0).normal(100, 5, (64, 64))
     >>> channels = normalised(image)
     >>> channels.shape, bool(np.allclose(channels, normalised(3 * image + 7), atol=1e-3))
@@ -111,7 +109,7 @@ def out_of_range(image: np.ndarray) -> bool:
 
 def with_missed(maps: Maps, last: Maps, coarser: Callable[[int], Maps], live: np.ndarray) -> Maps:
     """Add lines that passes at coarser scales agree on, where the finer ones miss a good part."""
-    fewest = 40  # px of line; fewer are none
+    fewest = 40  # px of line; fewer do not count
 
     def length(found: np.ndarray) -> int:
         """In px; of a few pixels their number, which is no smaller."""
@@ -151,22 +149,22 @@ def with_bundles(
     line: np.ndarray, boundary: np.ndarray, closer: Callable[[list[Window]], Maps]
 ) -> Maps:
     """Find lines in what was taken for the fringes of a fault, by a closer view of it."""
-    # Connected places of boundaries that are thick somewhere: thin ones hold no bundle. Beyond the
-    # edge of the view a place goes on.
+    # Connected regions of boundaries that are thick somewhere: thin ones hold no bundle. Beyond the
+    # edge of the view a region goes on.
     likely = boundary > 0.15
     depth = ndi.distance_transform_edt(np.pad(likely, 1, mode="edge"))[1:-1, 1:-1]
     numbers, _ = ndi.label(likely)
-    places = np.isin(numbers, np.setdiff1d(numbers[depth > 6.0], 0))
-    if not places.any():
+    regions = np.isin(numbers, np.setdiff1d(numbers[depth > 6.0], 0))
+    if not regions.any():
         return line, boundary
-    places = ndi.binary_dilation(places, iterations=6)
-    # Rectangles around the places and 24 px of context, joined until none overlap.
+    regions = ndi.binary_dilation(regions, iterations=6)
+    # Rectangles around the regions and 24 px of context, joined until none overlap.
     windows = [
         tuple(slice(max(side.start - 24, 0), side.stop + 24) for side in window)
-        for window in ndi.find_objects(ndi.label(places)[0])
+        for window in ndi.find_objects(ndi.label(regions)[0])
     ]
     while True:
-        covered = np.zeros(places.shape, bool)
+        covered = np.zeros(regions.shape, bool)
         for window in windows:
             covered[window] = True
         joined = ndi.find_objects(ndi.label(covered)[0])
@@ -174,8 +172,8 @@ def with_bundles(
             break
         windows = joined
     means = [0.5 * (a + b) for a, b in zip((line, boundary), closer(joined), strict=True)]
-    line = np.where(places, np.maximum(line, means[0]), line)
-    return line, np.where(places, means[1], boundary)
+    line = np.where(regions, np.maximum(line, means[0]), line)
+    return line, np.where(regions, means[1], boundary)
 
 
 LARGEST_SCALE = 2.0  # that is tried without being asked for
@@ -199,7 +197,7 @@ def unet_probability(
     A residual U-Net sees the view in tiles that fade into each other. Where the lines it finds
     are wider or narrower than those it sees well (2.5 to 7 px), the view is resampled and seen
     again. The answer is the mean of that pass and two at neighbouring scales, for which the view is
-    mirrored and an uneven ground taken off: what is wrong in one pass is seldom wrong in all.
+    mirrored and an uneven background removed: what is wrong in one pass is seldom wrong in all.
     Nothing has to be set by hand.
 
     Parameters
@@ -224,15 +222,14 @@ def unet_probability(
         unless the network was sure of it: see `lines.boundaries.through_lines`. False for
         views of long straight dislocations, such as misfit dislocations.
     bundles : bool, default True
-        Look once more, enlarged, at what may be the fringes of a fault, lest it is a bundle of
-        lines: see `with_bundles`. Only with ``scales="auto"``. Where much of the view looks
-        like that, it takes up to half of the time.
+        Look once more, enlarged, at what may be the fringes of a fault, in case it is a bundle of
+        lines. Only with ``scales="auto"``. Takes up to half of the time where there are many.
 
     Returns
     -------
     line : (H, W) float32 in [0, 1]
-        Probability of a dislocation line, about 3 px wide along each. Which are called lines
-        and candidates, `lines.detector_weights.thresholds` says. Zeros where the image is constant.
+        Probability of a dislocation line, about 3 px wide along each. Zeros where the image is
+        constant. `lines.detector_weights.thresholds` gives the levels of lines and candidates.
     boundary : (H, W) float32 in [0, 1]
         Probability of a grain boundary, a fault's fringes or another extended thing.
 
@@ -251,19 +248,7 @@ def unet_probability(
 
     Examples
     --------
-    >>> import tempfile, numpy as np, torch
-    >>> from hyperspy_stereo.lines.network_detector import unet_probability
-    >>> from hyperspy_stereo.lines.unet import ResidualUNet
-    >>> from hyperspy_stereo.weights import save_weights
-    >>> network = ResidualUNet(widths=(4, 8))  # not trained: for the form only
-    >>> info = {"name": "mine", "version": "1", "kind": "detector"}
-    >>> with tempfile.TemporaryDirectory() as folder:
-    ...     path = save_weights(
-    ...         f"{folder}/mine.safetensors",
-    ...         network.state_dict(),
-    ...         {**info, "architecture": network.architecture},
-    ...     )
-    ...     line, boundary = unet_probability(np.random.default_rng(0).random((60, 80)), path)
+    >>> line, boundary = unet_probability(np.random.default_rng(0).random((60, 80)))
     >>> line.shape, boundary.dtype
     ((60, 80), dtype('float32'))
     """
@@ -290,15 +275,15 @@ def unet_probability(
     def probabilities(view: np.ndarray) -> Maps:
         return tuple(in_tiles(network, normalised(view), multiple=network.multiple))
 
-    def at_scale(factor: float, turn: Any = np.s_[:], even: bool = False) -> Maps:
+    def at_scale(factor: float, flip: Any = np.s_[:], even: bool = False) -> Maps:
         """Of the view enlarged by a factor, maybe mirrored, on the grid of the view."""
         # No quarter turns: the noise of a scan runs along its rows, and the network knows that.
-        view = np.ascontiguousarray(image[turn])
+        view = np.ascontiguousarray(image[flip])
         view = view if factor == 1 else resized(view, shape_at(factor))
         line, boundary = probabilities(levelled(view) if even else view)
         if factor != 1:
             line, boundary = lines_back(line, image.shape, factor), resized(boundary, image.shape)
-        return line[turn], boundary[turn]
+        return line[flip], boundary[flip]
 
     factor, found = 1.0, None
     if factors is None:
@@ -318,8 +303,8 @@ def unet_probability(
             found = found if own is not None and factor > 0.5 else None
         # A mean of several passes is steadier than any of them.
         seen = [
-            at_scale(within(nearby * factor), turn, even=True)
-            for nearby, turn in ((0.75, LEFT_RIGHT), (1.15, UPSIDE_DOWN))
+            at_scale(within(nearby * factor), flip, even=True)
+            for nearby, flip in ((0.75, LEFT_RIGHT), (1.15, UPSIDE_DOWN))
         ]
     else:
         factor, seen = factors[0], [at_scale(f) for f in factors[1:]]
@@ -328,7 +313,7 @@ def unet_probability(
     if found is not None:
         seen.append(found)
     if augment:
-        seen += [at_scale(factor, turn) for turn in (LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN)]
+        seen += [at_scale(factor, flip) for flip in (LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN)]
         seen += [at_scale(f) for f in sorted({within(factor * b, 4.0) for b in (0.75, 1.4)})]
     # Resampling may round to less than nothing.
     line, boundary = (np.mean(maps, axis=0).clip(0, 1) for maps in zip(*seen, strict=True))
@@ -366,19 +351,7 @@ def unet_probability(
 def detector_info(
     weights: DetectorWeights | str | os.PathLike | None = None,
 ) -> tuple[Path, dict[str, Any]]:
-    """Where weights lie and what is known about them, once they proved to be usable.
-
-    Parameters
-    ----------
-    weights : DetectorWeights, str or path, optional
-        As for :func:`unet_probability`.
-
-    Returns
-    -------
-    path : Path
-        The file; absolute.
-    info : dict
-        What its JSON says.
+    """Absolute path of `weights`, as in :func:`unet_probability`, and the content of their JSON.
 
     Raises
     ------

@@ -40,14 +40,14 @@ def fit_state(fit: RefinedLines) -> tuple[dict[str, np.ndarray], dict[str, Any]]
     )
     arrays["fit_profile"] = np.concatenate([p.profile.ravel() for p in known] + [np.zeros(0)])
     arrays["fit_across"] = np.concatenate([p.across for p in known] + [np.zeros(0)])
-    place = fit.projection
+    frame = fit.projection
     meta = {
         "shapes": [None if p is None else list(p.profile.shape) for p in fit.patterns],
         "spacing": [p.spacing for p in known],
-        "geometry": place.geometry,
-        "centre": [float(c) for c in place.centre],
-        "reference": [float(t) for t in place.reference],
-        "parallax_azimuth": place.parallax_azimuth,
+        "geometry": frame.geometry,
+        "centre": [float(c) for c in frame.centre],
+        "reference": [float(t) for t in frame.reference],
+        "parallax_azimuth": frame.parallax_azimuth,
         "view_errors": _errors_state(fit.view_errors),
         "joined": fit.joined,
         "shape": None if fit.shape is None else list(fit.shape),
@@ -82,7 +82,7 @@ def fit_from_state(
         parts = (own[:, :2], own[:, 2:4], own[:, 4])
         patterns.append(Pattern(*parts, float(next(spacing)), profile, across))
         at, used, rows = at + shape[1], used + size, rows + shape[0]
-    place = Projection(
+    frame = Projection(
         meta["geometry"],
         tuple(meta["centre"]),
         tuple(meta["reference"]),
@@ -97,7 +97,7 @@ def fit_from_state(
         crossing=crossing,
         chi2=arrays["fit_chi2"],
         patterns=patterns,
-        projection=place,
+        projection=frame,
         view_errors=_errors_from_state(meta.get("view_errors")),
         joined=int(meta.get("joined", 1)),
         shape=None if height_width is None else tuple(height_width),

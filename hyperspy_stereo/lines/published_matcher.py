@@ -37,10 +37,6 @@ def refine_disparity(disparity: ArrayLike, other_mask: ArrayLike, reach: float =
     reach : float, default 3
         Farthest move in px; the published limit.
 
-    Returns
-    -------
-    (H, W) float32 ndarray
-
     Raises
     ------
     ValueError
@@ -77,9 +73,9 @@ def refine_disparity(disparity: ArrayLike, other_mask: ArrayLike, reach: float =
     for step in range(-around, around + 1):
         column = place + step
         inside = (column >= 0) & (column < width)
-        apart = np.abs(column - target)
-        hit = inside & other[rows, np.clip(column, 0, width - 1)] & (apart < distance)
-        best[hit], distance[hit] = column[hit], apart[hit]
+        away = np.abs(column - target)
+        hit = inside & other[rows, np.clip(column, 0, width - 1)] & (away < distance)
+        best[hit], distance[hit] = column[hit], away[hit]
     moved = (distance > 0.5) & (distance <= reach)
     disparity[rows[moved], columns[moved]] = (best - columns)[moved]
     return disparity
@@ -149,21 +145,7 @@ def scm_disparity(
 def raw_disparity(
     images: ArrayLike, mask: ArrayLike, weights: str | Path | SCMNet | None = None
 ) -> tuple[NDArray, NDArray]:
-    """Disparity on a mask of the left view before refinement.
-
-    Parameters
-    ----------
-    images : (2, H, W) array of float
-        Left and right view.
-    mask : (H, W) array of bool
-        Where the disparity is wanted, in the left view.
-    weights : str, Path or SCMNet, optional
-        See `scm_disparity`.
-
-    Returns
-    -------
-    disparity, sigma : (H, W) float32 ndarray
-        Mean and standard deviation of the distribution in px, NaN off the mask.
+    """As `scm_disparity`, but before refinement, on a `mask` (H, W) of the left view.
 
     Raises
     ------
@@ -211,17 +193,7 @@ def raw_disparity(
 
 
 def load_network(weights: str | Path | None = None) -> SCMNet:
-    """The network of a file of weights, ready for inference.
-
-    Parameters
-    ----------
-    weights : str or Path, optional
-        Name of weights that come with the package, or a file. Default: ``"scm"``.
-
-    Returns
-    -------
-    SCMNet
-        Your own: what you change in it changes no other.
+    """A copy of the network in a file of weights (by default ``"scm"``), ready for inference.
 
     Raises
     ------

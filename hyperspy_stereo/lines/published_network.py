@@ -158,36 +158,6 @@ class StackedHourglass(nn.Module):
 
 def concatenated_volume(left: Tensor, right: Tensor, reach: int) -> Tensor:
     """Features of both views side by side, for each disparity."""
-    _check(left, right, reach)
-    n, channels, height, width = left.shape
-    volume = left.new_zeros(n, 2 * channels, 2 * reach, height, width)
-    for plane in range(2 * reach):
-        here, there = _overlap(plane - reach, width)
-        volume[:, :channels, plane, :, here] = left[..., here]
-        volume[:, channels:, plane, :, here] = right[..., there]
-    return volume
-
-
-def difference_volume(left: Tensor, right: Tensor, reach: int) -> Tensor:
-    """Left minus shifted right features, for each disparity; half the memory."""
-    _check(left, right, reach)
-    n, channels, height, width = left.shape
-    volume = left.new_zeros(n, channels, 2 * reach, height, width)
-    for plane in range(2 * reach):
-        here, there = _overlap(plane - reach, width)
-        volume[:, :, plane, :, here] = left[..., here] - right[..., there]
-    return volume
-
-
-def _overlap(shift: int, width: int) -> tuple[slice, slice]:
-    """Columns of the left view with a counterpart, and those counterparts."""
-    if abs(shift) >= width:
-        return slice(0, 0), slice(0, 0)
-    here = slice(max(0, -shift), min(width, width - shift))
-    return here, slice(here.start + shift, here.stop + shift)
-
-
-def _check(left: Tensor, right: Tensor, reach: int) -> None:
     if left.ndim != 4 or left.shape != right.shape:
         raise ValueError(
             f"The features have the shapes {tuple(left.shape)} and {tuple(right.shape)}; two of "
@@ -195,6 +165,15 @@ def _check(left: Tensor, right: Tensor, reach: int) -> None:
         )
     if reach < 1:
         raise ValueError(f"reach={reach}: at least 1 cell is needed for two disparities.")
+    n, channels, height, width = left.shape
+    volume = left.new_zeros(n, 2 * channels, 2 * reach, height, width)
+    for shift in range(max(-reach, 1 - width), min(reach, width)):
+        # Columns of the left view with a counterpart, and those counterparts.
+        here = slice(max(0, -shift), min(width, width - shift))
+        there, plane = slice(here.start + shift, here.stop + shift), shift + reach
+        volume[:, :channels, plane, :, here] = left[..., here]
+        volume[:, channels:, plane, :, here] = right[..., there]
+    return volume
 
 
 def disparities(max_disparity: int, scale: int) -> Tensor:

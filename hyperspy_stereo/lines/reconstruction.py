@@ -9,8 +9,9 @@ import numpy as np
 from tqdm.auto import tqdm
 
 from hyperspy_stereo.geometry.views import ViewGeometry, parallax_axis, stereo_angle
-from hyperspy_stereo.lines.combining import join_networks, network_from_matches, with_tilt_errors
+from hyperspy_stereo.lines.combining import join_networks, network_from_matches
 from hyperspy_stereo.lines.confidence import chance_warnings, with_existence
+from hyperspy_stereo.lines.fit.error_bars import with_tilt_errors
 from hyperspy_stereo.lines.joining import with_whole_lines
 from hyperspy_stereo.lines.matching import match_views
 from hyperspy_stereo.lines.network import DislocationNetwork

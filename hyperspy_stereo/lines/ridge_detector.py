@@ -55,7 +55,7 @@ def check_image(image: np.ndarray) -> np.ndarray:
     if min(image.shape) < SMALLEST:
         raise ValueError(
             f"The image is {image.shape[1]} x {image.shape[0]} px; at least {SMALLEST} px a side "
-            "are needed to tell lines from their background."
+            "are needed to distinguish lines from their background."
         )
     if not np.isfinite(image).all():
         raise ValueError(
@@ -107,8 +107,8 @@ def live_image(image: np.ndarray, valid: np.ndarray | None = None) -> tuple[np.n
         )
         return np.abs(around[4] - np.median(around, axis=0))
 
-    # Scores are in units of the picture's own noise, and a dead area differs from ground in having
-    # no noise: without any, as in a drawing of lines, all flat ground is dead and nothing is found.
+    # Scores are in units of the picture's own noise, and a dead area differs from background in
+    # having none: without noise, as in a drawing, all flat background is dead and nothing is found.
     # Dither far below the contrast of a line gives both a scale; it is seeded, so that a picture
     # has one result.
     noise = detail(image)
@@ -120,7 +120,7 @@ def live_image(image: np.ndarray, valid: np.ndarray | None = None) -> tuple[np.n
             dither = np.random.default_rng(0).normal(
                 0.0, 0.002 * np.ptp(despike(image)), image.shape
             )
-            # The commonest level is ground; fill of another level stays flat, and so dead.
+            # The commonest level is background; fill of another level stays flat, and so dead.
             dither[~live & (image != np.median(image))] = 0.0
             image = image + dither.astype(np.float32)
     dead = dead_area(image) | drawn_bars(image, float(np.median(detail(image))))
@@ -200,7 +200,7 @@ def ridge_probability(
     sigmas : tuple of float, optional
         Gaussian sigmas (px) of the line profiles looked for; by default FWHM 2 to 12 px.
     polarity : {"dark", "bright", "auto"}
-        Lines darker (bright field) or brighter (dark field) than their ground.
+        Lines darker (bright field) or brighter (dark field) than their background.
     sensitivity : float
         Divides the noise thresholds: 1 is automatic, 2 finds fainter lines and more noise.
     valid : (H, W) bool, optional

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.polyline import runs
+
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.particles.cloud import ParticleCloud
@@ -29,7 +31,7 @@ def selected_part(network: DislocationNetwork, points: ArrayLike) -> Dislocation
     Parameters
     ----------
     network : DislocationNetwork
-        Stays as it is.
+        Not changed.
     points : array-like of shape (N,)
         True for each point to keep, such as ``2 * network.sigma < 10`` or
         ``~np.isin(network.line_index, [3, 7])``: lines 3 and 7 at once, as numbers change.
@@ -38,7 +40,7 @@ def selected_part(network: DislocationNetwork, points: ArrayLike) -> Dislocation
     -------
     DislocationNetwork
         In the same frame. A thickness that was set stays; one taken from the depths of the lines is
-        that of the lines which are left. What was taken out stands in ``rejected``; ``fit`` is
+        that of the lines which are left. What was taken out is listed in ``rejected``; ``fit`` is
         None, as it describes whole lines.
 
     Raises
@@ -57,14 +59,24 @@ def selected_part(network: DislocationNetwork, points: ArrayLike) -> Dislocation
     [2.0, 2.0]
     """
     wanted = _checked(points, len(network.points), "network", "point", "lines.line_index != 3")
-    number = _numbered(wanted, network.line_index)
+    number = np.full(len(wanted), -1)
+    parts = runs(np.flatnonzero(wanted), network.line_index)
+    for k, part in enumerate(part for part in parts if len(part) > 1):
+        number[part] = k
     kept = number >= 0
+
+    # Points and length along the image move from "kept" to "taken out".
+    steps = np.hypot(*np.diff(network.points[:, :2], axis=0).T) * (np.diff(network.line_index) == 0)
+    count, length = int((~kept).sum()), float(steps[~(kept[:-1] & kept[1:])].sum())
+    tally = {"kept": (len(kept), float(steps.sum())), REASON: (0, 0.0)} | network._rejected
+    tally["kept"] = tally["kept"][0] - count, max(tally["kept"][1] - length, 0.0)
+    tally[REASON] = tally[REASON][0] + count, tally[REASON][1] + length
     return network.replaced(
         points=network.points[kept],
         line_index=number[kept],
         sigma=network.sigma[kept],
         confidence=network.confidence[kept],
-        rejected=_told(network, kept),
+        rejected=tally,
     )
 
 
@@ -116,27 +128,3 @@ def _checked(chosen: ArrayLike, count: int, whole: str, part: str, example: str)
     if wanted.shape != (count,):
         raise ValueError(f"The {whole} has {count} {part}s; {wanted.shape} values were given.")
     return wanted
-
-
-def _numbered(wanted: np.ndarray, line: np.ndarray) -> np.ndarray:
-    """New numbers (N,) of the lines, -1 for what is left out."""
-    own = np.flatnonzero(wanted)
-    cuts = np.flatnonzero((np.diff(own) > 1) | (np.diff(line[own]) != 0)) + 1
-    number = np.full(len(wanted), -1)
-    for k, part in enumerate(part for part in np.split(own, cuts) if len(part) > 1):
-        number[part] = k
-    return number
-
-
-def _told(network: DislocationNetwork, kept: np.ndarray) -> dict[str, tuple[int, float]]:
-    """Points and length along the image that are kept, and that were left out for each reason."""
-    same = np.diff(network.line_index) == 0
-    pieces = np.hypot(*np.diff(network.points[:, :2], axis=0).T) * same
-    gone = int((~kept).sum()), float(pieces[~(kept[:-1] & kept[1:])].sum())
-    before = {"kept": (len(kept), float(pieces.sum())), REASON: (0, 0.0)} | network._rejected
-    points, length = before["kept"]
-    out, away = before[REASON]
-    return before | {
-        "kept": (points - gone[0], max(length - gone[1], 0.0)),
-        REASON: (out + gone[0], away + gone[1]),
-    }

@@ -31,15 +31,15 @@ def _completed(
     own: MatchedLines, theirs: MatchedLines, offset: np.ndarray, shape: tuple[int, int]
 ) -> MatchedLines:
     """`own` with the lines of another view that it lacks; a feature lies `offset` px away there."""
-    apart = 3.0  # px between two images of one line
-    places = theirs.points + theirs.disparity[:, None] * offset
-    inside = ((places > -0.5) & (places < np.array(shape[::-1]) - 0.5)).all(axis=1)
+    same = 3.0  # px between two images of one line
+    xy = theirs.points + theirs.disparity[:, None] * offset
+    inside = ((xy > -0.5) & (xy < np.array(shape[::-1]) - 0.5)).all(axis=1)
     new = theirs.matched & inside
     # The end of an own line that each point is near to: 2 n and 2 n + 1 of line n, -1 if none.
-    ends = np.full(len(places), -1)
+    ends = np.full(len(xy), -1)
     if len(own.points):
-        away, nearest = cKDTree(own.points).query(places)
-        on_own = away <= apart
+        away, nearest = cKDTree(own.points).query(xy)
+        on_own = away <= same
         new &= ~on_own
         bounds = own.bounds
         rings = np.array([is_ring(own.points[a:b]) for a, b in pairwise(bounds)])
@@ -49,7 +49,7 @@ def _completed(
         ends = np.where(near, 2 * line + (behind < before), -1)
     if own.matched.any():  # what own lines were matched with is no new line
         met = own.points[own.matched] - own.disparity[own.matched, None] * offset
-        new &= cKDTree(met).query(theirs.points)[0] > apart
+        new &= cKDTree(met).query(theirs.points)[0] > same
 
     # Stretches of new points of one line: first point, and that after the last.
     number = np.where(new, theirs.line, -1)
@@ -96,7 +96,7 @@ def _completed(
             at = links.get(at ^ 1)
         if walk:
             walks.append(np.concatenate(walk))
-    there = replace(theirs, points=places)
+    there = replace(theirs, points=xy)
     both: dict[str, Any] = {
         field.name: np.concatenate([getattr(own, field.name), getattr(there, field.name)])
         for field in fields(MatchedLines)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.measuring import shows_thickness
+from hyperspy_stereo.lines.density import shows_thickness
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

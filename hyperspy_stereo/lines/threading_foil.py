@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.geometry.polyline import arc_length
+
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
@@ -62,8 +64,8 @@ def foil_from_threading_lines(network: DislocationNetwork) -> FoilSurfaces:
     """Find the surfaces of the foil from lines that end at both of them.
 
     Ends are compared in depth: the pair of surfaces is taken at which most lines end. Images fade
-    towards a surface, so that lines are lost some way before it: how far, the scatter of their ends
-    tells.
+    towards a surface, so that lines are lost some way before it: the scatter of their ends shows
+    how far.
 
     Parameters
     ----------
@@ -82,7 +84,7 @@ def foil_from_threading_lines(network: DislocationNetwork) -> FoilSurfaces:
     TypeError
         If this is no network.
     ValueError
-        If no line ends inside of the images at both of its ends.
+        If no line ends inside the images at both of its ends.
 
     Examples
     --------
@@ -103,7 +105,7 @@ def foil_from_threading_lines(network: DislocationNetwork) -> FoilSurfaces:
     ends = {k: found for k in range(network.n_lines) if (found := _ends(network, k)) is not None}
     if not ends:
         raise ValueError(
-            "No line ends inside of the images at both ends, so that none can thread the foil: "
+            "No line ends inside the images at both ends, so that none can thread the foil: "
             "give the thickness by network.set_foil_thickness(thickness)."
         )
     numbers = np.array(list(ends))
@@ -129,9 +131,13 @@ def _ends(network: DislocationNetwork, line: int) -> tuple[list[float], list[flo
     """Depths (lower, upper) of the ends of a line, and their sigmas; None if the border cuts it."""
     own = network.line_index == line
     points, sigma = network.points[own] / network.pixel_size, network.sigma[own]
-    if len(points) < 3 or any(_cut(xy, network) for xy in points[[0, -1], :2]):
+    if len(points) < 3:
         return None
-    arc = np.concatenate([[0.0], np.cumsum(np.hypot(*np.diff(points[:, :2], axis=0).T))])
+    if network.image_shape is not None:
+        ends, last = points[[0, -1], :2], np.array(network.image_shape[::-1]) - 1
+        if np.minimum(ends, last - ends).min() < LIMITS.rim:
+            return None
+    arc = arc_length(points[:, :2])
     found = []
     for away in (arc, arc[-1] - arc):
         near = away <= max(LIMITS.end_length, np.partition(away, 2)[2])
@@ -139,14 +145,6 @@ def _ends(network: DislocationNetwork, line: int) -> tuple[list[float], list[flo
         found.append((slope[1] * network.pixel_size, float(np.median(sigma[near]))))
     (low, low_sigma), (high, high_sigma) = sorted(found)
     return [low, high], [low_sigma, high_sigma]
-
-
-def _cut(xy: np.ndarray, network: DislocationNetwork) -> bool:
-    """The end of a line lies at the border of the images."""
-    if network.image_shape is None:
-        return False
-    height, width = network.image_shape
-    return bool(min(xy[0], xy[1], width - 1 - xy[0], height - 1 - xy[1]) < LIMITS.rim)
 
 
 def _most_agree(depth: np.ndarray, spread: np.ndarray) -> np.ndarray:

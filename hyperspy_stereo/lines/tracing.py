@@ -46,16 +46,16 @@ def grow_mask(
     """Add the ridges of the image that continue the lines of a mask, up to `reach` px from it."""
     fewest = 30  # px
     distance = squared_distance(mask)
-    ground = distance > 6**2
-    if mask.sum() < fewest or ground.sum() < fewest:
+    background = distance > 6**2
+    if mask.sum() < fewest or background.sum() < fewest:
         return mask.copy()
     inner = ndimage.binary_erosion(mask, np.ones((2, 2)))
     inner = inner if inner.sum() >= fewest else mask
-    # The width at which the lines stand out best from the ground.
+    # The width at which the lines stand out best from the background.
     clarity, strength, across = 0.0, None, None
     for each in ridges:
         typical = float(np.median(each.response[inner]))
-        spread = max(1.4826 * float(np.median(np.abs(each.response[ground]))), 1e-9)
+        spread = max(1.4826 * float(np.median(np.abs(each.response[background]))), 1e-9)
         if abs(typical) / spread > clarity:
             clarity = abs(typical) / spread
             strength, across = np.sign(typical) * each.response / spread, each.octant
@@ -102,22 +102,22 @@ class Branches:
 def trace_branches(mask: np.ndarray, spur: float = 7.0) -> Branches:
     """Skeletonise a mask, prune its spurs twice, and walk along what is left."""
     thin = skeletonize(np.pad(np.asarray(mask, bool), 1))
-    for turn in range(3):
-        spots, pieces, n_pieces = _parts(thin)
+    for attempt in range(3):
+        nodes, pieces, n_pieces = _parts(thin)
         flat, sizes = _order_pieces(pieces, n_pieces)
         bounds = np.concatenate([[0], np.cumsum(sizes)])
-        ends, closed = _ends(flat, bounds, spots)
+        ends, closed = _ends(flat, bounds, nodes)
         # Spurs are short and lead from a junction of three or more to nowhere.
         degree = np.bincount(ends[ends >= 0], minlength=1)
         short = ((ends < 0).sum(1) == 1) & (sizes < spur) & (degree[ends.max(1)] >= 3)
-        if turn == 2 or not short.any():
+        if attempt == 2 or not short.any():
             break
         thin.ravel()[flat[np.repeat(short, sizes)]] = False
         # What a spur leaves at its junction is a corner; thinning again makes it a plain walk.
         thin = skeletonize(thin)
     points = np.column_stack([flat % thin.shape[1], flat // thin.shape[1]]) - 1.0
-    rows, columns = np.nonzero(spots)
-    number = spots[rows, columns] - 1
+    rows, columns = np.nonzero(nodes)
+    number = nodes[rows, columns] - 1
     count = np.bincount(number)[:, None]
     centres = np.column_stack([np.bincount(number, along) for along in (columns, rows)]) / count
     return Branches([points[a:b] for a, b in pairwise(bounds)], ends, closed, centres - 1.0)
@@ -163,30 +163,30 @@ def _parts(thin):
 
 
 @compiled(nogil=True)
-def _lowest(spots, pixel, but):
+def _lowest(nodes, pixel, but):
     """Number of a junction next to a pixel, the lowest that is not ``but``; -1 for none."""
-    r, c = pixel // spots.shape[1], pixel % spots.shape[1]
+    r, c = pixel // nodes.shape[1], pixel % nodes.shape[1]
     found = -1
     for i in range(r - 1, r + 2):
         for j in range(c - 1, c + 2):
-            k = spots[i, j] - 1
+            k = nodes[i, j] - 1
             if k >= 0 and k != but and (found < 0 or k < found):
                 found = k
     return found
 
 
 @compiled(nogil=True)
-def _ends(flat, bounds, spots):
+def _ends(flat, bounds, nodes):
     """Junctions at the ends of walks, two different ones if possible; and which are rings."""
-    width = spots.shape[1]
+    width = nodes.shape[1]
     ends = np.full((bounds.size - 1, 2), -1, np.int64)
     closed = np.zeros(bounds.size - 1, np.bool_)
     for k in range(bounds.size - 1):
         first, last = flat[bounds[k]], flat[bounds[k + 1] - 1]
-        a = _lowest(spots, first, -1)
-        b = _lowest(spots, last, a)
+        a = _lowest(nodes, first, -1)
+        b = _lowest(nodes, last, a)
         if b < 0 and bounds[k + 1] - bounds[k] > 1:
-            b = _lowest(spots, last, -1)
+            b = _lowest(nodes, last, -1)
         ends[k, 0], ends[k, 1] = a, b
         near = abs(first // width - last // width) <= 1 and abs(first % width - last % width) <= 1
         closed[k] = a < 0 and b < 0 and bounds[k + 1] - bounds[k] > 8 and near
@@ -366,8 +366,8 @@ def _linked_ends(
         """Whether a line that leaves at one end meets the other, not a parallel one next to it."""
         step = paths[f[0]][-f[1]] - paths[e[0]][-e[1]]
         # The skeleton of a crossing may displace a line by 4 px.
-        aside = max(4.0, math.hypot(*step) * math.sin(math.radians(deflection)))
-        return all(abs(u[0] * step[1] - u[1] * step[0]) <= aside for u in (heading[e], heading[f]))
+        offset = max(4.0, math.hypot(*step) * math.sin(math.radians(deflection)))
+        return all(abs(u[0] * step[1] - u[1] * step[0]) <= offset for u in (heading[e], heading[f]))
 
     # Two lines that cross at a small angle share a bridge between two junctions of three.
     for b in sorted(range(len(paths)), key=lambda b: len(paths[b])):

@@ -1,8 +1,4 @@
-"""When a detection should not be trusted: what it says about itself, and about the views.
-
-The limits are those of the robustness curves of ``python -m hyperspy_stereo.training evaluate
-robustness``: beyond them the scores on simulated scenes fall, and the user is told.
-"""
+"""When a detection should not be trusted: statistics of the lines in a view, and warnings."""
 
 from __future__ import annotations
 
@@ -18,15 +14,12 @@ from hyperspy_stereo.lines.line_width import line_width
 
 @dataclass(frozen=True)
 class TrustLimits:
-    """When a detection is doubtful; chosen on simulated and degraded views."""
+    """Beyond these, scores fall in ``benchmarks/evaluation/robustness.py``."""
 
     least_certainty: float = 0.5  # expected F1 of the called pixels, whose edges are never sure
     # contrast over noise, averaged over a line's width and 10 px of its length
     least_visibility: float = 8.0
-    widths: tuple[float, ...] = (
-        1.5,
-        14.0,
-    )  # px, full width at half maximum, of lines that the detectors know
+    widths: tuple[float, ...] = (1.5, 14.0)  # px, FWHM of the lines that the detectors know
     most_covered: float = 0.25  # share of the view within 4 px of a line: above it lines merge
     along: float = 10.0  # px
     usual_width: float = 5.0  # px, of a line of which nothing is known
@@ -77,10 +70,6 @@ def line_statistics(
     threshold : float, default 0.5
         Above which a pixel is called a line.
 
-    Returns
-    -------
-    LineStatistics
-
     Raises
     ------
     ValueError
@@ -89,7 +78,7 @@ def line_statistics(
     Notes
     -----
     The noise is that of J. Immerkaer, Comput. Vis. Image Underst. 64 (1996) 300, with the median
-    in place of the mean, so that lines and ground hardly change it.
+    in place of the mean, so that lines and background hardly change it.
 
     Examples
     --------
@@ -130,16 +119,7 @@ def line_statistics(
 
 
 def warnings_for(image: ArrayLike, probability: ArrayLike, threshold: float = 0.5) -> list[str]:
-    """Tell why the detection in a view should not be trusted.
-
-    Parameters
-    ----------
-    image : (H, W) array_like
-        One view.
-    probability : (H, W) array_like
-        Of lines, calibrated, 0 to 1.
-    threshold : float, default 0.5
-        Above which a pixel is called a line.
+    """Reasons not to trust the detection in a view; the arguments are those of `line_statistics`.
 
     Returns
     -------
@@ -161,20 +141,17 @@ def warnings_for(image: ArrayLike, probability: ArrayLike, threshold: float = 0.
         messages.append(
             f"the lines hardly stand out from the noise (contrast over noise {found.visibility:.1f}"
             f" along 10 px of line, {LIMITS.least_visibility:g} are needed): expect missed and "
-            "false "
-            "lines. Use a larger virtual detector, more dose, or bin the views."
+            "false lines. Use a larger virtual detector, more dose, or bin the views."
         )
     if found.width < LIMITS.widths[0]:
         messages.append(
             f"the lines are {found.width:.1f} px wide, narrower than the {LIMITS.widths[0]:g} px "
-            "that the "
-            "detector knows: enlarge the views, or scan with smaller pixels."
+            "that the detector knows: enlarge the views, or scan with smaller pixels."
         )
     if found.width > LIMITS.widths[1]:
         messages.append(
             f"the lines are {found.width:.0f} px wide, wider than the {LIMITS.widths[1]:g} px "
-            "that the "
-            "detector knows: bin the views before the detection."
+            "that the detector knows: bin the views before the detection."
         )
     if found.covered > LIMITS.most_covered:
         messages.append(
@@ -197,22 +174,19 @@ def _lost_lines(image: np.ndarray) -> list[str]:
     if not np.isfinite(image).all() or noise <= 0 or level <= noise / 4:
         return []
     least = LIMITS.least_visibility * noise / np.sqrt(LIMITS.along * LIMITS.usual_width) / level
-    faint = f"lines that change the intensity by less than {_percent(least)}"
+    percent = f"{100 * least:.2g}" if least < 0.1 else f"{100 * least:.0f}"
+    faint = f"lines that change the intensity by less than {percent} %"
     return [
         f"hardly any line was found: {faint if least < 1 else 'lines'} are lost in this noise. If "
         "there should be some, use a larger virtual detector, more dose, or bin the views."
     ]
 
 
-def _percent(share: float) -> str:
-    return f"{100 * share:.2g} %" if share < 0.1 else f"{100 * share:.0f} %"
-
-
 def _contrast(image, centre, away, width: float, noise: float) -> float:
-    """Root mean square difference of the lines from the ground beside them, without noise."""
-    ground = (away > width) & (away <= 3 * width + 6)
-    weight = ndi.uniform_filter(ground.astype(np.float32), 31)
-    level = ndi.uniform_filter(image * ground, 31) / np.maximum(weight, 1e-3)
+    """Root mean square difference of the lines from the nearby background, less noise."""
+    background = (away > width) & (away <= 3 * width + 6)
+    weight = ndi.uniform_filter(background.astype(np.float32), 31)
+    level = ndi.uniform_filter(image * background, 31) / np.maximum(weight, 1e-3)
     blur = 0.3 * width
     usable = centre & (weight > 0.02)
     if not usable.any():

@@ -1,7 +1,4 @@
-"""From a stack of views to a map of lines: wraps the detectors for HyperSpy.
-
-`DEFAULT_METHOD` is the detector that runs where the user names none.
-"""
+"""From a stack of views to a map of lines: wraps the detectors for HyperSpy."""
 
 from __future__ import annotations
 
@@ -110,7 +107,7 @@ def bears_text(views: ViewStack) -> bool:
 
 
 def rows_without_strips(views: np.ndarray, stacklevel: int = 4) -> slice:
-    """Rows of (V, H, W) that show the specimen; the user is told of others."""
+    """Rows of (V, H, W) that show the specimen; warns of others."""
     strips = np.any([data_strips(view) for view in views], axis=0)
     rows = picture_rows(strips[:, None])
     warn_of_strips(rows, len(strips), stacklevel + 1)

@@ -113,10 +113,6 @@ class DislocationMap(ViewStack):
         pair : StereoPair
             The views: their images, incidences and calibration are taken over.
 
-        Returns
-        -------
-        DislocationMap
-
         Raises
         ------
         ValueError
@@ -157,17 +153,13 @@ class DislocationMap(ViewStack):
         return as_map(pair, array.astype(np.float32), None, {"method": "masks"})
 
     def mask(self, threshold: float | None = None) -> np.ndarray:
-        """Pixels that show a line.
+        """Pixels that show a line, (V, H, W) bool.
 
         Parameters
         ----------
         threshold : float, optional
             Probability above which a pixel counts, between 0 and 1. By default
             ``metadata.Stereo.Detection.threshold``, else 0.5: the detector's own.
-
-        Returns
-        -------
-        ndarray of bool, shape (V, H, W)
 
         Raises
         ------
@@ -403,18 +395,9 @@ class DislocationMap(ViewStack):
         return scored(self, ground_truth, weights, settings)
 
     def plot_overlay(self, view: int = 0, **kwargs: Any) -> Axes:
-        """Show one view with its detected lines and boundaries on top.
+        """Show one view with its detected lines and boundaries on top; returns the axes.
 
-        Parameters
-        ----------
-        view : int, default 0
-            Which view.
-        **kwargs
-            Passed to :func:`hyperspy_stereo.plotting.overlay.plot_detection`.
-
-        Returns
-        -------
-        matplotlib.axes.Axes
+        `kwargs` are passed to :func:`hyperspy_stereo.plotting.overlay.plot_detection`.
         """
         from hyperspy_stereo.plotting.overlay import plot_detection
 

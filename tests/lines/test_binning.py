@@ -7,7 +7,7 @@ import pytest
 
 from hyperspy_stereo import DislocationMap, StereoPair
 from hyperspy_stereo.lines import DislocationNetwork, match_views
-from hyperspy_stereo.lines.binning import binned, joined_pixels
+from hyperspy_stereo.lines.binning import binned, binning_factor
 from hyperspy_stereo.lines.fit import find_view_errors, residual_maps
 
 SHAPE = (301, 340)  # not multiples of what is joined
@@ -32,8 +32,8 @@ def views():
 
 def test_width_decides(views):
     images, masks = views
-    assert joined_pixels(images[0], masks[0]) == 3
-    assert joined_pixels(images[0, ::3, ::3], masks[0, ::3, ::3]) == 1
+    assert binning_factor(images[0], masks[0]) == 3
+    assert binning_factor(images[0, ::3, ::3], masks[0, ::3, ::3]) == 1
 
 
 def test_points_and_disparities_are_those_of_the_full_views(views):

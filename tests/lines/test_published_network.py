@@ -8,7 +8,6 @@ from hyperspy_stereo.lines.published_network import (
     SCMNet,
     StackedHourglass,
     concatenated_volume,
-    difference_volume,
     disparities,
     moments,
 )
@@ -20,20 +19,23 @@ def tiny(**changes):
     return SCMNet(**how).eval()
 
 
+def difference_volume(left, right, reach):
+    """Another kind of volume, as a user may give one."""
+    ours, theirs = concatenated_volume(left, right, reach).chunk(2, dim=1)
+    return ours - theirs
+
+
 @pytest.mark.parametrize("reach", [1, 3, 12])
 def test_volumes_agree_with_loops(reach):
     left, right = torch.randn(2, 2, 3, 4, 9)
     both = torch.zeros(2, 6, 2 * reach, 4, 9)
-    apart = torch.zeros(2, 3, 2 * reach, 4, 9)
     for k in range(2 * reach):
         for x in range(9):
             there = x + k - reach
             if 0 <= there < 9:
                 both[:, :3, k, :, x] = left[..., x]
                 both[:, 3:, k, :, x] = right[..., there]
-                apart[:, :, k, :, x] = left[..., x] - right[..., there]
     assert torch.equal(concatenated_volume(left, right, reach), both)
-    assert torch.equal(difference_volume(left, right, reach), apart)
 
 
 @pytest.mark.parametrize("shift", [-4, -1, 0, 3])
@@ -157,4 +159,4 @@ def test_volumes_refuse_what_does_not_fit():
     with pytest.raises(ValueError, match="one shape"):
         concatenated_volume(torch.zeros(1, 2, 4, 8), torch.zeros(1, 2, 4, 9), 2)
     with pytest.raises(ValueError, match="reach=0"):
-        difference_volume(torch.zeros(1, 2, 4, 8), torch.zeros(1, 2, 4, 8), 0)
+        concatenated_volume(torch.zeros(1, 2, 4, 8), torch.zeros(1, 2, 4, 8), 0)

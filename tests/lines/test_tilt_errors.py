@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.lines import DislocationNetwork
-from hyperspy_stereo.lines.combining import with_tilt_errors
+from hyperspy_stereo.lines.fit.error_bars import with_tilt_errors
 
 OWN = 3.0  # px of depth that a line's image moves with the tilt
 TILTS = [[100, 0], [0, 0], [-100, 0]]

@@ -8,7 +8,7 @@ all lines.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -24,30 +24,30 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import Pattern, RefinedLines
 
 
-# px along a line over which the depth is free.
-PIECE = 8.0
-# mrad between rows; farther apart, beyond the width of a rocking curve, they tell no slope.
-NEXT_ROW = 8.0
-# Degrees that single lines are off: the way through their strain field changes along rows too.
-OWN = 0.5
-# Standard errors beyond which an azimuth is taken.
-CLEAR = 2.5
-LEAST_LINES = 3
+@dataclass(frozen=True)
+class AzimuthSettings:
+    """When rows of views determine the azimuth; chosen on simulated bands."""
+
+    piece: float = 8.0  # px along a line over which the depth is free
+    next_row: float = 8.0  # mrad; rows farther apart than a rocking curve is wide give no slope
+    # Degrees that single lines are off: the path through their strain field changes along rows too.
+    own: float = 0.5
+    clear: float = 2.5  # standard errors beyond which an azimuth is applied
+    least_lines: int = 3
+
+
+SETTINGS = AzimuthSettings()
 
 
 def find_azimuth(
     refined: RefinedLines, views: ArrayLike | FlatViews, incidence: ArrayLike, errors: ViewErrors
 ) -> ViewErrors:
-    """Find by how much the Kikuchi line is turned against where it was thought to run.
+    """Find by how much the Kikuchi line is rotated from where it was thought to run.
 
     Parameters
     ----------
-    refined : RefinedLines
-        Lines with their depths, as ``refine_lines`` returns them.
-    views : array-like of shape (V, H, W)
-        The images that they were fitted to, in two or more rows at most 8 mrad apart.
-    incidence : array-like of shape (V, 2)
-        mrad.
+    refined, views, incidence
+        As in ``find_view_errors``; the views lie in two or more rows at most 8 mrad apart.
     errors : ViewErrors
         Other errors of the views.
 
@@ -61,16 +61,20 @@ def find_azimuth(
     theta = as_incidence(incidence)
     seen = reprojection(theta, refined.projection)
     rows = seen.row_incidence
-    if refined.projection.geometry != "tiltless" or len(rows) < 2 or np.diff(rows).max() > NEXT_ROW:
+    if (
+        refined.projection.geometry != "tiltless"
+        or len(rows) < 2
+        or np.diff(rows).max() > SETTINGS.next_row
+    ):
         return errors
-    flat = flat_views(views, len(theta), refined.joined)
+    flat = flat_views(views, len(theta), refined.binning)
     found = [_of_line(flat, seen, p) for p in refined.patterns if p is not None]
     found = [(angle, sigma) for angle, sigma in found if np.isfinite(sigma)]
-    if len(found) < LEAST_LINES:
+    if len(found) < SETTINGS.least_lines:
         return errors
     angle, sigma = np.array(found).T
     # The median holds where one line was matched wrongly; lines differ by more than noise.
-    scatter = max(1.4826 * float(np.median(np.abs(angle - np.median(angle)))), OWN)
+    scatter = max(1.4826 * float(np.median(np.abs(angle - np.median(angle)))), SETTINGS.own)
     weight = 1.0 / (sigma**2 + scatter**2)
     for _ in range(5):
         mean = float(np.average(angle, weights=weight))
@@ -78,7 +82,7 @@ def find_azimuth(
         weight = 1.0 / (sigma**2 + scatter**2) / (1.0 + far / 4.0)
     error = float(weight.sum() ** -0.5)
     known = replace(errors, azimuth=mean, azimuth_sigma=error)
-    if abs(mean) < CLEAR * error:
+    if abs(mean) < SETTINGS.clear * error:
         return known
     nothing = np.zeros_like(errors.values)
     return replace(known, values=nothing, gain=0.0, applied=False, azimuth_applied=True)
@@ -92,7 +96,7 @@ def _of_line(flat: FlatViews, seen: Reprojection, pattern: Pattern) -> tuple[flo
     window = np.where(at.weight.max(axis=0) > 0, 1.0, 0.0)
     change = pattern_change(at.profile, seen.row_incidence, window, pattern.spacing)
     by_angle = seen.drift(np.deg2rad(1.0))[:, None, None] * change[seen.rows]
-    size = max(round(PIECE / pattern.spacing), 2)
+    size = max(round(SETTINGS.piece / pattern.spacing), 2)
     score, information = 0.0, 0.0
     for begin in range(0, len(pattern.depth) - size // 2, size):
         part = np.s_[..., begin : begin + size]

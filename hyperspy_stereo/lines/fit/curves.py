@@ -9,9 +9,10 @@ from functools import partial
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import as_incidence
 from hyperspy_stereo.image.smoothing import gaussian
-from hyperspy_stereo.lines.fit.depth import arc_length, line_start
+from hyperspy_stereo.lines.fit.depth import line_start
 from hyperspy_stereo.lines.fit.refine import RefinedLines, refine_lines, with_parallax
 from hyperspy_stereo.lines.fit.reprojection import (
     Projection,
@@ -43,10 +44,6 @@ class FittedCurves:
         Amplitude of the antisymmetric part of the profile.
     width : (L,) ndarray
         Standard deviation of the profile, px.
-    kappa : (L,) ndarray
-        0: rows of views across the Kikuchi line have patterns of their own.
-    gains : (L, V) ndarray
-        1: the contrast of a view is taken out where it is compared.
     chi2 : (L,) ndarray
         Variance of what the views do not share over that of the counting noise.
     aligned : list of (n,) bool ndarray
@@ -55,20 +52,12 @@ class FittedCurves:
         Another line lies within 4 px in the reference view.
     shifts, shifts_sigma : (V, 2) ndarray
         Residual shift of each view, px, its mean 0, and 1-sigma of it.
-    rotation, rotation_sigma : float
-        0: the direction of parallax is that of the incidences, rad.
-    wander : (float, float)
-        As given.
-    converged : bool
-        True.
-    incidence : (V, 2) ndarray
-        mrad, as given.
-    projection : Projection
-        As given.
+    wander, incidence, projection
+        As given to ``fit_curves``.
     scene : RefinedLines
         The fit, for ``predicted_views``.
-    unknowns, shared : ndarray
-        Empty.
+    kappa, gains, rotation, rotation_sigma, converged, unknowns, shared
+        Kept for programs written for 0.1.0: zeros, ones, 0, 0, True and two empty arrays.
     """
 
     lines: list[np.ndarray]
@@ -115,41 +104,25 @@ def fit_curves(
 
     Parameters
     ----------
-    views : array-like of shape (V, H, W)
-        Real images of any scale, V >= 2; NaN where there is no datum.
-    incidence : array-like of shape (V, 2)
-        mrad, in the frame of the image.
+    views, incidence, geometry, centre, parallax_azimuth
+        As in :func:`refine_lines`.
     start : sequence of (n, 3) array-like
         x, y (px of the reference view) and depth z (px) along each line, to about 1 px across the
         line and a disparity within the width of the line; gaps are bridged.
-    geometry : {"tiltless", "tilt"}
-        See :func:`hyperspy_stereo.geometry.views.projection_matrices`.
-    centre : (x, y), optional
-        A point of the tilt axis, px. Default the middle of the image; no effect for "tiltless".
     reference : (theta_x, theta_y)
         Incidence of the view in which x and y are given, mrad. Default (0, 0), as in
         ``geometry.project``.
-    parallax_azimuth : float
-        Direction of the Kikuchi line in the image, degrees. Default 0: along rows.
     variance : float, (V,) or (V, H, W) array-like, optional
         Of a pixel, in units of the views squared. Default: counting noise whose scale is estimated
         from each view.
     width : float
         Standard deviation of a line's profile, px: a start may be off by such a disparity. Default
         2, what lines of 5 px FWHM have.
-    wander : (float, float), optional
-        No effect; comes back in the result.
     shift_sigma : float, optional
         0 holds the views in place; otherwise shifts of three views or more are found and taken out.
         Default 0 for "tiltless", 0.3 for "tilt".
-    rotation_sigma : float
-        No effect; rad.
-    background_sigma : float
-        No effect; at least two widths of a line, px.
-
-    Returns
-    -------
-    FittedCurves
+    wander, rotation_sigma, background_sigma
+        Without effect; kept for programs written for 0.1.0.
 
     Raises
     ------
@@ -243,19 +216,9 @@ def fit_curves(
 
 
 def predicted_views(fitted: FittedCurves, incidence: ArrayLike | None = None) -> np.ndarray:
-    """Views of the fitted lines, without background.
+    """Views (V, H, W) of the fitted lines as a transmittance: 1 where there is no line.
 
-    Parameters
-    ----------
-    fitted : FittedCurves
-        Lines.
-    incidence : array-like of shape (V, 2), optional
-        mrad; default the views that were fitted.
-
-    Returns
-    -------
-    (V, H, W) float64 ndarray
-        Transmittance: 1 where no line is.
+    `incidence` is (V, 2) in mrad; by default that of the views that were fitted.
 
     Raises
     ------
@@ -265,7 +228,6 @@ def predicted_views(fitted: FittedCurves, incidence: ArrayLike | None = None) ->
     Examples
     --------
     >>> import numpy as np
-    >>> from hyperspy_stereo.lines.fit import fit_curves
     >>> y, x = np.mgrid[:32, :32]
     >>> view = 100 - 30 * np.exp(-0.5 * ((x - 16) / 2) ** 2)
     >>> line = [[16, 4, 0.0], [16, 28, 0.0]]
@@ -300,14 +262,14 @@ def residual_views(
 
     Parameters
     ----------
-    fitted : FittedCurves
-        Lines.
+    fitted, incidence
+        As in ``predicted_views``.
     views : array-like of shape (V, H, W)
         Images of the size that was fitted, any scale.
-    incidence : array-like of shape (V, 2), optional
-        mrad; default the views that were fitted.
-    variance, background_sigma
+    variance : float or array-like, optional
         As in ``fit_curves``.
+    background_sigma : float
+        Over which the background is smooth, px.
 
     Returns
     -------
@@ -322,7 +284,6 @@ def residual_views(
     Examples
     --------
     >>> import numpy as np
-    >>> from hyperspy_stereo.lines.fit import fit_curves
     >>> y, x = np.mgrid[:32, :32]
     >>> view = 100 - 30 * np.exp(-0.5 * ((x - 16) / 2) ** 2)
     >>> line = [[16, 4, 0.0], [16, 28, 0.0]]
@@ -381,9 +342,9 @@ def _checked_start(start: Sequence[ArrayLike]) -> list[np.ndarray]:
                 f"Start line {index} holds NaN or infinite coordinates: leave out points without a "
                 "match; the gap is bridged."
             )
-        if arc_length(points)[-1] < 6.0:
+        if (length := arc_length(points[:, :2])[-1]) < 6.0:
             raise ValueError(
-                f"Start line {index} is {arc_length(points)[-1]:.1f} px long in the image; the fit "
+                f"Start line {index} is {length:.1f} px long in the image; the fit "
                 "needs 6 px. Leave it out, or join it to its neighbour."
             )
     return lines

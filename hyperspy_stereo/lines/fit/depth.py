@@ -14,6 +14,7 @@ import numpy as np
 from scipy.linalg import solveh_banded
 from scipy.ndimage import binary_dilation, gaussian_filter1d, uniform_filter1d
 
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.disparity import chain_marginals
 from hyperspy_stereo.lines.fit.pattern import (
     Comparison,
@@ -31,39 +32,25 @@ from hyperspy_stereo.lines.fit.strips import FlatViews, OtherLines, strips_along
 class DepthSettings:
     """Chosen on the development seeds of ``benchmarks/joint_fit_scenes.py``."""
 
-    bend: float = 0.15
-    """Disparity per second difference of points 4 px difference: what depth may bend."""
-    jump: float = 0.6
-    """Second difference beyond which a bend is a jump, and costs little more."""
-    start_length: float = 8.0
-    """Along which errors of a match hang together."""
-    trust: float = 3.0
-    """Sigmas of the match beyond which it pulls less and less (Cauchy)."""
-    closed: float = 0.1
-    """Disparity by which the two ends of a closed line may differ."""
-    step: float = 0.5
-    """Disparity between the depths that are tried."""
-    slope: float = 3.0
-    """Cost, half a chi-square, of 1 px of disparity from one point to the next."""
-    path_jump: float = 30.0
-    """Cost of a jump of the path."""
-    pull: float = 0.3
-    """Weight of the match against that of the views when all depths are tried."""
+    # Lengths along a line and disparities are in px.
+    bend: float = 0.15  # usual second difference of the disparity, of points 4 px apart
+    jump: float = 0.6  # second difference beyond which a bend is a jump, and costs little more
+    start_length: float = 8.0  # over which the errors of a match are correlated
+    trust: float = 3.0  # sigmas of the match beyond which it pulls less and less (Cauchy)
+    closed: float = 0.1  # disparity by which the two ends of a closed line may differ
+    step: float = 0.5  # disparity between the depths that are tried
+    slope: float = 3.0  # cost, half a chi-square, of 1 px of disparity from point to point
+    path_jump: float = 30.0  # cost of a jump of the path
+    pull: float = 0.3  # weight of the match against that of the views when all depths are tried
+    # Chi-square by which the fit from the match must beat that from the path, which saw all depths.
     sure: float = 8.0
-    """Chi-square by which the fit from the match must be better than that from the path to be
-    taken: the path has seen all depths."""
-    steps: int = 12
-    """Of one fit; most end earlier."""
-    moved: float = 4.0
-    """Sigmas of the match beyond which a new depth has to be justified by the views."""
-    evidence: float = 10.0
-    """Chi-square by which they must agree better there; the best of many gains 7 by chance."""
-    reach: float = 8.0
-    """Along the line on each side, over which that evidence is summed."""
+    steps: int = 12  # of one fit; most end earlier
+    moved: float = 4.0  # sigmas of the match beyond which the views must justify a new depth
+    evidence: float = 10.0  # chi-square that justifies it; the best of many gains 7 by chance
+    reach: float = 8.0  # along the line on each side, over which that evidence is summed
+    # Correlation between both halves of the views, below which they share no pattern: 0.7 and more
+    # in simulated scans, 0.3 and less where contrast inverts from one rim of the disc to the other.
     agreeing: float = 0.6
-    """Correlation of what both halves of the views show, below which they share no pattern: of
-    lines of simulated scans it is 0.7 and more, with contrast that inverts on the way from one rim
-    of the disc to the other 0.3 and less."""
 
 
 SETTINGS = DepthSettings()
@@ -89,7 +76,7 @@ class LineStart:
 class LineDepth:
     """Depth of a line as fitted; n points."""
 
-    # (n,): px; sigma of the information matrix, errors that hang together included.
+    # (n,): px; sigma of the information matrix, correlated errors included.
     depth: np.ndarray
     sigma: np.ndarray
     # Of the views at this depth.
@@ -110,16 +97,14 @@ class LineDepth:
 class Scene:
     """What all lines share."""
 
-    # V views.
     views: FlatViews
-    # Of them.
     geometry: Reprojection
     # (float, float): Disparities between the outermost views that are tried, px.
     span: tuple[float, float]
     # (float, float): Disparities of the specimen's faces: points that the fit puts outside keep
     # their match.
     foil: tuple[float, float]
-    # OtherLines, optional: Whose pixels are left out.
+    # Lines whose pixels are left out.
     others: OtherLines | None = None
 
     def compare(
@@ -139,7 +124,7 @@ class Scene:
 
 def line_start(line: np.ndarray, sigma: np.ndarray) -> LineStart:
     """Lay even points along a line (n, 3) in the reference view, with sigma of its depth (n,)."""
-    arc = arc_length(line)
+    arc = arc_length(line[:, :2])
     even = np.linspace(0.0, arc[-1], max(round(arc[-1]), 6) + 1)
     xy = np.column_stack([np.interp(even, arc, line[:, k]) for k in range(2)])
     # Steps of a mask disappear, bends of more than 10 px radius stay; mirrored through the ends, so
@@ -164,11 +149,6 @@ def line_start(line: np.ndarray, sigma: np.ndarray) -> LineStart:
         sigma=np.interp(along, arc, sigma),
         closed=bool(np.hypot(*(line[0] - line[-1])[:2]) < 2.5 and arc[-1] > 20),
     )
-
-
-def arc_length(line: np.ndarray) -> np.ndarray:
-    """(n,) length along a line up to each of its points, in the image."""
-    return np.concatenate([[0.0], np.cumsum(np.hypot(*np.diff(line[:, :2], axis=0).T))])
 
 
 def found_depth(scene: Scene, line: LineStart) -> LineDepth:

@@ -1,17 +1,22 @@
 """Sigma of a refined depth: from what the fit knows of each point, calibrated on simulated scenes.
 
-The information matrix tells how well the pattern of a line fixes its depth if that pattern is
-the same in all views. Where it is not (contrast that shifts, neighbours at another depth, a match
-with the wrong line) the error is larger, and there are signs of it: a misfit above the counting
-noise, a fit far from the match, an unsure match, a crossing, a line along the parallax. Their
-logarithms are weighted so that errors of simulated scenes are as large as they are said to be.
+The information matrix is right where the pattern of a line is the same in all views. Elsewhere the
+error is larger, and there are signs of that. Their logarithms are weighted so that the errors of
+simulated scenes are as large as stated.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import numpy as np
+
+from hyperspy_stereo.geometry.polyline import tangents
+from hyperspy_stereo.geometry.views import parallax_axis
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
 
 # Weights of :func:`signs_matrix`; from ``python benchmarks/joint_fit.py --calibrate --scenes 14
 # --pairs 12``.
@@ -20,7 +25,7 @@ CALIBRATION = {
     "tilt": (0.355, 0.592, 0.379, 0.0, 0.458, 0.004, 0.221, 0.297),
     "many views": (-0.238, 0.203, 0.579, 0.185, 0.194, 0.085, 0.124, 0.168),
 }
-# px of disparity; no scene tells less than the first, and beyond the second a match is wrong.
+# px of disparity; no scene is surer than the first, and beyond the second a match is wrong.
 LEAST, MOST = 0.03, 3.0
 
 
@@ -86,3 +91,27 @@ def fit_calibration(columns: np.ndarray, error: np.ndarray) -> np.ndarray:
     weights = minimize(cost, start, method="L-BFGS-B", bounds=bounds).x
     weights[0] += np.log(np.quantile(size * np.exp(-columns @ weights), 0.95) / 2)
     return weights
+
+
+def with_tilt_errors(
+    network: DislocationNetwork, across: float = 0.0, along: float = 0.0
+) -> DislocationNetwork:
+    """Add to sigma what grows evenly with the tilt in all views, and so looks like depth.
+
+    `across` and `along` are px by which registration left the views displaced.
+    """
+    if network.geometry != "tilt" or len(network.incidence) < 3 or network.n_lines == 0:
+        return network
+    axis = parallax_axis(network.incidence)
+    # Cotangent of the angle between line and parallax; beyond 3 the match's own sigma covers it.
+    tangent = np.concatenate([tangents(line) for line in network.lines])
+    parallel, crossing = np.abs(tangent @ axis), np.abs(tangent @ (-axis[1], axis[0]))
+    slant = np.minimum(parallel / np.maximum(crossing, 1e-9), 3.0)
+    per_depth = network.view_geometry.disparity_per_depth
+    # A line's image lies next to its core and moves along with the tilt: 3 px of depth in
+    # simulated series of 3 to 9 tilts over 12 to 32 degrees.
+    shared = [np.hypot(3.0, error / per_depth) * network.pixel_size for error in (along, across)]
+    steep = shared[1] * slant
+    new = network.replaced(sigma=np.sqrt(network.sigma**2 + shared[0] ** 2 + steep**2))
+    new.fit = network.fit
+    return new

@@ -9,10 +9,10 @@ import numpy as np
 from numpy.typing import ArrayLike
 from scipy.linalg import solveh_banded
 
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import as_incidence, disparity_per_depth, incidence_pair
 from hyperspy_stereo.lines.fit.depth import (
     SETTINGS,
-    arc_length,
     bend_per_point,
     line_start,
     stiffness,
@@ -70,7 +70,6 @@ def expected_depth_sigma(
 
     Examples
     --------
-    >>> from hyperspy_stereo.lines.fit import expected_depth_sigma
     >>> 1.6 < expected_depth_sigma(250, 6) / expected_depth_sigma(1000, 6) < 2.1
     True
     """
@@ -91,7 +90,7 @@ def expected_depth_sigma(
     if abs(along[1]) < ALIGNED:
         raise ValueError(
             f"azimuth={azimuth:g} degrees: the line runs along the parallax, and its depth is seen "
-            "by the dots of its image only. Turn the pair, or take a line across it."
+            "by the dots of its image only. Rotate the pair, or take a line across it."
         )
     # The ends of a line of 60 px matter little for its middle half.
     side = int(80 + 12 * width)
@@ -129,8 +128,7 @@ def expected_sigma(
 ) -> list[np.ndarray]:
     """Depth error of lines that a fit reaches at best, without data.
 
-    The Cramér–Rao bound for lines of Gaussian profile: with it an exposure, a stereo angle or a
-    number of views can be chosen before the experiment.
+    The Cramér–Rao bound for given lines of Gaussian profile.
 
     Parameters
     ----------
@@ -143,10 +141,8 @@ def expected_sigma(
         dark of a line counting noise is taken smaller by the root of the transmittance.
     shape : (int, int)
         Height and width of the views.
-    contrast : float
-        Default 0.3, a line of middling contrast.
-    width : float
-        Standard deviation of the profile, px. Default 2.
+    contrast, width
+        As in :func:`expected_depth_sigma`.
     wander : (float, float)
         Standard deviation of the second difference (points 4 px apart) of depth, px; the second
         number has no effect.
@@ -197,17 +193,17 @@ def expected_sigma(
     for curve in curves:
         points = np.asarray(curve, dtype=np.float64)
         line = line_start(points, np.ones(len(points)))
-        places = np.einsum("vij,nj->vni", seen.plane, line.base) + seen.offset[:, None]
-        places += seen.parallax[:, None] * line.depth[:, None]
-        column, row = np.clip(np.rint(places), 0, np.array(shape[::-1]) - 1).astype(int).T
+        xy = np.einsum("vij,nj->vni", seen.plane, line.base) + seen.offset[:, None]
+        xy += seen.parallax[:, None] * line.depth[:, None]
+        column, row = np.clip(np.rint(xy), 0, np.array(shape[::-1]) - 1).astype(int).T
         known = sharpness / spread[np.arange(len(theta)), row, column] ** 2
-        # The place of the line itself is free: only differences between views count.
+        # The position of the line itself is free: only differences between views count.
         moved = line.normal @ seen.parallax.T
         moved -= (known * moved).sum(axis=1, keepdims=True) / known.sum(axis=1, keepdims=True)
         bend = bend_per_point(wander[0], line.spacing)
         bands, _ = stiffness(np.full(len(line.base) - 2, bend**-2), line.depth)
         bands[2] += line.spacing * (known * moved**2).sum(axis=1) + 1e-9
         sigma = np.sqrt(solveh_banded(bands, np.eye(len(line.base))).diagonal())
-        arc = arc_length(points)
+        arc = arc_length(points[:, :2])
         out.append(np.interp(arc / arc[-1], np.linspace(0.0, 1.0, len(sigma)), sigma))
     return out

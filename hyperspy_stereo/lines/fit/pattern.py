@@ -62,10 +62,10 @@ def compared(strips: Strips, geometry: Reprojection, spacing: float) -> Comparis
     )
     gain = shared[1]
     profile, residual, slope = (shared[k].reshape(-1, *shape[1:]) for k in (0, 2, 3))
-    if geometry.turned and rows.any():
+    if geometry.rotated and rows.any():
         shown = window[:, None] * used.max(axis=0)
         change = pattern_change(profile, geometry.row_incidence, shown, spacing)
-        residual -= used * geometry.drift(geometry.turned)[:, None, None] * change[rows]
+        residual -= used * geometry.drift(geometry.rotated)[:, None, None] * change[rows]
     weight, noise = _weighted(residual, used, lever, window, kernel)
     return Comparison(profile, gain, residual, slope, weight, noise)
 
@@ -250,7 +250,7 @@ def _correlation(first, second, lag):
 
 
 def correlated_noise(at: Comparison, lever: np.ndarray) -> float:
-    """By how much errors that hang together widen the error of the depth (variance, >= 1)."""
+    """Factor >= 1 by which correlated errors increase the variance of the depth."""
     root, arms = np.sqrt(at.weight.mean(axis=0)), lever.astype(np.float32)
     parts = [root * np.tensordot(arms, part, axes=1) for part in (at.residual, at.slope)]
     # Over 12 points along the line at most.

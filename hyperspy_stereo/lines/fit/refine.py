@@ -7,15 +7,14 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 from numpy.typing import ArrayLike
-from scipy.ndimage import uniform_filter1d
 from tqdm.auto import tqdm
 
+from hyperspy_stereo.geometry.polyline import arc_length, tangents
 from hyperspy_stereo.geometry.views import as_incidence
 from hyperspy_stereo.lines.fit.depth import (
     LineDepth,
     LineStart,
     Scene,
-    arc_length,
     found_depth,
     line_start,
     settled_depth,
@@ -23,6 +22,7 @@ from hyperspy_stereo.lines.fit.depth import (
 from hyperspy_stereo.lines.fit.error_bars import PointSigns, calibrated_sigma
 from hyperspy_stereo.lines.fit.reprojection import (
     Projection,
+    Reprojection,
     in_reference_view,
     in_space,
     near_another,
@@ -54,10 +54,10 @@ class RefinedLines:
     sigma : list of (n,) ndarray
         1-sigma of z, px.
     fitted : list of (n,) bool ndarray
-        False where the given depth was kept: lines too short to be fitted, points outside of the
+        False where the given depth was kept: lines too short to be fitted, points outside the
         other views, and points for whose new depth the views give no evidence.
     aligned : list of (n,) bool ndarray
-        The line runs along the parallax (``|n.t|`` < 0.35): only its dots tell the depth.
+        The line runs along the parallax (``|n.t|`` < 0.35): only its dots give the depth.
     crossing : list of (n,) bool ndarray
         Another line lies within 4 px where they were traced.
     chi2 : (L,) ndarray
@@ -69,8 +69,7 @@ class RefinedLines:
     view_errors : ViewErrors or None
         Residual shift, rotation and scale of each view; None if they were not looked for.
     joined : int
-        So many pixels a side of the views were joined to one before the fit, as their lines are
-        wide: ``patterns`` and ``projection`` are in the larger pixels.
+        Older name of :attr:`binning`.
     shape : (height, width) or None
         Of the views that were fitted; None if it is not known.
     """
@@ -86,6 +85,11 @@ class RefinedLines:
     view_errors: ViewErrors | None = None
     joined: int = 1
     shape: tuple[int, int] | None = None
+
+    @property
+    def binning(self) -> int:
+        """Factor by which views of wide lines were binned, as are `patterns` and `projection`."""
+        return self.joined
 
 
 @dataclass(frozen=True, eq=False)
@@ -160,10 +164,6 @@ def refine_lines(
     only : array-like of int, optional
         Numbers of the lines to fit. Default: all.
 
-    Returns
-    -------
-    RefinedLines
-
     Raises
     ------
     TypeError
@@ -199,11 +199,15 @@ def refine_lines(
     seen = displaced(seen, theta, frame, view_errors)
     flat = flat_views(views, len(theta))
     in_view = [in_reference_view(line, frame) for line in given]
-    span, foil = _disparities(in_view, seen.per_depth)
-    scene = Scene(flat, seen, span, foil)
+    disparity = np.concatenate(in_view or [np.zeros((1, 3))])[:, 2] * seen.per_depth
+    low, high = np.quantile(disparity, [0.02, 0.98])
+    # Many lines show where the faces of the specimen are; a fit may lie a little beyond.
+    beyond = 1.0 + 0.1 * np.ptp(disparity) if len(given) >= 8 else np.inf
+    foil = disparity.min() - beyond, disparity.max() + beyond
+    scene = Scene(flat, seen, (low - 4.0, high + 4.0), foil)
     wanted = range(len(given)) if only is None else np.ravel(only)
     long = [
-        number in wanted and len(line) > 1 and arc_length(line)[-1] >= SHORTEST_FITTED
+        number in wanted and len(line) > 1 and arc_length(line[:, :2])[-1] >= SHORTEST_FITTED
         for number, line in enumerate(in_view)
     ]
     starts = [
@@ -246,12 +250,12 @@ def refine_lines(
     kind = "many views" if geometry == "tiltless" and len(theta) > 2 else geometry
     fits = iter(zip(starts, depths, strict=True))
     for number, line in enumerate(in_view):
-        sine = _sine(line, seen.direction)
-        out.aligned.append(sine < ALIGNED)
+        sine = np.abs(tangents(line) @ (-seen.direction[1], seen.direction[0]))
+        out.aligned.append((sine < ALIGNED) & (len(line) > 1))
         if not long[number]:
             continue
         start, fit = next(fits)
-        arc = arc_length(line)
+        arc = arc_length(line[:, :2])
         at, points = arc / arc[-1], np.linspace(0.0, 1.0, len(fit.depth))
         depth, error, difference, misfit, kept = (
             np.interp(at, points, values)
@@ -283,7 +287,7 @@ def refine_lines(
     return replace(out, lines=[in_space(line, frame) for line in out.lines])
 
 
-def with_parallax(theta: np.ndarray, frame: Projection):
+def with_parallax(theta: np.ndarray, frame: Projection) -> Reprojection:
     """Geometry of views, checked for parallax."""
     if len(theta) < 2:
         raise ValueError(
@@ -319,26 +323,3 @@ def _checked(lines, sigma) -> tuple[list[np.ndarray], list[np.ndarray]]:
         if not (np.isfinite(line).all() and np.isfinite(error).all()):
             raise ValueError(f"Line {i} holds NaN or infinite values: leave such points out.")
     return points, spread
-
-
-def _disparities(lines: list[np.ndarray], per_depth: float) -> list[tuple[float, float]]:
-    """Disparities that are tried, and those between which the specimen lies; px."""
-    if not lines:
-        return [(0.0, 0.0), (-np.inf, np.inf)]
-    disparity = np.concatenate(lines)[:, 2] * per_depth
-    low, high = np.quantile(disparity, [0.02, 0.98])
-    # Many lines show where the faces of the specimen are; a fit may lie a little beyond.
-    beyond = 1.0 + 0.1 * np.ptp(disparity) if len(lines) >= 8 else np.inf
-    return [
-        (float(low) - 4.0, float(high) + 4.0),
-        (float(disparity.min() - beyond), float(disparity.max() + beyond)),
-    ]
-
-
-def _sine(line: np.ndarray, direction: np.ndarray) -> np.ndarray:
-    """Sine of the angle between a line and the parallax; over 5 points, as masks have steps."""
-    if len(line) < 2:
-        return np.ones(len(line))
-    tangent = np.gradient(uniform_filter1d(line[:, :2], 5, axis=0, mode="nearest"), axis=0)
-    tangent /= np.maximum(np.hypot(*tangent.T), 1e-12)[:, None]
-    return np.abs(tangent[:, 0] * direction[1] - tangent[:, 1] * direction[0])

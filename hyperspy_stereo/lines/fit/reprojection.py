@@ -44,7 +44,7 @@ class Reprojection:
     # (2,): Unit vector along the parallax axis (the Kikuchi line) in the image.
     direction: np.ndarray
     # Angle from `direction` to where the Kikuchi line really is, rad.
-    turned: float = 0.0
+    rotated: float = 0.0
 
     @property
     def per_depth(self) -> float:
@@ -73,9 +73,9 @@ class Reprojection:
         """(R,) incidence of each row across the Kikuchi line, mrad."""
         return np.bincount(self.rows, self.across) / np.bincount(self.rows)
 
-    def drift(self, turned: float) -> np.ndarray:
-        """(V,) mrad of views across a Kikuchi line that is `turned` (rad), less that of the row."""
-        return 1000 * turned * self._off_row(self.parallax @ self.direction)
+    def drift(self, rotated: float) -> np.ndarray:
+        """(V,) mrad of views across a Kikuchi line `rotated` by some rad, less that of the row."""
+        return 1000 * rotated * self._off_row(self.parallax @ self.direction)
 
     def _off_row(self, values: np.ndarray) -> np.ndarray:
         """Values of views relative to the mean of their row."""

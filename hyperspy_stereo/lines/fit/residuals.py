@@ -25,7 +25,7 @@ def residual_maps(refined: RefinedLines, views: ArrayLike, incidence: ArrayLike)
     Parameters
     ----------
     refined : RefinedLines
-        Lines.
+        The fit, such as ``lines.fit``.
     views : array-like of shape (V, H, W)
         Images on the grid of those that were fitted; NaN where there is no datum.
     incidence : array-like of shape (V, 2)
@@ -34,7 +34,7 @@ def residual_maps(refined: RefinedLines, views: ArrayLike, incidence: ArrayLike)
     Returns
     -------
     (V, H, W) float64 ndarray
-        NaN farther than 4 px from the fitted lines; joined px where lines are wide.
+        NaN farther than 4 px from the fitted lines; binned px where lines are wide.
 
     Raises
     ------
@@ -70,10 +70,10 @@ def residual_maps(refined: RefinedLines, views: ArrayLike, incidence: ArrayLike)
             f"views of {shape[0]} x {shape[1]} px, but the lines were fitted to views of "
             f"{refined.shape[0]} x {refined.shape[1]} px: cut or resample them to the same grid."
         )
-    flat = flat_views(views, len(theta), refined.joined)
+    flat = flat_views(views, len(theta), refined.binning)
     seen, errors = reprojection(theta, refined.projection), refined.view_errors
     if errors is not None:
-        seen = displaced(seen, theta, refined.projection, errors.enlarged(1 / errors.joined))
+        seen = displaced(seen, theta, refined.projection, errors.enlarged(1 / errors.binning))
     rest: list[np.ndarray | None] = []
     for pattern in refined.patterns:
         if pattern is None:
@@ -85,7 +85,7 @@ def residual_maps(refined: RefinedLines, views: ArrayLike, incidence: ArrayLike)
         left = _left_over(strips.values, strips.seen, shown, LENGTH / pattern.spacing)
         rest.append(np.where(strips.seen > 0, left, np.nan))
     drawn = drawn_strips(refined.patterns, rest, seen, flat.there.shape[1:])
-    return spread_out(np.where(flat.there, drawn, np.nan) / flat.noise, refined.joined, shape)
+    return spread_out(np.where(flat.there, drawn, np.nan) / flat.noise, refined.binning, shape)
 
 
 def pattern_in_views(pattern: Pattern, seen: Reprojection) -> np.ndarray:

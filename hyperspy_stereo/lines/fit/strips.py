@@ -87,11 +87,11 @@ def counting_variance(view: np.ndarray) -> np.ndarray:
     return np.maximum(per_count * level, (1e-4 * scale) ** 2)
 
 
-def flat_views(views: ArrayLike | FlatViews, number: int, joined: int = 1) -> FlatViews:
+def flat_views(views: ArrayLike | FlatViews, number: int, binning: int = 1) -> FlatViews:
     """Divide the surroundings out of views (V, H, W) of a number of incidences."""
     if isinstance(views, FlatViews):
         return views
-    images = binned(real_views(views, number), joined)
+    images = binned(real_views(views, number), binning)
     shape = (len(images), images.shape[1] + 3, images.shape[2] + 3)
     fine, coarse = np.empty(shape, np.float32), np.empty(shape, np.float32)
     there, rough = np.isfinite(images), []
@@ -142,7 +142,7 @@ def strips_along(
     towards: np.ndarray | None = None,
     others: OtherLines | None = None,
 ) -> Strips:
-    """Read views at the places of :func:`strip_places`; `line` is its base, normal and depth."""
+    """Read views at the positions of :func:`strip_places`; `line` is its base, normal and depth."""
     none = np.zeros((0, 0, 0), np.float32)
     hidden = OtherLines(none, none, 0.0) if others is None else others
     along = np.zeros((0, 2)) if towards is None else towards
@@ -187,7 +187,7 @@ def _read(
         left, top = int(x), int(y)
         p, q = np.float32(x - left), np.float32(y - top)
         r, s = one - p, one - q
-        # Weights of the four pixels around a place, along x and along y.
+        # Weights of the four pixels around a position, along x and along y.
         a0, a3 = third * r * r * r, third * p * p * p
         a1, a2 = two_thirds - p * p * (one - half * p), two_thirds - r * r * (one - half * r)
         b0, b3 = third * s * s * s, third * q * q * q

@@ -1,9 +1,8 @@
-"""By how much views lie elsewhere than their incidence says, from what all lines leave over.
+"""Displacements of views from where their incidence puts them, from the residuals of all lines.
 
-After the depths are fitted, what a misplaced view leaves over is the same everywhere or changes
-evenly over the image, and is seen on lines of all directions. So each piece of each line tells, by
-the gradient of its pattern, how far every view is off there; the depth of the piece is free, and
-takes what looks like depth. All pieces together give the few numbers of each view by least squares.
+Each piece of each line gives, by the gradient of its pattern, how far every view is off there; its
+depth is free, and absorbs what looks like depth. Least squares over all pieces give five numbers
+for each view.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from scipy.ndimage import gaussian_filter
 from scipy.stats import chi2
 
 from hyperspy_stereo.geometry.views import as_incidence
-from hyperspy_stereo.lines.binning import full_places
+from hyperspy_stereo.lines.binning import full_positions
 from hyperspy_stereo.lines.fit.pattern import compared
 from hyperspy_stereo.lines.fit.reprojection import (
     Projection,
@@ -35,37 +34,32 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
 
 
-# px; finer smoothing leaves noise in the gradients.
-BLUR = 1.0
-# px along a line that are taken together.
-PIECE = 8.0
-# px; images of nearer lines lie on the strip and move with a depth of their own.
-NEIGHBOUR = 10.0
+@dataclass(frozen=True)
+class ViewErrorSettings:
+    """Chosen on the seeds from 0 of ``benchmarks/view_errors.py``."""
+
+    blur: float = 1.0  # px; finer smoothing leaves noise in the gradients
+    piece: float = 8.0  # px along a line that are taken together
+    neighbour: float = 10.0  # px; nearer lines lie on the strip and move with a depth of their own
+    # px of disparity, 1-sigma, by which the depth of a piece may still change: all of them together
+    # must not determine a shift along the parallax.
+    free_depth: float = 100.0
+    most_views: int = 16  # more views are those of one scan, which share its grid
+    rounds: int = 4
+    reweighted: int = 3
+    times: tuple[float, ...] = (1.0, 2.0, 4.0)  # multiples of `OWN`; the likeliest is taken
+    heavy_tails: float = 4.0  # degrees of freedom of Student's t: overlapping lines must not decide
+    wider: float = 2.0  # errors over the scatter of pieces, which are correlated along a line
+    # Of the scatter that noise gives: a line of one piece is explained exactly, but not certainly.
+    least_spread: float = 0.1
+    least_gain: float = 10.0  # chi-square of all lines, beyond chance
+    seen_in: float = 2.0  # chi-square of a single line that supports it
 
 
-# px of disparity, 1-sigma, by which the depth of a piece may still change: all of them together
-# must not tell a shift along the parallax.
-FREE_DEPTH = 100.0
-# More views are those of one scan, which share its grid.
-MOST_VIEWS = 16
-ROUNDS = 4
-REWEIGHTED = 3
-# px by which images of single lines move relative to their cores from view to view at least, and
-# their dots along them: where excitation changes, each line changes its place in its own way.
+SETTINGS = ViewErrorSettings()
+# px by which the images of single lines move against their cores from view to view at least, and
+# their dots along them: where the excitation changes, each line shifts in its own way.
 OWN = {"tiltless": (0.1, 1.0), "tilt": (0.25, 3.0)}
-# Of these; the likeliest is taken.
-TIMES = (1.0, 2.0, 4.0)
-# Degrees of freedom of Student's distribution: lines that overlap must not decide.
-HEAVY_TAILS = 4.0
-# By which errors are wider than the scatter of pieces says: along a line they hang together.
-# Chosen on the seeds from 0 of ``benchmarks/view_errors.py``.
-WIDER = 2.0
-# Of the scatter that noise gives: where each line is one piece, its own displacement explains it
-# without rest, and that is no certainty.
-LEAST_SPREAD = 0.1
-# Chi-square, of all lines and of a single one; see :func:`_clear`.
-LEAST_GAIN, SEEN_IN = 10.0, 2.0
-
 
 QUANTITIES = ("shift x", "shift y", "rotation", "magnification", "angle")
 UNITS = ("px", "px", "deg", "%", "%")
@@ -73,7 +67,7 @@ UNITS = ("px", "px", "deg", "%", "%")
 SCALES = np.array([1.0, 1.0, 180 / np.pi, 100.0, 100.0])
 # 1-sigma of the errors of registered views (px, px, rad, ratio, ratio) before any is known.
 USUAL = np.array([1.0, 1.0, 0.01, 0.01, 0.05])
-# Share of `USUAL` below which an error says that the views tell the quantity.
+# Share of `USUAL` below which an error says that the views determine the quantity.
 DETERMINED = 0.5
 # mrad within which two incidences are the same view.
 SAME = 0.01
@@ -83,10 +77,10 @@ SAME = 0.01
 class ViewErrors:
     """Residual misplacement of V views, found from all lines together.
 
-    A point that should appear at r in view v appears at c + S (r' - c) + shift, where S turns by
+    A point that should appear at r in view v appears at c + S (r' - c) + shift, where S rotates by
     `rotation` (from x towards y) and enlarges by ``1 + magnification`` about the middle c of the
-    image, and r' is the place for an incidence that is ``1 + angle`` times as far from that of the
-    reference view.
+    image, and r' is the position for an incidence that is ``1 + angle`` times as far from that of
+    the reference view.
 
     Attributes
     ----------
@@ -103,11 +97,11 @@ class ViewErrors:
         Whether the depths were fitted with these errors taken out: only where they are significant.
     azimuth, azimuth_sigma : float
         Angle from where the Kikuchi line was thought to run to where it runs, degrees from x
-        towards y, and its error; infinite where the views do not tell it, see ``find_azimuth``.
+        towards y, and its error; infinite where the views do not determine it.
     azimuth_applied : bool
         Whether the depths were fitted with it.
     joined : float
-        So many pixels a side were one when the errors were found.
+        Older name of :attr:`binning`.
     """
 
     incidence: np.ndarray
@@ -122,6 +116,11 @@ class ViewErrors:
     joined: float = 1.0
 
     @property
+    def binning(self) -> float:
+        """Factor by which the views were binned when the errors were found."""
+        return self.joined
+
+    @property
     def determined(self) -> np.ndarray:
         """(V, 5) bool: the lines determine this quantity.
 
@@ -129,7 +128,7 @@ class ViewErrors:
         the incidence is another depth of everything, and the angle between two views scales all
         depths.
         """
-        return self.sigma < DETERMINED * USUAL * np.array([self.joined, self.joined, 1, 1, 1])
+        return self.sigma < DETERMINED * USUAL * np.array([self.binning, self.binning, 1, 1, 1])
 
     @property
     def told(self) -> np.ndarray:
@@ -137,24 +136,20 @@ class ViewErrors:
         return self.determined
 
     def enlarged(self, factor: float) -> ViewErrors:
-        """Return the same errors in pixels so many times as small."""
+        """Return the same errors in pixels that are `factor` times smaller."""
         size = np.array([factor, factor, 1, 1, 1])
         return replace(
             self,
             values=self.values * size,
             sigma=self.sigma * size,
-            middle=tuple(full_places(self.middle, factor).tolist()),
+            middle=tuple(full_positions(self.middle, factor).tolist()),
             joined=self.joined * factor,
         )
 
     def to_dataframe(self) -> pd.DataFrame:
-        """Tabulate the errors.
+        """One row for each view but the reference, and for each quantity.
 
-        Returns
-        -------
-        pandas.DataFrame
-            One row for each view but the reference and quantity: ``view``, ``quantity``, ``value``,
-            ``sigma``, ``units``, ``determined``, and ``told``, its older name.
+        Columns: view, quantity, value, sigma, units, determined, and told, its older name.
         """
         import pandas as pd
 
@@ -183,20 +178,20 @@ def view_number(incidence: np.ndarray, wanted: np.ndarray) -> np.ndarray:
 
 
 def displaced(
-    seen: Reprojection, incidence: np.ndarray, place: Projection, errors: ViewErrors | None
+    seen: Reprojection, incidence: np.ndarray, projection: Projection, errors: ViewErrors | None
 ) -> Reprojection:
     """Geometry of views that lie elsewhere than their incidence says."""
     if errors is None:
         return seen
     if errors.azimuth_applied:
-        seen = replace(seen, turned=np.deg2rad(errors.azimuth))
+        seen = replace(seen, rotated=np.deg2rad(errors.azimuth))
     number = view_number(errors.incidence, incidence)
     values = np.where(number[:, None] >= 0, errors.values[number], 0.0)
     if values[:, 4].any():
-        from_reference = incidence - np.asarray(place.reference)
-        scaled = np.asarray(place.reference) + (1 + values[:, 4:]) * from_reference
-        angled = reprojection(scaled, place)
-        seen = replace(angled, across=seen.across, turned=seen.turned)
+        from_reference = incidence - np.asarray(projection.reference)
+        scaled = np.asarray(projection.reference) + (1 + values[:, 4:]) * from_reference
+        angled = reprojection(scaled, projection)
+        seen = replace(angled, across=seen.across, rotated=seen.rotated)
     turn, larger = values[:, 2], 1 + values[:, 3]
     similar = np.array([[larger, -turn], [turn, larger]]).transpose(2, 0, 1)
     middle = np.asarray(errors.middle)
@@ -232,7 +227,7 @@ def find_view_errors(
     -----
     Linear least squares for small displacements (B. D. Lucas, T. Kanade, Proc. IJCAI (1981) 674),
     the depth of each piece eliminated as in bundle adjustment (B. Triggs et al., LNCS 1883 (2000)
-    298), with the usual errors of registered views as prior: what the lines do not tell stays near
+    298), with the usual errors of registered views as prior: what the lines leave open stays near
     0 with the usual error.
 
     Examples
@@ -252,15 +247,15 @@ def find_view_errors(
     True
     """
     theta = as_incidence(incidence)
-    flat = flat_views(views, len(theta), refined.joined)
-    return _of_all_lines(refined, flat, theta).enlarged(refined.joined)
+    flat = flat_views(views, len(theta), refined.binning)
+    return _of_all_lines(refined, flat, theta).enlarged(refined.binning)
 
 
 @dataclass(frozen=True, eq=False)
 class Piece:
-    """What a piece of a line tells about V views."""
+    """What a piece of a line shows of V views."""
 
-    # int, float: Number of the line and place along it.
+    # int, float: Number of the line and position along it.
     line: int
     at: float
     # (R, 2, 2): Roots of the information on a displacement, of each row of views.
@@ -286,7 +281,7 @@ def alone(patterns, depths: list[np.ndarray], seen: Reprojection) -> list[np.nda
             pattern.base @ plane.T + np.outer(depth, parallax)
             for pattern, depth in zip(patterns, depths, strict=True)
         ]
-        disturbed.append(near_another(shown, NEIGHBOUR))
+        disturbed.append(near_another(shown, SETTINGS.neighbour))
     return [~(one | other) for one, other in zip(*disturbed, strict=True)]
 
 
@@ -305,7 +300,7 @@ def line_pieces(
     slopes = np.where((right.seen.min(axis=0) > 0)[..., None], slopes, 0.0).swapaxes(1, 2)
     weight = shown.weight.min(axis=0).T * pattern.spacing
     residual = shown.residual.swapaxes(1, 2)
-    size = max(round(PIECE / pattern.spacing), 2)
+    size = max(round(SETTINGS.piece / pattern.spacing), 2)
     for begin in range(0, len(depth) - size // 2, size):
         part = slice(begin, begin + size)
         if (weight[part] > 0).mean() < 0.5:
@@ -322,8 +317,8 @@ def line_pieces(
         xy = pattern.base[middle_of].mean(axis=0)
         here = depth[middle_of].mean()
         shown_at = seen.plane @ xy + seen.parallax * here + seen.offset
-        turned = turning.plane @ xy + turning.parallax * here + turning.offset
-        basis = _basis(shown_at - np.asarray(middle), turned)
+        rotated = turning.plane @ xy + turning.parallax * here + turning.offset
+        basis = _basis(shown_at - np.asarray(middle), rotated)
         across = pattern.normal[middle_of].mean(axis=0)
         frame = np.column_stack([across, across[::-1] * (-1, 1)]) / np.hypot(*across)
         yield Piece(
@@ -339,43 +334,43 @@ def _information(
     whole = number**2 * np.einsum("sd,sdi,sdj->ij", weight, mean, mean)
     own = np.einsum("sd,vsdi,vsdj->ij", weight, slopes, slopes)
     seen = np.pad(weight[..., None] * mean, ((8, 8), (4, 4), (0, 0)))
-    soft = gaussian_filter(seen, (BLUR / spacing, BLUR, 0), mode="constant")
-    raw = 4 * np.pi * BLUR**2 / max(weight[weight > 0].mean(), 1e-300)
+    soft = gaussian_filter(seen, (SETTINGS.blur / spacing, SETTINGS.blur, 0), mode="constant")
+    raw = 4 * np.pi * SETTINGS.blur**2 / max(weight[weight > 0].mean(), 1e-300)
     values, vectors = np.linalg.eigh(raw * np.einsum("sdi,sdj->ij", soft, soft))
     known = values > 1e-3 * max(values[-1], 1e-300)
     whiten = np.where(known, 1 / np.sqrt(np.where(known, values, 1.0)), 0.0)[:, None] * vectors.T
     return whiten @ (whole - own) / max(number * (number - 1), 1), whiten
 
 
-def _basis(away: np.ndarray, turned: np.ndarray) -> np.ndarray:
+def _basis(away: np.ndarray, rotated: np.ndarray) -> np.ndarray:
     """(V, 2, 5) displacement per shift, rotation, magnification and angle."""
     basis = np.zeros((len(away), 2, 5))
     basis[:, 0, 0] = basis[:, 1, 1] = 1.0
     basis[:, :, 2] = away[:, ::-1] * (-1.0, 1.0)
     basis[:, :, 3] = away
-    basis[:, :, 4] = turned
+    basis[:, :, 4] = rotated
     return basis
 
 
 def _of_all_lines(refined: RefinedLines, flat: FlatViews, theta: np.ndarray) -> ViewErrors:
     """Errors in the pixels of the fit."""
-    place = refined.projection
+    projection = refined.projection
     middle = ((flat.there.shape[2] - 1) / 2, (flat.there.shape[1] - 1) / 2)
     errors = refined.view_errors
     if errors is None or len(errors.values) != len(theta):
         nothing = np.zeros((len(theta), 5))
         errors = ViewErrors(theta, nothing, nothing, middle, 0.0)
-    errors = errors.enlarged(1 / errors.joined)
-    reference = int(np.hypot(*(theta - np.asarray(place.reference)).T).argmin())
+    errors = errors.enlarged(1 / errors.binning)
+    reference = int(np.hypot(*(theta - np.asarray(projection.reference)).T).argmin())
     patterns = [pattern for pattern in refined.patterns if pattern is not None]
     free = np.tile(USUAL, (len(theta), 1))
     free[reference] = 0.0
-    if not patterns or len(theta) > MOST_VIEWS:
+    if not patterns or len(theta) > SETTINGS.most_views:
         return replace(errors, sigma=free)
     depths = [pattern.depth for pattern in patterns]
-    for _ in range(ROUNDS):
-        seen = displaced(reprojection(theta, place), theta, place, errors)
-        turning = _by_angle(seen, theta, errors, place)
+    for _ in range(SETTINGS.rounds):
+        seen = displaced(reprojection(theta, projection), theta, projection, errors)
+        turning = _by_angle(seen, theta, errors, projection)
         lonely = alone(patterns, depths, seen)
         pieces = [
             piece
@@ -385,7 +380,7 @@ def _of_all_lines(refined: RefinedLines, flat: FlatViews, theta: np.ndarray) -> 
         ]
         if not pieces:
             return replace(errors, sigma=free)
-        errors, steps = _solved(pieces, errors, free, np.array(OWN[place.geometry]))
+        errors, steps = _solved(pieces, errors, free, np.array(OWN[projection.geometry]))
         depths = [
             _moved(pattern, depth, [p for p in zip(pieces, steps, strict=True) if p[0].line == k])
             for k, (pattern, depth) in enumerate(zip(patterns, depths, strict=True))
@@ -393,11 +388,13 @@ def _of_all_lines(refined: RefinedLines, flat: FlatViews, theta: np.ndarray) -> 
     return errors
 
 
-def _by_angle(seen: Reprojection, theta, errors: ViewErrors, place) -> Reprojection:
+def _by_angle(seen: Reprojection, theta, errors: ViewErrors, projection) -> Reprojection:
     """Change of the geometry per change of the angle, a ratio."""
     step = 1e-3
     values = errors.values + np.array([0, 0, 0, 0, step])
-    other = displaced(reprojection(theta, place), theta, place, replace(errors, values=values))
+    other = displaced(
+        reprojection(theta, projection), theta, projection, replace(errors, values=values)
+    )
     return replace(
         seen,
         plane=(other.plane - seen.plane) / step,
@@ -411,28 +408,28 @@ def _solved(
 ) -> tuple[ViewErrors, np.ndarray]:
     """One step of robust least squares; also the change of depth of each piece."""
     design, score, by_depth = _equations(pieces, usual)
-    stiff = (np.ptp(pieces[0].parallax, axis=0).max() / FREE_DEPTH) ** 2
+    stiff = (np.ptp(pieces[0].parallax, axis=0).max() / SETTINGS.free_depth) ** 2
     clear = partial(_without_depth, by_depth, stiff)
     rows, wanted = clear(design), clear(score[..., None])[..., 0]
     number = 5 * len(usual)
     start = np.divide(errors.values, usual, out=np.zeros(usual.shape), where=usual > 0).ravel()
     lines = [np.flatnonzero(of) for of in _by_line(pieces)]
-    # What a piece can tell: directions in which its pattern changes, in all views but one.
+    # What a piece determines: directions in which its pattern changes, in all views but one.
     free = np.maximum((np.abs(rows).max(axis=2) > 0).sum(axis=1) * (1 - 1 / len(usual)) - 1, 0)
     known, weights = free >= 1, np.ones(len(pieces))
-    for _ in range(REWEIGHTED):
+    for _ in range(SETTINGS.reweighted):
         sums = [_sums(rows[of], wanted[of], weights[of], number) for of in lines]
-        tried = [_shared(sums, start, own * times) for times in TIMES]
+        tried = [_shared(sums, start, own * times) for times in SETTINGS.times]
         best = int(np.argmax([one.likelihood for one in tried]))
         step, matrix = tried[best].step, tried[best].matrix
         rest = np.zeros(len(pieces))
         for members, parts in zip(lines, sums, strict=True):
-            alone = _of_line(parts, step, own * TIMES[best])
+            alone = _of_line(parts, step, own * SETTINGS.times[best])
             left = wanted[members] - rows[members] @ np.concatenate([step, alone])
             rest[members] = (left**2).sum(axis=1)
         spread = np.median(rest[known] / chi2.median(free[known])) if known.any() else 1.0
-        spread = max(spread, LEAST_SPREAD) * WIDER**2
-        weights = (HEAVY_TAILS + free) / (HEAVY_TAILS * spread + rest)
+        spread = max(spread, SETTINGS.least_spread) * SETTINGS.wider**2
+        weights = (SETTINGS.heavy_tails + free) / (SETTINGS.heavy_tails * spread + rest)
     covariance, total = np.linalg.inv(matrix), start + step
     gains = _gains(tried[best], start)
     found = replace(
@@ -449,7 +446,11 @@ def _solved(
 def _clear(gains: np.ndarray) -> bool:
     """Whether errors of the views are beyond chance and beyond what single lines do."""
     won, lost = gains[gains > 0].sum(), -gains[gains < 0].sum()
-    return bool(won - lost > LEAST_GAIN and (gains > SEEN_IN).sum() > 1 and lost < 0.3 * won)
+    return bool(
+        won - lost > SETTINGS.least_gain
+        and (gains > SETTINGS.seen_in).sum() > 1
+        and lost < 0.3 * won
+    )
 
 
 def _by_line(pieces: list[Piece]) -> np.ndarray:

@@ -3,7 +3,6 @@
 import numpy as np
 
 from hyperspy_stereo.lines import DislocationNetwork
-from hyperspy_stereo.lines.fit.refined_network import steadied
 
 
 def test_a_fit_that_knows_less_than_the_match_gives_way():
@@ -20,16 +19,10 @@ def test_a_fit_that_knows_less_than_the_match_gives_way():
     about = {"incidence": theta, "image_shape": (80, 60)}
     matched = DislocationNetwork(line, np.zeros(70, int), np.full(70, 3.0), **about)
     fitted = matched.refine(views, theta)
-    final = steadied(matched, fitted)
+    # Fits of tilted views give way; those of two views of one exposure do not.
+    final = matched.replaced(geometry="tilt").refine(views, theta)
     seen = slice(5, 25)
     assert np.abs(final.points[seen, 2] - z).mean() < 1
-    np.testing.assert_array_equal(final.sigma, fitted.sigma)
     strayed, kept = (np.abs(n.points[:, 2] - z - 2) for n in (fitted, final))
-    assert (kept <= strayed + 1e-9).all()
     assert kept[45:].mean() < 0.8 * strayed[45:].mean()
     np.testing.assert_allclose(final.fit.lines[0], final.points)
-    # Fits of tilted views do so by themselves.
-    tilted = DislocationNetwork(
-        line, np.zeros(70, int), np.full(70, 3.0), geometry="tilt", **about
-    ).refine(views, theta)
-    assert np.abs(tilted.points[45:, 2] - z - 2).mean() < 0.8 * strayed[45:].mean()
