@@ -1,4 +1,4 @@
-"""The joint fit beside the matcher it starts from, on physical scenes that nothing was chosen on.
+"""The joint fit next to the matcher it starts from, on physical scenes that nothing was chosen on.
 
     python benchmarks/joint_fit.py            all tables, more than an hour on one core
     python benchmarks/joint_fit.py --only tilted --scenes 6
@@ -40,6 +40,7 @@ from joint_fit_scenes import (
     DEVELOPMENT_PROBES,
     DEVELOPMENT_STACKS,
     PROBES,
+    STACKS,
     TEST,
     drawn_stack,
     kept,
@@ -51,11 +52,11 @@ from joint_fit_scenes import (
 from joint_fit_tables import HEADER, Answers, summary
 from line_truth import errors_along, follows_truth
 
-from hyperspy_stereo import StereoPair
+from hyperspy_stereo import Diffraction4DStereo, StereoPair
 from hyperspy_stereo.geometry import stereo_angle
 from hyperspy_stereo.geometry.views import disparity_per_depth
 from hyperspy_stereo.signals.detecting import dense_groups
-from hyperspy_stereo.simulation import depth_errors
+from hyperspy_stereo.simulation import depth_errors, simulate_scan
 
 KINDS = ("exposure", "tilted", "series", "probes", "stacks", "drawn", "isolated", "speed")
 
@@ -226,7 +227,7 @@ def signs_and_errors(matched, more, lines, pixel_size) -> tuple[np.ndarray, np.n
 
 
 def isolated(seeds: int = 8) -> str:
-    """Error of isolated lines with a Gaussian profile beside what is expected before recording.
+    """Error of isolated lines with a Gaussian profile next to what is expected before recording.
 
     Lines of 80 px, inclined and bent, counting noise only; starts with a smooth error of 0.5 px of
     disparity. The middle 70 % are scored.
@@ -328,7 +329,30 @@ def speed() -> str:
         out.append(f"{text}: {time.process_time() - start:.1f} s of one core")
     command = [sys.executable, str(Path(__file__).with_name("joint_fit_core.py")), "--memory"]
     out.append(subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip())
-    return "\n".join(out)
+    return "\n".join([*out, large_scan()])
+
+
+def large_scan() -> str:
+    """Seconds of each step for a drawn scan of 384 x 384 positions, through the band."""
+    scan = simulate_scan((384, 384), (48, 48), seed=STACKS, n_lines=110)
+    signal, seconds = Diffraction4DStereo(scan.stack), {}
+
+    def timed(name: str, step):
+        start = time.process_time()
+        result = step()
+        seconds[name] = time.process_time() - start
+        return result
+
+    signal.calibrate_disc(scan.convergence_angle, vacuum=scan.vacuum, show_progressbar=False)
+    timed("Kikuchi line", partial(signal.calibrate_kikuchi, show_progressbar=False))
+    timed("rotation", partial(signal.calibrate_rotation, defocus_sign=1, show_progressbar=False))
+    band = signal.virtual_stereo("band", show_progressbar=False)
+    maps = timed("detection", partial(band.detect_dislocations, show_progressbar=False))
+    matched = timed("matching", partial(maps.reconstruct, refine=None, show_progressbar=False))
+    timed("fit", partial(matched.refine, *seen_together(band)))
+    steps = ", ".join(f"{name} {value:.1f}" for name, value in seconds.items())
+    size = f"{band.n_views} views, {matched.n_lines} lines of {len(matched.points)} points"
+    return f"scan of 384 x 384, {size}, s of one core:\n  {steps}"
 
 
 def main() -> None:
@@ -366,7 +390,7 @@ def main() -> None:
         else:
             print(summary(pairs(options, kind != "exposure", 3 if kind == "series" else 2)))
     if options.only in (None, "isolated"):
-        print("\nisolated lines of a Gaussian profile, beside expected_depth_sigma\n" + isolated())
+        print("\nisolated lines of a Gaussian profile, next to expected_depth_sigma\n" + isolated())
     if options.only in (None, "speed"):
         print("\n" + speed())
 

@@ -184,16 +184,17 @@ def stack(number: int, first: int = STACKS):
     return name, [signal], truth.lines, truth.pixel_size, dose, truth.thickness
 
 
-def drawn_stack(number: int, first: int = STACKS):
+def drawn_stack(number: int, first: int = STACKS, **settings):
     """A calibrated 4D stack whose lines are drawn, not diffracted, and its truth.
 
     Dark lines of Gaussian profile through a foil of 240 nm: nothing but geometry and counts.
+    `settings` go to ``simulate_scan``.
     """
     from hyperspy_stereo import Diffraction4DStereo
     from hyperspy_stereo.simulation.geometric.scan import simulate_scan
 
     dose = DOSES[number % 4]
-    scan = simulate_scan((96, 128), (48, 48), seed=first + number, dose=dose)
+    scan = simulate_scan((96, 128), (48, 48), seed=first + number, dose=dose, **settings)
     signal = Diffraction4DStereo(scan.stack)
     for axis in signal.axes_manager.navigation_axes:
         axis.scale, axis.units = scan.pixel_size, "nm"

@@ -75,7 +75,7 @@ def summary(found: list[Answers]) -> str:
     lines += [f"scenes in which the mean error is smaller after the fit: {100 * better:.0f} %"]
     lines += ["", "against the true line that each runs along, px (matched -> fitted):"]
     lines += [by_class(found)]
-    lines += ["", told(found)]
+    lines += ["", sure_points(found)]
     lines += ["", "within two sigma, %, by electrons per position (matched -> fitted, points):"]
     for dose in sorted({one.dose for one in found}):
         cells = []
@@ -92,7 +92,7 @@ def summary(found: list[Answers]) -> str:
     return "\n".join(lines)
 
 
-def told(found: list[Answers]) -> str:
+def sure_points(found: list[Answers]) -> str:
     """Of the points that say of themselves that they are sure: how many, and how many are wrong."""
     cells = []
     for k in (0, 1):

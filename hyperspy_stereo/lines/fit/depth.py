@@ -111,15 +111,22 @@ class Scene:
         self, line: LineStart, depth: np.ndarray, fine: bool = False, slopes: bool = True
     ) -> Comparison:
         """Compare all views along a line at a depth (n,), px."""
+        geometry = self.geometry
+        # The small detectors of a band or a disc are noisy. Noise in their own gradients would pass
+        # for information, and shorten every step: they share the gradient of their row.
+        shared = bool(geometry.rows.any())
+        towards = geometry.parallax
+        if shared:
+            towards = np.tile(geometry.direction, (len(towards), 1))
         strips = strips_along(
             self.views.fine if fine else self.views.coarse,
             self.views.there,
             (line.base, line.normal, depth),
-            self.geometry,
-            self.geometry.parallax if slopes else None,
+            geometry,
+            towards if slopes else None,
             self.others,
         )
-        return compared(strips, self.geometry, line.spacing)
+        return compared(strips, geometry, line.spacing, shared)
 
 
 def line_start(line: np.ndarray, sigma: np.ndarray) -> LineStart:

@@ -46,8 +46,13 @@ class Comparison:
     noise: np.ndarray
 
 
-def compared(strips: Strips, geometry: Reprojection, spacing: float) -> Comparison:
-    """Compare the strips of all views along a line whose points are `spacing` px apart."""
+def compared(
+    strips: Strips, geometry: Reprojection, spacing: float, shared_slope: bool = False
+) -> Comparison:
+    """Compare the strips of all views along a line whose points are `spacing` px apart.
+
+    With `shared_slope` the strips hold gradients along the parallax, which each row averages.
+    """
     window, kernel = _weights(strips.values.shape[1], LENGTH / spacing)
     rows, lever = geometry.rows, geometry.lever
     shape = strips.values.shape
@@ -57,6 +62,7 @@ def compared(strips: Strips, geometry: Reprojection, spacing: float) -> Comparis
         strips.slopes.reshape(flat),
         used.reshape(flat),
         rows,
+        geometry.arms if shared_slope else np.zeros(0),
         window,
         kernel,
     )
@@ -110,7 +116,7 @@ def _row_means(values, used, rows, mean, count):
 
 
 @compiled(nogil=True, fastmath=True, error_model="numpy")
-def _in_common(values, slopes, used, rows, window, kernel):
+def _in_common(values, slopes, used, rows, arms, window, kernel):
     """Pattern of each row, contrast of each view, and what is left over; changes `used`."""
     views, width = len(values), len(window)
     length, zero, one = values.shape[1] // width, np.float32(0), np.float32(1)
@@ -173,6 +179,10 @@ def _in_common(values, slopes, used, rows, window, kernel):
         for i in range(len(use)):
             left[i] -= use[i] * pattern[i]
             steep[i] -= use[i] * common[i]
+        if len(arms):
+            arm = np.float32(arms[v])
+            for i in range(len(use)):
+                steep[i] = use[i] * arm * common[i]
     return profile, gain, residual, slope
 
 

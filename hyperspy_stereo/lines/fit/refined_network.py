@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 # Times the sigma of a match: from there on a fit gives way to it. From view to view the excitation
 # error changes, and with it the pattern that the fit takes for unchanged; most of all by a tilt.
-LESS_SURE = {"tilt": 1.0, "tiltless": 1.5}
+LESS_SURE = {"tilt": 1.0, "tiltless": 2.0}
 
 
 def refine_network(

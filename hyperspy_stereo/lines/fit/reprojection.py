@@ -63,10 +63,15 @@ class Reprojection:
         return rows if widest > 0.5 * np.ptp(along) else np.zeros_like(rows)
 
     @cached_property
+    def arms(self) -> np.ndarray:
+        """(V,) parallax relative to the mean of the view's row, px per px of depth."""
+        along = self.parallax @ self.direction
+        return along - (np.bincount(self.rows, along) / np.bincount(self.rows))[self.rows]
+
+    @cached_property
     def lever(self) -> np.ndarray:
-        """(V,) parallax relative to the mean of the view's row, over the norm of all."""
-        lever = self._off_row(self.parallax @ self.direction)
-        return lever / np.linalg.norm(lever)
+        """(V,) `arms` over their norm."""
+        return self.arms / np.linalg.norm(self.arms)
 
     @cached_property
     def row_incidence(self) -> np.ndarray:
@@ -75,11 +80,7 @@ class Reprojection:
 
     def drift(self, rotated: float) -> np.ndarray:
         """(V,) mrad of views across a Kikuchi line `rotated` by some rad, less that of the row."""
-        return 1000 * rotated * self._off_row(self.parallax @ self.direction)
-
-    def _off_row(self, values: np.ndarray) -> np.ndarray:
-        """Values of views relative to the mean of their row."""
-        return values - (np.bincount(self.rows, values) / np.bincount(self.rows))[self.rows]
+        return 1000 * rotated * self.arms
 
 
 def reprojection(incidence: np.ndarray, frame: Projection) -> Reprojection:
