@@ -3,8 +3,5 @@
 import lazy_loader
 
 __getattr__, __dir__, __all__ = lazy_loader.attach(
-    __name__,
-    submod_attrs={
-        "structure": ["Crystal", "crystal"],
-    },
+    __name__, submod_attrs={"structure": ["Crystal", "crystal"]}
 )

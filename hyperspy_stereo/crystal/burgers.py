@@ -6,13 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import lru_cache
+from itertools import permutations, product
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.crystal.indices import direction_label, plane_label
+from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
 from hyperspy_stereo.crystal.structure import BurgersFamily, Crystal, crystal
-from hyperspy_stereo.crystal.symmetry import dot, laue_operations, turned
+from hyperspy_stereo.crystal.symmetry import dot, laue_operations, transformed
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -42,6 +43,10 @@ class BurgersVector:
         """Length in nm."""
         return float(np.linalg.norm(self.cartesian))
 
+    def visible(self, g: Plane) -> bool:
+        """Whether a screw with this vector shows contrast in a reflection."""
+        return abs(dot(g, self.uvw)) > (Fraction(1, 3) if self.partial else 0)
+
 
 @dataclass(frozen=True)
 class SlipSystem:
@@ -60,7 +65,7 @@ class SlipSystem:
 def burgers_vectors(
     material: str | Crystal, kind: str | Sequence[str] | None = None
 ) -> list[BurgersVector]:
-    """All Burgers vectors of a crystal that symmetry makes equivalent, both signs.
+    """All Burgers vectors of a crystal, with both signs; family by family, in the crystal's order.
 
     Parameters
     ----------
@@ -68,11 +73,6 @@ def burgers_vectors(
         Crystal, or the name of a preset.
     kind : str or sequence of str, optional
         Only these types; all by default.
-
-    Returns
-    -------
-    list of BurgersVector
-        Family by family in the order in which the crystal names them.
 
     Raises
     ------
@@ -104,17 +104,15 @@ def g_dot_b_table(
 
     Parameters
     ----------
-    material : str or Crystal
-        Crystal, or the name of a preset.
+    material, kind
+        As in :func:`burgers_vectors`.
     g_list : sequence of (h, k, l) or (h, k, i, l)
         Reflections.
-    kind : str or sequence of str, optional
-        Only these types of Burgers vectors; all by default.
 
     Returns
     -------
     pandas.DataFrame
-        One row for each Burgers vector, of b and -b only one, with its label as the index. Columns:
+        One row for each Burgers vector, only one of b and -b, indexed by its label. Columns:
         ``kind``; ``length`` in nm; for each reflection its g.b, as "(002)", rounded to 4 digits;
         and "visible (002)", False where a screw of this Burgers vector has no contrast: g.b = 0,
         or, for partials, an absolute g.b of at most 1/3.
@@ -122,7 +120,7 @@ def g_dot_b_table(
     Raises
     ------
     ValueError
-        If a reflection is not three or four fitting whole numbers, or there is no such type.
+        If a reflection is not three or four valid indices, or there is no such type.
 
     Notes
     -----
@@ -140,44 +138,27 @@ def g_dot_b_table(
 
     material = crystal(material)
     reflections = [material.plane_indices(g) for g in g_list]
-    vectors = [b for b in burgers_vectors(material, kind) if _positive(b.uvw)]
+    vectors = [b for b in burgers_vectors(material, kind) if is_positive(b.uvw)]
     table = pd.DataFrame(
         {"kind": [b.kind for b in vectors], "length": [round(b.length, 4) for b in vectors]},
         index=pd.Index([b.label for b in vectors], name="b"),
     )
     for hkl in reflections:
-        products = [dot(hkl, b.uvw) for b in vectors]
         label = plane_label(hkl, material.hexagonal)
-        table[label] = [round(float(product), 4) for product in products]
-        table[f"visible {label}"] = [
-            abs(product) > Fraction(1, 3) if b.partial else product != 0
-            for product, b in zip(products, vectors, strict=True)
-        ]
+        table[label] = [round(float(dot(hkl, b.uvw)), 4) for b in vectors]
+        table[f"visible {label}"] = [b.visible(hkl) for b in vectors]
     return table
 
 
 def slip_systems(
     material: str | Crystal, kind: str | Sequence[str] | None = None
 ) -> list[SlipSystem]:
-    """All glide systems of a crystal that symmetry makes equivalent.
+    """All glide systems of a crystal; planes and vectors have a positive first non-zero index.
 
     Parameters
     ----------
-    material : str or Crystal
-        Crystal, or the name of a preset.
-    kind : str or sequence of str, optional
-        Types of Burgers vectors; all those of perfect dislocations by default.
-
-    Returns
-    -------
-    list of SlipSystem
-        Each plane and each Burgers vector once: of the two signs, that whose first index other
-        than zero is positive.
-
-    Raises
-    ------
-    ValueError
-        If the crystal has no Burgers vectors of that type.
+    material, kind
+        As in :func:`burgers_vectors`, with the same errors; by default only perfect dislocations.
 
     Examples
     --------
@@ -186,20 +167,8 @@ def slip_systems(
     (12, '1/2[10-1](111)')
     """
     material = crystal(material)
-    found = []
-    for family in _families(material, kind):
-        if family.partial and kind is None:
-            continue
-        vectors = [b for b in _vectors(material, family) if _positive(b.uvw)]
-        for first in family.planes:
-            for plane in _planes(material, first):
-                label = plane_label(plane, material.hexagonal)
-                found += [
-                    SlipSystem(family.kind, plane, b.uvw, b.label + label)
-                    for b in vectors
-                    if dot(plane, b.uvw) == 0
-                ]
-    return found
+    families = [family for family in _families(material, kind) if kind or not family.partial]
+    return [system for family in families for system in _systems(material, family)]
 
 
 def dissociate(
@@ -214,7 +183,7 @@ def dissociate(
     burgers : (u, v, w)
         Perfect Burgers vector (FS/RH), such as (1/2, -1/2, 0).
     plane : (h, k, l)
-        Plane of the type {111} that holds it.
+        Plane of the type {111} that contains it.
 
     Returns
     -------
@@ -222,7 +191,7 @@ def dissociate(
         Partials with leading + trailing = b exactly. With the line sense u and the normal n of the
         plane as given, the leading one lies on the side n x u and the trailing one on the other;
         the fault between them is then intrinsic. Changing the sign of n, or those of b and u,
-        leaves the places as they are.
+        leaves their positions unchanged.
 
     Raises
     ------
@@ -233,11 +202,11 @@ def dissociate(
     Notes
     -----
     The rule is Thompson's (J. P. Hirth, J. Lothe, Theory of Dislocations, 2nd ed. (1982), chapter
-    10), put without the tetrahedron: the half crystal on the side of n is moved by +b of the
-    leading partial (or -b of the trailing one) against the other, and an intrinsic fault is a move
-    from one hollow of the layer below to the next, never onto its atoms. A `StackingFault` with the
-    trailing partial as `edge_a` and the leading one as `edge_b` has the displacement of the
-    trailing partial.
+    10), stated without the tetrahedron: the half crystal on the side of n is moved by +b of the
+    leading partial (or -b of the trailing one) relative to the other, and an intrinsic fault is a
+    move from one hollow of the layer below to the next, never onto its atoms. A `StackingFault`
+    with the trailing partial as `edge_a` and the leading one as `edge_b` has the displacement of
+    the trailing partial.
 
     Examples
     --------
@@ -253,19 +222,19 @@ def dissociate(
             "only {111} planes of f.c.c. stackings (f.c.c., diamond, L1_0) split dislocations into "
             f"Shockley partials here; got {plane_label(normal)} of {material.name}."
         )
-    hollows = _hollow_steps(normal)
-    pairs = [
-        (p, q) for p in hollows if (q := _minus(b, p)) in {_minus((0, 0, 0), h) for h in hollows}
-    ]
-    if dot(normal, b) != 0 or len(pairs) != 1:
-        fitting = ", ".join(
-            direction_label(_minus(p, q)) for p in hollows for q in hollows if p != q
-        )
+    # The three neighbours of an atom in the next layer, projected along the normal, are the steps
+    # from one hollow to the next.
+    neighbours = [r for r in product((-1, 0, 1), repeat=3) if r.count(0) == 1]
+    above = np.array([r for r in neighbours if np.dot(normal, r) == 2]) * Fraction(1, 2)
+    steps = above - above.sum(axis=0) / 3
+    splits = {tuple(p - q): (tuple(p), tuple(-q)) for p, q in permutations(steps, 2)}
+    if b not in splits:
+        fitting = ", ".join(map(direction_label, splits))
         raise ValueError(
             f"{direction_label(b)} does not split into two Shockley partials on "
             f"{plane_label(normal)}; those that do: {fitting}."
         )
-    return pairs[0]
+    return splits[b]
 
 
 def _families(material: Crystal, kind: str | Sequence[str] | None) -> tuple[BurgersFamily, ...]:
@@ -284,7 +253,7 @@ def _families(material: Crystal, kind: str | Sequence[str] | None) -> tuple[Burg
 
 @lru_cache(maxsize=256)
 def _vectors(material: Crystal, family: BurgersFamily) -> tuple[BurgersVector, ...]:
-    images = {turned(operation, family.uvw) for operation in laue_operations(material)}
+    images = {transformed(operation, family.uvw) for operation in laue_operations(material)}
     return tuple(
         BurgersVector(
             family.kind,
@@ -298,28 +267,14 @@ def _vectors(material: Crystal, family: BurgersFamily) -> tuple[BurgersVector, .
 
 
 @lru_cache(maxsize=256)
-def _planes(material: Crystal, hkl: Plane) -> tuple[Plane, ...]:
-    # the indices of a plane go with the inverse operation, which is in the group as well
-    operations = laue_operations(material)
-    images = {turned(zip(*operation, strict=True), hkl) for operation in operations}
-    return tuple(sorted((plane for plane in images if _positive(plane)), reverse=True))
-
-
-def _hollow_steps(normal: Plane) -> list[Direction]:
-    # a neighbour in the next layer sits over a hollow; steps between hollows are the places of the
-    # three neighbours seen along the normal
-    half = Fraction(1, 2)
-    signs = [(i, j, k) for i in (-1, 0, 1) for j in (-1, 0, 1) for k in (-1, 0, 1)]
-    neighbours = [(half * i, half * j, half * k) for i, j, k in signs if i * i + j * j + k * k == 2]
-    above = [r for r in neighbours if dot(normal, r) == 1]
-    x, y, z = (Fraction(sum(axis)) / 3 for axis in zip(*above, strict=True))
-    return [_minus(r, (x, y, z)) for r in above]
-
-
-def _minus(first: tuple[Fraction | int, ...], second: Direction) -> Direction:
-    (a, b, c), (u, v, w) = first, second
-    return a - u, b - v, c - w
-
-
-def _positive(indices: Sequence) -> bool:
-    return next((i > 0 for i in indices if i != 0), False)
+def _systems(material: Crystal, family: BurgersFamily) -> tuple[SlipSystem, ...]:
+    vectors = [b for b in _vectors(material, family) if is_positive(b.uvw)]
+    operations, found = laue_operations(material), []
+    for hkl in family.planes:
+        # the indices of a plane transform with the inverse operation, which is in the group as well
+        images = {transformed(zip(*operation, strict=True), hkl) for operation in operations}
+        for plane, b in product(sorted(filter(is_positive, images), reverse=True), vectors):
+            if dot(plane, b.uvw) == 0:
+                label = b.label + plane_label(plane, material.hexagonal)
+                found.append(SlipSystem(family.kind, plane, b.uvw, label))
+    return tuple(found)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.crystal.burgers import burgers_vectors, slip_systems
 from hyperspy_stereo.crystal.lines import TWISTED
 from hyperspy_stereo.lines.matches import is_ring
 
@@ -20,10 +21,12 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class CandidateLimits:
-    """How likely lines are seen and glide; chosen on simulated networks of six crystals."""
+    """Prior odds of visibility and glide; chosen on simulated networks of six crystals."""
 
-    sure: float = 0.95  # probability that the vectors that are left have together
-    faint: float = 0.05  # how often a line with g.b = 0 is seen, against one with another g.b
+    sure: float = 0.95  # total probability of the remaining vectors
+    faint: float = (
+        0.05  # how often a line with g.b = 0 is visible, relative to one with another g.b
+    )
     astray: float = 0.2  # share of lines that do not lie in a glide plane of their b
 
 
@@ -33,7 +36,7 @@ LIMITS = CandidateLimits()
 SEVERAL = "several"
 UNKNOWN = "too short"
 NONE = "none visible"
-WANDER = np.radians(2.0)  # of a line that does, about that plane
+WANDER = np.radians(2.0)  # of a gliding line about its plane
 COLUMNS = (
     *("line", "candidate", "kind", "decided_by", "left", "g.b", "angle", "angle_error"),
     *("candidates", "told by"),
@@ -45,17 +48,17 @@ def burgers_candidates(
 ) -> pd.DataFrame:
     """List the Burgers vectors that each line may have, and name one where no other is left.
 
-    Two things tell them apart: a line that is seen has, but for the faint contrast of edges, a b
+    Two things distinguish them: a visible line has, except for the faint contrast of edges, a b
     with g·b other than 0; and most lines lie in a glide plane of their b. The list holds the
     likeliest vectors, which together have a probability of 95 %. One g seldom leaves a single one,
-    as glide planes hold several that it shows. More is known with `kind`, where the type is; with a
-    second g, in which some of them are invisible (``crystal.burgers.g_dot_b_table``);
-    and from the contrast itself (``lines.burgers_evidence``).
+    as glide planes hold several that it shows. More follows from `kind`, if the type is known; from
+    a second g, in which some of them are invisible (``crystal.burgers.g_dot_b_table``); and from
+    the contrast itself (``lines.burgers_evidence``).
 
     Parameters
     ----------
     lines : CrystalLines
-        Of ``DislocationNetwork.in_crystal``.
+        From ``DislocationNetwork.in_crystal``.
     kind : str or sequence of str, optional
         Types that the Burgers vectors are known to have, such as "ordinary". By default all that
         are translations of the lattice.
@@ -94,7 +97,6 @@ def burgers_candidates(
     """
     import pandas as pd
 
-    from hyperspy_stereo.crystal.burgers import burgers_vectors, slip_systems
     from hyperspy_stereo.simulation.specimens.systems import grown_along_c
 
     crystal = lines.foil.crystal
@@ -113,19 +115,19 @@ def burgers_candidates(
         options = of_line.get(shape.line)
         if options is None or not options.visible.any():
             continue
-        seen = np.where(options.visible, 1.0, LIMITS.faint)
+        by_g = np.where(options.visible, 1.0, LIMITS.faint)
         points = network.points[network.line_index == shape.line] / network.pixel_size
         if grown_along_c(crystal) or is_ring(points[:, :2]):
-            likely = seen
+            likely = by_g
         else:
             glide = [_glide(shape, normals[label]) for label in options.burgers]
-            likely = seen * (LIMITS.astray + (1 - LIMITS.astray) * np.array(glide))
+            likely = by_g * (LIMITS.astray + (1 - LIMITS.astray) * np.array(glide))
         left = options.iloc[_likeliest(likely)]
         kinds = left.kind.unique()
         row |= {"left": len(left), "candidates": ", ".join(left.burgers)}
         row |= {"candidate": SEVERAL, "kind": kinds[0] if len(kinds) == 1 else ""}
         if len(left) == 1:
-            by = "g" if len(_likeliest(seen)) == 1 else "plane"
+            by = "g" if len(_likeliest(by_g)) == 1 else "plane"
             row |= {"candidate": left.burgers.iloc[0], "decided_by": by}
             row |= left.iloc[0][["g.b", "angle", "angle_error"]].to_dict()
     chosen = pd.DataFrame(rows, columns=COLUMNS)
@@ -135,25 +137,25 @@ def burgers_candidates(
 
 
 def _glide(shape: LineShape, normals: list[np.ndarray]) -> float:
-    """How much likelier a line runs as it does if it lies in one of these planes than if not."""
+    """Likelihood ratio of a line's shape: lying in one of these planes against lying in none."""
     if not normals:
         return 1.0
-    across = np.array(normals)
+    candidates = np.array(normals)
     if shape.plane is not None:
         errors, axes = np.linalg.eigh(shape.plane.covariance)  # the first axis is the normal
         sigma = np.hypot(np.sqrt(errors[1:]), WANDER)
-        off = ((across @ axes[:, 1:] / sigma) ** 2).sum(axis=1)
+        off = ((candidates @ axes[:, 1:] / sigma) ** 2).sum(axis=1)
         return float(np.exp(-off.min() / 2) / sigma.prod())
     if shape.twisted > TWISTED:
         return 0.0
-    errors = np.einsum("ni,ij,nj->n", across, shape.fit.covariance, across)
+    errors = np.einsum("ni,ij,nj->n", candidates, shape.fit.covariance, candidates)
     sigma = np.sqrt(np.maximum(errors, 0) + WANDER**2)
-    density = np.maximum(np.sqrt(2 / np.pi) / sigma, 1.0)  # against 1 of any direction
-    return float((density * np.exp(-((across @ shape.fit.direction / sigma) ** 2) / 2)).max())
+    density = np.maximum(np.sqrt(2 / np.pi) / sigma, 1.0)  # relative to a random direction
+    return float((density * np.exp(-((candidates @ shape.fit.direction / sigma) ** 2) / 2)).max())
 
 
 def _likeliest(weights: np.ndarray) -> np.ndarray:
-    """Numbers of the likeliest that together are sure, and of those that are as likely as these."""
+    """Indices of the likeliest vectors, up to a total probability of `sure`, including ties."""
     order = np.argsort(-weights.round(9), kind="stable")
     ranked = weights[order] / weights.sum()
     last = ranked[np.searchsorted(ranked.cumsum(), LIMITS.sure)]

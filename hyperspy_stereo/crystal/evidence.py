@@ -12,6 +12,8 @@ from numpy.typing import ArrayLike
 from scipy.ndimage import gaussian_filter1d
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.crystal.burgers import burgers_vectors
+from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import project
 from hyperspy_stereo.lines.fit.strips import counting_variance, real_views
@@ -28,19 +30,15 @@ if TYPE_CHECKING:
 class EvidenceLimits:
     """How images are compared with simulated ones."""
 
-    # Log likelihood ratio between the best two values of ``|g.b|`` from which the best is called:
-    # the
-    # other is then a thousand times less likely.
+    # Log likelihood ratio between the best two values of |g.b| above which the best is accepted:
+    # the other is then a thousand times less likely.
     sure: float = 7.0
     # nm from the line within which its image is compared; contrast dies out over xi_g / 3.
     near: float = 25.0
-    # px, 1-sigma of a traced line's place, each way.
-    place: float = 0.7
-    signs: tuple[float, ...] = (1, -1)
+    # px, 1-sigma of a traced line's position, along each axis.
+    position: float = 0.7
     # nm
     slice: float = 3.0
-    # nm to either side of a line that are compared.
-    margin: float = 25.0
     # nm; contrast changes over a fifth of an extinction distance.
     depth_step: float = 8.0
     # Share of a line with neighbours from which a warning is given.
@@ -60,11 +58,10 @@ class BurgersEvidence:
     Attributes
     ----------
     chi2 : (C,) ndarray
-        Of each candidate at its best depth, place and sign, over the noise and the misfit of the
-        best one.
+        Of each candidate at its best depth, position and sign, divided by the misfit of the best.
     depth : (C,) ndarray
-        Depth of the foil's entrance face against the depths that were given, nm, at which each
-        candidate fits best: the absolute depth that parallax alone does not tell.
+        Depth of the foil's entrance face relative to the depths that were given, nm, at which each
+        candidate fits best: the absolute depth that parallax alone does not determine.
     g_dot_b : (C,) ndarray
         ``|g.b|`` of each candidate.
     misfit : float
@@ -98,9 +95,8 @@ class CandidateImages:
         Their derivatives along x and y, per px.
     use : (V, H, W) bool ndarray
         These pixels, n in each view at most; models are 0 beyond their number.
-    depths : (Z,) ndarray
-        nm.
-    g_dot_b : (C,) ndarray
+    depths, g_dot_b : (Z,) and (C,) ndarray
+        In nm, and ``|g.b|`` of each candidate.
     """
 
     models: np.ndarray
@@ -114,32 +110,29 @@ class CandidateImages:
 
         Parameters
         ----------
-        images : array-like of shape (H, W) or (V, H, W)
-            Any unit.
-        noise : float or array-like of shape (V,)
-            Standard deviation of a pixel, same unit.
-
-        Returns
-        -------
-        BurgersEvidence
+        images, noise
+            As `image` and `noise` in :func:`burgers_evidence`.
         """
         views = np.asarray(images, dtype=np.float64)
         views = views[None] if views.ndim == 2 else views
         sigma = np.broadcast_to(np.asarray(noise, dtype=np.float64), len(views))
         if not (sigma > 0).all():
             raise ValueError(f"`noise` is the standard deviation of a pixel, above 0; {noise!r}.")
-        rest = np.zeros(self.models.shape[:3])
+        residual = np.zeros(self.models.shape[:3])
         for v, (view, use) in enumerate(zip(views, self.use, strict=True)):
-            number = int(use.sum())
-            part = (..., slice(number))
-            rest += _least_rest(
-                view[use] / sigma[v], self.models[:, :, :, v][part], self.slopes[:, :, :, v][part]
-            )
-        by_depth = rest.min(axis=2)
-        best = by_depth.argmin(axis=1)
-        chi2 = by_depth[np.arange(len(best)), best]
-        free = int(self.use.sum()) - 4 * len(views)
-        return _verdict(chi2, self.depths[best], self.g_dot_b, float(chi2.min() / free))
+            n = int(use.sum())
+            models, slopes = self.models[:, :, :, v, :n], self.slopes[:, :, :, v, :, :n]
+            residual += _least_squares(view[use] / sigma[v], models, slopes)
+        by_depth = residual.min(axis=2)
+        chi2, depth = by_depth.min(axis=1), self.depths[by_depth.argmin(axis=1)]
+        misfit = float(chi2.min() / (self.use.sum() - 4 * len(views)))
+        chi2 = chi2 / max(misfit, 1.0)
+        # The best |g.b| is the answer if the next one is far enough behind.
+        rounded = np.round(self.g_dot_b, 3)
+        ranking = sorted((chi2[rounded == value].min(), value) for value in np.unique(rounded))
+        ratio = float(ranking[1][0] - ranking[0][0]) / 2 if len(ranking) > 1 else np.inf
+        answer = float(ranking[0][1]) if ratio >= LIMITS.sure else None
+        return BurgersEvidence(chi2, depth, self.g_dot_b, misfit, ratio, answer)
 
 
 def candidate_images(
@@ -154,7 +147,7 @@ def candidate_images(
     incidence: ArrayLike = (0.0, 0.0),
     poisson_ratio: float = 0.3,
 ) -> CandidateImages:
-    """Simulate one line with each candidate's Burgers vector at each depth.
+    """Simulate one line with each Burgers vector at each depth, to compare many images with.
 
     Parameters
     ----------
@@ -163,49 +156,45 @@ def candidate_images(
     points, candidates, beam, thickness, pixel_size, depths, incidence, poisson_ratio
         See :func:`burgers_evidence`.
 
-    Returns
-    -------
-    CandidateImages
-        Its ``evidence`` compares any number of images with them, such as the same place at several
-        doses.
-
     Raises
     ------
     ValueError
         If shapes do not fit, there is no candidate, or fewer than 20 pixels lie near the line.
     """
     line, vectors = np.asarray(points, float), np.atleast_2d(np.asarray(candidates, float))
-    _check(shape, line, vectors)
+    if len(shape) != 2 or line.ndim != 2 or line.shape[1] != 3 or len(line) < 2:
+        raise ValueError(
+            "An (H, W) image and an (n, 3) line, n >= 2, are needed; shapes "
+            f"{tuple(shape)} and {line.shape} were given."
+        )
+    if vectors.size == 0 or vectors.shape[1] != 3:
+        raise ValueError(
+            "`candidates` are Burgers vectors (3,) in nm, at least one: "
+            "simulation.burgers_vectors gives those of a crystal."
+        )
     theta = np.atleast_2d(np.asarray(incidence, dtype=np.float64))
     use = np.stack([_near(shape, line, one, pixel_size) for one in theta])
-    if use.sum(axis=(1, 2)).min() < 20:
+    counts = use.sum(axis=(1, 2))
+    if counts.min() < 20:
         raise ValueError(
-            f"{use.sum(axis=(1, 2)).min()} pixels lie within {LIMITS.near:g} nm of the line; 20 "
-            "or more "
-            "are needed. Are the points in px of this image?"
+            f"{counts.min()} pixels lie within {LIMITS.near:g} nm of the line; 20 or more are "
+            "needed. Are the points in px of this image?"
         )
-    number = int(use.sum(axis=(1, 2)).max())
-    size = (len(vectors), len(depths), len(LIMITS.signs), len(theta))
-    models = np.zeros((*size, number), np.float32)
-    slopes = np.zeros((*size, 2, number), np.float32)
-    # What no pixel near the line sees need not be simulated.
+    size = (len(vectors), len(depths), 2, len(theta))
+    models = np.zeros((*size, counts.max()), np.float32)
+    slopes = np.zeros((*size, 2, counts.max()), np.float32)
+    # Only the window around the line is simulated.
     rows, columns = (np.flatnonzero(use.any(axis=(0, axis))) for axis in (2, 1))
     window = np.s_[rows[0] : rows[-1] + 1, columns[0] : columns[-1] + 1]
     x, y = (np.arange(at[0], at[-1] + 1) * pixel_size for at in (columns, rows))
-    for c, b in enumerate(vectors):
-        for d, down in enumerate(depths):
-            where = line * pixel_size + (0.0, 0.0, down)
-            for k, sign in enumerate(LIMITS.signs):
-                foil = Specimen(
-                    (1.0, 1.0), float(thickness), beam, dislocations=(Dislocation(where, sign * b),)
-                )
-                shown, _ = column_images(foil, theta, x, y, down, LIMITS.slice, poisson_ratio)
-                for v, image in enumerate(shown):
-                    near = use[v][window]
-                    parts = (image, *np.gradient(image)[::-1])
-                    n = int(near.sum())
-                    models[c, d, k, v, :n] = parts[0][near]
-                    slopes[c, d, k, v, :, :n] = [part[near] for part in parts[1:]]
+    for c, d, k in np.ndindex(size[:3]):
+        moved = Dislocation(line * pixel_size + (0.0, 0.0, depths[d]), (1, -1)[k] * vectors[c])
+        foil = Specimen((1.0, 1.0), float(thickness), beam, (moved,))
+        images, _ = column_images(foil, theta, x, y, depths[d], LIMITS.slice, poisson_ratio)
+        for v, (image, n) in enumerate(zip(images, counts, strict=True)):
+            near = use[v][window]
+            models[c, d, k, v, :n] = image[near]
+            slopes[c, d, k, v, :, :n] = [slope[near] for slope in np.gradient(image)[::-1]]
     return CandidateImages(models, slopes, use, np.asarray(depths, float), np.abs(vectors @ beam.g))
 
 
@@ -225,13 +214,13 @@ def burgers_evidence(
     """Compare the bright-field images of one line with two-beam simulations.
 
     Images may have any level and scale: both are fitted, so that g.b shows by the shape of the
-    contrast, not by its absolute strength. Place (about a pixel), sign of b and the absolute depth
-    are fitted as well; candidates of one ``|g.b|`` count as one, with the best of them.
+    contrast, not by its absolute strength. Position (about a pixel), sign of b and the absolute
+    depth are fitted as well; candidates of one ``|g.b|`` count as one, with the best of them.
 
     Parameters
     ----------
     image : array-like of shape (H, W) or (V, H, W)
-        Around an isolated line, in any unit; several views of one exposure tell more.
+        Around an isolated line, in any unit; several views of one exposure give more evidence.
     noise : float or array-like of shape (V,)
         Standard deviation of a pixel, same unit.
     points : array-like of shape (n, 3)
@@ -240,20 +229,14 @@ def burgers_evidence(
         Burgers vectors, nm, in the frame of the image.
     beam : TwoBeam
         Reflection and excitation error at zero incidence.
-    thickness : float
-        Of the foil, nm.
-    pixel_size : float
-        nm. Default 1.
+    thickness, pixel_size : float
+        Of the foil and of a pixel, nm.
     depths : sequence of float
         Shifts of the whole line in depth to try, nm. Default (0,): its depth is known.
     incidence : array-like of shape (2,) or (V, 2)
         Of the views, rad. Default along the beam.
     poisson_ratio : float
-        Default 0.3.
-
-    Returns
-    -------
-    BurgersEvidence
+        Of the isotropic crystal.
 
     Raises
     ------
@@ -264,7 +247,7 @@ def burgers_evidence(
     Notes
     -----
     Chi-square is divided by the misfit of the best candidate where that is above 1, as errors of
-    the model make all differences look surer than they are.
+    the model make all differences look more significant than they are.
 
     References
     ----------
@@ -272,8 +255,7 @@ def burgers_evidence(
 
     Examples
     --------
-    >>> import numpy as np
-    >>> from hyperspy_stereo.simulation import TwoBeam, bright_dark_field
+    >>> from hyperspy_stereo.simulation import bright_dark_field
     >>> beam = TwoBeam([0, 5, 0], 0.02, 40, 660, 600)
     >>> line = np.array([[4, 20, 20], [36, 20, 80.0]])
     >>> foil = Dislocation(line, [0, 0.2, 0])
@@ -301,19 +283,6 @@ def burgers_evidence(
     return models.evidence(views, noise)
 
 
-def _check(shape: tuple[int, int], line: np.ndarray, vectors: np.ndarray) -> None:
-    if len(shape) != 2 or line.ndim != 2 or line.shape[1] != 3 or len(line) < 2:
-        raise ValueError(
-            "An (H, W) image and an (n, 3) line, n >= 2, are needed; shapes "
-            f"{tuple(shape)} and {line.shape} were given."
-        )
-    if vectors.size == 0 or vectors.shape[1] != 3:
-        raise ValueError(
-            "`candidates` are Burgers vectors (3,) in nm, at least one: "
-            "simulation.burgers_vectors gives those of a crystal."
-        )
-
-
 def _near(shape, line: np.ndarray, theta: np.ndarray, pixel_size: float) -> np.ndarray:
     """(H, W) pixels near the line in the view of an incidence, rad."""
     xy = line[:, :2] - line[:, 2:] * theta
@@ -325,7 +294,7 @@ def _near(shape, line: np.ndarray, theta: np.ndarray, pixel_size: float) -> np.n
     return (far * pixel_size < LIMITS.near).reshape(shape)
 
 
-def _least_rest(data: np.ndarray, models: np.ndarray, slopes: np.ndarray) -> np.ndarray:
+def _least_squares(data: np.ndarray, models: np.ndarray, slopes: np.ndarray) -> np.ndarray:
     """Least sum of squares over level, scale (positive) and a shift, for models (..., n)."""
     data = data - data.mean()
     design = np.concatenate([models[..., None, :], slopes], axis=-2)
@@ -334,24 +303,12 @@ def _least_rest(data: np.ndarray, models: np.ndarray, slopes: np.ndarray) -> np.
     right = design @ data
     power = np.maximum(matrix[..., 0, 0], 1e-12)
     scale = np.maximum(right[..., 0] / power, 1e-9 * np.sqrt((data @ data) / power))
-    # A shift costs what it is relative to the error of a traced line's place.
+    # A shift costs what it is relative to the error of a traced line's position.
     for axis in (1, 2):
-        matrix[..., axis, axis] += 1 / (scale * LIMITS.place) ** 2
+        matrix[..., axis, axis] += 1 / (scale * LIMITS.position) ** 2
     found = np.linalg.solve(matrix, right[..., None])[..., 0]
-    rest = data @ data - (found * right).sum(axis=-1)
-    return np.where(found[..., 0] > 0, rest, data @ data)
-
-
-def _verdict(chi2, depth, g_dot_b, misfit) -> BurgersEvidence:
-    """Best ``|g.b|``, if the next one is far enough behind."""
-    scaled = chi2 / max(misfit, 1.0)
-    kinds = np.round(g_dot_b, 3)
-    values = np.unique(kinds)
-    least = np.array([scaled[kinds == value].min() for value in values])
-    order = np.argsort(least)
-    ratio = float(least[order[1]] - least[order[0]]) / 2 if len(values) > 1 else np.inf
-    answer = float(values[order[0]]) if ratio >= LIMITS.sure else None
-    return BurgersEvidence(scaled, depth, g_dot_b, misfit, ratio, answer)
+    residual = data @ data - (found * right).sum(axis=-1)
+    return np.where(found[..., 0] > 0, residual, data @ data)
 
 
 def line_evidence(
@@ -369,7 +326,7 @@ def line_evidence(
     Parameters
     ----------
     lines : CrystalLines
-        Of ``DislocationNetwork.in_crystal``, which knows crystal, g and how the line runs.
+        From ``DislocationNetwork.in_crystal``, which knows crystal, g and how the line runs.
     line : int
         Its number in the network.
     views : array-like of shape (V, H, W)
@@ -382,7 +339,7 @@ def line_evidence(
     kind : str or sequence of str, optional
         Types of Burgers vectors, such as "ordinary". Default: all translations of the lattice.
     voltage : float
-        kV. Default 200.
+        kV.
 
     Returns
     -------
@@ -399,7 +356,7 @@ def line_evidence(
     Examples
     --------
     >>> from hyperspy_stereo import DislocationNetwork
-    >>> from hyperspy_stereo.simulation import Dislocation, FoilOrientation, bright_dark_field
+    >>> from hyperspy_stereo.simulation import FoilOrientation, bright_dark_field
     >>> foil = FoilOrientation("Al", zone_axis=(0, 0, 1), g=(2, 2, 0))
     >>> t = np.linspace(0, 1, 45)[:, None]
     >>> points = [6, 8, 20] + t * [36, 28, 60]  # nm
@@ -413,13 +370,21 @@ def line_evidence(
     >>> found.answer, bool(abs(found.depth[found.chi2.argmin()] - 20) < 8)
     (2.0, True)
     """
-    from hyperspy_stereo.crystal.burgers import burgers_vectors
-
     network = lines.network
-    scale = _nm(network.units)
+    if network.units not in METRES:
+        raise ValueError(
+            f"The network is in {network.units!r}; the simulation needs lengths: make the pair "
+            'with pixel_size=... and units="nm".'
+        )
+    scale = METRES[network.units] / METRES["nm"]
     if not 0 <= line < network.n_lines:
         raise ValueError(f"line={line!r}: the network has the lines 0 to {network.n_lines - 1}.")
-    deep = thickness if thickness is not None else _known_thickness(network)
+    if thickness is None and network.foil_thickness_error is None:
+        raise ValueError(
+            "Contrast depends on the foil's thickness: give thickness=..., or set it once with "
+            "network.set_foil_thickness()."
+        )
+    thickness_nm = scale * (network.foil_thickness if thickness is None else thickness)
     images = real_views(views, len(network.incidence))
     if network.image_shape is not None and images.shape[1:] != network.image_shape:
         raise ValueError(
@@ -430,70 +395,36 @@ def line_evidence(
     if network.geometry == "tilt":
         xy = project(points, network.incidence[0], "tilt", network.image_centre)
         points, images, theta = np.column_stack([xy, points[:, 2]]), images[:1], np.zeros((1, 2))
-    _warn_of_neighbours(network, line, LIMITS.margin / (network.pixel_size * scale))
     pixel = network.pixel_size * scale
-    corner, rows, columns = _window(points, theta, images.shape[1:], LIMITS.margin / pixel)
+    margin = LIMITS.near / pixel
+    own, xy = network.line_index == line, network.points[:, :2] / network.pixel_size
+    share = 0.0 if own.all() else np.mean(cKDTree(xy[~own]).query(xy[own])[0] < margin)
+    if share > LIMITS.crowded:
+        warnings.warn(
+            f"Other lines lie within {LIMITS.near:g} nm of {100 * share:.0f} % of line {line}; "
+            "their contrast is mistaken for its own. Trust the answer for isolated lines only.",
+            UserWarning,
+            stacklevel=2,
+        )
+    shown = points[None, :, :2] - np.tan(theta)[:, None] * points[None, :, 2:]
+    left, upper = np.maximum(np.floor(shown.min(axis=(0, 1)) - margin), 0).astype(int)
+    right, lower = np.ceil(shown.max(axis=(0, 1)) + margin).astype(int) + 1
     top, extent = points[:, 2].min() * pixel, np.ptp(points[:, 2]) * pixel
-    room = max(deep * scale - extent, 0.0)
+    room = max(thickness_nm - extent, 0.0)
     vectors = [b for b in burgers_vectors(lines.foil.crystal, kind) if kind or not b.partial]
-    vectors = [b for b in vectors if next(v for v in b.uvw if v) > 0]
+    vectors = [b for b in vectors if is_positive(b.uvw)]
     found = burgers_evidence(
-        images[:, rows, columns],
+        images[:, upper:lower, left:right],
         [float(np.sqrt(np.median(counting_variance(image)))) for image in images],
-        _smoothed(points) - [*corner, 0.0],
+        _smoothed(points) - [left, upper, 0.0],
         [lines.foil.matrix @ np.array(b.cartesian) for b in vectors],
         lines.foil.two_beam(s, voltage),
-        deep * scale,
+        thickness_nm,
         pixel_size=pixel,
         depths=np.linspace(0.0, room, int(room / LIMITS.depth_step) + 2) - top,
         incidence=theta,
     )
     return replace(found, labels=tuple(b.label for b in vectors))
-
-
-def _nm(units: str) -> float:
-    """nm per unit."""
-    if units not in METRES:
-        raise ValueError(
-            f"The network is in {units!r}; the simulation needs lengths: make the pair with "
-            'pixel_size=... and units="nm".'
-        )
-    return METRES[units] / METRES["nm"]
-
-
-def _known_thickness(network) -> float:
-    if network.foil_thickness_error is None:
-        raise ValueError(
-            "Contrast depends on the foil's thickness: give thickness=..., or set it once with "
-            "network.set_foil_thickness()."
-        )
-    return network.foil_thickness
-
-
-def _warn_of_neighbours(network, line: int, reach: float) -> None:
-    """Warn where images of other lines, within `reach` px, lie on that of this one."""
-    own = network.line_index == line
-    if own.all():
-        return
-    xy = network.points[:, :2] / network.pixel_size
-    share = float(np.mean(cKDTree(xy[~own]).query(xy[own])[0] < reach))
-    if share > LIMITS.crowded:
-        warnings.warn(
-            f"Other lines lie within {LIMITS.margin:g} nm of {100 * share:.0f} % of line {line}; "
-            "their "
-            "contrast is taken for its own. Trust the answer for isolated lines only.",
-            UserWarning,
-            stacklevel=3,
-        )
-
-
-def _window(points: np.ndarray, theta: np.ndarray, shape, margin: float):
-    """Part of the images around a line: its first column and row, and slices of rows, columns."""
-    shown = points[None, :, :2] - np.tan(theta)[:, None] * points[None, :, 2:]
-    low = np.floor(shown.min(axis=(0, 1)) - margin).astype(int)
-    high = np.ceil(shown.max(axis=(0, 1)) + margin).astype(int) + 1
-    low, high = np.maximum(low, 0), np.minimum(high, shape[::-1])
-    return low, slice(low[1], high[1]), slice(low[0], high[0])
 
 
 def _smoothed(points: np.ndarray) -> np.ndarray:

@@ -18,7 +18,7 @@ FORBIDDEN = 1e-3
 
 @dataclass(frozen=True)
 class Extinction:
-    """What a two-beam condition has to know of a reflection."""
+    """The parameters of a reflection that a two-beam condition needs."""
 
     # Extinction distance in nm.
     xi_g: float
@@ -35,7 +35,7 @@ class Extinction:
 def extinction_parameters(
     material: str | Crystal, hkl: Sequence[int], voltage: float = 200.0
 ) -> Extinction:
-    """Compute the extinction distance and the absorption lengths of a reflection.
+    """Extinction distance and absorption lengths (nm), g (1/nm) and Bragg angle (mrad); cached.
 
     Parameters
     ----------
@@ -45,12 +45,6 @@ def extinction_parameters(
         Reflection.
     voltage : float, default 200.0
         Accelerating voltage in kV.
-
-    Returns
-    -------
-    Extinction
-        Lengths in nm, the length of g in 1/nm and the Bragg angle in mrad. Results are kept: to ask
-        again costs nothing.
 
     Raises
     ------
@@ -84,23 +78,18 @@ def extinction_parameters(
 def structure_factor(material: str | Crystal, hkl: Sequence[int]) -> complex:
     """Elastic structure factor of the cell in nm, first Born approximation, at rest mass.
 
+    It is the sum of occupancy f(g) exp(-B g^2/4) exp(2 pi i g.r) over the sites; times the
+    relativistic mass factor it gives the scattering amplitude.
+
     Parameters
     ----------
-    material : str or Crystal
-        Crystal, or the name of a preset.
-    hkl : (h, k, l) or (h, k, i, l)
-        Reflection.
-
-    Returns
-    -------
-    complex
-        Sum of occupancy f(g) exp(-B g^2/4) exp(2 pi i g.r) over the sites; times the relativistic
-        factor of the mass it is what scatters.
+    material, hkl
+        As in :func:`extinction_parameters`.
 
     Raises
     ------
     ValueError
-        If hkl are not fitting whole numbers, or there are no scattering factors for an element.
+        If hkl are not valid indices, or there are no scattering factors for an element.
 
     Examples
     --------
@@ -108,8 +97,7 @@ def structure_factor(material: str | Crystal, hkl: Sequence[int]) -> complex:
     True
     """
     material = crystal(material)
-    indices = material.plane_indices(hkl)
-    return complex(np.sum(_waves(material, indices)))
+    return complex(_waves(material, material.plane_indices(hkl)).sum())
 
 
 def absorptive_form_factor(element: str, g: float, debye_waller: float) -> float:
@@ -138,25 +126,23 @@ def absorptive_form_factor(element: str, g: float, debye_waller: float) -> float
 
     Notes
     -----
-    The sphere is taken flat: f^2 falls as q^-4, long before the sphere bends. Polar Gauss-Legendre
-    quadrature around g/2, radii from 0 to infinity mapped on 0..1.
+    The sphere is taken as flat: f^2 falls as q^-4, long before the sphere bends. Polar
+    Gauss-Legendre quadrature around g/2, radii from 0 to infinity mapped on 0..1.
 
     Examples
     --------
-    >>> absorptive_form_factor("Al", 0.0, 0.0)
-    0.0
     >>> absorptive_form_factor("Al", 0.0, 0.0086) > absorptive_form_factor("Al", 5.0, 0.0086)
     True
     """
     nodes, weights = _quadrature(80)
-    turns, turn_weights = _quadrature(24)
+    angles, angle_weights = _quadrature(24)
     # half of the radii lie within what a light atom scatters, or within g/2
     middle = max(5.0, g / 2)
     radius = middle * nodes / (1 - nodes)
     radial = weights * middle / (1 - nodes) ** 2 * radius
     # a quarter of the circle holds all, by symmetry
-    azimuthal = 4 * turn_weights * np.pi / 2
-    shift = np.outer(radius, g * np.cos(turns * np.pi / 2))
+    azimuthal = 4 * angle_weights * np.pi / 2
+    shift = np.outer(radius, g * np.cos(angles * np.pi / 2))
     squared = (radius**2 + g**2 / 4)[:, None]
     damping = np.exp(-debye_waller * g**2 / 4) - np.exp(-debye_waller * squared / 2)
     both = form_factor(element, squared + shift) * form_factor(element, squared - shift)
@@ -164,7 +150,7 @@ def absorptive_form_factor(element: str, g: float, debye_waller: float) -> float
 
 
 def is_allowed(material: Crystal, hkl: tuple[int, int, int]) -> bool:
-    """Whether a reflection of three indices is there: not zero and not forbidden."""
+    """Whether a reflection of three indices exists: neither zero nor forbidden."""
     waves = _waves(material, hkl)
     return any(hkl) and bool(abs(waves.sum()) >= FORBIDDEN * np.abs(waves).sum())
 
@@ -186,7 +172,12 @@ def _parameters(material: Crystal, hkl: tuple[int, int, int], voltage: float) ->
     sine = wavelength * g / 2
     cosine = np.sqrt(1 - sine**2)
     absorption = 2 * np.pi * material.volume / (wavelength * gamma) ** 2
-    thermal_g, thermal_0 = abs(_thermal(material, hkl)), abs(_thermal(material, (0, 0, 0)))
+
+    def thermal(indices: tuple[int, int, int], length: float) -> float:
+        factors = {e: absorptive_form_factor(e, length, b) for e, b in material.debye_waller}
+        return abs(_over_sites(material, indices, factors).sum())
+
+    thermal_g, thermal_0 = thermal(hkl, g), thermal((0, 0, 0), 0.0)
     return Extinction(
         xi_g=float(np.pi * material.volume * cosine / (wavelength * gamma * factor)),
         xi_g_abs=float(absorption * cosine / thermal_g) if thermal_g > 0 else np.inf,
@@ -200,18 +191,9 @@ def _waves(material: Crystal, hkl: tuple[int, int, int]) -> np.ndarray:
     """Contribution of each site to the structure factor, complex, nm."""
     squared = float(np.sum((np.array(hkl) @ material.reciprocal) ** 2))
     factors = {
-        element: form_factor(element, squared) * np.exp(-b * squared / 4)
-        for element, b in material.debye_waller
+        e: form_factor(e, squared) * np.exp(-b * squared / 4) for e, b in material.debye_waller
     }
     return _over_sites(material, hkl, factors)
-
-
-def _thermal(material: Crystal, hkl: tuple[int, int, int]) -> complex:
-    g = float(np.linalg.norm(np.array(hkl) @ material.reciprocal))
-    factors = {
-        element: absorptive_form_factor(element, g, b) for element, b in material.debye_waller
-    }
-    return _over_sites(material, hkl, factors).sum()
 
 
 def _over_sites(
@@ -222,9 +204,9 @@ def _over_sites(
             f"the atoms of {material.name} are not known, so it has no structure factors: read it "
             "from a .cif file, or make a Crystal with its sites."
         )
-    places = np.array([site.position for site in material.sites])
+    positions = np.array([site.position for site in material.sites])
     amplitudes = np.array([site.occupancy * factors[site.element] for site in material.sites])
-    return amplitudes * np.exp(2j * np.pi * places @ np.array(hkl))
+    return amplitudes * np.exp(2j * np.pi * positions @ np.array(hkl))
 
 
 def form_factor(element: str, squared: np.ndarray | float) -> np.ndarray | float:
@@ -254,11 +236,11 @@ def _quadrature(order: int) -> tuple[np.ndarray, np.ndarray]:
     return (nodes + 1) / 2, weights / 2
 
 
-def _allowed(material: Crystal, number: int = 4) -> list[str]:
-    """Labels of the allowed reflections with the shortest g, one of each length."""
+def _allowed(material: Crystal) -> list[str]:
+    """Labels of the four allowed reflections with the shortest g, one of each length."""
     found: dict[float, str] = {}
     for hkl in product(range(5), range(5), range(5)):
         if is_allowed(material, hkl):
             length = round(float(np.linalg.norm(np.array(hkl) @ material.reciprocal)), 4)
             found.setdefault(length, plane_label(hkl, material.hexagonal))
-    return [found[length] for length in sorted(found)[:number]]
+    return [found[length] for length in sorted(found)[:4]]

@@ -1,34 +1,13 @@
-"""Miller and Miller-Bravais indices: three or four in, three exact ones out, and their labels."""
+"""Miller and Miller-Bravais indices as exact fractions, and their labels."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from fractions import Fraction
-from math import lcm
-
-import numpy as np
+from math import isfinite, lcm
 
 # fractions of lattice vectors in Burgers vectors have small denominators: 2, 3, 6, 12, ...
 LARGEST_DENOMINATOR = 48
-
-
-def plane_indices(hkl: Sequence[int], hexagonal: bool = False) -> tuple[int, int, int]:
-    """Three whole indices of a plane or reflection, from hkl or hkil."""
-    values = _exact(hkl, "hkl", hexagonal)
-    if any(h.denominator != 1 for h in values):
-        raise ValueError(f"hkl must be whole numbers; got {tuple(hkl)}.")
-    h, k, *rest = (int(h) for h in values)
-    return h, k, rest[-1]
-
-
-def direction_indices(
-    uvw: Sequence[float | Fraction], hexagonal: bool = False
-) -> tuple[Fraction, Fraction, Fraction]:
-    """Three indices of a direction as exact fractions, from uvw or UVTW."""
-    u, v, *rest = _exact(uvw, "uvw", hexagonal)
-    if len(rest) == 1:
-        return u, v, rest[0]
-    return 2 * u + v, u + 2 * v, rest[1]
 
 
 def direction_label(indices: Sequence[Fraction | int], four: bool = False) -> str:
@@ -49,13 +28,19 @@ def plane_label(hkl: Sequence[int], four: bool = False) -> str:
     return "(" + "".join(str(int(i)) for i in whole) + ")"
 
 
-def _exact(indices: Sequence[float | Fraction], name: str, hexagonal: bool) -> list[Fraction]:
+def is_positive(indices: Sequence) -> bool:
+    """Whether the first non-zero index is positive; picks one of two opposite vectors."""
+    return next((i > 0 for i in indices if i != 0), False)
+
+
+def as_fractions(indices: Sequence[float | Fraction], name: str, hexagonal: bool) -> list[Fraction]:
+    """Three or four indices as exact fractions, after checking them."""
     try:
         values = [i if isinstance(i, Fraction) else float(i) for i in indices]
     except (TypeError, ValueError) as error:
         raise ValueError(f"{name} must be three or four numbers; got {indices!r}.") from error
     given = tuple(indices)
-    if len(values) not in (3, 4) or not all(np.isfinite(float(i)) for i in values):
+    if len(values) not in (3, 4) or not all(map(isfinite, values)):
         raise ValueError(f"{name} must be three or four finite numbers; got {given}.")
     exact = [Fraction(i).limit_denominator(LARGEST_DENOMINATOR) for i in values]
     if not any(exact):

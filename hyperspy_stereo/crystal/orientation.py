@@ -33,13 +33,13 @@ class FoilOrientation:
     Parameters
     ----------
     crystal : Crystal, str, Path or orix Phase
-        Crystal, or what `crystals.structure.crystal` makes one of, such as the name of a preset.
+        Crystal, or what `crystal.crystal` accepts, such as the name of a preset.
     zone_axis : (u, v, w) or (U, V, T, W)
         Direction that points up to the electron source, along -z.
     g : (h, k, l) or (h, k, i, l)
         Reflection; nearly perpendicular to the zone axis.
     azimuth : float, default 0.0
-        Direction in degrees in which g, projected along the beam, lies in the image: 0 is to the
+        Direction in degrees of g in the image, projected along the beam: 0 is to the
         right (+x), 90 down (+y).
     tilt : (float, float), default (0.0, 0.0)
         Small rotation of the specimen after that, in degrees: right-handed about image x, then
@@ -48,8 +48,8 @@ class FoilOrientation:
     Raises
     ------
     ValueError
-        If the indices cannot be, g is more than 10 degrees off the plane perpendicular to the zone
-        axis, or an angle is not finite.
+        If the indices are invalid, g is more than 10 degrees off the plane perpendicular to the
+        zone axis, or an angle is not finite.
 
     Notes
     -----
@@ -130,17 +130,9 @@ class FoilOrientation:
         return vector / np.linalg.norm(vector)
 
     def burgers(self, uvw: Sequence[float | Fraction]) -> np.ndarray:
-        """Burgers vector (3,) in nm in the specimen frame from its components uvw (or UVTW).
+        """Burgers vector (3,) in nm in the specimen frame from uvw or UVTW, such as (1/2, 1/2, 0).
 
-        Parameters
-        ----------
-        uvw : sequence of three or four numbers
-            Such as (1/2, 1/2, 0).
-
-        Raises
-        ------
-        ValueError
-            If they are all zero, or four that do not belong together.
+        Raises ValueError as `Crystal.direction_indices` does.
         """
         components = np.array(self.crystal.direction_indices(uvw), dtype=float)
         return self.matrix @ (components @ self.crystal.direct)
@@ -156,7 +148,7 @@ class FoilOrientation:
         return self.matrix @ (np.array(indices, dtype=float) @ self.crystal.reciprocal)
 
     def two_beam(self, s: float, voltage: float = 200.0, absorption: bool = True) -> TwoBeam:
-        """Two-beam condition of this foil with its extinction distance and absorption.
+        """Two-beam condition of this foil; its g is in the specimen frame, z component included.
 
         Parameters
         ----------
@@ -167,11 +159,6 @@ class FoilOrientation:
         absorption : bool, default True
             Whether electrons are lost by thermal diffuse scattering.
 
-        Returns
-        -------
-        TwoBeam
-            g in the specimen frame in 1/nm, with its z component.
-
         Raises
         ------
         ValueError
@@ -179,8 +166,7 @@ class FoilOrientation:
 
         Examples
         --------
-        >>> beam = FoilOrientation("TiAl", (1, 1, 0), (0, 0, 2)).two_beam(s=0.01)
-        >>> round(beam.xi_g, 1)
+        >>> round(FoilOrientation("TiAl", (1, 1, 0), (0, 0, 2)).two_beam(s=0.01).xi_g, 1)
         64.8
         """
         from hyperspy_stereo.crystal.extinction import extinction_parameters

@@ -1,4 +1,4 @@
-"""Crystals of one's own: from an orix phase, a .cif file, or lattice parameters and space group."""
+"""Custom crystals: from an orix phase, a .cif file, or lattice parameters and space group."""
 
 from __future__ import annotations
 
@@ -21,27 +21,25 @@ from hyperspy_stereo.crystal.structure import (
     BurgersFamily,
     Crystal,
     Site,
+    coincide,
     face_centred_families,
 )
-from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, turned
+from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, transformed
 
 if TYPE_CHECKING:
-    from CifFile import CifBlock
-    from diffpy.structure.parsers.p_cif import P_cif
     from diffpy.structure.spacegroupmod import SpaceGroup
     from orix.crystal_map import Phase
 
 
 @dataclass(frozen=True)
 class CellLimits:
-    """What is taken where a file or a phase says nothing."""
+    """Tolerances, and defaults for what a file or a phase leaves out."""
 
     # Angstrom: above the rounding of coordinates, below what atoms move in a phase
     tolerance: float = 0.01
     l1_0_ratio: float = 1.2
     assumed_b: float = 0.005  # nm^2, between those of most metals at room temperature
-    likely_angstrom: float = 1.5  # nm; hardly any cell has no shorter edge
-    same_own: float = 0.001  # of a cell: atoms nearer than this are one
+    likely_angstrom: float = 1.5  # nm; nearly every cell has a shorter edge
 
 
 LIMITS = CellLimits()
@@ -52,23 +50,25 @@ LIMITS = CellLimits()
 L1_0_AXES = np.array([[1, -1, 0], [1, 1, 0], [0, 0, 1]])
 
 
-def shown_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
+def _found_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
     """Find the space group of a crystal from its atoms."""
     import spglib
 
-    places = np.array([site.position for site in listed.sites])
+    positions = np.array([site.position for site in listed.sites])
     # 0.33 and 0.17 with two digits are a third and a sixth, but further from them than atoms may be
-    sixths, typed = np.round(6 * places) / 6, np.isclose(places, places.round(2), atol=1e-9)
-    places = np.where(typed & (np.abs(places - sixths) < 0.004), sixths, places)
-    step = places[:, None] - places[None]
-    first = (np.abs(step - np.round(step)) < SAME).all(axis=-1).argmax(axis=1)
-    mixed: dict[int, list[tuple[str, float]]] = {}  # elements of each place, with occupancies
+    sixths, typed = (
+        np.round(6 * positions) / 6,
+        np.isclose(positions, positions.round(2), atol=1e-9),
+    )
+    positions = np.where(typed & (np.abs(positions - sixths) < 0.004), sixths, positions)
+    first = coincide(positions, positions).argmax(axis=1)
+    mixed: dict[int, list[tuple[str, float]]] = {}  # elements of each position, with occupancies
     for at, site in zip(first.tolist(), listed.sites, strict=True):
         mixed.setdefault(at, []).append((site.element, site.occupancy))
     keys = [tuple(sorted((e, round(share, 2)) for e, share in here)) for here in mixed.values()]
     mixtures = dict(zip(keys, mixed.values(), strict=True))
     numbers = [list(mixtures).index(key) for key in keys]
-    cell = ((10 * listed.direct).tolist(), places[list(mixed)].tolist(), numbers)
+    cell = ((10 * listed.direct).tolist(), positions[list(mixed)].tolist(), numbers)
     try:
         found = spglib.get_symmetry_dataset(cell, symprec=LIMITS.tolerance)
     except getattr(spglib, "SpglibError", ()):  # versions that do not return None
@@ -77,11 +77,11 @@ def shown_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
         note = (
             f"{listed.name} lists its {len(mixed)} atoms in P 1, and they show no symmetry: "
             "Burgers vectors are translations of that cell. If it stands for a disordered crystal, "
-            "take crystal_from_lattice(lattice, space_group) with the cell of that."
+            "take crystal_from_lattice(lattice, space_group) with that crystal's cell."
         )
         return listed, [np.zeros(3)], note
 
-    # A place in the conventional cell is axes @ place + origin, with those of another cell.
+    # A position in the conventional cell is axes @ position + origin, with those of another cell.
     listed_axes = np.round(12 * found.transformation_matrix) / 12
     operations = spglib.get_symmetry_from_database(found.hall_number) or {}
     rotations = operations["rotations"]
@@ -98,9 +98,9 @@ def shown_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
         axes, origin = usual, np.zeros(3)
         made = _with_cell(listed, found.std_lattice.T @ axes, found.number)
     sites = tuple(
-        Site(element, tuple(place.tolist()), occupancy)
+        Site(element, tuple(position.tolist()), occupancy)
         for kind, at in zip(found.std_types, found.std_positions, strict=True)
-        for place in _repeated(at[None] - origin, axes)
+        for position in _repeated(at[None] - origin, axes)
         for element, occupancy in list(mixtures.values())[kind]
     )
     made = replace(made, sites=sites, debye_waller=listed.debye_waller)
@@ -108,21 +108,23 @@ def shown_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
     if not np.allclose(axes, listed_axes):
         steps = np.linalg.solve(listed_axes, axes).T.tolist()
         labels = [direction_label([Fraction(u).limit_denominator(48) for u in s]) for s in steps]
+        sizes = [f"{value:.4g}" for value in made.lattice]
         note = (
             f"{listed.name} lists its atoms in P 1, in a cell that hides their symmetry. Zone "
             f"axes, g and Burgers vectors refer to the cell of {found.international} with "
-            f"{_cell_text(made)}, whose a, b and c are {', '.join(labels)} of the listed cell."
+            f"{', '.join(sizes[:3])} nm and {', '.join(sizes[3:])} degrees, whose a, b and c are "
+            f"{', '.join(labels)} of the listed cell."
         )
     return made, list(_repeated(conventional, axes)), note
 
 
-def _repeated(places: np.ndarray, axes: np.ndarray) -> np.ndarray:
-    """Places of the conventional cell, and all that it repeats, within another cell."""
+def _repeated(positions: np.ndarray, axes: np.ndarray) -> np.ndarray:
+    """Positions of the conventional cell, and all that it repeats, within another cell."""
     back = np.linalg.inv(axes)
     reach = int(np.ceil(np.abs(axes).sum(axis=1).max()))
     whole = np.array(list(product(range(-reach, reach + 1), repeat=3)))
     corners = np.unique((whole @ back.T).round(6) % 1, axis=0)
-    inside = (places @ back.T)[:, None] + corners[None]
+    inside = (positions @ back.T)[:, None] + corners[None]
     return inside.reshape(-1, 3).round(6) % 1
 
 
@@ -140,19 +142,13 @@ def _has_axes(bare: Crystal, rotations: np.ndarray) -> bool:
     if not np.allclose(rotations, whole, atol=SAME):
         return False
     proper = np.linalg.det(whole).round()[:, None, None] * whole
-    turns = {tuple(map(tuple, turn)) for turn in [*proper.tolist(), *(-proper).tolist()]}
+    laue = {tuple(map(tuple, matrix)) for matrix in [*proper.tolist(), *(-proper).tolist()]}
     try:
-        return turns == set(laue_operations(bare))
+        return laue == set(laue_operations(bare))
     except ValueError:  # the lattice has the symmetry of no setting
         return False
 
 
-def _cell_text(crystal: Crystal) -> str:
-    a, b, c, alpha, beta, gamma = crystal.lattice
-    return f"{a:.4g}, {b:.4g}, {c:.4g} nm and {alpha:.4g}, {beta:.4g}, {gamma:.4g} degrees"
-
-
-HALF = Fraction(1, 2)
 #: Where a, c and a + c glide in hexagonal metals: basal, prism and pyramidal planes.
 HEXAGONAL_PLANES = {
     (1, 1, 0): ((0, 0, 1), (1, 0, 0), (1, 0, 1)),
@@ -162,19 +158,15 @@ HEXAGONAL_PLANES = {
 
 
 def crystal_from_phase(phase: Phase) -> Crystal:
-    """Make a crystal of an orix phase.
+    """Make a crystal from an orix phase, with Burgers vectors as in `crystal_from_lattice`.
+
+    Debye-Waller factors that are not given are taken as 0.005 nm^2.
 
     Parameters
     ----------
     phase : orix.crystal_map.Phase
         With a space group and a lattice. Its atoms are only needed for simulations; those that the
         space group adds may be missing.
-
-    Returns
-    -------
-    Crystal
-        See `crystal_from_lattice` for its Burgers vectors. Debye-Waller factors that are not given
-        are taken as 0.005 nm^2.
 
     Raises
     ------
@@ -190,7 +182,7 @@ def crystal_from_phase(phase: Phase) -> Crystal:
     Notes
     -----
     Programs list all atoms of a cell in P 1. The space group is then found from the atoms, to
-    within 0.001 nm. Zone axes and g refer to the cell as it is listed, but where that is a
+    within 0.001 nm. Zone axes and g refer to the cell as it is listed, except where that is a
     primitive cell of a centred lattice, a multiple of a cell or one of other axes: there they refer
     to the conventional cell of the space group, which the warning gives.
 
@@ -213,39 +205,31 @@ def crystal_from_phase(phase: Phase) -> Crystal:
             f"the phase {phase.name!r} has no lattice parameters: give it a structure with a "
             "diffpy Lattice(a, b, c, alpha, beta, gamma), in Angstrom."
         )
-    # orix turns the lattice under the atoms, whose places are still those in the old one.
+    # orix rotates the lattice but not the atoms, whose positions still refer to the old one.
     basis = getattr(phase, "_diffpy_lattice", phase.structure.lattice.base)
-    places = [atom.xyz_cartn @ np.linalg.inv(basis) for atom in phase.structure]
-    made, note = _crystal(phase.name or "phase", cell, phase.space_group, phase.structure, places)
+    positions = [atom.xyz_cartn @ np.linalg.inv(basis) for atom in phase.structure]
+    made, note = _crystal(
+        phase.name or "phase", cell, phase.space_group, phase.structure, positions
+    )
     if note:
         warnings.warn(note, UserWarning, stacklevel=3)
     return made
 
 
 def crystal_from_cif(path: str | Path) -> Crystal:
-    """Read a crystal from a .cif file.
+    """Read a crystal from a .cif file; result and warnings are as in `crystal_from_phase`.
 
     Parameters
     ----------
     path : str or Path
         Its stem names the crystal.
 
-    Returns
-    -------
-    Crystal
-        As `crystal_from_phase` makes it.
-
     Raises
     ------
     FileNotFoundError
         If there is no such file.
     ValueError
-        If it is no .cif file, or names no space group.
-
-    Warns
-    -----
-    UserWarning
-        As `crystal_from_phase` does.
+        If it is not a .cif file, or names no space group.
     """
     path = Path(path)
     if not path.is_file():
@@ -276,7 +260,7 @@ def crystal_from_lattice(
         Without atoms, so without extinction distances. Its Burgers vectors are those translations
         of the lattice that gain nothing by splitting into two others (Frank's rule, b^2 against
         b1^2 + b2^2), each gliding on the densest lattice planes that hold it, in hexagonal crystals
-        on basal, prism and pyramidal ones. A face-centred cubic lattice is taken for that of a
+        on basal, prism and pyramidal ones. A face-centred cubic lattice is assumed to be that of a
         metal, with Shockley and Frank partials; atoms that are not stacked like that have none.
 
     Raises
@@ -293,11 +277,10 @@ def crystal_from_lattice(
     from diffpy.structure.spacegroups import GetSpaceGroup
 
     try:
-        group = GetSpaceGroup(
-            space_group.replace("_", "").strip()
-            if isinstance(space_group, str) and not space_group.strip().isdigit()
-            else int(space_group)
-        )
+        if isinstance(space_group, str) and not space_group.strip().isdigit():
+            group = GetSpaceGroup(space_group.replace("_", "").strip())
+        else:
+            group = GetSpaceGroup(int(space_group))
     except (ValueError, TypeError) as error:
         raise ValueError(
             f"space_group={space_group!r}: give its number, 1 to 230, or its symbol such as "
@@ -315,7 +298,8 @@ def crystal_from_lattice(
 
 @lru_cache(maxsize=16)
 def _read_cif(path: Path, _changed: int) -> tuple[Crystal, str]:
-    from diffpy.structure.parsers.p_cif import P_cif
+    from diffpy.structure.parsers.p_cif import P_cif, getSymOp
+    from diffpy.structure.spacegroups import GetSpaceGroup, IsSpaceGroupIdentifier
     from diffpy.structure.structureerrors import StructureFormatError
 
     parser = P_cif()
@@ -329,56 +313,41 @@ def _read_cif(path: Path, _changed: int) -> tuple[Crystal, str]:
             "_space_group_IT_number, the number in the International Tables."
         )
     atoms = parser.asymmetric_unit
-    places = [atom.xyz for atom in atoms]
+    positions = [atom.xyz for atom in atoms]
     cell = structure.lattice.abcABG()
     block = next(block for block in parser.ciffile if "_atom_site_label" in block)
-    made, note = _crystal(path.stem, cell, _listed_group(parser, block), atoms, places)
-    named = _named_group(block)
+
+    # The operations that the file lists give the setting; some files list the identity alone.
+    keys = ["_space_group_symop_operation_xyz", "_symmetry_equiv_pos_as_xyz"]
+    listed = next((np.atleast_1d(block[key]) for key in keys if key in block), ())
+    group = copy(parser.spacegroup)
+    if len(listed) == len(group.symop_list):
+        group.symop_list = [getSymOp(str(operation)) for operation in listed]
+    made, note = _crystal(path.stem, cell, group, atoms, positions)
+
+    keys = ["_space_group_IT_number", "_symmetry_Int_Tables_number"]
+    keys += ["_space_group_name_H-M_alt", "_symmetry_space_group_name_H-M"]
+    given = [block[key] for key in keys if key in block]
+    groups = [GetSpaceGroup(name) for name in given if IsSpaceGroupIdentifier(name)]
+    named = next((other for other in groups if other.number != 1), None)
     if named and parser.spacegroup.number == 1 and named.number % 1000 != made.space_group:
         # The file lists one operation, the identity, but not all atoms.
-        return _crystal(path.stem, cell, named, atoms, places)
+        return _crystal(path.stem, cell, named, atoms, positions)
     return made, note
 
 
-def _named_group(block: CifBlock) -> SpaceGroup | None:
-    """The space group that a .cif file names, whatever operations it lists; None for P 1."""
-    from diffpy.structure.spacegroups import GetSpaceGroup, IsSpaceGroupIdentifier
-
-    names = (
-        "_space_group_IT_number",
-        "_symmetry_Int_Tables_number",
-        "_space_group_name_H-M_alt",
-        "_symmetry_space_group_name_H-M",
-    )
-    given = [block[name] for name in names if name in block]
-    groups = [GetSpaceGroup(name) for name in given if IsSpaceGroupIdentifier(name)]
-    return next((group for group in groups if group.number != 1), None)
-
-
-def _listed_group(parser: P_cif, block: CifBlock) -> SpaceGroup:
-    """The space group of a .cif file with the operations that the file lists."""
-    from diffpy.structure.parsers.p_cif import getSymOp
-
-    names = ("_space_group_symop_operation_xyz", "_symmetry_equiv_pos_as_xyz")
-    listed = next((np.atleast_1d(block[name]) for name in names if name in block), ())
-    group = copy(parser.spacegroup)
-    if len(listed) == len(group.symop_list):  # some files list the identity alone
-        group.symop_list = [getSymOp(str(operation)) for operation in listed]
-    return group
-
-
 def _crystal(
-    name: str, cell: Sequence[float], group: SpaceGroup, atoms: Iterable[Any], places: list
+    name: str, cell: Sequence[float], group: SpaceGroup, atoms: Iterable[Any], positions: list
 ) -> tuple[Crystal, str]:
-    """A crystal from a cell in Angstrom and atoms of diffpy at fractional places, and a note."""
+    """A crystal from a cell in Angstrom and atoms of diffpy at fractional positions, and a note."""
     bare = _bare(name, (*(length / 10 for length in cell[:3]), *np.round(cell[3:], 6)), group)
     group = fitting_setting(bare, group)
     factors: dict[str, list[float]] = {}
     sites: list[Site] = []
-    for atom, place in zip(atoms, places, strict=True):
+    for atom, position in zip(atoms, positions, strict=True):
         element = "".join(c for c in atom.element if c.isalpha())  # "Ti4+" is Ti
         factors.setdefault(element, []).append(float(atom.Bisoequiv) / 100)
-        sites += _images(Site(element, tuple(place), float(atom.occupancy)), group, sites)
+        sites += _images(Site(element, tuple(position), float(atom.occupancy)), group, sites)
     mean = {element: float(np.mean(values)) for element, values in factors.items()}
     debye_waller = {element: b if b > 0 else LIMITS.assumed_b for element, b in mean.items()}
     source = (
@@ -387,7 +356,7 @@ def _crystal(
     made = Crystal(name, bare.lattice, sites, bare.space_group, debye_waller, source)
     centres, note = _centres(group), ""
     if made.space_group == 1 and sites:
-        made, centres, note = shown_symmetry(made)
+        made, centres, note = _found_symmetry(made)
     return _with_burgers(made, centres), note
 
 
@@ -397,17 +366,16 @@ def _bare(name: str, lattice: Sequence[float], group: SpaceGroup) -> Crystal:
 
 
 def _images(site: Site, group: SpaceGroup, known: list[Site]) -> list[Site]:
-    """An atom and those that symmetry makes of it, but for those that are known already."""
+    """An atom and its symmetry images, except those that are known already."""
     same = [other.position for other in known if other.element == site.element]
     taken = np.array(same).reshape(-1, 3)
     new = []
     for operation in group.iter_symops():
-        place = (operation.R @ site.position + operation.t) % 1
-        place = np.where(place > 1 - LIMITS.same_own, 0.0, place)
-        step = place - taken
-        if (np.abs(step - np.round(step)).max(axis=1) > LIMITS.same_own).all():
-            taken = np.vstack([taken, place])
-            new.append(Site(site.element, tuple(place.round(6).tolist()), site.occupancy))
+        position = (operation.R @ site.position + operation.t) % 1
+        position = np.where(position > 1 - SAME, 0.0, position)
+        if not coincide(position[None], taken).any():
+            taken = np.vstack([taken, position])
+            new.append(Site(site.element, tuple(position.round(6).tolist()), site.occupancy))
     return new
 
 
@@ -419,28 +387,24 @@ def _centres(group: SpaceGroup) -> list[np.ndarray]:
 def _with_burgers(crystal: Crystal, centres: list[np.ndarray]) -> Crystal:
     operations = laue_operations(crystal)
     if len(centres) == 4 and len(operations) in (24, 48):
-        return replace(crystal, burgers=_face_centred_burgers(crystal))
+        # The partials and planes of f.c.c. metals need their stacking.
+        if not crystal.sites or crystal.face_centred:
+            return replace(crystal, burgers=face_centred_families())
+        plane = (1, 1, 0) if crystal.packing == "rock salt" else (1, 1, 1)
+        return replace(crystal, burgers=(BurgersFamily("perfect", (0.5, 0.5, 0), (plane,)),))
     if len(centres) == 2 and len(operations) == 16 and crystal.packing == "f.c.c.":  # L1_0
         return replace(crystal, burgers=PRESETS["tial"].burgers)
     return replace(crystal, burgers=_stable_translations(crystal, centres, operations))
 
 
-def _face_centred_burgers(crystal: Crystal) -> tuple[BurgersFamily, ...]:
-    """Those of f.c.c. metals, whose partials and planes need their stacking."""
-    if not crystal.sites or crystal.face_centred:
-        return face_centred_families()
-    plane = (1, 1, 0) if crystal.packing == "rock salt" else (1, 1, 1)
-    return (BurgersFamily("perfect", (HALF, HALF, 0), (plane,)),)
-
-
 def _stable_translations(
     crystal: Crystal, centres: list[np.ndarray], operations: Sequence
 ) -> tuple[BurgersFamily, ...]:
-    """Families of lattice translations that keep Frank's rule, shortest first."""
+    """Families of lattice translations that satisfy Frank's rule, shortest first."""
     whole = np.array(list(product((-2, -1, 0, 1), repeat=3)))
     steps = np.vstack([whole + centre for centre in centres])
     steps = steps[np.abs(steps).max(axis=1).round(6) <= 1]
-    steps = steps[np.abs(steps).max(axis=1) > LIMITS.same_own]
+    steps = steps[np.abs(steps).max(axis=1) > SAME]
     vectors = steps @ crystal.direct
     products = vectors @ vectors.T
     squares = np.diag(products)
@@ -449,11 +413,11 @@ def _stable_translations(
     families: dict[tuple, float] = {}
     for step, square in zip(steps[stable], squares[stable], strict=True):
         u, v, w = (Fraction(float(index)).limit_denominator(6) for index in step)
-        families[max(turned(operation, (u, v, w)) for operation in operations)] = float(square)
+        families[max(transformed(operation, (u, v, w)) for operation in operations)] = float(square)
     simple = crystal.hexagonal and len(centres) == 1
     return tuple(
         BurgersFamily(
-            _family_label(uvw, crystal.hexagonal),
+            direction_label(uvw, crystal.hexagonal).replace("[", "<").replace("]", ">"),
             uvw,
             (simple and HEXAGONAL_PLANES.get(uvw)) or (_densest_plane(crystal, centres, uvw),),
         )
@@ -464,14 +428,10 @@ def _stable_translations(
 def _densest_plane(crystal: Crystal, centres: list[np.ndarray], uvw: tuple) -> tuple[int, ...]:
     """The lattice planes that hold a direction and lie furthest apart, and so are densest."""
     planes = np.array([hkl for hkl in product(range(3, -4, -1), repeat=3) if any(hkl)])
-    planes = planes[np.abs(planes @ np.array(uvw, dtype=float)) < LIMITS.same_own]
+    planes = planes[np.abs(planes @ np.array(uvw, dtype=float)) < SAME]
     # Only whole multiples of the reciprocal lattice stand for planes: (100) of b.c.c. is (200).
     phases = planes @ np.transpose(centres)
-    planes = planes[(np.abs(phases - np.round(phases)) < LIMITS.same_own).all(axis=1)]
+    planes = planes[(np.abs(phases - np.round(phases)) < SAME).all(axis=1)]
     lengths = np.linalg.norm(planes @ crystal.reciprocal, axis=1)
     plane = planes[np.argmin(lengths.round(9))]
     return tuple((plane // np.gcd.reduce(plane)).tolist())
-
-
-def _family_label(uvw: tuple, four: bool) -> str:
-    return direction_label(uvw, four).replace("[", "<").replace("]", ">")

@@ -9,9 +9,8 @@ from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
 
 import numpy as np
-from numpy.typing import ArrayLike
 
-from hyperspy_stereo.crystal.indices import direction_indices, plane_indices
+from hyperspy_stereo.crystal.indices import as_fractions
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -20,29 +19,14 @@ if TYPE_CHECKING:
 
 
 FACE_CENTRES = ((0.0, 0.0, 0.0), (0.5, 0.5, 0.0), (0.5, 0.0, 0.5), (0.0, 0.5, 0.5))
+OCTAHEDRAL = ((1, 1, 1),)  # the glide planes of f.c.c. stackings
 SAME = 1e-3  # of a cell: atoms nearer than this are one
 
 
-def face_centred_packing(places: ArrayLike, occupancies: ArrayLike) -> str | None:
-    """Name the structure that atoms have, whatever their elements."""
-    places = np.asarray(places, float).reshape(-1, 3)
-    if len(places) == 0:
-        return None
-    step = places[:, None] - places[None]
-    same = (np.abs(step - np.round(step)) < SAME).all(axis=-1)
-    first = same.argmax(axis=1) == np.arange(len(places))
-    places = places[first & (same @ np.asarray(occupancies, float) > 0.5)]
-    for centre in FACE_CENTRES[1:]:
-        step = places[:, None] + centre - places[None]
-        if not (np.abs(step - np.round(step)) < SAME).all(axis=-1).any(axis=1).all():
-            return None
-    if len(places) in (0, 4):
-        return "f.c.c." if len(places) else None
-    quarters = 4 * (places - places[0])
-    whole = np.round(quarters)
-    if len(places) != 8 or np.abs(quarters - whole).max() > 4 * SAME:
-        return "other"
-    return "diamond" if (whole % 2).any() else "rock salt"
+def coincide(first: np.ndarray, second: np.ndarray) -> np.ndarray:
+    """(n, m) whether fractional positions are the same, up to a translation of the lattice."""
+    step = first[:, None] - second[None]
+    return (np.abs(step - np.round(step)) < SAME).all(axis=-1)
 
 
 @dataclass(frozen=True)
@@ -67,7 +51,7 @@ class Site:
 
 @dataclass(frozen=True)
 class BurgersFamily:
-    """Burgers vectors that symmetry makes equal, and the planes on which they glide.
+    """Burgers vectors that are equivalent by symmetry, and the planes on which they glide.
 
     Parameters
     ----------
@@ -82,9 +66,7 @@ class BurgersFamily:
 
     Examples
     --------
-    >>> from fractions import Fraction
-    >>> half = Fraction(1, 2)
-    >>> BurgersFamily("perfect", (half, half, 0), planes=[(1, 1, 1)]).partial
+    >>> BurgersFamily("perfect", (1 / 2, 1 / 2, 0), planes=[(1, 1, 1)]).partial
     False
     """
 
@@ -108,7 +90,7 @@ class BurgersFamily:
 
 @dataclass(frozen=True)
 class Crystal:
-    """A crystal: what contrast simulation has to know of it.
+    """A crystal, with all that the simulation of contrast needs.
 
     Parameters
     ----------
@@ -134,7 +116,7 @@ class Crystal:
     ------
     ValueError
         If the lattice, an occupancy, a Debye-Waller factor, the space group or Poisson's ratio
-        cannot be, or an element has no Debye-Waller factor.
+        is invalid, or an element has no Debye-Waller factor.
 
     Notes
     -----
@@ -178,6 +160,10 @@ class Crystal:
         object.__setattr__(self, "poisson_ratio", poisson_ratio)
         _check(self)
 
+    def __hash__(self) -> int:
+        # Crystals are keys of many caches, and fractions are slow to hash.
+        return hash((self.name, self.lattice))
+
     @property
     def elements(self) -> tuple[str, ...]:
         """Elements in the order in which the sites name them."""
@@ -191,12 +177,23 @@ class Crystal:
 
     @cached_property
     def packing(self) -> str | None:
-        """Structure of the atoms, whatever their elements; see `packing.face_centred_packing`."""
-        if self.hexagonal:
+        """Face-centred packing of the atoms: "f.c.c.", "diamond", "rock salt", "other" or None."""
+        if self.hexagonal or not self.sites:
             return None
-        return face_centred_packing(
-            [site.position for site in self.sites], [site.occupancy for site in self.sites]
-        )
+        positions = np.array([site.position for site in self.sites], float)
+        same = coincide(positions, positions)
+        first = same.argmax(axis=1) == np.arange(len(positions))
+        positions = positions[first & (same @ [site.occupancy for site in self.sites] > 0.5)]
+        for centre in FACE_CENTRES[1:]:
+            if not coincide(positions + centre, positions).any(axis=1).all():
+                return None
+        if len(positions) in (0, 4):
+            return "f.c.c." if len(positions) else None
+        quarters = 4 * (positions - positions[0])
+        whole = np.round(quarters)
+        if len(positions) != 8 or np.abs(quarters - whole).max() > 4 * SAME:
+            return "other"
+        return "diamond" if (whole % 2).any() else "rock salt"
 
     @property
     def face_centred(self) -> bool:
@@ -231,36 +228,37 @@ class Crystal:
         return _phase(self)
 
     def plane_indices(self, hkl: Sequence[int]) -> tuple[int, int, int]:
-        """Three whole indices of a plane or reflection, from hkl or, if hexagonal, hkil.
+        """Three integer indices of a plane or reflection, from hkl or, if hexagonal, hkil.
 
         Raises
         ------
         ValueError
-            If they are not whole, all zero, or four that do not belong together.
+            If they are not integers, all zero, or four whose first three do not add up to zero.
 
         Examples
         --------
         >>> crystal("GaN").plane_indices((1, 1, -2, 0))
         (1, 1, 0)
         """
-        return plane_indices(hkl, self.hexagonal)
+        values = as_fractions(hkl, "hkl", self.hexagonal)
+        if any(h.denominator != 1 for h in values):
+            raise ValueError(f"hkl must be whole numbers; got {tuple(hkl)}.")
+        return int(values[0]), int(values[1]), int(values[-1])
 
     def direction_indices(
         self, uvw: Sequence[float | Fraction]
     ) -> tuple[Fraction, Fraction, Fraction]:
         """Three indices of a direction as exact fractions, from uvw or, if hexagonal, UVTW.
 
-        Raises
-        ------
-        ValueError
-            If they are all zero, or four that do not belong together.
+        Errors are as in `plane_indices`, but fractions are allowed.
 
         Examples
         --------
         >>> [str(u) for u in crystal("GaN").direction_indices((1, 1, -2, 3))]
         ['3', '3', '3']
         """
-        return direction_indices(uvw, self.hexagonal)
+        u, v, *rest = as_fractions(uvw, "uvw", self.hexagonal)
+        return (u, v, rest[0]) if len(rest) == 1 else (2 * u + v, u + 2 * v, rest[1])
 
 
 def face_centred_cubic(
@@ -271,27 +269,16 @@ def face_centred_cubic(
     debye_waller_source: str = "",
     poisson_ratio: float = 0.3,
 ) -> Crystal:
-    """Make a face-centred cubic crystal, of one element or a random alloy.
+    """Make an f.c.c. element or random alloy, with perfect, Shockley and Frank Burgers vectors.
 
     Parameters
     ----------
-    name : str
-        Name, for messages and records.
+    name, debye_waller, debye_waller_source, poisson_ratio
+        As in :class:`Crystal`.
     a : float
         Lattice parameter in nm.
     occupancy : mapping of str to float
         Share of each element; the shares add up to 1.
-    debye_waller : mapping of str to float
-        Debye-Waller factor B of each element in nm^2.
-    debye_waller_source : str, optional
-        Where B comes from.
-    poisson_ratio : float, default 0.3
-        Poisson's ratio.
-
-    Returns
-    -------
-    Crystal
-        With perfect, Shockley and Frank Burgers vectors.
 
     Raises
     ------
@@ -321,28 +308,23 @@ def face_centred_cubic(
 
 def face_centred_families() -> tuple[BurgersFamily, ...]:
     """Burgers vectors of f.c.c. crystals: perfect 1/2<110>, Shockley 1/6<112>, Frank 1/3<111>."""
-    plane = ((1, 1, 1),)
     return (
-        BurgersFamily("perfect", _over(2, 1, 1, 0), plane),
-        BurgersFamily("shockley", _over(6, 1, 1, 2), plane, partial=True),
-        BurgersFamily("frank", _over(3, 1, 1, 1), partial=True),
+        BurgersFamily("perfect", (1 / 2, 1 / 2, 0), OCTAHEDRAL),
+        BurgersFamily("shockley", (1 / 6, 1 / 6, 1 / 3), OCTAHEDRAL, partial=True),
+        BurgersFamily("frank", (1 / 3, 1 / 3, 1 / 3), partial=True),
     )
 
 
 def crystal(name: str | Path | Phase | Crystal) -> Crystal:
-    """Look up a preset crystal, or take one of your own.
+    """Look up a preset crystal, or make one of your own.
 
     Parameters
     ----------
     name : str, Path, orix Phase or Crystal
         A name in any case: "TiAl" ("γ-TiAl", "gamma-TiAl"), "GaN", "CrMnFeCoNi" ("Cantor"), "Al",
         "Ni", "Si", "Pt", "Au" or "CeO2"; a .cif file; or a phase, with its space group and
-        lattice. A `Crystal` is handed back as it is, so that functions take any of these.
-
-    Returns
-    -------
-    Crystal
-        Its ``debye_waller_source`` tells where the thermal vibration comes from.
+        lattice. A `Crystal` is returned unchanged, so that functions take any of these. Its
+        ``debye_waller_source`` says where the thermal vibration comes from.
 
     Raises
     ------
@@ -356,7 +338,6 @@ def crystal(name: str | Path | Phase | Crystal) -> Crystal:
     >>> crystal("γ-TiAl").lattice[:3]
     (0.4005, 0.4005, 0.407)
     """
-
     if isinstance(name, Crystal):
         return name
     if hasattr(name, "space_group") and hasattr(name, "structure"):
@@ -378,55 +359,51 @@ def crystal(name: str | Path | Phase | Crystal) -> Crystal:
     return PRESETS[key]
 
 
-def _over(below: int, *above: int) -> tuple[Fraction, ...]:
-    return tuple(Fraction(index, below) for index in above)
-
-
 def _frozen(array: np.ndarray) -> np.ndarray:
     array.flags.writeable = False
     return array
 
 
-def _check(crystal_: Crystal) -> None:
-    lattice = np.array(crystal_.lattice)
+def _check(material: Crystal) -> None:
+    lattice = np.array(material.lattice)
     if lattice.shape != (6,) or not (lattice > 0).all() or (lattice[3:] >= 180).any():
         raise ValueError(
             "lattice must be (a, b, c, alpha, beta, gamma), nm and degrees, all above zero; got "
-            f"{crystal_.lattice}."
+            f"{material.lattice}."
         )
     if lattice[:3].max() > 10:
-        raise ValueError(f"lattice {crystal_.lattice[:3]} is too large: lengths are in nm.")
-    if not np.isfinite(crystal_.direct).all():
-        raise ValueError(f"no cell has the angles {crystal_.lattice[3:]} degrees.")
-    if not all(0 < site.occupancy <= 1 for site in crystal_.sites):
+        raise ValueError(f"lattice {material.lattice[:3]} is too large: lengths are in nm.")
+    if not np.isfinite(material.direct).all():
+        raise ValueError(f"no cell has the angles {material.lattice[3:]} degrees.")
+    if not all(0 < site.occupancy <= 1 for site in material.sites):
         raise ValueError("each site must have an occupancy in (0, 1].")
-    missing = set(crystal_.elements) - set(dict(crystal_.debye_waller))
+    missing = set(material.elements) - set(dict(material.debye_waller))
     if missing:
         raise ValueError(f"debye_waller says nothing about {', '.join(sorted(missing))}.")
-    for element, factor in crystal_.debye_waller:
+    for element, factor in material.debye_waller:
         if not 0 <= factor <= 0.1:
             raise ValueError(
                 f"the Debye-Waller factor of {element} must be 0 to 0.1 nm^2 (1 Angstrom^2 is 0.01 "
                 f"nm^2); got {factor}."
             )
-    if crystal_.space_group not in range(1, 231):
-        raise ValueError(f"space_group must be 1..230; got {crystal_.space_group!r}.")
-    if not -1 < crystal_.poisson_ratio < 0.5:
-        raise ValueError(f"Poisson's ratio lies in (-1, 0.5); got {crystal_.poisson_ratio!r}.")
+    if material.space_group not in range(1, 231):
+        raise ValueError(f"space_group must be 1..230; got {material.space_group!r}.")
+    if not -1 < material.poisson_ratio < 0.5:
+        raise ValueError(f"Poisson's ratio lies in (-1, 0.5); got {material.poisson_ratio!r}.")
 
 
 @lru_cache(maxsize=64)
-def _phase(crystal_: Crystal) -> Phase:
+def _phase(material: Crystal) -> Phase:
     from diffpy.structure import Atom, Lattice, Structure
     from orix.crystal_map import Phase
 
-    factors = dict(crystal_.debye_waller)
-    lengths = [10 * length for length in crystal_.lattice[:3]]
-    atoms = [Atom(s.element, s.position, occupancy=s.occupancy) for s in crystal_.sites]
+    factors = dict(material.debye_waller)
+    lengths = [10 * length for length in material.lattice[:3]]
+    atoms = [Atom(s.element, s.position, occupancy=s.occupancy) for s in material.sites]
     for atom in atoms:
         atom.Bisoequiv = 100 * factors[atom.element]
-    structure = Structure(atoms=atoms, lattice=Lattice(*lengths, *crystal_.lattice[3:]))
-    return Phase(name=crystal_.name, space_group=crystal_.space_group, structure=structure)
+    structure = Structure(atoms=atoms, lattice=Lattice(*lengths, *material.lattice[3:]))
+    return Phase(name=material.name, space_group=material.space_group, structure=structure)
 
 
 # Debye-Waller factors are for room temperature, rounded. "Peng 1996" is L.-M. Peng, G. Ren,
@@ -434,18 +411,19 @@ def _phase(crystal_: Crystal) -> Phase:
 _PENG = "L.-M. Peng et al., Acta Cryst. A52 (1996) 456"
 
 
-def _gamma_tial() -> Crystal:
-    half, third, sixth = Fraction(1, 2), Fraction(1, 3), Fraction(1, 6)
-    plane = ((1, 1, 1),)
-    return Crystal(
+_CANTOR = ("Cr", "Mn", "Fe", "Co", "Ni")
+_TETRAHEDRAL = [(x, y, z) for x in (0.25, 0.75) for y in (0.25, 0.75) for z in (0.25, 0.75)]
+
+
+def _metal(element: str, a: float, debye_waller: float, nu: float, source: str) -> Crystal:
+    return face_centred_cubic(element, a, {element: 1.0}, {element: debye_waller}, source, nu)
+
+
+_PRESETS = (
+    Crystal(
         name="TiAl",
         lattice=(0.4005, 0.4005, 0.407, 90, 90, 90),
-        sites=(
-            Site("Ti", FACE_CENTRES[0]),
-            Site("Ti", FACE_CENTRES[1]),
-            Site("Al", FACE_CENTRES[2]),
-            Site("Al", FACE_CENTRES[3]),
-        ),
+        sites=[Site(*site) for site in zip(("Ti", "Ti", "Al", "Al"), FACE_CENTRES, strict=True)],
         space_group=123,
         debye_waller={"Ti": 0.0050, "Al": 0.0060},
         debye_waller_source=(
@@ -453,28 +431,23 @@ def _gamma_tial() -> Crystal:
             "the element (0.746 A^2), assumed 0.60 A^2"
         ),
         burgers=(
-            BurgersFamily("ordinary", (half, half, 0), plane),
-            BurgersFamily("super 101", (1, 0, 1), plane),
-            BurgersFamily("super 112", (half, half, 1), plane),
-            BurgersFamily("shockley", (sixth, sixth, third), plane, partial=True),
+            BurgersFamily("ordinary", (1 / 2, 1 / 2, 0), OCTAHEDRAL),
+            BurgersFamily("super 101", (1, 0, 1), OCTAHEDRAL),
+            BurgersFamily("super 112", (1 / 2, 1 / 2, 1), OCTAHEDRAL),
+            BurgersFamily("shockley", (1 / 6, 1 / 6, 1 / 3), OCTAHEDRAL, partial=True),
             # the two parts of an ordinary dislocation; the fault between them is complex
-            BurgersFamily("shockley csf", (third, sixth, sixth), plane, partial=True),
+            BurgersFamily("shockley csf", (1 / 3, 1 / 6, 1 / 6), OCTAHEDRAL, partial=True),
         ),
         poisson_ratio=0.24,
-    )
-
-
-def _gallium_nitride() -> Crystal:
-    third, half = Fraction(1, 3), Fraction(1, 2)
-    u = 0.377
-    return Crystal(
+    ),
+    Crystal(
         name="GaN",
         lattice=(0.3189, 0.3189, 0.5185, 90, 90, 120),
         sites=(
             Site("Ga", (1 / 3, 2 / 3, 0.0)),
             Site("Ga", (2 / 3, 1 / 3, 0.5)),
-            Site("N", (1 / 3, 2 / 3, u)),
-            Site("N", (2 / 3, 1 / 3, 0.5 + u)),
+            Site("N", (1 / 3, 2 / 3, 0.377)),
+            Site("N", (2 / 3, 1 / 3, 0.877)),
         ),
         space_group=186,
         debye_waller={"Ga": 0.0030, "N": 0.0040},
@@ -486,89 +459,52 @@ def _gallium_nitride() -> Crystal:
             BurgersFamily("a", (1, 0, 0), ((0, 0, 1), (1, 0, 0), (1, 0, 1))),
             BurgersFamily("c", (0, 0, 1), ((1, 0, 0), (1, 1, 0))),
             BurgersFamily("a+c", (1, 0, 1), ((1, 0, 0), (1, 0, 1), (1, 1, 2))),
-            BurgersFamily("shockley", (third, -third, 0), ((0, 0, 1),), partial=True),
-            BurgersFamily("frank", (0, 0, half), partial=True),
-            BurgersFamily("frank-shockley", (2 * third, third, half), partial=True),
+            BurgersFamily("shockley", (1 / 3, -1 / 3, 0), ((0, 0, 1),), partial=True),
+            BurgersFamily("frank", (0, 0, 1 / 2), partial=True),
+            BurgersFamily("frank-shockley", (2 / 3, 1 / 3, 1 / 2), partial=True),
         ),
         poisson_ratio=0.20,
-    )
-
-
-def _silicon() -> Crystal:
-    shifted = [(x + 0.25, y + 0.25, z + 0.25) for x, y, z in FACE_CENTRES]
-    return Crystal(
+    ),
+    face_centred_cubic(
+        "CrMnFeCoNi",
+        0.3597,
+        dict.fromkeys(_CANTOR, 0.2),
+        dict.fromkeys(_CANTOR, 0.0045),
+        f"assumed: between f.c.c. Fe (0.533 A^2) and Ni (0.340 A^2) at 280 K in {_PENG}, one value "
+        "for all elements",
+        poisson_ratio=0.26,
+    ),
+    _metal(
+        "Al",
+        0.405,
+        0.0086,
+        0.347,
+        f"0.746 A^2 at 280 K in {_PENG}; measured values near 300 K go up to 0.86 A^2",
+    ),
+    _metal("Ni", 0.3524, 0.0037, 0.31, f"0.340 A^2 at 280 K in {_PENG}, extrapolated to 300 K"),
+    Crystal(
         name="Si",
         lattice=(0.5431, 0.5431, 0.5431, 90, 90, 90),
-        sites=[Site("Si", place) for place in [*FACE_CENTRES, *shifted]],
+        sites=[Site("Si", (x + d, y + d, z + d)) for d in (0, 0.25) for x, y, z in FACE_CENTRES],
         space_group=227,
         debye_waller={"Si": 0.0046},
         debye_waller_source=f"0.463 A^2 at 280 K, {_PENG}",
         burgers=face_centred_families(),
         poisson_ratio=0.22,
-    )
-
-
-def _cantor() -> Crystal:
-    elements = ("Cr", "Mn", "Fe", "Co", "Ni")
-    return face_centred_cubic(
-        "CrMnFeCoNi",
-        0.3597,
-        dict.fromkeys(elements, 0.2),
-        dict.fromkeys(elements, 0.0045),
-        f"assumed: between f.c.c. Fe (0.533 A^2) and Ni (0.340 A^2) at 280 K in {_PENG}, one value "
-        "for all elements",
-        poisson_ratio=0.26,
-    )
-
-
-def _aluminium() -> Crystal:
-    source = f"0.746 A^2 at 280 K in {_PENG}; measured values near 300 K go up to 0.86 A^2"
-    return face_centred_cubic("Al", 0.405, {"Al": 1.0}, {"Al": 0.0086}, source, 0.347)
-
-
-def _nickel() -> Crystal:
-    source = f"0.340 A^2 at 280 K in {_PENG}, carried on to 300 K"
-    return face_centred_cubic("Ni", 0.3524, {"Ni": 1.0}, {"Ni": 0.0037}, source, 0.31)
-
-
-def _platinum() -> Crystal:
-    source = f"0.37 A^2 near 300 K, {_PENG}"
-    return face_centred_cubic("Pt", 0.3924, {"Pt": 1.0}, {"Pt": 0.0037}, source, 0.38)
-
-
-def _gold() -> Crystal:
-    source = f"0.62 A^2 near 300 K, {_PENG}"
-    return face_centred_cubic("Au", 0.4078, {"Au": 1.0}, {"Au": 0.0062}, source, 0.42)
-
-
-def _ceria() -> Crystal:
-    corners = [(x, y, z) for x in (0.25, 0.75) for y in (0.25, 0.75) for z in (0.25, 0.75)]
-    return Crystal(
+    ),
+    _metal("Pt", 0.3924, 0.0037, 0.38, f"0.37 A^2 near 300 K, {_PENG}"),
+    _metal("Au", 0.4078, 0.0062, 0.42, f"0.62 A^2 near 300 K, {_PENG}"),
+    Crystal(
         name="CeO2",
         lattice=(0.5411, 0.5411, 0.5411, 90, 90, 90),
-        sites=[Site("Ce", place) for place in FACE_CENTRES] + [Site("O", at) for at in corners],
+        sites=[Site("Ce", at) for at in FACE_CENTRES] + [Site("O", at) for at in _TETRAHEDRAL],
         space_group=225,
         debye_waller={"Ce": 0.0035, "O": 0.0045},
         debye_waller_source="rounded from neutron diffraction near 300 K, 0.3 to 0.5 A^2",
         burgers=face_centred_families(),
-        poisson_ratio=0.3,
-    )
-
-
-PRESETS = {
-    preset.name.casefold(): preset
-    for preset in (
-        _gamma_tial(),
-        _gallium_nitride(),
-        _cantor(),
-        _aluminium(),
-        _nickel(),
-        _silicon(),
-        _platinum(),
-        _gold(),
-        _ceria(),
-    )
-}
+    ),
+)
+PRESETS = {preset.name.casefold(): preset for preset in _PRESETS}
 
 ALIASES = {
     "γ-tial": "tial",

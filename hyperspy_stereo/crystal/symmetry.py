@@ -20,7 +20,7 @@ Exact = TypeVar("Exact", int, Fraction)
 
 @lru_cache(maxsize=64)
 def laue_operations(material: Crystal) -> tuple[tuple[tuple[int, ...], ...], ...]:
-    """Operations of the Laue class as whole matrices that act on uvw."""
+    """Operations of the Laue class as integer matrices that act on uvw."""
     rotations = {
         tuple(map(tuple, np.round(np.linalg.det(op.R) * op.R).astype(int).tolist()))
         for op in fitting_setting(material).iter_symops()
@@ -32,7 +32,7 @@ def laue_operations(material: Crystal) -> tuple[tuple[tuple[int, ...], ...], ...
     )
 
 
-def turned(
+def transformed(
     operation: Iterable[Sequence[int]], indices: tuple[Exact, Exact, Exact]
 ) -> tuple[Exact, Exact, Exact]:
     """Indices after a symmetry operation, given by the rows of its matrix."""
@@ -41,7 +41,7 @@ def turned(
 
 
 def dot(first: Sequence[int], second: tuple[Exact, Exact, Exact]) -> Exact:
-    """Exact product of three whole indices and three others, such as g.b."""
+    """Exact product of three integer indices and three others, such as g.b."""
     (h, k, i), (u, v, w) = first, second
     return h * u + k * v + i * w
 
@@ -53,8 +53,8 @@ def fitting_setting(material: Crystal, first: SpaceGroup | None = None) -> Space
     settings = [group for group in SpaceGroupList if group.number % 1000 == material.space_group]
     basis = material.direct.T
     for group in settings if first is None else [first, *settings]:
-        turns = basis @ np.array([op.R for op in group.iter_symops()]) @ np.linalg.inv(basis)
-        if np.allclose(turns @ turns.transpose(0, 2, 1), np.eye(3), atol=2e-3):
+        rotations = basis @ np.array([op.R for op in group.iter_symops()]) @ np.linalg.inv(basis)
+        if np.allclose(rotations @ rotations.transpose(0, 2, 1), np.eye(3), atol=2e-3):
             return group
     raise ValueError(
         f"the lattice {material.lattice} of {material.name} does not have the symmetry of "

@@ -41,7 +41,7 @@ def test_number_and_length(name, kind, number, length):
     assert {tuple(-u for u in b.uvw) for b in vectors} == {b.uvw for b in vectors}
 
 
-def test_only_the_first_two_indices_change_places_in_tial():
+def test_only_the_first_two_indices_swap_in_tial():
     half = Fraction(1, 2)
     ordinary = {b.uvw for b in burgers_vectors("TiAl", "ordinary")}
     assert ordinary == {(i * half, j * half, 0) for i in (1, -1) for j in (1, -1)}
@@ -51,11 +51,11 @@ def test_only_the_first_two_indices_change_places_in_tial():
 @pytest.mark.parametrize("name", ["TiAl", "GaN", "Al", "Si"])
 def test_perfect_vectors_and_only_they_are_translations(name):
     material = crystal(name)
-    places = np.array([site.position for site in material.sites])
+    positions = np.array([site.position for site in material.sites])
     elements = np.array([site.element for site in material.sites])
 
     def repeats(shift):
-        step = places[:, None] + shift - places[None]
+        step = positions[:, None] + shift - positions[None]
         same = (np.abs(step - np.round(step)) < 1e-3).all(-1) & (elements[:, None] == elements)
         return bool(same.any(1).all())
 
@@ -99,21 +99,21 @@ def test_002_of_tial_sees_the_superdislocations_only():
     assert table[table.kind != "ordinary"]["visible (002)"].all()
 
 
-def test_gan_screws_and_edges_are_told_apart_by_two_reflections():
+def test_gan_screws_and_edges_are_distinguished_by_two_reflections():
     table = g_dot_b_table("GaN", [(0, 0, 0, 2), (1, 1, -2, 0)], kind=["a", "c", "a+c"])
-    seen = {
+    visible = {
         kind: (group["visible (0002)"].all(), group["visible (11-20)"].all())
         for kind, group in table.groupby("kind")
     }
-    assert seen == {"a": (False, True), "c": (True, False), "a+c": (True, True)}
+    assert visible == {"a": (False, True), "c": (True, False), "a+c": (True, True)}
 
 
 def test_table_has_one_of_b_and_minus_b_and_the_partials_rule():
     table = g_dot_b_table("Al", [(2, 0, 0), (1, 1, 1)], kind="shockley")
     assert len(table) == 12
-    seen = table["visible (200)"]
-    assert (table["(200)"].abs()[seen] > 0.5).all()
-    assert (table["(200)"].abs()[~seen] < 0.34).all()
+    visible = table["visible (200)"]
+    assert (table["(200)"].abs()[visible] > 0.5).all()
+    assert (table["(200)"].abs()[~visible] < 0.34).all()
     assert set(table["(200)"].abs()) == {0.3333, 0.6667}
 
 
@@ -165,7 +165,7 @@ def test_partials_add_up_and_lie_in_the_plane(system, sign_n, sign_b):
     assert {leading, trailing} <= shockley
     assert tuple(p + q for p, q in zip(leading, trailing, strict=True)) == b
     assert sum(h * p for h, p in zip(plane, leading, strict=True)) == 0
-    # the places: n and the side n x u turn together, and so do b and u
+    # the positions: n and the side n x u turn together, and so do b and u
     assert dissociate("Al", b, tuple(-h for h in plane)) == (trailing, leading)
     opposite = dissociate("Al", tuple(-u for u in b), plane)
     assert opposite == (tuple(-u for u in trailing), tuple(-u for u in leading))
@@ -229,6 +229,8 @@ def test_what_does_not_dissociate(name, b, plane, what):
 
 
 def test_lattice_must_fit_the_space_group():
-    odd = Crystal("odd", (0.4, 0.41, 0.4, 90, 90, 90), [Site("Al", (0, 0, 0))], 225, {"Al": 0.008})
+    skewed = Crystal(
+        "skewed", (0.4, 0.41, 0.4, 90, 90, 90), [Site("Al", (0, 0, 0))], 225, {"Al": 0.008}
+    )
     with pytest.raises(ValueError, match="does not have the symmetry"):
-        laue_operations(odd)
+        laue_operations(skewed)

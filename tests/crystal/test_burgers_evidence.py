@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.crystal.evidence import burgers_evidence
+from hyperspy_stereo.crystal.evidence import burgers_evidence, candidate_images
 from hyperspy_stereo.simulation import Dislocation, TwoBeam, bright_dark_field
 
 SIDE, THICKNESS = 56, 120.0
@@ -12,7 +12,7 @@ GRID = np.arange(SIDE, dtype=float)
 
 
 def scene(seed):
-    """A straight inclined line with one of the candidates' vectors, seen exactly."""
+    """A straight inclined line with one of the candidates' vectors, imaged exactly."""
     rng = np.random.default_rng(seed)
     beam = TwoBeam([0, 5, 0], rng.uniform(-0.01, 0.02), 45, 720, 650)
     turn = rng.uniform(-0.9, 0.9)
@@ -22,23 +22,12 @@ def scene(seed):
     line = np.column_stack([SIDE / 2 + 24 * t * along, z])
     b = np.array(CANDIDATES[seed % 5]) * rng.choice([-1, 1])
     image, _ = bright_dark_field(
-        Dislocation(line, b), beam, THICKNESS, GRID, GRID, slice_thickness=2.0
+        Dislocation(line[[0, -1]], b), beam, THICKNESS, GRID, GRID, slice_thickness=2.0
     )
     return rng, beam, line, abs(float(beam.g @ b)), image
 
 
-def found(seed, counts, depths=(0.0,)):
-    rng, beam, line, truth, image = scene(seed)
-    level = np.median(image)
-    seen = rng.poisson(counts * image / level)
-    traced = line + rng.normal(0, 0.2, 3) * (1, 1, 0)
-    evidence = burgers_evidence(
-        seen, counts**0.5, traced, CANDIDATES, beam, THICKNESS, depths=depths
-    )
-    return evidence, truth
-
-
-def test_nothing_is_told_from_noise():
+def test_noise_gives_no_answer():
     rng, beam, line, _, _ = scene(0)
     noise = rng.normal(100, 5, (SIDE, SIDE))
     evidence = burgers_evidence(noise, 5.0, line, CANDIDATES, beam, THICKNESS)
@@ -46,22 +35,26 @@ def test_nothing_is_told_from_noise():
     assert evidence.misfit == pytest.approx(1, abs=0.15)
 
 
-def test_right_at_5000_counts_and_silent_without():
-    right, silent_at_low = [], []
+def test_the_answer_is_right_at_5000_counts_and_never_wrong_at_3():
+    right = []
     for seed in range(10):
-        evidence, truth = found(seed, 5000)
-        right.append(evidence.answer is not None and abs(evidence.answer - truth) < 1e-3)
-        low, truth = found(seed, 3)
-        silent_at_low.append(low.answer is None or abs(low.answer - truth) < 1e-3)
+        rng, beam, line, truth, image = scene(seed)
+        traced = line[[0, -1]] + rng.normal(0, 0.2, 3) * (1, 1, 0)
+        models = candidate_images(image.shape, traced, CANDIDATES, beam, THICKNESS)
+        high, low = (
+            models.evidence(rng.poisson(counts * image / np.median(image)), counts**0.5)
+            for counts in (5000, 3)
+        )
+        right.append(high.answer == pytest.approx(truth, abs=1e-3))
+        assert low.answer in (None, pytest.approx(truth, abs=1e-3))
     assert np.mean(right) >= 0.9
-    assert all(silent_at_low)
 
 
 def test_absolute_depth_is_found():
     rng, beam, line, truth, image = scene(1)
-    seen = rng.poisson(5000 * image / np.median(image))
+    counts = rng.poisson(5000 * image / np.median(image))
     evidence = burgers_evidence(
-        seen, 70.0, line - (0, 0, 20), CANDIDATES[:3], beam, THICKNESS, depths=(0, 10, 20, 30)
+        counts, 70.0, line - (0, 0, 20), CANDIDATES[:3], beam, THICKNESS, depths=(0, 10, 20, 30)
     )
     assert evidence.answer == pytest.approx(truth)
     assert evidence.depth[evidence.chi2.argmin()] == 20

@@ -51,6 +51,15 @@ def in_plane(first, second, radius=80.0):
     return radius * (np.cos(angle) * first + np.sin(angle) * second)
 
 
+def test_the_only_visible_vector_is_named():
+    foil = FoilOrientation("TiAl", zone_axis=(1, 1, 0), g=(1, -1, 1), azimuth=90.0)
+    lines = network([straight(foil.direction((1, 1, 2)))]).in_crystal(foil)
+    assert burgers_candidates(lines).loc[0, "candidate"] == SEVERAL
+    row = burgers_candidates(lines, "ordinary").loc[0]
+    assert (row.candidate, row.candidates, row.decided_by) == ("1/2[1-10]", "1/2[1-10]", "g")
+    assert row["g.b"] == 1 and row.angle == pytest.approx(90, abs=3)
+
+
 @pytest.mark.parametrize(
     ("crystal", "zone_axis", "g"),
     [
@@ -72,10 +81,10 @@ def test_the_true_vector_is_left_and_what_is_named_is_right(crystal, zone_axis, 
             seed, size=(300, 300), thickness=130, n_lines=16, kinds=["line", "threading"],
             distractors=False, orientation=foil, n_boundaries=0,
         )  # fmt: skip
-        seen = [d for d in specimen.dislocations if abs(foil.g_vector() @ d.burgers) > 0.1]
-        lines = network([along(d.points) for d in seen], 4.0, seed).in_crystal(foil)
+        visible = [d for d in specimen.dislocations if abs(foil.g_vector() @ d.burgers) > 0.1]
+        lines = network([along(d.points) for d in visible], 4.0, seed).in_crystal(foil)
         for row in burgers_candidates(lines).itertuples():
-            b = seen[row.line].burgers
+            b = visible[row.line].burgers
             true = [
                 label for label, v in vectors.items()
                 if min(np.linalg.norm(v - b), np.linalg.norm(v + b)) < 1e-6
@@ -98,15 +107,6 @@ def test_a_line_along_a_visible_vector_may_have_another():
         assert "[" + "".join(map(str, uvw)) + "]" in row.candidates.split(", ")
 
 
-def test_the_only_visible_vector_is_named():
-    foil = FoilOrientation("TiAl", zone_axis=(1, 1, 0), g=(1, -1, 1), azimuth=90.0)
-    lines = network([straight(foil.direction((1, 1, 2)))]).in_crystal(foil)
-    assert burgers_candidates(lines).loc[0, "candidate"] == SEVERAL
-    row = burgers_candidates(lines, "ordinary").loc[0]
-    assert (row.candidate, row.candidates, row.decided_by) == ("1/2[1-10]", "1/2[1-10]", "g")
-    assert row["g.b"] == 1 and row.angle == pytest.approx(90, abs=3)
-
-
 def test_the_plane_excludes_vectors_that_do_not_glide_in_it():
     """Of the visible 1/2<111> of iron, (101) holds one."""
     foil = FoilOrientation(IRON, zone_axis=(0, 0, 1), g=(1, 1, 0), azimuth=90.0)
@@ -118,7 +118,7 @@ def test_the_plane_excludes_vectors_that_do_not_glide_in_it():
     assert row.candidate == "1/2[11-1]" and row["told by"] == "plane"
 
 
-def test_a_line_that_leaves_every_plane_is_told_by_none():
+def test_a_line_that_leaves_every_plane_is_not_decided():
     """A helix along its Burgers vector, as screws become when they climb."""
     foil = FoilOrientation("Al", zone_axis=(0, 0, 1), g=(2, 0, 0), azimuth=90)
     along, side, up = (foil.direction(d) for d in ((1, 1, 0), (1, -1, 0), (0, 0, 1)))
@@ -130,9 +130,9 @@ def test_a_line_that_leaves_every_plane_is_told_by_none():
     assert lines.burgers_candidates().loc[0, "candidate"] == SEVERAL
 
 
-def test_what_cannot_be_told_is_not_told():
-    odd = straight(TIAL.direction((10, 1, 4)))
-    table = burgers_candidates(network([odd]).in_crystal(TIAL), "super 101")
+def test_an_undetermined_vector_is_not_named():
+    irrational = straight(TIAL.direction((10, 1, 4)))
+    table = burgers_candidates(network([irrational]).in_crystal(TIAL), "super 101")
     assert table.loc[0, "candidate"] == SEVERAL
     assert table.loc[0, "left"] > 1
     assert np.isnan(table.loc[0, "angle"])
@@ -154,7 +154,7 @@ def test_no_lines_give_an_empty_table():
     assert len(burgers_candidates(empty)) == 0
 
 
-def test_a_kind_that_the_crystal_has_not_is_refused():
+def test_a_kind_that_the_crystal_lacks_is_refused():
     lines = network([straight(TIAL.direction((1, 0, 1)))]).in_crystal(TIAL)
     with pytest.raises(ValueError, match="ordinary"):
         burgers_candidates(lines, "perfect")

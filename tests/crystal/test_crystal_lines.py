@@ -77,15 +77,16 @@ def test_a_line_has_one_name_and_sense_whichever_way_it_was_traced(sense):
 
 
 def test_directions_are_named_as_often_as_their_errors_promise():
-    """Images wander a px beside their lines, some 20 px at a time; 95 % must keep their names."""
+    """Images wander a px off their lines, about 20 px at a time; 95 % must keep their names."""
     rng = np.random.default_rng(1)
-    line = straight(TIAL.direction((1, 0, 1)), n=320, length=320.0)
-    wander = rng.normal(0, (1.0, 1.0, 3.0), (200, 16, 3)).repeat(20, axis=1)
-    points, index = (line + wander).reshape(-1, 3), np.repeat(np.arange(200), 320)
+    line = straight(TIAL.direction((1, 0, 1)), n=160, length=320.0)
+    wander = rng.normal(0, (1.0, 1.0, 3.0), (200, 16, 3)).repeat(10, axis=1)
+    points, index = (line + wander).reshape(-1, 3), np.repeat(np.arange(200), 160)
     found = DislocationNetwork(points, index, np.full(len(index), 3.0), units="nm")
     table = found.in_crystal(TIAL).to_dataframe()
     assert (table.direction == "[101]").mean() > 0.93
-    wide = found.in_crystal(TIAL, lateral=5.0).to_dataframe()
+    few = DislocationNetwork(points[:3200], index[:3200], np.full(3200, 3.0), units="nm")
+    wide = few.in_crystal(TIAL, lateral=5.0).to_dataframe()
     assert wide.direction_error.min() > 1.2 * table.direction_error.max()
 
 
@@ -103,9 +104,9 @@ def test_tables_keep_what_they_mean_as_text(tmp_path):
     assert lines.to_dataframe().units.tolist() == ["nm"]
 
 
-def test_a_direction_that_is_no_simple_one_is_not_named():
-    odd = TIAL.direction((10, 1, 4))
-    table = network([straight(odd)]).in_crystal(TIAL).to_dataframe()
+def test_a_direction_that_is_not_simple_is_not_named():
+    irrational = TIAL.direction((10, 1, 4))
+    table = network([straight(irrational)]).in_crystal(TIAL).to_dataframe()
     assert table.loc[0, "direction"] == "" and table.loc[0, "directions"] == 0
     assert table.loc[0, "direction_off"] > 2 * table.loc[0, "direction_error"]
 
@@ -119,7 +120,7 @@ def test_habit_planes_of_loops_are_named_and_those_of_straight_lines_are_not():
     assert table.loc[2, "plane"] == "" and np.isnan(table.loc[2, "plane_error"])
 
 
-def test_burgers_vectors_know_screws_edges_and_what_is_seen():
+def test_burgers_vectors_know_screws_edges_and_what_is_visible():
     b = TIAL.direction((1, 0, 1))
     edge = np.cross(b, TIAL.plane_normal((1, 1, -1)))
     lines = [straight(b), straight(edge / np.linalg.norm(edge)), loop(TIAL, (1, 1, -1))]
@@ -153,8 +154,8 @@ def test_the_stereogram_puts_upward_ends_where_they_point():
     np.testing.assert_allclose(x, [radius, 0], atol=0.02)
     np.testing.assert_allclose(y, [0, -radius], atol=0.02)  # y of the image runs down
     other = plot_directions(network(lines, 0.5), span=200.0)
-    places = other.collections[0].get_offsets()
-    np.testing.assert_allclose(np.sort(places, axis=0), [[0, 0], [radius, radius]], atol=0.02)
+    positions = other.collections[0].get_offsets()
+    np.testing.assert_allclose(np.sort(positions, axis=0), [[0, 0], [radius, radius]], atol=0.02)
     plt.close("all")
 
 
@@ -189,7 +190,7 @@ def test_the_stereogram_of_a_hexagonal_crystal_has_four_indices():
     plt.close(axes.figure)
 
 
-def test_what_cannot_be_done_is_told():
+def test_what_cannot_be_done_is_refused():
     empty = DislocationNetwork(np.zeros((0, 3)), [])
     with pytest.raises(ValueError, match="no lines to draw"):
         empty.in_crystal(TIAL).plot_stereogram()

@@ -53,11 +53,11 @@ def test_density_is_that_of_the_material(name, density):
 def test_atoms_keep_their_distance(name):
     # a wrong position in the cell puts two atoms on top of each other or too far apart
     material = crystal(name)
-    places = np.unique([site.position for site in material.sites], axis=0)
+    positions = np.unique([site.position for site in material.sites], axis=0)
     shifts = np.stack(np.meshgrid(*[[-1, 0, 1]] * 3, indexing="ij"), -1).reshape(-1, 3)
     nearest = []
-    for i, j in combinations_with_replacement(range(len(places)), 2):
-        lengths = np.linalg.norm((places[j] - places[i] + shifts) @ material.direct, axis=1)
+    for i, j in combinations_with_replacement(range(len(positions)), 2):
+        lengths = np.linalg.norm((positions[j] - positions[i] + shifts) @ material.direct, axis=1)
         nearest.append(lengths[lengths > 1e-6].min())
     assert 0.19 < min(nearest) < 0.29
 

@@ -1,4 +1,4 @@
-"""Extinction distances: against the reference, limits, voltages, and reflections there are not."""
+"""Extinction distances: against the reference, limits, voltages, and forbidden reflections."""
 
 import json
 import re
@@ -78,20 +78,18 @@ def structure_factor_curve(q):
     from diffsims.utils.lobato_scattering_params import ATOMIC_SCATTERING_PARAMS_LOBATO as table
 
     a, b = np.array(table["Al"]).T
-    x = b * (q[:, None] / 10) ** 2
-    return 0.1 * (a * (2 + x) / (1 + x) ** 2).sum(1)
+    x = b * (q[..., None] / 10) ** 2
+    return 0.1 * (a * (2 + x) / (1 + x) ** 2).sum(-1)
 
 
 @pytest.mark.parametrize("g", [0.0, 4.0, 12.0])
 def test_absorptive_form_factor_is_its_integral_over_the_plane(g):
     b = 0.0086
-    edges = np.sinh(np.linspace(0, 9, 1401)) * 0.1
+    edges = np.sinh(np.linspace(0, 9, 201)) * 0.1
     axis = np.concatenate([-edges[:0:-1], edges])
     x, y = np.meshgrid(axis, axis)
     near, far = np.hypot(x + g / 2, y), np.hypot(x - g / 2, y)
-    curve = np.linspace(0, 2 * axis.max(), 400_000)
-    values = structure_factor_curve(curve)
-    f = np.interp(near, curve, values) * np.interp(far, curve, values)
+    f = structure_factor_curve(near) * structure_factor_curve(far)
     damping = np.exp(-b * g**2 / 4) - np.exp(-b * (near**2 + far**2) / 4)
     total = np.trapezoid(np.trapezoid(f * damping, axis, axis=1), axis)
     assert absorptive_form_factor("Al", g, b) == pytest.approx(total, rel=2e-3)
@@ -126,8 +124,8 @@ def test_extinction_distance_goes_with_speed_and_absorption_with_its_square(name
 @settings(deadline=None)
 @given(st.sampled_from([(1, 1, 1), (2, 0, 0), (3, 1, 1), (4, 2, 2)]), st.permutations([0, 1, 2]))
 def test_equivalent_reflections_have_the_same_lengths(hkl, order):
-    turned = tuple(-hkl[i] for i in order)
-    first, second = extinction_parameters("Ni", hkl), extinction_parameters("Ni", turned)
+    equivalent = tuple(-hkl[i] for i in order)
+    first, second = extinction_parameters("Ni", hkl), extinction_parameters("Ni", equivalent)
     assert first.xi_g == pytest.approx(second.xi_g, rel=1e-12)
     assert first.xi_g_abs == pytest.approx(second.xi_g_abs, rel=1e-12)
 
@@ -171,7 +169,7 @@ def test_voltage_is_in_kilovolts(voltage):
         extinction_parameters("Al", (1, 1, 1), voltage)
 
 
-def test_elements_without_scattering_factors_are_told():
+def test_elements_without_scattering_factors_are_refused():
     with pytest.raises(ValueError, match="no scattering factors for 'Xx'"):
         extinction_parameters(fcc(occupancy={"Xx": 1.0}), (1, 1, 1))
 

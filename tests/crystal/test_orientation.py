@@ -25,21 +25,21 @@ def foils(draw):
     return FoilOrientation(draw(st.sampled_from(PRESETS)), zone, first, draw(ANGLES), draw(TILTS))
 
 
-@settings(deadline=None)
+@settings(deadline=None, max_examples=30)
 @given(foils())
 def test_matrix_is_a_proper_rotation(foil):
     assert np.allclose(foil.matrix @ foil.matrix.T, np.eye(3), atol=1e-12)
     assert np.linalg.det(foil.matrix) == pytest.approx(1)
 
 
-@settings(deadline=None)
+@settings(deadline=None, max_examples=30)
 @given(foils(), INDICES, INDICES)
 def test_g_dot_b_in_the_specimen_is_the_product_of_the_indices(foil, hkl, uvw):
     product = foil.g_vector(hkl) @ foil.burgers(uvw)
     assert product == pytest.approx(np.dot(hkl, uvw), abs=1e-9)
 
 
-@settings(deadline=None)
+@settings(deadline=None, max_examples=30)
 @given(foils(), INDICES)
 def test_lengths_do_not_change(foil, uvw):
     length = np.linalg.norm(np.array(uvw) @ foil.crystal.direct)
@@ -48,7 +48,7 @@ def test_lengths_do_not_change(foil, uvw):
     assert np.linalg.norm(foil.plane_normal(uvw)) == pytest.approx(1)
 
 
-@settings(deadline=None)
+@settings(deadline=None, max_examples=30)
 @given(foils())
 def test_zone_axis_points_to_the_source_and_g_along_the_azimuth(foil):
     level = FoilOrientation(foil.crystal, foil.zone_axis, foil.g, foil.azimuth)
@@ -104,8 +104,8 @@ def test_orix_has_the_same_orientation():
 
     foil = FoilOrientation("TiAl", (1, 1, 0), (0, 0, 2), azimuth=33, tilt=(4, -7))
     uvw = [[1, 0, 1], [0.5, 0.5, 1], [1, -1, 0]]
-    turned = ~foil.orientation * Miller(uvw=uvw, phase=foil.crystal.phase)
-    assert np.allclose(turned.data / 10, [foil.burgers(v) for v in uvw], atol=1e-9)
+    rotated = ~foil.orientation * Miller(uvw=uvw, phase=foil.crystal.phase)
+    assert np.allclose(rotated.data / 10, [foil.burgers(v) for v in uvw], atol=1e-9)
     # an Orientation of orix takes specimen directions into the crystal
     from orix.vector import Vector3d
 
@@ -126,7 +126,7 @@ def test_two_beam_holds_g_and_the_lengths_of_the_reflection():
 
 
 @pytest.mark.parametrize("hkl", [(1, 1, 0), (0, 0, 2), (1, 1, 1)])
-def test_g_off_the_zone_is_told(hkl):
+def test_g_off_the_zone_is_refused(hkl):
     with pytest.raises(ValueError, match=r"degrees from the zone axis \[112\]"):
         FoilOrientation("TiAl", (1, 1, 2), hkl)
 

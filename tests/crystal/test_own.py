@@ -57,7 +57,7 @@ def test_a_phase_with_one_atom_is_the_preset():
 
 
 def test_atoms_of_a_hexagonal_phase_stay_where_they_are(cif):
-    # orix turns their lattice; structure factors tell whether they turned with it.
+    # orix rotates their lattice; structure factors show whether they rotated with it.
     atoms = [("Ti", (1 / 3, 2 / 3, 0.25)), ("Ti", (2 / 3, 1 / 3, 0.75))]
     whole = crystal(phase("Ti", 194, atoms, 2.9505, 2.9505, 4.6826, 90, 90, 120))
     read = crystal(str(cif))
@@ -117,8 +117,8 @@ def test_a_file_may_use_another_setting_of_its_space_group(tmp_path):
         text = text.replace(old, new)
     (tmp_path / "oxide.cif").write_text(text)
     own = crystal(tmp_path / "oxide.cif")
-    places = {tuple(np.round(site.position, 3).tolist()) for site in own.sites}
-    assert places == {(0.1, 0.2, 0.3), (0.9, 0.8, 0.7), (0.4, 0.7, 0.2), (0.6, 0.3, 0.8)}
+    positions = {tuple(np.round(site.position, 3).tolist()) for site in own.sites}
+    assert positions == {(0.1, 0.2, 0.3), (0.9, 0.8, 0.7), (0.4, 0.7, 0.2), (0.6, 0.3, 0.8)}
     assert own.space_group == 14
 
 
@@ -144,7 +144,7 @@ def test_a_file_may_use_the_other_origin_of_its_space_group(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("name", "group", "place", "cell", "planes"),
+    ("name", "group", "position", "cell", "planes"),
     [
         ("W", 229, (0, 0, 0), (3.165,) * 3 + (90,) * 3, {"(110)", "(101)"}),
         (
@@ -156,8 +156,8 @@ def test_a_file_may_use_the_other_origin_of_its_space_group(tmp_path):
         ),
     ],
 )
-def test_lines_of_ones_own_crystal_glide_on_its_densest_planes(name, group, place, cell, planes):
-    own = crystal(phase(name, group, [(name, place)], *cell))
+def test_lines_of_ones_own_crystal_glide_on_its_densest_planes(name, group, position, cell, planes):
+    own = crystal(phase(name, group, [(name, position)], *cell))
     labels = {system.label.partition("]")[2] for system in slip_systems(own, own.burgers[0].kind)}
     assert planes <= labels and len(labels) == (6 if name == "W" else 10)
     assert random_specimen(seed=1, crystal=own).dislocations
@@ -195,7 +195,7 @@ def test_a_lattice_alone_has_no_structure_factors():
         extinction_parameters(own, (1, 1, 0), 300)
 
 
-def test_what_is_missing_is_said(tmp_path):
+def test_what_is_missing_is_named(tmp_path):
     with pytest.raises(ValueError, match="no space group"):
         crystal(Phase("x", point_group="m-3m"))
     with pytest.raises(ValueError, match="no lattice parameters"):

@@ -13,7 +13,7 @@ from hyperspy_stereo.simulation import burgers_vectors, crystal, extinction_para
 FACES = ((0, 0, 0), (0, 0.5, 0.5), (0.5, 0, 0.5), (0.5, 0.5, 0))
 CUBIC = (90, 90, 90)
 THIRDS = ((0.3333, 0.6667), (0.6667, 0.3333))
-ALUMINIUM = [("Al", place) for place in FACES]
+ALUMINIUM = [("Al", position) for position in FACES]
 GALLIUM_NITRIDE = [
     (element, (*xy, round(z + half, 4)))
     for element, z in (("Ga", 0), ("N", 0.377))
@@ -37,8 +37,8 @@ def read(tmp_path):
         lines += ["loop_", "_space_group_symop_operation_xyz", "'x, y, z'", "loop_"]
         columns = "label type_symbol fract_x fract_y fract_z occupancy"
         lines += [f"_atom_site_{column}" for column in columns.split()]
-        for number, (element, place, *share) in enumerate(atoms):
-            x, y, z = (np.array(place) + shift) % 1
+        for number, (element, position, *share) in enumerate(atoms):
+            x, y, z = (np.array(position) + shift) % 1
             lines.append(f"{element}{number} {element} {x:.5g} {y:.5g} {z:.5g} {(share or [1])[0]}")
         path = tmp_path / f"crystal{len(list(tmp_path.iterdir()))}.cif"
         path.write_text("\n".join(lines) + "\n")
@@ -60,7 +60,7 @@ def read(tmp_path):
     ],
 )
 @pytest.mark.parametrize("shift", [(0, 0, 0), (0.25, 0.31, 0.77)])
-def test_the_atoms_tell_what_the_preset_knows(read, name, cell, atoms, shift):
+def test_the_atoms_give_the_symmetry_of_the_preset(read, name, cell, atoms, shift):
     found, warned = read(cell, atoms, shift)
     preset = crystal(name)
     assert warned == []
@@ -128,7 +128,7 @@ def test_cells_that_hide_the_symmetry_give_way_to_the_usual_one(read, name, cell
     assert found.burgers == preset.burgers
 
 
-def test_atoms_without_symmetry_are_told_of(read):
+def test_atoms_without_symmetry_give_a_warning(read):
     atoms = [("Co", (0, 0, 0)), ("Ni", (0.11, 0.52, 0.47)), ("Cr", (0.53, 0.07, 0.61))]
     found, warned = read((3.6, 3.7, 3.9, 88, 93, 95), atoms)
     assert found.space_group == 1
@@ -141,7 +141,7 @@ def test_a_named_space_group_counts_where_not_all_atoms_are_listed(read):
     assert warned == [] and len(found.sites) == 4 and found.burgers == crystal("Al").burgers
 
 
-def test_a_phase_in_p1_is_looked_at_as_well():
+def test_a_phase_in_p1_is_analysed_as_well():
     structure = Structure([Atom(*a) for a in ALUMINIUM], Lattice(4.05, 4.05, 4.05, 90, 90, 90))
     found = crystal(Phase("Al", 1, structure=structure))
     assert found.space_group == 225 and found.burgers == crystal("Al").burgers
