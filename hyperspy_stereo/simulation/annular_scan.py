@@ -28,7 +28,7 @@ def annular_scan(
     configurations: int = 4,
     seed: int = 0,
 ) -> np.ndarray:
-    """Scan a focused probe over atoms that heat has displaced.
+    """Scan a focused probe over thermally displaced atoms.
 
     Parameters
     ----------
@@ -92,7 +92,7 @@ def annular_scan(
     for i, j in np.ndindex(number, number):
         y, x = ((k + 0.5) * step / grid - 0.5 for k in (i, j))
         top, left = round(y), round(x)
-        # the probe stands in the middle of the window, but for a part of a pixel
+        # the probe is in the middle of the window, to within a fraction of a pixel
         shift = rows * (reach + y - top) + columns * (reach + x - left)
         wave = fft.ifft2(aperture * turned(-2 * np.pi * shift.astype(np.float32)), norm="ortho")
         for layer in gratings[rng.integers(configurations)]:

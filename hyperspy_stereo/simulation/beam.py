@@ -39,8 +39,7 @@ class TwoBeam:
 
     Examples
     --------
-    >>> beam = TwoBeam(g=[5, 0, 0], s=0.0, xi_g=40, xi_g_abs=660, xi_0_abs=600)
-    >>> beam.at([0.01, 0]).s
+    >>> TwoBeam(g=[5, 0, 0], s=0.0, xi_g=40, xi_g_abs=660, xi_0_abs=600).at([0.01, 0]).s
     -0.05
     """
 
@@ -72,21 +71,7 @@ class TwoBeam:
         return self.with_s(self.s - float(np.asarray(incidence, dtype=float) @ self.g[:2]))
 
     def with_s(self, s: float) -> TwoBeam:
-        """Return the same reflection with another excitation error.
-
-        Parameters
-        ----------
-        s : float
-            1/nm, at zero incidence.
-
-        Returns
-        -------
-        TwoBeam
-
-        Raises
-        ------
-        ValueError
-            If s is not finite.
+        """The same reflection with another finite excitation error `s` at zero incidence, 1/nm.
 
         Examples
         --------

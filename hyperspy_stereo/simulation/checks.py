@@ -13,8 +13,14 @@ def require(fits: object, name: str, wanted: str, given: object) -> None:
         raise ValueError(f"{name} must be {wanted}; got {given!r}.")
 
 
+def check_type(value: object, cls: type, name: str, example: str) -> None:
+    """Raise a TypeError unless an argument is of a class."""
+    if not isinstance(value, cls):
+        raise TypeError(f"{name} must be a {cls.__name__}, such as {example}; got {value!r}.")
+
+
 def number(value: Any, name: str) -> float:
-    """Return a number as float; text and truth values are refused."""
+    """Return a number as float; text and booleans are refused."""
     if isinstance(value, bool) or not isinstance(value, int | float | np.number):
         raise TypeError(f"{name} must be a number; got {value!r}.")
     return float(value)
@@ -30,13 +36,13 @@ def bounded(value: Any, name: str, unit: str, low: float = -np.inf, high: float 
 
 
 def is_whole(value: Any, least: float = 0) -> bool:
-    """Whether something is a whole number of at least so much."""
+    """Whether a value is an integer of at least `least`."""
     whole = isinstance(value, int | np.integer) and not isinstance(value, bool)
     return whole and bool(value >= least)
 
 
 def finite(values: Any, name: str, wanted: str, *shapes: tuple[int | None, ...]) -> np.ndarray:
-    """A copy of values as finite numbers that cannot be changed; None is any length but 0."""
+    """A read-only copy of values as finite floats; None in a shape is any length above 0."""
     try:
         array = np.array(values, dtype=float)
     except (TypeError, ValueError) as error:

@@ -1,4 +1,4 @@
-"""A nanoparticle atom by atom, as an image of its columns has to be read."""
+"""A nanoparticle atom by atom, with the columns that an image of it shows."""
 
 from __future__ import annotations
 
@@ -67,13 +67,9 @@ def random_crystallite(
         Thickness of the amorphous carbon beneath in Angstrom; by default none for half of the
         particles and up to 30 for the others.
     whole : bool, default False
-        Whether the particle stands in the middle, with vacuum around it.
+        Whether the particle lies in the middle, with vacuum around it.
     steep : bool, default False
-        Whether the facets around it stand along the beam; else some edges are one atom thin.
-
-    Returns
-    -------
-    Crystallite
+        Whether the facets around it are parallel to the beam; else some edges are one atom thin.
 
     Examples
     --------
@@ -85,14 +81,14 @@ def random_crystallite(
     """
     rng = np.random.default_rng(seed)
     turn, centre = rng.uniform(0, 2 * np.pi), rng.uniform(0.25, 0.75, 2) * field
-    turned = np.array([[np.cos(turn), np.sin(turn)], [-np.sin(turn), np.cos(turn)]])
+    rotation = np.array([[np.cos(turn), np.sin(turn)], [-np.sin(turn), np.cos(turn)]])
     thick = crystal.spacing * rng.uniform(1, most)
-    # atoms of a square that holds the turned field, about the particle's centre
+    # atoms of a square that holds the rotated field, about the particle's centre
     reach = 1.5 * field
-    atom, places = crystal.filled((-reach, -reach), (reach, reach))
+    atom, positions = crystal.filled((-reach, -reach), (reach, reach))
     layers = np.arange(np.ceil(thick / crystal.repeat) + 1) * crystal.repeat
-    atoms = np.repeat(places, len(layers), axis=0)
-    atoms[:, 2] += np.tile(layers, len(places)) - rng.uniform(0, crystal.repeat)
+    atoms = np.repeat(positions, len(layers), axis=0)
+    atoms[:, 2] += np.tile(layers, len(positions)) - rng.uniform(0, crystal.repeat)
     elements = np.repeat(np.array(crystal.elements)[atom], len(layers))
     x, y = np.round(20 * (atoms[:, :2] + 2 * reach)).astype(int).T
     column = x * 1_000_000 + y
@@ -121,7 +117,7 @@ def random_crystallite(
     keep &= rng.random(len(atoms)) >= vacancies
 
     atoms, elements, column = atoms[keep], elements[keep], column[keep]
-    atoms[:, :2] = atoms[:, :2] @ turned + centre
+    atoms[:, :2] = atoms[:, :2] @ rotation + centre
     heavy = elements == crystal.heavy
     names, inverse, count = np.unique(column[heavy], return_inverse=True, return_counts=True)
     sums = [np.bincount(inverse, values, len(names)) for values in atoms[heavy, :2].T]

@@ -9,34 +9,25 @@ from functools import cached_property
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.simulation.checks import finite
 
 
-@compiled()
-def kept_points(points: np.ndarray, tolerance: float) -> np.ndarray:
-    """Indices of the points that keep a polyline within a tolerance (Douglas and Peucker)."""
-    n = len(points)
-    keep = np.zeros(n, np.bool_)
-    keep[0] = keep[n - 1] = True
-    stack = [(0, n - 1)]
-    while len(stack) > 0:
-        i, j = stack.pop()
-        chord = points[j] - points[i]
+def simplified(points: np.ndarray, tolerance: float) -> np.ndarray:
+    """The points that keep a polyline within a tolerance (Douglas and Peucker)."""
+    keep, spans = [0, len(points) - 1], [(0, len(points) - 1)]
+    while spans:
+        i, j = spans.pop()
+        if j - i < 2:
+            continue
+        chord, offsets = points[j] - points[i], points[i + 1 : j] - points[i]
         square = (chord * chord).sum()
-        worst, where = tolerance**2, -1
-        for k in range(i + 1, j):
-            d = points[k] - points[i]
-            along = (d * chord).sum() / square if square > 1e-12 else 0.0
-            d = d - min(max(along, 0.0), 1.0) * chord
-            gap = (d * d).sum()
-            if gap > worst:
-                worst, where = gap, k
-        if where > 0:
-            keep[where] = True
-            stack.append((i, where))
-            stack.append((where, j))
-    return np.nonzero(keep)[0]
+        if square > 1e-12:
+            offsets = offsets - ((offsets * chord).sum(axis=1) / square).clip(0, 1)[:, None] * chord
+        gaps = (offsets * offsets).sum(axis=1)
+        if gaps.max() > tolerance**2:
+            keep.append(i + 1 + int(gaps.argmax()))
+            spans += [(i, keep[-1]), (keep[-1], j)]
+    return points[np.unique(keep)]
 
 
 @dataclass(frozen=True, eq=False)
@@ -81,7 +72,7 @@ class Dislocation:
         steps = np.linalg.norm(np.diff(corners, axis=0), axis=1)
         corners = corners[np.concatenate([[True], steps > 1e-9])]
         if len(corners) < 2:
-            raise ValueError("points must hold at least two different places; all are the same.")
+            raise ValueError("points must hold at least two different positions; all are the same.")
         corners.flags.writeable = False
         vector = finite(burgers, "burgers", "three numbers in nm", (3,))
         vars(self).update(points=corners, burgers=vector, extend=bool(extend))
@@ -100,9 +91,7 @@ class Dislocation:
 
 @dataclass(frozen=True, eq=False)
 class StackingFault:
-    """A faulted strip between two lines, such as the partials of a dissociated dislocation.
-
-    The arrays are copies and read-only.
+    """A faulted strip between two lines, such as two partials; arrays are read-only copies.
 
     Parameters
     ----------
@@ -119,8 +108,7 @@ class StackingFault:
 
     Examples
     --------
-    >>> fault = StackingFault([[0, 0, 0], [0, 99, 0]], [[9, 0, 9], [9, 99, 9]], [0.1, 0, 0])
-    >>> fault.edge_a.shape
+    >>> StackingFault([[0, 0, 0], [0, 99, 0]], [[9, 0, 9], [9, 99, 9]], [0.1, 0, 0]).edge_a.shape
     (2, 3)
     """
 

@@ -23,8 +23,7 @@ def write_dm4(
 ) -> Path:
     """Write a simulated image as a microscope's computer would save it.
 
-    The file is written by nionswift-io, a library of its own, so that what HyperSpy reads from it
-    was not made by the reader's authors.
+    The file is written by nionswift-io, which is independent of HyperSpy's reader.
 
     Parameters
     ----------
@@ -32,10 +31,8 @@ def write_dm4(
         File to write; its name ends in ``.dm4``.
     image : array_like of shape (H, W)
         Real numbers; stored as float32.
-    pixel_size : float
-        Size of a pixel in `units`.
-    units : str, default "nm"
-        As DigitalMicrograph spells it: "nm", "µm", "1/nm".
+    pixel_size, units : float, str
+        Size of a pixel, and its unit as DigitalMicrograph spells it: "nm", "µm", "1/nm".
     tilt : float, default 0.0
         Alpha tilt of the stage in degrees.
     voltage : float, default 200.0
@@ -65,12 +62,10 @@ def write_dm4(
     --------
     >>> import tempfile
     >>> import hyperspy.api as hs
-    >>> folder = tempfile.TemporaryDirectory()
-    >>> path = write_dm4(Path(folder.name) / "a.dm4", np.ones((4, 6)), 2.5, tilt=-4.0)
-    >>> image = hs.load(path)
+    >>> with tempfile.TemporaryDirectory() as folder:
+    ...     image = hs.load(write_dm4(f"{folder}/a.dm4", np.ones((4, 6)), 2.5, tilt=-4.0))
     >>> image, image.metadata.Acquisition_instrument.TEM.Stage.tilt_alpha
     (<Signal2D, title: , dimensions: (|6, 4)>, -4.0)
-    >>> folder.cleanup()
     """
     path, pixels = Path(path), np.asarray(image, dtype=np.float32)
     if path.suffix != ".dm4":
@@ -118,7 +113,7 @@ def write_mib(
     detector: Literal["single", "quad"] = "single",
     dwell_ms: float = 1.0,
 ) -> Path:
-    """Write patterns as a ``.mib`` file and a ``.hdr`` file beside it.
+    """Write patterns as a ``.mib`` file and a ``.hdr`` file next to it.
 
     Parameters
     ----------
@@ -155,11 +150,9 @@ def write_mib(
     Examples
     --------
     >>> import tempfile
-    >>> folder = tempfile.TemporaryDirectory()
-    >>> counts = np.zeros((2, 3, 8, 8), int)
-    >>> write_mib(Path(folder.name) / "scan.mib", counts, scan=(2, 3)).stat().st_size
+    >>> with tempfile.TemporaryDirectory() as folder:
+    ...     write_mib(f"{folder}/a.mib", np.zeros((2, 3, 8, 8), int), scan=(2, 3)).stat().st_size
     3072
-    >>> folder.cleanup()
     """
     path = Path(path)
     if path.suffix != ".mib":
@@ -209,7 +202,7 @@ def write_mib(
 
 
 def _header(number, shape, columns, counter_depth, detector, dwell_ms) -> bytes:
-    """Header of a frame; the flyback after each row is what readers tell the row's length from."""
+    """Header of a frame; readers infer the length of a row from the flyback after it."""
     elapsed = number * dwell_ms + (number // columns) * 50 * dwell_ms
     time = _START + timedelta(milliseconds=elapsed)
     size, chips, layout, mask = _DETECTORS[detector]

@@ -11,7 +11,7 @@ from numpy.polynomial.polynomial import polyval2d
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.simulation.beam import TwoBeam
-from hyperspy_stereo.simulation.checks import finite, number, poissons_ratio, require
+from hyperspy_stereo.simulation.checks import check_type, finite, number, poissons_ratio, require
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 
 
@@ -41,12 +41,12 @@ class Boundary:
     normal: np.ndarray
 
     def __init__(self, point: ArrayLike, normal: ArrayLike) -> None:
-        place = finite(point, "point", "x, y, z in nm", (3,))
+        position = finite(point, "point", "x, y, z in nm", (3,))
         direction = finite(normal, "normal", "a direction, such as (1, 0, 0)", (3,))
         require(direction.any(), "normal", "a direction, such as (1, 0, 0)", normal)
         direction = direction / np.linalg.norm(direction)
         direction.flags.writeable = False
-        vars(self).update(point=place, normal=direction)
+        vars(self).update(point=position, normal=direction)
 
 
 @dataclass(frozen=True, eq=False)
@@ -55,10 +55,8 @@ class SurfaceSpot:
 
     Attributes
     ----------
-    centre : (2,) ndarray
-        x, y in nm.
-    radii : (2,) ndarray
-        Semi-axes in nm.
+    centre, radii : (2,) ndarray
+        x, y and the semi-axes, nm.
     azimuth : float
         Direction of the first semi-axis in degrees.
     absorption : float
@@ -76,7 +74,7 @@ class SurfaceSpot:
 
 @dataclass(frozen=True, eq=False)
 class Specimen:
-    """A foil with its defects and the two-beam condition it is seen under.
+    """A foil with its defects and the two-beam condition under which it is imaged.
 
     Lengths are nm; the frame is that of the image with its origin at the upper left corner of the
     field of view: x right, y down, z along the beam from the entrance face, which is flat.
@@ -102,15 +100,11 @@ class Specimen:
         Excitation error of each grain minus that of `beam`, 1/nm; one more than `boundaries`.
     spots : tuple of SurfaceSpot
         Blobs and contamination.
-    wedge : (3, 3) ndarray
-        Polynomial added to the thickness, nm: sum of wedge[i, j] u**i v**j, u and v from -1 to 1
-        over the width and the height of the field.
-    bend : (3, 3) ndarray
-        Polynomial added to the excitation error, 1/nm, in the same way.
-    crystal : str
-        Name of the crystal, for the record.
-    seed : int or None
-        Seed it was drawn from.
+    wedge, bend : (3, 3) ndarray
+        Polynomials added to the thickness (nm) and to the excitation error (1/nm): the sum of
+        terms[i, j] u**i v**j, u and v from -1 to 1 over the width and the height of the field.
+    crystal, seed : str, int or None
+        Name of the crystal and the seed it was drawn from, for the record.
     voltage : float or None
         Accelerating voltage in kV that `beam` was computed for, where that is known.
     poisson_ratio : float
@@ -120,17 +114,16 @@ class Specimen:
     Raises
     ------
     TypeError
-        If a part is something else than said.
+        If a part has the wrong type.
     ValueError
-        If numbers cannot be, the foil is not thicker than 0 nm everywhere in the field, or parts
+        If a number is invalid, the foil is not thicker than 0 nm everywhere in the field, or parts
         that belong together differ in number.
 
     Examples
     --------
     >>> line = Dislocation([[20, 8, 20], [40, 56, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((64, 64), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,))
-    >>> foil.kinds, foil.thickness_at(32, 32).item()
-    (('line',), 100.0)
+    >>> Specimen((64, 64), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,)).kinds
+    ('line',)
     """
 
     size: tuple[float, float]
@@ -150,10 +143,7 @@ class Specimen:
     poisson_ratio: float = 0.3
 
     def __post_init__(self) -> None:
-        if not isinstance(self.beam, TwoBeam):
-            raise TypeError(
-                f"beam must be TwoBeam(g, s, xi_g, ...); got a {type(self.beam).__name__}."
-            )
+        check_type(self.beam, TwoBeam, "beam", "TwoBeam(g, s, xi_g)")
         size = finite(self.size, "size", "width and height of the field in nm", (2,))
         require((size > 0).all(), "size", "a width and a height above 0 nm", self.size)
         lines = _tuple_of(Dislocation, self.dislocations, "dislocations")
@@ -202,16 +192,16 @@ class Specimen:
             raise ValueError(
                 "the foil must be thicker than 0 nm everywhere in the field, but the wedge leaves "
                 f"{thickness.flat[least]:.4g} nm at x = {x.flat[least]:.4g}, y = "
-                f"{y.flat[least]:.4g} nm: take a thicker foil or a weaker wedge. Views that turn "
+                f"{y.flat[least]:.4g} nm: take a thicker foil or a weaker wedge. Views that rotate "
                 "the field see up to 1.4 times as far."
             )
 
     def thickness_at(self, x: ArrayLike, y: ArrayLike) -> np.ndarray:
-        """Thickness in nm at places x, y (nm, any shapes that broadcast)."""
+        """Thickness in nm at positions x, y (nm, any shapes that broadcast)."""
         return self.thickness + polyval2d(*self._normalised(x, y), self.wedge)
 
     def deviation_at(self, x: ArrayLike, y: ArrayLike) -> np.ndarray:
-        """Excitation error minus ``beam.s`` in 1/nm at places x, y (nm), in the first grain."""
+        """Excitation error minus ``beam.s`` in 1/nm at positions x, y (nm), in the first grain."""
         return polyval2d(*self._normalised(x, y), self.bend)
 
     def _normalised(self, x: ArrayLike, y: ArrayLike) -> tuple[np.ndarray, np.ndarray]:

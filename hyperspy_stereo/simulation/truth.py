@@ -1,4 +1,4 @@
-"""What is exactly true about simulated views, and how far a reconstruction is from it."""
+"""The exact truth of simulated views, and how far a reconstruction is from it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Truth:
     Attributes
     ----------
     specimen : Specimen
-        What was looked at.
+        What was imaged.
     lines : list of (n, 3) ndarray
         The dislocations inside the foil: x, y in nm from the upper left pixel of the scan, z in nm
         from the plane of zero disparity (the focus plane, or the tilt axis) along the beam, so that
@@ -28,7 +28,7 @@ class Truth:
     kinds : list of str
         What each of `lines` belongs to.
     visible : list of (V, n) bool ndarray
-        For each line, where its contrast is seen in each of the V views.
+        For each line, where its contrast is visible in each of the V views.
     incidence : (V, 2) ndarray
         Of the views, mrad, scan frame.
     geometry : str
@@ -43,11 +43,9 @@ class Truth:
         contamination.
     line_index : (V, H, W) int16 ndarray
         Number of the nearest line at pixels of `line_mask`, -1 elsewhere.
-    disparity : (V, H, W) float32 ndarray
-        Disparity x_last - x_first in px of the line seen at each pixel of `line_mask`, NaN
-        elsewhere; for the outermost two views.
-    depth : (V, H, W) float32 ndarray
-        Depth z in nm (frame of `lines`) likewise.
+    disparity, depth : (V, H, W) float32 ndarray
+        Of the line at each pixel of `line_mask`, NaN elsewhere: x_last - x_first in px between the
+        outermost two views, and z in nm as in `lines`.
     ambiguous : (V, H, W) bool ndarray
         Pixels where lines of different depth overlap, or one runs along the beam.
     reference : (V, H, W) float32 ndarray or None
@@ -112,13 +110,11 @@ class DetectorFrame:
 
 @dataclass(frozen=True, eq=False)
 class ScanTruth(DetectorFrame, Truth):
-    """The truth behind a simulated 4D scan: that of two of its views, and its calibration.
+    """The truth behind a simulated 4D scan: that of two of its views, and its calibration."""
 
-    The views lie at 0.7 of the disc's radius on the Kikuchi line through its middle, the first with
-    the larger incidence along `parallax_azimuth`, on the scan's path: drift and flyback are in the
-    views and in the maps. They are of the undiffracted beam alone, without what the diffracted disc
-    adds to the patterns.
-    """
+    # The views lie at 0.7 of the disc's radius on the Kikuchi line through its middle, the first
+    # with the larger incidence along `parallax_azimuth`. Drift and flyback are in the views and in
+    # the maps; what the diffracted disc adds to the patterns is not.
 
     # (ny, nx, H, W): Patterns without the specimen, for ``calibrate_disc``.
     vacuum: np.ndarray
@@ -160,7 +156,7 @@ class ScanTruth(DetectorFrame, Truth):
 def depth_errors(
     points: ArrayLike, lines: Sequence[ArrayLike], pixel_size: float, reach: float = 3.0
 ) -> np.ndarray:
-    """Depth of reconstructed points minus that of the true line at the same place.
+    """Depth in nm of reconstructed points minus that of the true line; NaN where none is near.
 
     Parameters
     ----------
@@ -173,11 +169,6 @@ def depth_errors(
     reach : float, default 3.0
         Largest distance in the image, in px, at which a point still belongs to a line. Where
         several lines pass within it, the nearest in the image counts.
-
-    Returns
-    -------
-    ndarray of shape (N,)
-        Error in nm; NaN where no true line is within reach (a false line).
 
     Raises
     ------

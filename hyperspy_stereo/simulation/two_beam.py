@@ -1,4 +1,4 @@
-"""Two-beam dynamical contrast of dislocations, and the perfect crystal beside it.
+"""Two-beam dynamical contrast of dislocations, and of the perfect crystal.
 
 The frame is that of the specimen: x right, y down, z along the beam from the entrance face (z = 0)
 to the exit face. `docs/physics.md` derives what is computed here.
@@ -8,16 +8,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.simulation.beam import TwoBeam
-from hyperspy_stereo.simulation.checks import finite, poissons_ratio, require
+from hyperspy_stereo.simulation.checks import check_type, finite, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.segment_field import exact_images, phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen
+from hyperspy_stereo.threads import in_threads
 
 
 def bright_dark_field(
@@ -32,7 +34,9 @@ def bright_dark_field(
     poisson_ratio: float = 0.3,
     field: str = "segments",
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Bright-field and dark-field image of dislocations in a flat foil for one incidence.
+    """Bright- and dark-field image (ny, nx) of dislocations in a flat foil, for one incidence.
+
+    Both are shares of the incident electrons.
 
     Parameters
     ----------
@@ -60,11 +64,6 @@ def bright_dark_field(
         "nearest" takes the nearest tangent line's field with a smooth taper in float32, as
         `columns.column_images` does for bulk data: much faster where there are many segments.
 
-    Returns
-    -------
-    bf, df : (ny, nx) ndarray
-        Share of the incident electrons in the direct and in the diffracted beam.
-
     Raises
     ------
     TypeError
@@ -82,7 +81,7 @@ def bright_dark_field(
 
     Examples
     --------
-    A screw dislocation along y in the middle of a foil, g.b = 1: darker beside the core.
+    A screw dislocation along y in the middle of a foil, g.b = 1: darker next to the core.
 
     >>> beam = TwoBeam(g=[0, 5, 0], s=0.0, xi_g=40, xi_g_abs=660, xi_0_abs=600)
     >>> screw = Dislocation([[0, -9, 100], [0, 9, 100]], burgers=[0, 0.2, 0])
@@ -91,7 +90,7 @@ def bright_dark_field(
     [[0.06, 0.27]]
     """
     lines = _lines(dislocations)
-    _check_beam(beam)
+    check_type(beam, TwoBeam, "beam", "TwoBeam(g, s, xi_g)")
     if np.ndim(thickness) or not 0 < thickness < np.inf:
         raise ValueError(
             f"thickness must be one length above 0 nm; got {thickness!r}. For a foil whose "
@@ -99,8 +98,8 @@ def bright_dark_field(
         )
     require(np.isfinite(focus_depth), "focus_depth", "a finite depth in nm", focus_depth)
     nu = poissons_ratio(poisson_ratio)
-    places = "a row of pixel positions in nm, such as np.arange(0.0, 512.0)"
-    x, y = finite(x, "x", places, (None,)), finite(y, "y", places, (None,))
+    positions = "a row of pixel positions in nm, such as np.arange(0.0, 512.0)"
+    x, y = finite(x, "x", positions, (None,)), finite(y, "y", positions, (None,))
     slope = finite(incidence, "incidence", "two numbers (theta_x, theta_y) in rad", (2,))
     if np.abs(slope).max() >= 1:
         raise ValueError(
@@ -128,16 +127,17 @@ def bright_dark_field(
         return bf[0], df[0]
     require(field == "segments", "field", "one of segments, nearest", field)
     entries = np.stack(np.meshgrid(x, y), axis=-1).reshape(-1, 2) - slope * focus_depth
-    seen, step = beam.at(slope), np.array([*slope, 1.0]) * dz
-    half, full = (np.array(slice_matrix(seen, height)) for height in (dz / 2, dz))
+    half, full = (np.array(slice_matrix(beam.at(slope), height)) for height in (dz / 2, dz))
     # A copy, as numba compiles anew for an array that cannot be written.
-    g, segments = np.array(beam.g), segments_of(lines)
-    images = exact_images(entries, step, n_slices, half, full, segments, g, nu)
-    return images[0].reshape(len(y), len(x)), images[1].reshape(len(y), len(x))
+    g, step = np.array(beam.g), np.array([*slope, 1.0]) * dz
+    images_of = partial(exact_images, step, n_slices, half, full, segments_of(lines), g, nu)
+    parts = in_threads(images_of, np.array_split(entries, len(entries) // 256 + 1))
+    bf, df = np.hstack(parts).reshape(2, len(y), len(x))
+    return bf, df
 
 
 def slice_matrix(beam: TwoBeam, thickness: ArrayLike) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """Scattering matrix (a, b; b, c) of a perfect slice, but for a phase that both beams share."""
+    """Scattering matrix (a, b; b, c) of a perfect slice, up to a phase common to both beams."""
     thickness = np.asarray(thickness, dtype=float)
     q = 1 / beam.xi_g + 1j / beam.xi_g_abs
     sigma = np.sqrt(beam.s**2 + q**2)
@@ -148,19 +148,14 @@ def slice_matrix(beam: TwoBeam, thickness: ArrayLike) -> tuple[np.ndarray, np.nd
 
 
 def perfect_crystal(beam: TwoBeam, thickness: ArrayLike) -> tuple[np.ndarray, np.ndarray]:
-    """Bright and dark field of a foil without any defect, in closed form.
+    """Shares (bf, df) of the electrons in both beams behind a perfect foil, in closed form.
 
     Parameters
     ----------
     beam : TwoBeam
         The two-beam condition; for inclined rays give ``beam.at(incidence)``.
     thickness : array_like
-        Thickness in nm, zero or more; any shape.
-
-    Returns
-    -------
-    bf, df : ndarray
-        Share of the incident electrons in both beams, shaped like `thickness`.
+        Thickness in nm, zero or more; any shape, which the results have too.
 
     Raises
     ------
@@ -181,7 +176,7 @@ def perfect_crystal(beam: TwoBeam, thickness: ArrayLike) -> tuple[np.ndarray, np
     >>> bf.round(6).tolist(), df.round(6).tolist()
     ([1.0, 0.0, 1.0], [0.0, 1.0, 0.0])
     """
-    _check_beam(beam)
+    check_type(beam, TwoBeam, "beam", "TwoBeam(g, s, xi_g)")
     depth = np.asarray(thickness, dtype=float)
     if not np.isfinite(depth).all() or (depth < 0).any():
         raise ValueError("thickness must be finite and not below 0 nm.")
@@ -192,7 +187,7 @@ def perfect_crystal(beam: TwoBeam, thickness: ArrayLike) -> tuple[np.ndarray, np
 def displacement_change(
     dislocations: Dislocation | Sequence[Dislocation], path: ArrayLike, poisson_ratio: float = 0.3
 ) -> np.ndarray:
-    """Exact change of the elastic displacement along each straight step of a path.
+    """Exact change (n - 1, 3) in nm of the elastic displacement along a path's straight steps.
 
     The displacement itself jumps across a cut that can be laid anywhere; its change along a path
     does not. Around a circuit the changes add up to the Burgers vectors it encloses.
@@ -205,12 +200,7 @@ def displacement_change(
     path : array_like of shape (n, 3)
         Points in nm, n >= 2; steps may be long, but must not run through a line.
     poisson_ratio : float, default 0.3
-        Poisson's ratio.
-
-    Returns
-    -------
-    (n - 1, 3) ndarray
-        Change of u in nm from each point to the next.
+        Of the isotropic crystal.
 
     Raises
     ------
@@ -249,8 +239,3 @@ def _lines(dislocations: Any) -> list[Dislocation]:
                 f"{type(line).__name__}."
             )
     return lines
-
-
-def _check_beam(beam: TwoBeam) -> None:
-    if not isinstance(beam, TwoBeam):
-        raise TypeError(f"beam must be TwoBeam(g, s, xi_g, ...); got a {type(beam).__name__}.")

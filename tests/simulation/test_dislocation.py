@@ -40,7 +40,7 @@ def test_another_excitation_error_leaves_the_reflection(s):
     assert beam.at([0.01, 0.002]).s == beam.with_s(0.02 - 0.02).s
 
 
-def test_an_excitation_error_that_is_none_is_refused():
+def test_an_excitation_error_that_is_not_finite_is_refused():
     with pytest.raises(ValueError, match="finite number in 1/nm"):
         TwoBeam([1, 0, 0], 0.0, 40).with_s(np.nan)
 
@@ -51,6 +51,6 @@ def test_a_line_is_closed_where_its_ends_meet_wherever_it_lies(shift):
     ring = np.vstack([points, points[:1]])
     assert Dislocation(ring, [0.2, 0, 0]).closed
     almost = ring.copy()
-    almost[-1, 0] += 0.05  # a gap that can be told from rounding
+    almost[-1, 0] += 0.05  # a gap well above rounding
     assert not Dislocation(almost, [0.2, 0, 0]).closed
     assert not Dislocation(points, [0.2, 0, 0]).closed

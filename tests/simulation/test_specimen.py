@@ -56,19 +56,19 @@ def falling(rise):
         ({"poisson_ratio": 0.5}, ValueError, "poisson_ratio"),
     ],
 )
-def test_wrong_parts_are_told(changes, error, message):
+def test_wrong_parts_are_refused(changes, error, message):
     with pytest.raises(error, match=message):
         foil(**changes)
 
 
-def test_lines_are_called_line_where_nothing_is_said():
+def test_lines_are_called_line_by_default():
     assert foil(dislocations=[LINE, LINE]).kinds == ("line", "line")
     assert foil().kinds == ()
     assert replace(foil(dislocations=(LINE,)), dislocations=(), kinds=()).dislocations == ()
 
 
 @given(st.floats(-150, 150))
-def test_a_foil_is_thicker_than_nothing_everywhere(rise):
+def test_a_foil_has_a_positive_thickness_everywhere(rise):
     if abs(rise) < 100:
         made = foil(wedge=falling(rise))
         assert (made.thickness_at([0, 64], [0, 48]) > 0).all()
@@ -93,6 +93,6 @@ def test_normals_of_boundaries_are_unit_vectors(length):
 @pytest.mark.parametrize(
     ("point", "normal"), [([0, 0], [1, 0, 0]), ([0, 0, 0], [0, 0, 0]), ([0, 0, 0], [np.nan, 0, 1])]
 )
-def test_boundaries_that_are_none_are_told(point, normal):
+def test_invalid_boundaries_are_refused(point, normal):
     with pytest.raises(ValueError, match=r"point must|normal must"):
         Boundary(point, normal)

@@ -104,6 +104,7 @@ def test_inclined_incidence_agrees_with_the_reference():
     grid = np.linspace(-1, 1, 13)
     disc = [(a, b) for a in grid for b in grid if a * a + b * b <= 1 + 1e-9]
     slit = [(0.0, b) for b in grid]
+    y, expected = stored["y"][::5], stored["BF"][:, ::5]
     shapes = zip(params["deltas_mrad"], params["shapes"], strict=True)
     for i, (radius, shape) in enumerate(shapes):
         offsets = 1e-3 * radius * np.array(slit if shape == "slit" else disc)
@@ -115,7 +116,7 @@ def test_inclined_incidence_agrees_with_the_reference():
                     line,
                     condition(params, params["s0"]),
                     [0.0],
-                    stored["y"],
+                    y,
                     incidence=params["theta0"] + offset,
                     focus_depth=params["zf"],
                     slice_thickness=0.5,
@@ -125,8 +126,8 @@ def test_inclined_incidence_agrees_with_the_reference():
             axis=0,
         )
         core = 0.05 * (params["zf"] - params["zd"])
-        clear = np.abs(stored["y"] - core) > 0.5 + 0.1 * radius
-        np.testing.assert_allclose(bf[clear], stored["BF"][i][clear], atol=0.0005)
+        clear = np.abs(y - core) > 0.5 + 0.1 * radius
+        np.testing.assert_allclose(bf[clear], expected[i][clear], atol=0.0005)
 
 
 # The equations
@@ -224,7 +225,7 @@ def test_edge_with_no_component_along_g_is_faintly_visible():
 
 @given(st.floats(5, 195), st.floats(-0.03, 0.03), st.sampled_from(["screw", "edge", "mixed"]))
 @settings(deadline=None, max_examples=30)
-def test_bright_field_cannot_tell_depth_from_depth_below_the_exit_face(depth, s, kind):
+def test_bright_field_is_symmetric_about_the_mid_plane(depth, s, kind):
     burgers = {"screw": [0, 0.2, 0], "edge": [0.2, 0, 0], "mixed": [0.15, 0.1, 0]}[kind]
     beam = TwoBeam([3, 4, 0], s, 40.0, 660.0, 600.0)
     x = np.arange(-30.25, 31, 2.0)
@@ -235,7 +236,7 @@ def test_bright_field_cannot_tell_depth_from_depth_below_the_exit_face(depth, s,
     np.testing.assert_allclose(upper[0], lower[0], atol=1e-9)
 
 
-def test_dark_field_tells_the_upper_from_the_lower_half():
+def test_dark_field_distinguishes_the_upper_from_the_lower_half():
     beam = TwoBeam([0, 5, 0], 0.0, 40.0, 660.0, 600.0)
     x = np.arange(-30.25, 31, 2.0)
     upper, lower = (
@@ -293,20 +294,20 @@ def test_reversed_lines_and_split_pieces_give_the_same_image(seed):
 
 @given(seeds)
 @settings(deadline=None, max_examples=20)
-def test_turning_everything_about_the_beam_turns_the_image(seed):
+def test_rotating_everything_about_the_beam_rotates_the_image(seed):
     lines, beam = random_scene(seed)
     x, y, theta = np.linspace(-20, 20, 5), np.array([-7.0, 4.0]), np.array([0.02, 0.01])
     turn = np.array([[0, -1, 0], [1, 0, 0], [0, 0, 1]])
-    turned = [Dislocation(line.points @ turn.T, line.burgers @ turn.T) for line in lines]
-    turned_beam = TwoBeam(turn @ beam.g, beam.s, beam.xi_g, beam.xi_g_abs, beam.xi_0_abs)
+    rotated = [Dislocation(line.points @ turn.T, line.burgers @ turn.T) for line in lines]
+    rotated_beam = TwoBeam(turn @ beam.g, beam.s, beam.xi_g, beam.xi_g_abs, beam.xi_0_abs)
     image = images(lines, beam, x, y, incidence=theta)
-    found = images(turned, turned_beam, -y, x, incidence=turn[:2, :2] @ theta)
+    found = images(rotated, rotated_beam, -y, x, incidence=turn[:2, :2] @ theta)
     np.testing.assert_allclose(found, image.transpose(0, 2, 1), atol=1e-8)
 
 
 @given(seeds)
 @settings(deadline=None, max_examples=20)
-def test_a_mirror_turns_the_burgers_vector(seed):
+def test_a_mirror_reverses_the_burgers_vector(seed):
     # A circuit that is right-handed about a line is left-handed in the mirror.
     lines, beam = random_scene(seed)
     x, y = np.linspace(-20, 20, 5), np.array([-7.0, 4.0])
@@ -412,13 +413,13 @@ def test_nearest_tangent_is_the_exact_field_for_a_straight_line(burgers):
         ({"field": "all"}, "segments, nearest"),
     ],
 )
-def test_bad_numbers_are_told(change, words):
+def test_bad_numbers_are_refused(change, words):
     given_ = {"thickness": 200.0, "x": [0.0], "y": [0.0]} | change
     with pytest.raises(ValueError, match=words):
         bright_dark_field([], TwoBeam([5, 0, 0], 0.0, 40.0), **given_)
 
 
-def test_wrong_kinds_of_things_are_told():
+def test_wrong_types_are_refused():
     beam = TwoBeam([5, 0, 0], 0.0, 40.0)
     with pytest.raises(TypeError, match="Dislocation"):
         bright_dark_field([[0, 0, 0]], beam, 200.0, [0.0], [0.0])

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 
-import numba
 import numpy as np
 from numpy.polynomial.chebyshev import chebpts1, chebvander
 from numpy.typing import ArrayLike
@@ -19,6 +17,9 @@ from hyperspy_stereo.simulation.contrast.smooth_field import smooth_field
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.two_beam import bright_dark_field, displacement_change, slice_matrix
+from hyperspy_stereo.threads import in_threads
+
+INCIDENCES = "(N, 2), theta_x and theta_y in rad, such as [[theta_x, theta_y]] for one"
 
 
 def column_images(
@@ -43,11 +44,11 @@ def column_images(
     incidences : array_like of shape (N, 2)
         Inclination (theta_x, theta_y) of the rays in rad: r(z) = r + theta (z - focus_depth).
     x, y : array_like of shape (nx,), (ny,)
-        Places of the pixels in nm.
+        Positions of the pixels in nm.
     focus_depth : float, default 0.0
         Depth in nm at which the ray of a pixel is at that pixel.
     slice_thickness : float, default 2.0
-        Largest height of a slice in nm. 2 nm costs at most 0.013 in BF beside a core and 0.001
+        Largest height of a slice in nm. 2 nm costs at most 0.013 in BF next to a core and 0.001
         elsewhere; the error falls with the square. For large excitation errors s slices are at
         most ``0.15 / |s|`` high, so that weak-beam images are right to some 6 % of their contrast.
     poisson_ratio : float, optional
@@ -88,32 +89,18 @@ def column_images(
     >>> line = Dislocation([[32, 0, 100], [32, 64, 100]], burgers=[0, 0.2, 0])
     >>> foil = Specimen((64, 64), 200.0, beam, dislocations=(line,))
     >>> bf, df = column_images(foil, [[0.03, 0], [-0.03, 0]], range(64), range(64), 100)
-    >>> bf.shape, bf.dtype.name
-    ((2, 64, 64), 'float32')
+    >>> bf.shape
+    (2, 64, 64)
     """
     thetas = finite(incidences, "incidences", INCIDENCES, (None, 2))
     shape = len(thetas), np.size(y), np.size(x)
     bf, df = np.empty(shape, np.float32), np.empty(shape, np.float32)
-    parts = iterate_images(
-        specimen,
-        thetas,
-        x,
-        y,
-        focus_depth,
-        slice_thickness,
-        poisson_ratio,
-        tilt,
-        tolerance,
-        deviations,
-    )
+    options = focus_depth, slice_thickness, poisson_ratio, tilt, tolerance, deviations
     with tqdm(total=len(thetas), disable=not show_progressbar) as bar:
-        for indices, bright, dark in parts:
+        for indices, bright, dark in iterate_images(specimen, thetas, x, y, *options):
             bf[indices], df[indices] = bright, dark
             bar.update(len(indices))
     return bf, df
-
-
-INCIDENCES = "(N, 2), theta_x and theta_y in rad, such as [[theta_x, theta_y]] for one"
 
 
 def iterate_images(
@@ -130,13 +117,13 @@ def iterate_images(
     memory_limit: float = 256e6,
     slice_turns: float = 0.15,
 ) -> Iterator[tuple[np.ndarray, np.ndarray, np.ndarray]]:
-    """Go through the images of `column_images` group by group, never holding all.
+    """Yield the images of `column_images` group by group, without holding all of them.
 
     Parameters
     ----------
     specimen, incidences, x, y, focus_depth, slice_thickness, poisson_ratio, tilt, tolerance
-        As in `column_images`.
-    deviations : float or array_like of shape (N,), default 0.0
+        As in `column_images`, with the same errors.
+    deviations
         As in `column_images`.
     memory_limit : float, default 256e6
         Largest size in bytes of the images of one group.
@@ -150,11 +137,6 @@ def iterate_images(
     bf, df : (m, ny, nx) float32 ndarray
         Their images.
 
-    Raises
-    ------
-    ValueError
-        As `column_images`.
-
     Examples
     --------
     >>> foil = Specimen((8, 8), 50.0, TwoBeam([5, 0, 0], s=0.0, xi_g=40))
@@ -163,8 +145,8 @@ def iterate_images(
     [0, 1]
     """
     thetas = finite(incidences, "incidences", INCIDENCES, (None, 2))
-    x = finite(x, "x", "a one-dimensional array of places in nm", (None,))
-    y = np.array(finite(y, "y", "a one-dimensional array of places in nm", (None,)))
+    x = finite(x, "x", "a one-dimensional array of positions in nm", (None,))
+    y = np.array(finite(y, "y", "a one-dimensional array of positions in nm", (None,)))
     for name, value in (("slice_thickness", slice_thickness), ("tolerance", tolerance)):
         require(value is None or value > 0, name, "above 0 nm", value)
     nu = poissons_ratio(specimen.poisson_ratio if poisson_ratio is None else poisson_ratio)
@@ -187,7 +169,7 @@ def iterate_images(
     mx, my = np.abs(thetas).max(axis=0) * far
     box = np.array([[x[0] - mx, y.min() - my, 0.0], [x[-1] + mx, y.max() + my, depth]])
 
-    # Incidences in the same square of a net share the strain along their rays.
+    # Incidences in the same square of a grid share the strain along their rays.
     pixel = float(steps.min()) if len(steps) and steps.min() > 0 else np.inf
     cell = 1.4 * (min(0.2, 0.1 * pixel) if tolerance is None else tolerance) / far
     keys = np.round(thetas / cell).astype(np.int64)
@@ -212,63 +194,45 @@ def iterate_images(
     normals = np.array([plane.normal for plane in specimen.boundaries]).reshape(-1, 3)
     boundaries = points, normals, np.array(specimen.grain_deviations)
     faults = _faults(specimen)
-    lengths = np.array([1 / beam.xi_g, 1 / beam.xi_g_abs, 1 / beam.xi_0_abs], np.float32)
-    for indices, height in zip(groups, heights, strict=True):
+    inverse = tuple(np.float32(1 / xi) for xi in (beam.xi_g, beam.xi_g_abs, beam.xi_0_abs))
+    nodes = _chebyshev_nodes(x), _chebyshev_nodes(y)
+
+    def images(indices: np.ndarray, height: float) -> np.ndarray:
+        """Both beams (2, m, ny, nx) of one group, in bands of 8 rows; see `propagation`."""
         theta = thetas[indices].mean(axis=0)
-        dz, deviation, n_slices = _foil_slices(specimen, x, y, theta, focus, height)
+        dz, deviation, n_slices = _foil_slices(specimen, nodes, theta, focus, height)
         members = s[indices].astype(np.float32), paths[indices].astype(np.float32)
-        bf, df = _group_images(
-            (x, y, even, (theta[0], theta[1]), focus),
-            dz,
-            deviation,
-            n_slices,
-            sampled,
-            field,
-            (faults, boundaries, members, (lengths[0], lengths[1], lengths[2])),
-        )
+
+        def band(rows: slice) -> np.ndarray:
+            view = x, y[rows], even, (theta[0], theta[1]), focus
+            phase = phases_of_rows(view, dz[rows], n_slices, sampled, field)
+            return send_rows(
+                view, dz[rows], deviation[rows], phase, faults, boundaries, members, inverse
+            )
+
+        # Threads here, and not in the compiled code: numba compiles a parallel loop with all that
+        # it calls three times over, which would take a minute of a user's first simulation.
+        bands = in_threads(band, [slice(first, first + 8) for first in range(0, len(y), 8)])
+        return np.concatenate(bands, axis=2)
+
+    for indices, height in zip(groups, heights, strict=True):
+        bf, df = images(indices, height)
         yield (indices, bf, df) if back is None else (indices, bf[..., back], df[..., back])
-
-
-def _group_images(
-    view, dz, deviation, n_slices, lines, field, foil
-) -> tuple[np.ndarray, np.ndarray]:
-    """Images of incidences that share the strain along their rays; see `propagation`."""
-    x, y, *rays = view
-    shape = len(foil[2][0]), len(y), len(x)
-    bf, df = np.empty(shape, np.float32), np.empty(shape, np.float32)
-
-    def send(first: int) -> None:
-        rows = slice(first, first + 8)
-        band = x, y[rows], *rays
-        phase = phases_of_rows(band, dz[rows], n_slices, lines, field)
-        # Arrays of their own: rows of a larger one are of another type, and compiled for once more.
-        out = np.empty((2, shape[0], len(band[1]), len(x)), np.float32)
-        send_rows(band, dz[rows], deviation[rows], phase, *foil, *out)
-        bf[:, rows], df[:, rows] = out
-
-    # Threads here, and not in the compiled code: numba compiles a parallel loop with all that it
-    # calls three times over, which would take a minute of a user's first simulation.
-    with ThreadPoolExecutor(numba.get_num_threads()) as pool:
-        list(pool.map(send, range(0, len(y), 8)))
-    return bf, df
 
 
 def _slice_height(
     specimen: Specimen, s: np.ndarray, bend: np.ndarray, largest: float, turns: float
 ) -> float:
-    """Height of slices in nm for rays of some excitation errors.
-
-    Strain acts once in each slice, so that a slice must be thin compared with 1 / |s|: with
-    0.15 of it weak-beam images are right to some 6 % of their contrast, with 0.3 only to 25 %. A
-    perfect crystal needs no slices but for the series of their matrices, which hold for about a
-    third of a turn in half a slice.
-    """
+    """Height of slices in nm for rays of the given excitation errors."""
     grains = specimen.grain_deviations
     low = float(s.min()) + float(bend.min()) + min(grains)
     high = float(s.max()) + float(bend.max()) + max(grains)
     s_most = max(abs(low), abs(high))
+    # The series of the slices' matrices hold for about a third of a turn in half a slice.
     height = min(largest, 2.0 / (s_most + 1 / specimen.beam.xi_g))
     if specimen.dislocations or specimen.faults or specimen.boundaries:
+        # Strain acts once in each slice, which must be thin compared with 1 / |s|: with 0.15 of it
+        # weak-beam images are right to about 6 % of their contrast, with 0.3 only to 25 %.
         height = min(height, turns / max(s_most, 1e-9))
     return height
 
@@ -289,19 +253,19 @@ def exit_depth(
     return depth
 
 
+def _chebyshev_nodes(positions: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Seven nodes, enough for thickness and bend, and the matrix that interpolates from them."""
+    middle, half = (positions.min() + positions.max()) / 2, max(np.ptp(positions) / 2, 1.0)
+    nodes = chebpts1(7)
+    values = chebvander((positions - middle) / half, 6)
+    return middle + half * nodes, values @ np.linalg.inv(chebvander(nodes, 6))
+
+
 def _foil_slices(
-    specimen: Specimen, x: np.ndarray, y: np.ndarray, slope: np.ndarray, focus: float, height: float
+    specimen: Specimen, nodes: tuple, slope: np.ndarray, focus: float, height: float
 ) -> tuple[np.ndarray, np.ndarray, int]:
     """Height of the slices along each ray, its deviation from the condition, and their number."""
-
-    def polynomial(places: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-        # Thickness and bend are so smooth that seven places tell those of all rays.
-        middle, half = (places.min() + places.max()) / 2, max(np.ptp(places) / 2, 1.0)
-        nodes = chebpts1(7)
-        values = chebvander((places - middle) / half, 6)
-        return middle + half * nodes, values @ np.linalg.inv(chebvander(nodes, 6))
-
-    (u, to_x), (v, to_y) = polynomial(x), polynomial(y)
+    (u, to_x), (v, to_y) = nodes
     u, v = u[None, :], v[:, None]
     depth = exit_depth(specimen, u, v, slope, focus)
     below = depth / 2 - focus
@@ -360,18 +324,12 @@ def convergence_errors(
 
     Parameters
     ----------
-    dislocations : Dislocation or sequence of Dislocation
-        The lines.
-    beam : TwoBeam
-        The two-beam condition.
-    thickness : float
-        Of the foil, nm.
-    x : array_like of shape (n,)
-        Columns to look at, nm.
+    dislocations, beam, thickness
+        As in :func:`~hyperspy_stereo.simulation.bright_dark_field`.
+    x, y : array_like of shape (n,), float
+        Positions of the columns, nm.
     slice_thicknesses : array_like of shape (m,)
         Wanted thicknesses of a slice, nm.
-    y : float, default 0.0
-        Of the columns, nm.
     reference_slice : float, default 0.05
         Slices in nm of the result that counts as exact.
 
@@ -411,7 +369,7 @@ def convergence_errors(
 
 def _midpoint(dislocations, beam: TwoBeam, thickness, n_slices, x, y) -> float:
     """Bright field of one column along the beam, with the strain in the middle of each slice."""
-    dz, reach = thickness / n_slices, 1e-3  # nm; half of the way over which the strain is taken
+    dz, reach = thickness / n_slices, 1e-3  # nm; half the distance over which the strain is taken
     middle = (np.arange(n_slices) + 0.5) * dz
     z = np.column_stack([middle - reach, middle + reach]).ravel()
     path = np.column_stack([np.full_like(z, x), np.full_like(z, y), z])

@@ -1,19 +1,22 @@
 """The part of the dislocations' strain near their cores, from the nearest tangent line.
 
-It is found on a lattice of rays and depths as fine as the line's bends ask, and carried over to the
-columns of a tile: `LANES` columns that are followed together through the slices of a block.
+It is found on a lattice of rays and depths as fine as the line's bends require, and carried over to
+the columns of a tile: `LANES` columns that are followed together through the slices of a block.
+`view` is as in `propagation`, and `dz` the height of the slices of each ray, from `low` to `high`.
 """
 
 from __future__ import annotations
 
 import numpy as np
+from numba import types
+from numba.extending import intrinsic
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.simulation.contrast.polyline import (
     ALONG,
     ARC,
     FIRST,
-    PLACE,
+    POINT,
     SECOND,
     TAPER,
     TERMS,
@@ -22,26 +25,34 @@ from hyperspy_stereo.simulation.contrast.polyline import (
 # No sums in another order and no fused products: their roundings depend on what is compiled into
 # what, so that a first simulation, freshly compiled, would differ from all later ones.
 FAST = {"fastmath": {"nnan", "ninf", "nsz"}, "error_model": "numpy"}
+# For functions that allocate nothing: counting references would take a quarter of their time.
+INNER: dict[str, object] = {**FAST, "_nrt": False}
 TINY = np.float32(1e-6)  # nm**2: keeps rays through a core finite
 LANES = 16  # one vector register of float32
-# Numbers of a node, and of each column of a tile: place in the line's two axes and its change per
+# Numbers of a node, and of each column of a tile: offset in the line's two axes and its change per
 # slice (0 to 3), TERMS to ARC of the nearest sample (4 to 11), whether the cell is silent (12). In
-# a tile 11 and 12 hold the potential and the spread of the last place.
+# a tile 11 and 12 hold the potential and the spread of the last point.
 N_NODE = 13
-# Weights of the nodes in the columns of a tile, for 1, 2, 4, 8 and 16 columns between nodes.
-HATS = np.zeros((5, LANES + 1, LANES), np.float32)
-for _shift in range(5):
-    for _node in range((LANES >> _shift) + 1):
-        HATS[_shift, _node] = np.maximum(1 - np.abs(np.arange(LANES) / 2**_shift - _node), 0)
 
 
-@compiled(inline="always", **FAST)
+@intrinsic
+def _same_bits(_, value):
+    """A float32 as int32 or back; numba's own ``view`` keeps a loop from becoming vector code."""
+    other = types.int32 if value == types.float32 else types.float32
+
+    def generate(context, builder, _, arguments):
+        return builder.bitcast(arguments[0], context.get_value_type(other))
+
+    return other(value), generate
+
+
+@compiled(inline="always", **INNER)
 def log(value):
     """Natural logarithm to 1e-6, in a form that the compiler turns into vector code."""
-    bits = np.float32(value).view(np.int32) - np.int32(0x3F3504F3)
-    exponent = bits >> np.int32(23)
+    bits = np.int32(_same_bits(np.float32(value)) - 0x3F3504F3)
+    exponent = np.int32(bits >> 23)
     rest = np.int32((bits & np.int32(0x007FFFFF)) + np.int32(0x3F3504F3))
-    m = rest.view(np.float32) - np.float32(1.0)
+    m = _same_bits(rest) - np.float32(1.0)
     p = np.float32(0.0840556) * m + np.float32(-0.1431002)
     p = p * m + np.float32(0.1505352)
     p = p * m + np.float32(-0.1657322)
@@ -53,7 +64,7 @@ def log(value):
     return np.float32(exponent) * np.float32(0.69314718) + p * m
 
 
-@compiled(inline="always", **FAST)
+@compiled(inline="always", **INNER)
 def angle(sine, cosine):
     """Angle of (cosine, sine) in rad to 1e-5, as vector code; 0 at the origin."""
     a, b = abs(sine), abs(cosine)
@@ -70,28 +81,23 @@ def angle(sine, cosine):
     return -p if sine < np.float32(0.0) else p
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def fill_tile(nodes, shift, tile):
     """Carry nodes over to the columns of a tile by linear interpolation."""
-    width, n_cells = 1 << shift, LANES >> shift
-    for q in range(11):
-        if shift > 1:
-            for i in range(LANES):
-                tile[q * LANES + i] = nodes[0, q] * HATS[shift, 0, i]
-            for node in range(1, n_cells + 1):
-                for i in range(LANES):
-                    tile[q * LANES + i] += nodes[node, q] * HATS[shift, node, i]
-        else:
-            for i in range(LANES):
-                node, f = i >> shift, np.float32(i % width) / np.float32(width)
-                tile[q * LANES + i] = nodes[node, q] + f * (nodes[node + 1, q] - nodes[node, q])
-    for cell in range(n_cells):
-        if nodes[cell, 12] > 0:
-            for i in range(cell << shift, (cell + 1) << shift):
-                tile[8 * LANES + i] = np.float32(1e9)
+    width = 1 << shift
+    for i in range(LANES):
+        left, right = nodes[i >> shift], nodes[(i >> shift) + 1]
+        f = np.float32(i & (width - 1)) / np.float32(width)
+        for q in range(11):
+            if shift > 1:  # equal up to rounding; both forms keep a seed's counts as they are
+                tile[q * LANES + i] = left[q] * (np.float32(1) - f) + right[q] * f
+            else:
+                tile[q * LANES + i] = left[q] + f * (right[q] - left[q])
+        if left[12] > 0:
+            tile[8 * LANES + i] = np.float32(1e9)
 
 
-@compiled(inline="always", **FAST)
+@compiled(inline="always", **INNER)
 def _potential(tile, i, x, y):
     """Square of a column's distance from the line, the spread of its angle, and g.R without it."""
     r = x * x + y * y + TINY
@@ -105,7 +111,7 @@ def _potential(tile, i, x, y):
     return r, r * inverse, potential
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def add_slices(tile, turns, ends, k0, k1, begin, phase):
     """Differences of g.R over the slices of a block, less the smooth part."""
     one, half, zero = np.float32(1.0), np.float32(0.5), np.float32(0.0)
@@ -121,7 +127,7 @@ def add_slices(tile, turns, ends, k0, k1, begin, phase):
             tile[i], tile[LANES + i] = x1, y1
             r1, spread, potential = _potential(tile, i, x1, y1)
             cross = x0 * y1 - y0 * x1
-            turned = angle(cross, x0 * x1 + y0 * y1)
+            swept = angle(cross, x0 * x1 + y0 * y1)
             middle = half * (x0 * x0 + y0 * y0 + r1)
             q = middle * tile[8 * LANES + i]
             q *= q
@@ -131,12 +137,12 @@ def add_slices(tile, turns, ends, k0, k1, begin, phase):
                 inside = tile[9 * LANES + i]
                 fade *= half + half * inside / np.sqrt(inside * inside + middle + TINY)
             mean = half * (tile[12 * LANES + i] + spread)
-            change = turns * (turned - cross * mean) + potential - tile[11 * LANES + i]
+            change = turns * (swept - cross * mean) + potential - tile[11 * LANES + i]
             out[i] += fade * change
             tile[11 * LANES + i], tile[12 * LANES + i] = potential, spread
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def add_far_slices(tile, turns, k0, k1, begin, phase):
     """As `add_slices`, far from the core: the strain at the middle of each slice."""
     one, two, half, zero = np.float32(1.0), np.float32(2.0), np.float32(0.5), np.float32(0.0)
@@ -157,8 +163,8 @@ def add_far_slices(tile, turns, k0, k1, begin, phase):
             rise = two * (x * dx + y * dy)
             sine, cosine = tile[5 * LANES + i], tile[6 * LANES + i]
             shape = sine * (two * x * y) + cosine * (x * x - y * y)
-            turned = two * (sine * (x * dy + y * dx) + cosine * (x * dx - y * dy))
-            change = lack * (turns * (x * dy - y * dx) + tile[4 * LANES + i] * rise + turned)
+            shear = two * (sine * (x * dy + y * dx) + cosine * (x * dx - y * dy))
+            change = lack * (turns * (x * dy - y * dx) + tile[4 * LANES + i] * rise + shear)
             change -= rise * (
                 shape * lack * ((r + square) * inverse + spread)
                 + tile[7 * LANES + i] * square * spread * spread
@@ -169,19 +175,11 @@ def add_far_slices(tile, turns, k0, k1, begin, phase):
             out[i] += fade * fade * change
 
 
-@compiled(**FAST)
-def add_tangent_field(lines, view, dz, phase):
-    """Add to the phase of a band of rows what each dislocation does near its core.
-
-    `view` is (x, y, whether x is even, slopes of the rays, depth of focus), `dz` the height of the
-    slices of each ray, `phase` (rows, slices, columns) in turns.
-    """
+@compiled(**INNER)
+def add_tangent_field(lines, view, dz, low, high, work, phase):
+    """Add to the phase (rows, slices, columns; turns) what each line does near its core."""
     x, y, _, theta, focus = view
     nx, n_slices = len(x), phase.shape[1]
-    low, high = dz.min(), dz.max()
-    # Nodes of the first and last row of a block and between them, and a tile.
-    nodes = np.empty((3, LANES + 1, N_NODE), np.float32)
-    tile = np.empty(N_NODE * LANES, np.float32)
     first = last = 0
     for line in range(len(lines.turns)):
         first = last
@@ -198,8 +196,8 @@ def add_tangent_field(lines, view, dz, phase):
                 k_end = min(k + deep, n_slices)
                 z = k * low, k_end * high
                 begin, end = _span(balls, view, y[row], y[row_end - 1], z[0], z[1])
-                # Blocks stand still, whatever the balls, lest the same line written from another
-                # point be interpolated between other nodes.
+                # Blocks lie on a fixed grid: a loop that is listed from another point is then
+                # interpolated between the same nodes.
                 for column in range(begin // LANES * LANES, end, LANES):
                     stop = min(column + LANES, nx)
                     box = x[column], x[stop - 1], y[row], y[row_end - 1], z[0], z[1]
@@ -210,22 +208,11 @@ def add_tangent_field(lines, view, dz, phase):
                     for ra in range(row, row_end, few):
                         rb = min(ra + few, row_end) - 1
                         for k0 in range(k, k_end, shallow):
-                            block = column, ra, rb, k0, min(k0 + shallow, k_end)
-                            memory = _add_block(
-                                lines,
-                                line,
-                                view,
-                                block,
-                                np.float32(cell),
-                                memory,
-                                dz,
-                                nodes,
-                                tile,
-                                phase,
-                            )
+                            block = column, ra, rb, k0, min(k0 + shallow, k_end), np.float32(cell)
+                            memory = _add_block(lines, line, view, block, memory, dz, work, phase)
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _rows(y, cell):
     """How many rows lie within a cell."""
     rows = 1
@@ -234,13 +221,13 @@ def _rows(y, cell):
     return rows
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _slices(height, cell):
     """How many slices lie within a cell."""
     return max(1, int(cell / max(height, 1e-3)))
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _span(balls, view, y_low, y_high, z_low, z_high):
     """Indices of the columns of a band that the line's reach touches between two depths."""
     x, _, even, theta, focus = view
@@ -272,7 +259,7 @@ def _span(balls, view, y_low, y_high, z_low, z_high):
     return xa, xb
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _cell(balls, box, theta, focus, widest):
     """Length over which the line is straight for the rays of a box, `widest` by a power of two."""
     z, half_z = (box[4] + box[5]) / 2, (box[5] - box[4]) / 2
@@ -297,11 +284,12 @@ def _cell(balls, box, theta, focus, widest):
     return cell
 
 
-@compiled(**FAST)
-def _add_block(lines, line, view, block, cell, memory, dz, nodes, tile, phase):
+@compiled(**INNER)
+def _add_block(lines, line, view, block, memory, dz, work, phase):
     """Add one line's part to some slices of a tile, whose first and last rows hold its lattice."""
     x, y, even, _, _ = view
-    begin, ra, rb, k0, k1 = block
+    begin, ra, rb, k0, k1, cell = block
+    nodes, tile = work
     upper, lower, between = nodes[0], nodes[1 if rb > ra else 0], nodes[2]
     nx = len(x)
     step = (x[nx - 1] - x[0]) / max(nx - 1, 1)
@@ -316,14 +304,14 @@ def _add_block(lines, line, view, block, cell, memory, dz, nodes, tile, phase):
     n_nodes = (LANES >> shift) + 1
     for node in range(n_nodes):
         i = begin + (node << shift)
-        place = x[0] + step * i if even else x[min(i, nx - 1)]
+        point = x[0] + step * i if even else x[min(i, nx - 1)]
         i = min(i, nx - 1)
         memory = _set_node(
-            samples, closed, stride, memory, place, y[ra], view, dz[ra, i], k0, k1, upper[node]
+            samples, closed, stride, memory, point, y[ra], view, dz[ra, i], k0, k1, upper[node]
         )
         if rb > ra:
             _set_node(
-                samples, closed, stride, memory, place, y[rb], view, dz[rb, i], k0, k1, lower[node]
+                samples, closed, stride, memory, point, y[rb], view, dz[rb, i], k0, k1, lower[node]
             )
     nearest = _silence(upper, lower, n_nodes, cell, around, np.float32(0.5) * (k1 - k0))
     if nearest == np.inf:
@@ -343,12 +331,9 @@ def _add_block(lines, line, view, block, cell, memory, dz, nodes, tile, phase):
     return memory
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _silence(upper, lower, n_nodes, cell, around, half):
-    """Mark the cells that the line's own field does not reach, and those without one nearest place.
-
-    Returns the least distance from the line among the nodes; infinite where all are silent.
-    """
+    """Mark cells beyond the line's own field, and those without a single nearest point on it."""
     bound = np.float32(5 * cell + 2)
     nearest, silent = np.float32(np.inf), 0
     for node in range(n_nodes):
@@ -369,17 +354,18 @@ def _silence(upper, lower, n_nodes, cell, around, half):
             )
         silent += mark
         upper[node, 12] = lower[node, 12] = np.float32(1) if mark else np.float32(0)
+    # The least distance of a node from the line; infinite where all are silent.
     return np.float32(np.inf) if silent == n_nodes - 1 else np.sqrt(nearest)
 
 
-@compiled(inline="always", **FAST)
-def _way(apart, around):
-    """Length of line between two places, the shorter way round a loop."""
-    apart = abs(apart)
-    return min(apart, abs(around - apart))
+@compiled(inline="always", **INNER)
+def _way(distance, around):
+    """Length of line between two points, the shorter way round a loop."""
+    distance = abs(distance)
+    return min(distance, abs(around - distance))
 
 
-@compiled(inline="always", **FAST)
+@compiled(inline="always", **INNER)
 def _beyond(node, cell, half):
     """Whether a node lies beyond the reach of the line's own field."""
     xi, eta = node[0] + half * node[2], node[1] + half * node[3]
@@ -387,9 +373,9 @@ def _beyond(node, cell, half):
     return xi * xi + eta * eta > reach * reach
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _set_node(samples, closed, stride, memory, x, y, view, dz, k0, k1, node):
-    """Find the nearest tangent line of a place and write its coordinates and factors."""
+    """Find the nearest tangent line of a point and write its coordinates and factors."""
     theta, focus = view[3], view[4]
     z = 0.5 * (k0 + k1) * dz
     rx, ry = x + theta[0] * (z - focus), y + theta[1] * (z - focus)
@@ -404,9 +390,9 @@ def _set_node(samples, closed, stride, memory, x, y, view, dz, k0, k1, node):
         i, f = _followed(samples, closed, min(start, len(samples) - 2), rx, ry, z)
     j = i + 1
     e = 1 - f
-    dx = rx - e * samples[i, PLACE] - f * samples[j, PLACE]
-    dy = ry - e * samples[i, PLACE + 1] - f * samples[j, PLACE + 1]
-    dd = z - e * samples[i, PLACE + 2] - f * samples[j, PLACE + 2]
+    dx = rx - e * samples[i, POINT] - f * samples[j, POINT]
+    dy = ry - e * samples[i, POINT + 1] - f * samples[j, POINT + 1]
+    dd = z - e * samples[i, POINT + 2] - f * samples[j, POINT + 2]
     back = 0.5 * (k1 - k0)
     for axis in range(2):
         c = FIRST if axis == 0 else SECOND
@@ -421,16 +407,16 @@ def _set_node(samples, closed, stride, memory, x, y, view, dz, k0, k1, node):
     return i
 
 
-@compiled(inline="always", **FAST)
+@compiled(inline="always", **INNER)
 def _gap(samples, i, rx, ry, rz):
-    """Square of the distance of a place from a sample."""
-    px, py, pz = rx - samples[i, PLACE], ry - samples[i, PLACE + 1], rz - samples[i, PLACE + 2]
+    """Square of the distance of a point from a sample."""
+    px, py, pz = rx - samples[i, POINT], ry - samples[i, POINT + 1], rz - samples[i, POINT + 2]
     return px * px + py * py + pz * pz
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _followed(samples, closed, i, rx, ry, rz):
-    """Sample and fraction at which the plane normal to the line holds a place, from a sample on."""
+    """Sample and fraction at which the plane normal to the line holds a point, from a sample on."""
     last = len(samples) - 2
     here = _ahead(samples, i, rx, ry, rz)
     for _ in range(len(samples)):
@@ -456,11 +442,11 @@ def _followed(samples, closed, i, rx, ry, rz):
     return i, 0.0
 
 
-@compiled(inline="always", **FAST)
+@compiled(inline="always", **INNER)
 def _ahead(samples, i, rx, ry, rz):
-    """How far a place lies beyond the plane normal to the line at a sample."""
+    """How far a point lies beyond the plane normal to the line at a sample."""
     return (
-        (rx - samples[i, PLACE]) * samples[i, ALONG]
-        + (ry - samples[i, PLACE + 1]) * samples[i, ALONG + 1]
-        + (rz - samples[i, PLACE + 2]) * samples[i, ALONG + 2]
+        (rx - samples[i, POINT]) * samples[i, ALONG]
+        + (ry - samples[i, POINT + 1]) * samples[i, ALONG + 1]
+        + (rz - samples[i, POINT + 2]) * samples[i, ALONG + 2]
     )

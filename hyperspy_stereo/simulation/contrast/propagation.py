@@ -9,7 +9,13 @@ from __future__ import annotations
 import numpy as np
 
 from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.simulation.contrast.near_field import FAST, LANES, add_tangent_field
+from hyperspy_stereo.simulation.contrast.near_field import (
+    FAST,
+    INNER,
+    LANES,
+    N_NODE,
+    add_tangent_field,
+)
 
 WIDE = 64  # columns that go through the slices together: four vector registers
 # Ratios of neighbouring terms of the series of cos sqrt(x) and sin sqrt(x) / sqrt(x), last first.
@@ -29,7 +35,9 @@ def phases_of_rows(view, dz, n_slices, lines, field):
         planes = np.empty((field.counts[:, 2].max(), len(x)), np.float32)
         for row in range(len(y)):
             _add_smooth_field(field, view, y[row], dz[row], planes, phase[row])
-        add_tangent_field(lines, view, dz, phase)
+        # Nodes of the first and last row of a block and between them, and a tile.
+        work = np.empty((3, LANES + 1, N_NODE), np.float32), np.empty(N_NODE * LANES, np.float32)
+        add_tangent_field(lines, view, dz, dz.min(), dz.max(), work, phase)
     return phase
 
 
@@ -66,11 +74,14 @@ def _add_smooth_field(field, view, y, dz, planes, phase):
                 for i in range(nx):
                     row[i] += w * (tx * gx[i] + ty * gy[i] + gz[i])
             offset, out = np.float32(theta[0] * depth - origin[0]), planes[k]
-            for i in range(begin, end):
+            # Unsigned indices cannot wrap around, which lets these loops become vector code.
+            for i in range(np.uint32(begin), np.uint32(end)):
                 u = min(max((np.float32(x[i]) + offset) * per, np.float32(1.0)), limit)
                 a = np.uint32(u)
                 w0, w1, w2, w3 = _cubic(u - np.float32(a))
-                out[i] = w0 * row[a - 1] + w1 * row[a] + w2 * row[a + 1] + w3 * row[a + 2]
+                out[i] = (
+                    w0 * row[np.uint32(a - 1)] + w1 * row[a] + w2 * row[a + 1] + w3 * row[a + 2]
+                )
         _add_planes(planes[:nz], begin, end, np.float32(origin[2] / h), per, dz, phase)
 
 
@@ -80,18 +91,19 @@ def _add_planes(planes, first, last, base, per, dz, phase):
     low, high = dz.min(), dz.max()
     for k in range(len(phase)):
         middle, out = np.float32(k + 0.5) * per, phase[k]
-        begin = first
+        shallowest, deepest = int(middle * low - base), int(middle * high - base)
+        begin = first if deepest >= 1 and shallowest <= len(planes) - 3 else last
         while begin < last:
             a = int(middle * dz[begin] - base)
             end = last
-            if int(middle * low - base) != int(middle * high - base):
+            if shallowest != deepest:
                 end = begin + 1
                 while end < last and int(middle * dz[end] - base) == a:
                     end += 1
             if 1 <= a <= len(planes) - 3:
                 p0, p1, p2, p3 = planes[a - 1], planes[a], planes[a + 1], planes[a + 2]
                 plane = base + np.float32(a)
-                for i in range(begin, end):
+                for i in range(np.uint32(begin), np.uint32(end)):
                     w0, w1, w2, w3 = _cubic(middle * dz[i] - plane)
                     out[i] += dz[i] * (w0 * p0[i] + w1 * p1[i] + w2 * p2[i] + w3 * p3[i])
             begin = end
@@ -107,12 +119,11 @@ def _cubic(f):
 
 
 @compiled(nogil=True, **FAST)
-def send_rows(view, dz, deviation, phase, faults, boundaries, members, beam, bf, df):
-    """Send each of the incidences that share the rays of some rows through the foil.
-
-    `members` are their excitation errors (1/nm) and lengths of path, `beam` 1 / xi_g, 1 / xi_g' and
-    1 / xi_0', `deviation` what the bend adds to the excitation error.
-    """
+def send_rows(view, dz, deviation, phase, faults, boundaries, members, beam):
+    """Both beams (2, m, rows, nx) of the m incidences that share the rays of some rows."""
+    # members: their excitation errors (1/nm) and path lengths
+    # beam: 1 / xi_g, 1 / xi_g' and 1 / xi_0'
+    # deviation: what the bend adds to the excitation error
     x, y, _, theta, focus = view
     n_slices, nx, grains = phase.shape[1], len(x), boundaries[2]
     sine = np.empty(phase.shape[1:], np.float32)
@@ -120,6 +131,9 @@ def send_rows(view, dz, deviation, phase, faults, boundaries, members, beam, bf,
     half = np.empty((len(grains), 6, nx), np.float32)
     full = np.empty((len(grains), 6, nx), np.float32)
     state = np.empty((4, nx), np.float32)
+    # The waves (4 numbers) and the matrix of the slice (6) of each column of a tile.
+    work = np.zeros(10 * WIDE, np.float32)
+    images = np.empty((2, len(members[0]), len(y), nx), np.float32)
     for row in range(len(y)):
         cosine, height = phase[row], dz[row]
         found = crossings(faults[0], faults[1], x, y[row], theta, focus, height, n_slices)
@@ -131,7 +145,7 @@ def send_rows(view, dz, deviation, phase, faults, boundaries, members, beam, bf,
             for r in range(len(grains)):
                 error = deviation[row] + np.float32(s + grains[r])
                 _set_matrices(error, beam[0], beam[1], way, half[r], full[r])
-            _propagate(cosine, sine, regions, half, full, state)
+            _propagate(cosine, sine, regions, half, full, work, state)
             if len(found) > 0:
                 q = complex(beam[0], beam[1])
                 faulted_columns(
@@ -140,30 +154,27 @@ def send_rows(view, dz, deviation, phase, faults, boundaries, members, beam, bf,
             rate = np.float32(-2 * np.pi) * beam[2] * members[1][m] * np.float32(n_slices)
             for i in range(nx):
                 fade = np.exp(rate * height[i])
-                bf[m, row, i] = (state[0, i] ** 2 + state[1, i] ** 2) * fade
-                df[m, row, i] = (state[2, i] ** 2 + state[3, i] ** 2) * fade
+                images[0, m, row, i] = (state[0, i] ** 2 + state[1, i] ** 2) * fade
+                images[1, m, row, i] = (state[2, i] ** 2 + state[3, i] ** 2) * fade
+    return images
 
 
 @compiled(inline="always", **FAST)
-def _through(a, b, c, d, ar, ai, br, bi, qr, qi):
-    """(u, v) <- (a u + q v, q u + b v) in real and imaginary parts."""
-    return (
-        ar * a - ai * b + qr * c - qi * d,
-        ar * b + ai * a + qr * d + qi * c,
-        qr * a - qi * b + br * c - bi * d,
-        qr * b + qi * a + br * d + bi * c,
-    )
+def _through(work, i, c, d):
+    """(u, v) <- (a u + q v, q u + b v) for one column of a tile, with v = c + i d."""
+    a, b = work[i], work[WIDE + i]
+    ar, ai, br = work[4 * WIDE + i], work[5 * WIDE + i], work[6 * WIDE + i]
+    bi, qr, qi = work[7 * WIDE + i], work[8 * WIDE + i], work[9 * WIDE + i]
+    work[i] = ar * a - ai * b + qr * c - qi * d
+    work[WIDE + i] = ar * b + ai * a + qr * d + qi * c
+    work[2 * WIDE + i] = qr * a - qi * b + br * c - bi * d
+    work[3 * WIDE + i] = qr * b + qi * a + br * d + bi * c
 
 
-@compiled(**FAST)
-def _propagate(cosine, sine, regions, half, full, state):
-    """Send (1, 0) through all slices of a row, `WIDE` columns at a time.
-
-    Half slices lie outside and at boundaries, whole ones between phases of the same grain.
-    """
+@compiled(**INNER)
+def _propagate(cosine, sine, regions, half, full, work, state):
+    """Send (1, 0) through all slices of a row, `WIDE` columns at a time."""
     n_slices, nx, several = len(cosine), state.shape[1], len(regions) > 1
-    # The waves (4 numbers) and the matrix of the slice (6) of each column.
-    work = np.zeros(10 * WIDE, np.float32)
     for begin in range(0, nx, WIDE):
         n = min(WIDE, nx - begin)
         for i in range(n):
@@ -178,6 +189,7 @@ def _propagate(cosine, sine, regions, half, full, state):
             changed, crossed = crossed, False
             for i in range(begin, begin + n if several else begin):
                 crossed |= here[i] != after[i]
+            # Half slices lie outside and at boundaries, whole ones between phases of one grain.
             if changed or crossed or last:
                 for i in range(n):
                     grain, c = here[begin + i], begin + i
@@ -188,42 +200,23 @@ def _propagate(cosine, sine, regions, half, full, state):
             for i in range(n if crossed else 0):
                 grain, c = after[begin + i], begin + i
                 if here[c] != grain:
-                    work[i], work[WIDE + i], work[2 * WIDE + i], work[3 * WIDE + i] = _through(
-                        work[i],
-                        work[WIDE + i],
-                        work[2 * WIDE + i],
-                        work[3 * WIDE + i],
-                        half[grain, 0, c],
-                        half[grain, 1, c],
-                        half[grain, 2, c],
-                        half[grain, 3, c],
-                        half[grain, 4, c],
-                        half[grain, 5, c],
-                    )
+                    for q in range(6):
+                        work[(4 + q) * WIDE + i] = half[grain, q, c]
+                    _through(work, i, work[2 * WIDE + i], work[3 * WIDE + i])
         for q in range(4):
-            state[q, begin : begin + n] = work[q * WIDE : q * WIDE + n]
+            for i in range(n):
+                state[q, begin + i] = work[q * WIDE + i]
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _rotate_tile(work, cosine, sine):
-    """Turn the diffracted waves of a tile by a slice's phase and send both through the slice."""
+    """Shift the diffracted waves of a tile by a slice's phase and send both through the slice."""
     for i in range(WIDE):
         c, d = work[2 * WIDE + i], work[3 * WIDE + i]
-        work[i], work[WIDE + i], work[2 * WIDE + i], work[3 * WIDE + i] = _through(
-            work[i],
-            work[WIDE + i],
-            c * cosine[i] - d * sine[i],
-            c * sine[i] + d * cosine[i],
-            work[4 * WIDE + i],
-            work[5 * WIDE + i],
-            work[6 * WIDE + i],
-            work[7 * WIDE + i],
-            work[8 * WIDE + i],
-            work[9 * WIDE + i],
-        )
+        _through(work, i, c * cosine[i] - d * sine[i], c * sine[i] + d * cosine[i])
 
 
-@compiled(**FAST)
+@compiled(**INNER)
 def _set_matrices(s, q_real, q_imaginary, height, half, full):
     """Matrices (a, q; q, b) of half and of whole slices: a, b and q, real and imaginary."""
     square_r = q_real * q_real - q_imaginary * q_imaginary
@@ -334,9 +327,9 @@ def crossings(corners, turns, x, y, theta, focus, dz, n_slices):
             p, q = x[i] - u[t, 0], y - v[t, 0]
             f1, f2 = (dx2 * q - dy2 * p) / area, (p * dy1 - q * dx1) / area
             depth = z0 + f1 * (corners[t, 1, 2] - z0) + f2 * (corners[t, 2, 2] - z0)
-            place = depth / dz[i]
-            if 0 <= place < n_slices:
-                found[count, 0], found[count, 1] = i, place
+            at = depth / dz[i]
+            if 0 <= at < n_slices:
+                found[count, 0], found[count, 1] = i, at
                 found[count, 2] = turns[t] if area > 0 else -turns[t]
                 count += 1
     found = found[:count]
@@ -383,13 +376,13 @@ def faulted_columns(found, cosine, sine, regions, height, s, grains, q, state):
                 u, v = a * u + b * v, (b * u + c * v) * turn
                 u, v = a * u + b * v, b * u + c * v
                 continue
-            place, middle = 0.0, True
-            while place < 1.0:
+            at, middle = 0.0, True
+            while at < 1.0:
                 crossing = following < end and found[following, 1] < k + 1
                 stop = found[following, 1] - k if crossing else 1.0
                 if middle and stop > 0.5:
                     stop, crossing = 0.5, False
-                f, g, h = _matrix(error, q, (stop - place) * height[i])
+                f, g, h = _matrix(error, q, (stop - at) * height[i])
                 u, v = f * u + g * v, g * u + h * v
                 if crossing:
                     v *= np.exp(2j * np.pi * found[following, 2])
@@ -397,7 +390,7 @@ def faulted_columns(found, cosine, sine, regions, height, s, grains, q, state):
                 elif middle and stop == 0.5:
                     v *= turn
                     middle = False
-                place = stop
+                at = stop
         state[0, i], state[1, i], state[2, i], state[3, i] = u.real, u.imag, v.real, v.imag
         begin = end
 

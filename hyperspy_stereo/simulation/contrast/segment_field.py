@@ -5,32 +5,33 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import numpy as np
-from numba import prange
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.simulation.dislocation import Dislocation
 
-# Kinds of segments: which of their ends go on without end.
+# Kinds of segments: which of their ends extend to infinity.
 FINITE, FROM_INFINITY, TO_INFINITY, INFINITE = range(4)
 
 
 def segments_of(dislocations: Sequence[Dislocation]) -> np.ndarray:
-    """Straight segments, one a row: start, unit line sense, Burgers vector, length (nm) and kind.
-
-    The start of a segment that comes from infinity is a point on its axis, from which its length
-    counts to its end.
-    """
+    """Straight segments, one a row: start, unit line sense, Burgers vector, length (nm), kind."""
     rows = [np.zeros((0, 11))]
     for line in dislocations:
         steps = np.diff(line.points, axis=0)
         length = np.linalg.norm(steps, axis=1)[:, None]
         kind = np.full((len(steps), 1), FINITE)
         if line.extend and not line.closed:
-            kind[0] += FROM_INFINITY
+            kind[0] += FROM_INFINITY  # its start is then a point on its axis
             kind[-1] += TO_INFINITY
         burgers = np.broadcast_to(line.burgers, steps.shape)
         rows.append(np.hstack([line.points[:-1], steps / length, burgers, length, kind]))
     return np.concatenate(rows)
+
+
+@compiled(inline="always")
+def _dot(a, b):
+    """Scalar product of two vectors; ``@`` and ``np.cross`` take seconds to compile."""
+    return a[0] * b[0] + a[1] * b[1] + a[2] * b[2]
 
 
 @compiled(error_model="numpy", inline="always")
@@ -71,10 +72,10 @@ def phase_steps(path, segments, g, poisson_ratio):
     phases = np.zeros(len(path) - 1)
     c_grad = -1.0 / (4.0 * (1.0 - poisson_ratio))
     for s in range(len(segments)):
-        t, burgers = segments[s, 3:6], segments[s, 6:9]
+        t, b = segments[s, 3:6], segments[s, 6:9]
         length, kind = segments[s, 9], int(segments[s, 10])
-        m = np.cross(t, burgers)
-        gb, gt, c_log = g @ burgers, g @ t, (0.5 + c_grad) * (g @ m)
+        m = t[1] * b[2] - t[2] * b[1], t[2] * b[0] - t[0] * b[2], t[0] * b[1] - t[1] * b[0]
+        gb, gt, c_log = _dot(g, b), _dot(g, t), (0.5 + c_grad) * _dot(g, m)
         p0 = p1 = p2 = before = start0 = end0 = 0.0
         for k in range(len(path)):
             dx = path[k, 0] - segments[s, 0]
@@ -85,8 +86,7 @@ def phase_steps(path, segments, g, poisson_ratio):
             # Not below 1e-3 nm: rays through a core, where elasticity says nothing, stay finite.
             rho2 = max(r0 * r0 + r1 * r1 + r2 * r2, 1e-6)
             ratio, inverse, slope, start1, end1 = single_valued(rho2, along, length, kind)
-            m_rho = m[0] * r0 + m[1] * r1 + m[2] * r2
-            g_rho = g[0] * r0 + g[1] * r1 + g[2] * r2
+            m_rho, g_rho = _dot(m, (r0, r1, r2)), _dot(g, (r0, r1, r2))
             value = c_log * np.log(ratio) + c_grad * m_rho * (gt * inverse - g_rho * slope)
             if k > 0:
                 # Half the solid angle that the segment sweeps while the point makes the step.
@@ -105,15 +105,12 @@ def phase_steps(path, segments, g, poisson_ratio):
     return phases
 
 
-@compiled(error_model="numpy", parallel=True)
-def exact_images(entries, step, n_slices, half, full, segments, g, poisson_ratio):
-    """Both beams behind parallel rays that enter at x, y (n, 2) and go on by a step in each slice.
-
-    `half` and `full` are the matrices of half and whole slices, see `two_beam.slice_matrix`.
-    """
+@compiled(error_model="numpy", nogil=True)
+def exact_images(step, n_slices, half, full, segments, g, poisson_ratio, entries):
+    """Both beams behind parallel rays that enter at x, y (n, 2) and advance a step per slice."""
     images = np.empty((2, len(entries)))
-    for i in prange(len(entries)):
-        path = np.empty((n_slices + 1, 3))
+    path = np.empty((n_slices + 1, 3))
+    for i in range(len(entries)):
         for k in range(n_slices + 1):
             path[k, 0] = entries[i, 0] + k * step[0]
             path[k, 1] = entries[i, 1] + k * step[1]
@@ -121,11 +118,11 @@ def exact_images(entries, step, n_slices, half, full, segments, g, poisson_ratio
         phases = phase_steps(path, segments, g, poisson_ratio)
         through, diffracted = half[0], half[1]
         for k in range(n_slices):
-            turned = diffracted * complex(np.cos(phases[k]), np.sin(phases[k]))
+            shifted = diffracted * complex(np.cos(phases[k]), np.sin(phases[k]))
             # Two half slices meet between phases: they are one full slice.
             matrix = full if k + 1 < n_slices else half
-            diffracted = matrix[1] * through + matrix[2] * turned
-            through = matrix[0] * through + matrix[1] * turned
+            diffracted = matrix[1] * through + matrix[2] * shifted
+            through = matrix[0] * through + matrix[1] * shifted
         images[0, i] = through.real**2 + through.imag**2
         images[1, i] = diffracted.real**2 + diffracted.imag**2
     return images

@@ -9,15 +9,16 @@ power of the distance and which `near_field` takes from the nearest tangent line
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple
 
-import numba
 import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.simulation.contrast.polyline import FAR, SQUARE, SampledLines, sample_lines
-from hyperspy_stereo.simulation.dislocation import Dislocation, kept_points
+from hyperspy_stereo.simulation.dislocation import Dislocation, simplified
+from hyperspy_stereo.threads import in_threads
 
 
 class SmoothField(NamedTuple):
@@ -39,7 +40,7 @@ class _Piece(NamedTuple):
     """A piece of a tight curve and the grid around it."""
 
     line: int
-    places: np.ndarray  # of its samples, nm
+    points: np.ndarray  # of its samples, nm
     width: np.ndarray  # of the core of each segment between them, nm
     outer: float  # widths in nm of the cores between which the field differs
     inner: float
@@ -56,18 +57,15 @@ def smooth_field(
     spread: float,
     height: float,
 ) -> tuple[SampledLines, SmoothField]:
-    """Sampled lines and the smooth part of their strain over a box.
-
-    `spread` is the width of the smooth part's core in nm; around tight curves cores are as narrow
-    as slices of a height (nm) and memory allow.
-    """
+    """Sampled lines, and over a box the strain of their cores widened to `spread` nm."""
     g32, nu = g.astype(np.float32), np.float32(poisson_ratio)
-    # The smooth part is taken at the middle of each slice, which sees no narrower core.
+    # Around tight curves cores are as narrow as memory and the height of the slices allow: the
+    # smooth part is taken at the middle of each slice, which resolves no narrower core.
     narrowest = min(0.6 * height, spread)
     while True:
         sampled = sample_lines(lines, g, poisson_ratio, spread, box, narrowest)
         pieces = _tight_pieces(sampled, box, spread)
-        # 72 MB, which take some half a second.
+        # 72 MB, which take about half a second.
         if sum(int(piece.counts.prod()) for piece in pieces) <= 6e6:
             break
         narrowest = min(1.5 * narrowest, spread)
@@ -83,23 +81,23 @@ def smooth_field(
     if lines:
         table = np.concatenate([_whole_line(line, g, spread) for line in lines]).astype(np.float32)
         table[:, :3] -= origin.astype(np.float32)
-        _sum_segments(table, g32, nu, spread / 2, grids[0])
+        in_threads(partial(_sum_segments, table, g32, nu, spread / 2, grids[0]), range(counts[2]))
     for piece, gradient in zip(pieces, grids[1:], strict=True):
         # The field of the narrow core less that of the wide one.
         narrow = np.clip(piece.width, piece.inner, piece.outer) ** 2
-        rows = _segments(piece.places, lines[piece.line].burgers, g, narrow)
+        rows = _segments(piece.points, lines[piece.line].burgers, g, narrow)
         rows[:, :3] -= piece.origin
         wide = rows.copy()
         wide[:, 14] = piece.outer**2
         wide[:, [8, 10, 11, 12, 13]] *= -1
         table, spacing = np.concatenate([rows, wide]).astype(np.float32), piece.inner / 2
-        _sum_segments(table, g32, nu, spacing, gradient)
         nx, ny, nz = piece.counts
+        in_threads(partial(_sum_segments, table, g32, nu, spacing, gradient), range(nz))
         for axis, shape in enumerate([(1, 1, 1, nx), (1, ny, 1, 1), (nz, 1, 1, 1)]):
-            places = piece.origin[axis] + spacing * np.arange(piece.counts[axis])
+            points = piece.origin[axis] + spacing * np.arange(piece.counts[axis])
             low, high = piece.bounds[:, axis]
-            # Nothing in the outermost two nodes, at which places beyond the grid are taken.
-            inside = np.minimum(places - low, high - places) - 2 * spacing
+            # Nothing in the outermost two nodes, at which points beyond the grid are taken.
+            inside = np.minimum(points - low, high - points) - 2 * spacing
             fade = np.clip(inside / (1.4 * piece.outer), 0, 1)
             gradient *= (fade**2 * (3 - 2 * fade)).astype(np.float32).reshape(shape)
     origins = np.array([origin, *(piece.origin for piece in pieces)])
@@ -112,16 +110,16 @@ def _tight_pieces(sampled: SampledLines, box: np.ndarray, spread: float) -> list
     pieces = []
     for line in range(len(sampled.turns)):
         rows = sampled.samples[sampled.start[line] : sampled.start[line + 1]]
-        places = rows[:, :3]
+        points = rows[:, :3]
         width = np.sqrt((rows[1:, SQUARE] + rows[:-1, SQUARE]) / 2)
-        whole = np.linalg.norm(np.diff(places, axis=0), axis=1) < FAR / 2
+        whole = np.linalg.norm(np.diff(points, axis=0), axis=1) < FAR / 2
         outer = spread
         while (width < 0.99 * outer).any():
             least = float(width.min())
             inner = least if least > 0.4 * outer else max(outer / 2, least)
             margin, spacing = 3.5 * outer, inner / 2
-            for first, last in _runs(places, whole & (width < 0.99 * outer), 12 * outer):
-                part = places[first : last + 1]
+            for first, last in _runs(points, whole & (width < 0.99 * outer), 12 * outer):
+                part = points[first : last + 1]
                 bounds = np.array([part.min(0) - margin, part.max(0) + margin])
                 low = np.maximum(bounds[0], box[0] - 3 * spacing)
                 high = np.minimum(bounds[1], box[1] + 3 * spacing)
@@ -135,13 +133,13 @@ def _tight_pieces(sampled: SampledLines, box: np.ndarray, spread: float) -> list
     return pieces
 
 
-def _runs(places: np.ndarray, wanted: np.ndarray, longest: float) -> list[tuple[int, int]]:
+def _runs(points: np.ndarray, wanted: np.ndarray, longest: float) -> list[tuple[int, int]]:
     """First and last sample of runs of wanted segments that fit in a cube."""
     runs, first = [], None
     for i in range(len(wanted) + 1):
         more = i < len(wanted) and wanted[i]
         if first is not None and (
-            not more or np.ptp(places[first : i + 2], axis=0).max() > longest
+            not more or np.ptp(points[first : i + 2], axis=0).max() > longest
         ):
             runs.append((first, i))
             first = None
@@ -151,12 +149,12 @@ def _runs(places: np.ndarray, wanted: np.ndarray, longest: float) -> list[tuple[
 
 
 def _whole_line(line: Dislocation, g: np.ndarray, spread: float) -> np.ndarray:
-    """Segments of a dislocation from end to end, or on without end."""
+    """Segments of a dislocation from end to end, or extended to infinity."""
     points = line.points
     if line.closed:  # from the same corner, wherever the loop is written from
         first = int(np.lexsort(points[:-1].T)[0])
         points = np.concatenate([points[first:-1], points[: first + 1]])
-    rows = _segments(points[kept_points(points, 0.5)], line.burgers, g, spread**2)
+    rows = _segments(simplified(points, 0.5), line.burgers, g, spread**2)
     if line.extend and not line.closed:
         rows[0, 6], rows[-1, 7] = -1e7, 1e7
     return rows
@@ -165,7 +163,7 @@ def _whole_line(line: Dislocation, g: np.ndarray, spread: float) -> np.ndarray:
 def _segments(
     points: np.ndarray, burgers: np.ndarray, g: np.ndarray, square: ArrayLike
 ) -> np.ndarray:
-    """Rows: start, tangent, where A and B lie, g.b, g.t, m = t x b, g.m, square of the width."""
+    """Rows: start, tangent t, both ends along t, g.b, g.t, m = t x b, g.m, square of the width."""
     steps = np.diff(points, axis=0)
     lengths = np.linalg.norm(steps, axis=1)
     along = steps / lengths[:, None]
@@ -174,11 +172,10 @@ def _segments(
     return np.column_stack([points[:-1], along, begin, lengths, gb, along @ g, m, m @ g, square])
 
 
-@compiled(fastmath=True, error_model="numpy", parallel=True)
-def _sum_segments(table, g, poisson_ratio, spacing, gradient):
-    nz, ny = gradient.shape[:2]
-    for row in numba.prange(nz * ny):
-        k, j = row // ny, row % ny
+@compiled(fastmath=True, error_model="numpy", nogil=True)
+def _sum_segments(table, g, poisson_ratio, spacing, gradient, k):
+    """Add all segments to plane k of a grid."""
+    for j in range(gradient.shape[1]):
         out = gradient[k, j]
         for s in range(len(table)):
             _add_segment(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import numpy as np
-from scipy.spatial import cKDTree
+from scipy.spatial.distance import cdist
 
 
 def smooth_curve(
@@ -44,14 +44,6 @@ def _foil_depths(rng: np.random.Generator, thickness: float) -> tuple[float, flo
     return ends if rng.random() < 0.5 else ends[::-1]
 
 
-def _segment(rng, shape, angle, length):
-    """End points of a straight segment whose middle lies in the frame."""
-    height, width = shape
-    middle = rng.uniform(0.05, 0.95, 2) * (width, height)
-    half = 0.5 * length * np.array([np.cos(angle), np.sin(angle)])
-    return middle - half, middle + half
-
-
 def _lines(rng, shape, thickness):
     angle = rng.uniform(0, np.pi)
     return _line(rng, shape, thickness, angle, rng.uniform(0.25, 1.1) * max(shape), 0.04)
@@ -63,15 +55,27 @@ def _row_parallel(rng, shape, thickness):
 
 
 def _line(rng, shape, thickness, angle, length, waves):
-    start, end = _segment(rng, shape, angle, length)
-    return [smooth_curve(start, end, _foil_depths(rng, thickness), _bend(rng, waves * length))]
+    """One curve whose middle lies in the frame."""
+    middle = rng.uniform(0.05, 0.95, 2) * shape[::-1]
+    return [_curve(rng, middle, _half(angle, length), thickness, waves * length)]
+
+
+def _half(angle: float, length: float) -> np.ndarray:
+    """Vector from the middle of a chord to its end."""
+    return 0.5 * length * np.array([np.cos(angle), np.sin(angle)])
+
+
+def _curve(rng, middle, half, thickness, bend):
+    depths = _foil_depths(rng, thickness)
+    return smooth_curve(middle - half, middle + half, depths, _bend(rng, bend))
 
 
 def _pile_up(rng, shape, thickness):
     """Parallel lines of one slip plane, closer towards the head, each from surface to surface."""
     angle = rng.uniform(0.15, 0.85) * np.pi
     length = rng.uniform(0.15, 0.45) * max(shape)
-    start, end = _segment(rng, shape, angle, length)
+    middle, half = rng.uniform(0.05, 0.95, 2) * shape[::-1], _half(angle, length)
+    start, end = middle - half, middle + half
     across = np.array([np.sin(angle), -np.cos(angle)])
     bend, depths = _bend(rng, 0.03 * length), _foil_depths(rng, thickness)
     tilt = rng.normal(0, 0.1)
@@ -94,11 +98,9 @@ def _crossing(rng, shape, thickness):
     curves = []
     for turn in (0.0, rng.uniform(0.35, np.pi - 0.35)):
         length = rng.uniform(0.25, 0.6) * max(shape)
-        half = 0.5 * length * np.array([np.cos(angle + turn), np.sin(angle + turn)])
+        half = _half(angle + turn, length)
         shift = rng.uniform(-0.3, 0.3) * half
-        ends = middle + shift - half, middle + shift + half
-        depths = _foil_depths(rng, thickness)
-        curves.append(smooth_curve(*ends, depths, _bend(rng, 0.02 * length)))
+        curves.append(_curve(rng, middle + shift, half, thickness, 0.02 * length))
     return curves
 
 
@@ -123,9 +125,7 @@ def _tangle(rng, shape, thickness):
     for _ in range(rng.integers(4, 8)):
         angle, length = rng.uniform(0, np.pi), rng.uniform(50, 140)
         centre = middle + rng.normal(0, 28, 2)
-        half = 0.5 * length * np.array([np.cos(angle), np.sin(angle)])
-        depths = _foil_depths(rng, thickness)
-        curves.append(smooth_curve(centre - half, centre + half, depths, _bend(rng, 0.12 * length)))
+        curves.append(_curve(rng, centre, _half(angle, length), thickness, 0.12 * length))
     return curves
 
 
@@ -156,7 +156,6 @@ def dislocation_lines(
     direction: float = 90.0,
     spread: float = 50.0,
     spacing: float = 2.0,
-    clearance: float = 16.0,
 ) -> list[np.ndarray]:
     """Draw curved lines that run from the entrance to the exit face of a foil."""
     if n_lines < 0 or thickness <= 0 or min(extent) <= 0:
@@ -165,15 +164,14 @@ def dislocation_lines(
             f"n_lines={n_lines}, thickness={thickness}, extent={extent}."
         )
     lines: list[np.ndarray] = []
-    placed: list[cKDTree] = []
 
     def crowding(candidate: np.ndarray) -> float:
         """Share of a line outside the field or next to an earlier line."""
         xy = candidate[:, :2]
         cost = 0.5 * float(np.any((xy < 0) | (xy > np.array(extent)), axis=1).mean())
-        for line in placed:
-            gap, _ = line.query(xy, distance_upper_bound=clearance)  # infinite beyond it
-            cost += float(np.isfinite(gap).mean())
+        for line in lines:
+            near = cdist(line[::2, :2], xy, "sqeuclidean").min(axis=0) < 16.0**2
+            cost += np.count_nonzero(near) / len(xy)
         return cost
 
     for _ in range(n_lines):
@@ -181,7 +179,6 @@ def dislocation_lines(
             _threading_line(extent, thickness, rng, direction, spread, spacing) for _ in range(40)
         ]
         lines.append(min(candidates, key=crowding))
-        placed.append(cKDTree(lines[-1][::2, :2]))
     return lines
 
 
@@ -200,13 +197,11 @@ def _threading_line(extent, thickness, rng, direction, spread, spacing) -> np.nd
 
     s = np.linspace(-0.5, 0.5, 2001)
     sideways = length * (bow * (1 - 4 * s**2) + wave * np.sin(2 * np.pi * s))
-    xy = centre + np.outer(s * length, along) + np.outer(sideways, across)
+    x, y = centre[:, None] + np.outer(along, s * length) + np.outer(across, sideways)
     # 2 pi * 0.1 < 1 keeps the depth monotonic: the line never turns back inside the foil
     z = thickness * (s + sag * np.sin(2 * np.pi * s))
-    dense = np.column_stack([xy, z])
-    arc = np.concatenate([[0.0], np.cumsum(np.linalg.norm(np.diff(dense, axis=0), axis=1))])
+    dense = np.array([x, y, z])
+    arc = np.concatenate([[0.0], np.cumsum(np.linalg.norm(np.diff(dense), axis=0))])
     n = max(int(np.ceil(arc[-1] / spacing)) + 1, 8)
     even = np.linspace(0.0, arc[-1], n)
-    line = np.column_stack([np.interp(even, arc, dense[:, k]) for k in range(3)])
-    line[0], line[-1] = dense[0], dense[-1]
-    return line
+    return np.column_stack([np.interp(even, arc, values) for values in dense])

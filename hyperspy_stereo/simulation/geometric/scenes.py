@@ -72,7 +72,7 @@ def stereo_scene(
     Parameters
     ----------
     seed : int
-        Seed; the same arguments give the same scene.
+        The same arguments give the same scene.
     angle : float
         Stereo angle in degrees.
     noise : int
@@ -86,10 +86,6 @@ def stereo_scene(
         reach a disparity of +-40 px at 512 px.
     shift : float
         Constant added to every disparity in px, as from an imperfect alignment.
-
-    Returns
-    -------
-    StereoScene
 
     Raises
     ------
@@ -110,7 +106,7 @@ def stereo_scene(
     curves = _fill_frame(rng, kind, shape, thickness)
     scale = 2 * np.tan(np.radians(angle) / 2)
     discord = rng.uniform(0.0, 0.25)
-    looks = [_line_look(rng, curve, discord) for curve in curves]
+    styles = [_line_style(rng, curve, discord) for curve in curves]
     fringes = _fringe_bands(rng, shape, thickness * scale)
     fields = rng.normal(size=(2, 9, 9))
     shared = rng.normal(size=(9, 9))
@@ -123,10 +119,10 @@ def stereo_scene(
             placed.append(np.column_stack([curve[:, 0] + side * d, curve[:, 1], d]))
         field = 0.7 * shared + 0.5 * fields[view]
         zoom = (shape[0] / 9, shape[1] / 9)
-        ground = ndimage.zoom(field, zoom, order=3, mode="nearest", grid_mode=True)
-        clean = np.exp(0.08 * ground) * _render_fringes(fringes, side, shift, shape)
+        background = ndimage.zoom(field, zoom, order=3, mode="nearest", grid_mode=True)
+        clean = np.exp(0.08 * background) * _render_fringes(fringes, side, shift, shape)
         lines = np.ones(shape[0] * shape[1])
-        for curve, (sigma, profiles) in zip(placed, looks, strict=True):
+        for curve, (sigma, profiles) in zip(placed, styles, strict=True):
             flat, nearest, distance = _pixels_near(curve, shape, 3.2 * sigma)
             lines[flat] *= 1 - profiles[view][nearest] * np.exp(-0.5 * (distance / sigma) ** 2)
         image = _acquire(rng, clean * lines.reshape(shape), *NOISE_LEVELS[noise])
@@ -141,16 +137,14 @@ def benchmark_scene(index: int) -> StereoScene:
     return stereo_scene(seed, angle, noise, kind)
 
 
-def erase_pieces(
-    mask: np.ndarray, share: float, seed: int, radius: tuple[float, float] = (6.0, 16.0)
-) -> np.ndarray:
-    """Erase random round pieces until ``share`` of the mask is gone."""
+def erase_pieces(mask: np.ndarray, share: float, seed: int) -> np.ndarray:
+    """Erase random discs of 6 to 16 px radius until ``share`` of the mask is gone."""
     rng = np.random.default_rng(seed)
     left = mask.copy()
     total = int(mask.sum())
     rows, columns = np.nonzero(mask)
     while total and left.sum() > (1 - share) * total:
-        i, size = rng.integers(rows.size), rng.uniform(*radius)
+        i, size = rng.integers(rows.size), rng.uniform(6.0, 16.0)
         near = (rows - rows[i]) ** 2 + (columns - columns[i]) ** 2 < size**2
         left[rows[near], columns[near]] = False
     return left
@@ -171,7 +165,7 @@ def _fill_frame(rng, kind, shape, thickness):
     return curves
 
 
-def _line_look(rng, curve, discord):
+def _line_style(rng, curve, discord):
     """Width, contrast, and oscillation with depth; the phase drifts a little between views."""
     n = len(curve)
     contrast = rng.uniform(0.15, 0.5)
@@ -185,22 +179,26 @@ def _line_look(rng, curve, discord):
     gains = np.exp(rng.normal(0, 0.1 + 0.5 * discord, 2))
     along = np.arange(n)
     own = [1 + discord * np.sin(along / rng.uniform(12, 40) + rng.uniform(0, 6.3)) for _ in gains]
-    seen = [np.clip(p * fade * g * o, 0, 0.9) for p, g, o in zip(profiles, gains, own, strict=True)]
-    return rng.uniform(1.2, 2.2), seen
+    shown = [
+        np.clip(p * fade * g * o, 0, 0.9) for p, g, o in zip(profiles, gains, own, strict=True)
+    ]
+    return rng.uniform(1.2, 2.2), shown
 
 
 def _pixels_near(points, shape, radius):
     """Flat indices of pixels within ``radius`` of a polyline, nearest sample and distance."""
     height, width = shape
     reach = int(np.ceil(radius)) + 1
-    offsets = np.mgrid[-reach : reach + 1, -reach : reach + 1].reshape(2, -1)
-    base = np.unique(np.round(points[:, 1::-1]).astype(int), axis=0)
-    rows = (base[:, 0, None] + offsets[0]).ravel()
-    columns = (base[:, 1, None] + offsets[1]).ravel()
-    inside = (rows >= 0) & (rows < height) & (columns >= 0) & (columns < width)
-    flat = np.unique(rows[inside] * width + columns[inside])
-    if flat.size == 0:
-        return flat, flat, np.zeros(0)
+    # Candidates: all pixels of the frame in a square around any point.
+    x, y = np.round(points[:, :2]).astype(int).T
+    steps = np.arange(-reach, reach + 1)
+    rows, columns = (
+        np.clip(y[:, None] + steps, 0, height - 1),
+        np.clip(x[:, None] + steps, 0, width - 1),
+    )
+    near = np.zeros(shape, bool)
+    near[rows[:, :, None], columns[:, None, :]] = True
+    flat = np.flatnonzero(near)
     grid = np.column_stack([flat % width, flat // width])
     distance, nearest = cKDTree(points[:, :2]).query(grid, distance_upper_bound=radius)
     keep = np.isfinite(distance)
@@ -212,7 +210,7 @@ def _truth(placed, shape):
     size = shape[0] * shape[1]
     best, depth = np.full(size, np.inf), np.full(size, np.nan)
     low, high = np.full(size, np.inf), np.full(size, -np.inf)
-    # Curves go in pieces, so that one that runs over itself is seen as an overlap too.
+    # Curves go in pieces, so that one that runs over itself counts as an overlap too.
     for curve in placed:
         for piece in np.array_split(curve, max(len(curve) // 80, 1)):
             flat, nearest, distance = _pixels_near(piece, shape, 2.5)

@@ -8,7 +8,9 @@ import numpy as np
 from numpy.typing import ArrayLike
 from scipy.special import erfc
 
-from hyperspy_stereo.simulation.checks import finite, is_whole, require
+from hyperspy_stereo.simulation.checks import bounded, finite, is_whole, require
+from hyperspy_stereo.simulation.imaging.microscope import Microscope
+from hyperspy_stereo.simulation.specimen import Specimen
 
 
 @dataclass(frozen=True, eq=False)
@@ -27,44 +29,33 @@ class Samples:
 
 
 def disc_samples(
-    centre: ArrayLike,
-    radius: float,
-    g: ArrayLike,
-    thickness: float,
-    pixel_size: float = 1.0,
-    shape: str = "disc",
-    aspect: float = 2.0,
-    max_samples: int = 96,
+    radius: float, specimen: Specimen, pixel_size: float, shape: str, max_samples: int
 ) -> Samples:
-    """Weighted incidences of a round or slit-shaped detector."""
+    """Weighted incidences of a round or slit-shaped detector on the axis."""
     if shape not in ("disc", "slit"):
         raise ValueError(
             f'detector_shape must be "disc" or "slit", not {shape!r}; segments of a ring come '
             "from segment_views."
         )
-    if not (np.isfinite(radius) and radius >= 0 and aspect >= 1):
-        raise ValueError(
-            f"a detector needs a radius of at least 0 mrad and an aspect of at least 1; got "
-            f"{radius!r} and {aspect!r}."
-        )
+    bounded(radius, "detector_radius", "mrad, a semi-angle", 0.0)
     if not is_whole(max_samples, 3):
         raise ValueError(
             f"max_samples={max_samples!r}: give a whole number of incidences, 3 or more; 96 "
             "resolves the fringes of most detectors."
         )
     if radius == 0:
-        return Samples(np.asarray(centre, float).reshape(1, 2), np.ones(1))
-    stretch = np.sqrt(aspect) if shape == "slit" else 1.0
+        return Samples(np.zeros((1, 2)), np.ones(1))
+    stretch = np.sqrt(2.0) if shape == "slit" else 1.0  # twice as long as wide
     across, along = radius / stretch, radius * stretch
-    vector = np.asarray(g, float)[:2]
+    vector, thickness = specimen.beam.g[:2], specimen.thickness
     size = float(np.linalg.norm(vector))
     unit = vector / size if size > 0 else np.array([0.0, 1.0])
     # One rocking fringe is 1 / thickness wide in s; a Gauss rule needs just over two nodes in each.
     fringes = 2e-3 * across * size * thickness
     shift = 2e-3 * along * thickness / 2
-    # Every node has its own place across the line, where fringes are, and its own place along it,
-    # where only parallax changes: n nodes then resolve n fringes, while a product of two rules
-    # spends its nodes on repeating the same few places across.
+    # Every node has its own position across the line, where fringes are, and its own position along
+    # it, where only parallax changes: n nodes then resolve n fringes, while a product of two rules
+    # spends its nodes on repeating the same few positions across.
     across_needed = np.ceil(2.4 * fringes) + 3
     along_needed = 4 * (np.ceil(shift / pixel_size) + 1) if shift > 0.1 * pixel_size else 1
     n = int(np.clip(max(across_needed, along_needed), 3, max_samples))
@@ -73,33 +64,24 @@ def disc_samples(
     weights = chord**2
     offset = (p * across)[:, None] * unit
     offset = offset + (_spread(p, chord) * along)[:, None] * np.array([-unit[1], unit[0]])
-    return Samples(np.asarray(centre, float) + offset, weights / weights.sum())
+    return Samples(offset, weights / weights.sum())
 
 
 def _spread(p: np.ndarray, chord: np.ndarray) -> np.ndarray:
-    """Places along a disc of radius 1 for nodes at p, antisymmetric like them."""
+    """Positions along a disc of radius 1 for nodes at p, antisymmetric like them."""
     n = len(p)
     if n < 12:  # so few lie on one line, across the fringes
         return np.zeros(n)
     golden = 0.5 * (np.sqrt(5.0) - 1)
     half = 2 * ((np.arange(1, n // 2 + 1) * golden) % 1.0) - 1
-    place = chord * np.concatenate([half, np.zeros(n % 2), -half[::-1]])
+    xy = chord * np.concatenate([half, np.zeros(n % 2), -half[::-1]])
     weights = chord**2 / np.sum(chord**2)
-    place -= p * (weights @ (place * p)) / (weights @ p**2)
-    return place * np.sqrt(0.25 / (weights @ place**2))
-
-
-def deviation_samples(
-    radius: float, g: ArrayLike, thickness: float, max_samples: int = 96
-) -> tuple[np.ndarray, np.ndarray]:
-    """Weighted deviations of the excitation error within a round detector or cone of incidences."""
-    # Infinite pixels: no parallax within the detector, so one node along the Kikuchi line will do.
-    samples = disc_samples((0, 0), radius, g, thickness, np.inf, max_samples=max_samples)
-    return -1e-3 * samples.incidence @ np.asarray(g, float)[:2], samples.weights
+    xy -= p * (weights @ (xy * p)) / (weights @ p**2)
+    return xy * np.sqrt(0.25 / (weights @ xy**2))
 
 
 def segment_samples(
-    inner: float, outer: float, azimuth: float, width: float, n_samples: int = 64
+    inner: float, outer: float, azimuth: float, width: float, n_samples: int
 ) -> Samples:
     """Weighted incidences of a segment of an annular detector."""
     if not (0 <= inner < outer and np.isfinite(outer)):
@@ -124,20 +106,17 @@ def segment_samples(
 
 @dataclass(frozen=True, eq=False)
 class PatternSampling:
-    """Incidences inside the probe's cone, and the detector pixels that their electrons reach.
-
-    Pixels that any electron reaches are numbered; -1 stands for the others.
-    """
+    """Incidences inside the probe's cone, and the detector pixels that their electrons reach."""
 
     # (n, 2): rad, scan frame.
     incidence: np.ndarray
-    # (n,)s: Where the undiffracted electrons go, and how many.
+    # (n,) each: Where the undiffracted electrons go, and how many.
     bf_slot: np.ndarray
     bf_weight: np.ndarray
-    # (n, 4)s: Where the diffracted electrons go: four pixels, bilinear.
+    # (n, 4) each: Where the diffracted electrons go: four pixels, bilinear.
     df_slots: np.ndarray
     df_weights: np.ndarray
-    # (H, W) int32: Number of each detector pixel.
+    # (H, W) int32: Number of each detector pixel that electrons reach; -1 for the others.
     slots: np.ndarray
     # (n_slots, 2) and (n_slots,): Incidence of each pixel in use, rad, scan frame, and its
     # brightness in vacuum, 0 to 1.
@@ -147,26 +126,21 @@ class PatternSampling:
 
 def sample_patterns(
     shape: tuple[int, int],
-    centre: np.ndarray,
-    radius: float,
-    edge_width: float,
-    convergence_angle: float,
+    disc: tuple[np.ndarray, float, float],
+    microscope: Microscope,
     to_scan: np.ndarray,
     g: np.ndarray,
-    wavelength: float,
     supersampling: int,
 ) -> PatternSampling:
-    """Choose incidences for a pattern: each pixel of the disc, several places along g.
-
-    g is that of the detector's axes, 1/nm; lengths are px, the convergence angle mrad.
-    """
+    """Choose incidences for a pattern: several along g (detector axes) in each lit pixel."""
+    centre, radius, edge_width = disc
     size = float(np.linalg.norm(g))
     along = g / size if size > 0 else np.array([1.0, 0.0])
-    per_px = convergence_angle / radius * 1e-3
+    per_px = microscope.convergence_angle / radius * 1e-3
 
-    def light(place: np.ndarray) -> np.ndarray:
-        """Brightness of the probe's cone at places on the detector."""
-        distance = np.linalg.norm(place - centre, axis=1)
+    def light(xy: np.ndarray) -> np.ndarray:
+        """Brightness of the probe's cone at positions on the detector."""
+        distance = np.linalg.norm(xy - centre, axis=1)
         return 0.5 * erfc((distance - radius) / (np.sqrt(2) * edge_width))
 
     row, column = np.indices(shape).reshape(2, -1)
@@ -175,14 +149,14 @@ def sample_patterns(
     reach = radius + 3.0 * edge_width + 0.5
     flat = np.flatnonzero(np.linalg.norm(pixels - centre, axis=1) <= reach)
     steps = (np.arange(supersampling) + 0.5) / supersampling - 0.5
-    place = (pixels[flat][:, None] + steps[None, :, None] * along).reshape(-1, 2)
+    xy = (pixels[flat][:, None] + steps[None, :, None] * along).reshape(-1, 2)
     owner = np.repeat(flat, supersampling)
-    share = light(place) / supersampling
+    share = light(xy) / supersampling
     lit = share > 1e-4 / supersampling
-    place, owner, share = place[lit], owner[lit], share[lit]
+    xy, owner, share = xy[lit], owner[lit], share[lit]
 
     # the four pixels around where the diffracted electrons arrive, -1 beyond the frame
-    diffracted = place + wavelength * g / per_px
+    diffracted = xy + microscope.wavelength * g / per_px
     first = np.floor(diffracted).astype(int)
     fraction = diffracted - first
     corner = np.array([[0, 0], [1, 0], [0, 1], [1, 1]])
@@ -195,7 +169,7 @@ def sample_patterns(
     number = np.full(shape[0] * shape[1] + 1, -1, np.int32)
     number[used] = np.arange(len(used))
     return PatternSampling(
-        incidence=(place - centre) * per_px @ to_scan.T,
+        incidence=(xy - centre) * per_px @ to_scan.T,
         bf_slot=number[owner],
         bf_weight=share.astype(np.float32),
         df_slots=number[corners],
@@ -219,7 +193,7 @@ def disc_motion(
     size = np.array(detector_shape[::-1])
     centre, plane = (size - 1) / 2 + jitter, np.zeros((2, 3))
     if disc_centre is not None:
-        wanted = f"a place (x, y) on the detector of {size[0]} x {size[1]} px"
+        wanted = f"a position (x, y) on the detector of {size[0]} x {size[1]} px"
         centre = finite(disc_centre, "disc_centre", wanted, (2,))
         inside = ((centre >= -0.5) & (centre <= size - 0.5)).all()
         require(inside, "disc_centre", wanted, disc_centre)

@@ -1,4 +1,4 @@
-"""The microscope: what stands between the electrons' contrast and the recorded numbers."""
+"""The microscope: scan noise, blur and counting, between the contrast and the recorded numbers."""
 
 from __future__ import annotations
 
@@ -7,12 +7,11 @@ import warnings
 from dataclasses import dataclass, field
 from typing import Any
 
-import numba
 import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.simulation.checks import bounded, is_whole, number, require
+from hyperspy_stereo.simulation.checks import bounded, check_type, is_whole, number, require
 
 
 @dataclass(frozen=True)
@@ -36,7 +35,7 @@ class ScanNoise:
     Raises
     ------
     TypeError, ValueError
-        If a number is not one, negative or not finite.
+        If a value is not a number, negative or not finite.
 
     Examples
     --------
@@ -63,9 +62,7 @@ class ScanNoise:
 
 @dataclass(frozen=True)
 class Counter:
-    """How a detector counts.
-
-    Images of infinite dose are not counted: `bits` has no effect on them.
+    """How a detector counts; `bits` has no effect at infinite dose, where nothing is counted.
 
     Parameters
     ----------
@@ -76,13 +73,13 @@ class Counter:
     afterglow : float, default 0.0
         Share of the signal that arrives one probe position late; not over the end of a row.
     hot_pixels, dead_pixels : int, default 0
-        Number of pixels of a pixelated detector that always read high, and nothing. Detectors of
+        Number of pixels of a pixelated detector that always read high, or zero. Detectors of
         one channel have none.
 
     Raises
     ------
     TypeError, ValueError
-        If a number makes no sense.
+        If a value is invalid.
 
     Examples
     --------
@@ -115,8 +112,7 @@ class Counter:
 class Microscope:
     """A STEM: voltage, probe, scan and detector.
 
-    The defaults look like a good recorded picture of a foil; ``Microscope.noiseless()`` shows the
-    contrast alone.
+    The defaults give a good recorded image; ``Microscope.noiseless()`` shows the contrast alone.
 
     Parameters
     ----------
@@ -137,22 +133,18 @@ class Microscope:
     dose : float, default 5000.0
         Electrons per probe position that reach the detector without a specimen: the detector of a
         view, or the whole disc of a 4D scan. ``inf`` for images without counting noise.
-    scan : ScanNoise
-        Noise of the scan.
-    counter : Counter
-        How the detector counts.
+    scan, counter : ScanNoise, Counter
+        Noise of the scan, and how the detector counts.
 
     Raises
     ------
     TypeError, ValueError
-        If a number is none, or out of its range.
+        If a value is not a number, or out of its range.
 
     Examples
     --------
-    >>> Microscope().wavelength.__round__(6)
+    >>> round(Microscope().wavelength, 6)
     0.002508
-    >>> Microscope.noiseless(pixel_size=2.0).dose
-    inf
     """
 
     voltage: float = 200.0
@@ -176,14 +168,8 @@ class Microscope:
             bounded(self.focus_depth, "focus_depth", unit)
         wanted = "above 0 electrons per probe position, or inf for no counting noise"
         require(number(self.dose, "dose") > 0, "dose", wanted, self.dose)
-        if not isinstance(self.scan, ScanNoise):
-            raise TypeError(
-                f"scan must be a ScanNoise, such as ScanNoise.none(); got {self.scan!r}."
-            )
-        if not isinstance(self.counter, Counter):
-            raise TypeError(
-                f"counter must be a Counter, such as Counter(bits=12); got {self.counter!r}."
-            )
+        check_type(self.scan, ScanNoise, "scan", "ScanNoise.none()")
+        check_type(self.counter, Counter, "counter", "Counter(bits=12)")
 
     @classmethod
     def noiseless(cls, **changes: Any) -> Microscope:
@@ -209,11 +195,7 @@ def as_microscope(microscope: Microscope | None, default: Microscope | None = No
     """Return the microscope, or the default where none is given."""
     if microscope is None:
         return Microscope() if default is None else default
-    if not isinstance(microscope, Microscope):
-        raise TypeError(
-            f"microscope must be a Microscope, such as Microscope(voltage=300, pixel_size=2.0), "
-            f"or None for the default; got {microscope!r}."
-        )
+    check_type(microscope, Microscope, "microscope", "Microscope(voltage=300), or None")
     return microscope
 
 
@@ -221,7 +203,7 @@ def as_microscope(microscope: Microscope | None, default: Microscope | None = No
 class ScanPath:
     """Where the probe is while it scans one frame, and how strong the beam is."""
 
-    # (H, 2): How far each row lies beyond its place, px: the drift, smooth over the frame.
+    # (H, 2): How far each row lies beyond its position, px: the drift, smooth over the frame.
     rows: np.ndarray
     # (W, 2): The same for each column, px: the flyback.
     columns: np.ndarray
@@ -232,8 +214,8 @@ class ScanPath:
 
 
 def random_source(seed: int) -> np.random.Generator:
-    """Return the source of chance of a seed."""
-    if isinstance(seed, bool) or not isinstance(seed, int | np.integer):
+    """Return the random generator of a seed."""
+    if not is_whole(seed, -np.inf):
         raise TypeError(f"seed must be a whole number, such as 0; got {seed!r}.")
     require(seed >= 0, "seed", "a whole number of at least 0", seed)
     return np.random.default_rng(int(seed))
@@ -247,7 +229,7 @@ def scan_path(
     time = np.linspace(-0.5, 0.5, height) if height > 1 else np.zeros(1)
     angle = rng.uniform(0, 2 * np.pi, 2)
     ahead, aside = (np.array([np.cos(a), np.sin(a)]) for a in angle)
-    # the second term bends the way without moving its ends
+    # the second term bends the path without moving its ends
     way = np.outer(time, ahead) + 0.1 * np.outer(np.sin(2 * np.pi * time), aside)
     late = np.zeros((width, 2))
     # the flyback dies out over 2 % of the row
@@ -266,17 +248,15 @@ def scanned(images: np.ndarray, path: ScanPath, jitter: bool = True) -> np.ndarr
     shake = path.jitter if jitter else np.zeros_like(path.jitter)
     if not (path.rows.any() or path.columns.any() or shake.any()):
         return images
-    out = np.empty_like(images)
-    _resample(images, out, path.rows, path.columns, shake)
-    return out
+    return _resampled(images, path.rows, path.columns, shake)
 
 
-@compiled(parallel=True)
-def _resample(images, out, rows, columns, jitter):
-    """Catmull-Rom interpolation of images at the places of an uneven scan."""
+@compiled(nogil=True)
+def _resampled(images, rows, columns, jitter):
+    """Catmull-Rom interpolation of images at the positions of an uneven scan."""
     n, height, width = images.shape
-    for task in numba.prange(n * height):
-        v, row = task // height, task % height
+    out = np.empty_like(images)
+    for v, row in np.ndindex(n, height):
         for column in range(width):
             x = column + rows[row, 0] + columns[column, 0] + jitter[row]
             y = row + rows[row, 1] + columns[column, 1]
@@ -291,6 +271,7 @@ def _resample(images, out, rows, columns, jitter):
                     part += cubic_weight(fx, i) * pixel
                 total += cubic_weight(fy, j) * part
             out[v, row, column] = total
+    return out
 
 
 @compiled(inline="always")
@@ -310,7 +291,7 @@ def blurred(images: np.ndarray, microscope: Microscope) -> np.ndarray:
     # FWHM of a Gaussian over its standard deviation: sqrt(8 ln 2)
     sigma = microscope.source_size / float(np.sqrt(8 * np.log(2))) / microscope.pixel_size
     images = np.asarray(images, np.float32)
-    # below a tenth of a pixel the blur cannot be seen and its kernel cannot be sampled
+    # below a tenth of a pixel the blur is invisible and its kernel cannot be sampled
     if sigma < 0.1:
         return images
     return ndimage.gaussian_filter(images, (0, sigma, sigma), mode="nearest")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import replace
-from typing import Literal
+from collections.abc import Iterator, Sequence
+from itertools import product
+from typing import Literal, get_args
 
 import numpy as np
 
@@ -32,26 +32,16 @@ def image_shape(specimen: Specimen, pixel_size: float) -> tuple[int, int]:
     return rows, columns
 
 
-def with_reference(
-    images: Callable[[Specimen, Slicing], np.ndarray], specimen: Specimen, slicing: Slicing
-) -> tuple[np.ndarray, np.ndarray]:
-    """Images of a specimen, and of the same without its dislocations."""
-    empty = replace(specimen, dislocations=(), kinds=())
-    # a perfect crystal needs no slices
-    height = slicing[0] if specimen.boundaries or specimen.faults else 1e6
-    return images(specimen, slicing), images(empty, (height, slicing[1]))
-
-
 def detector_images(
-    specimen: Specimen,
     detectors: Sequence[Samples],
     shape: tuple[int, int],
     microscope: Microscope,
+    signal: Signal,
+    specimen: Specimen,
     slicing: Slicing,
-    signal: Signal = "bright field",
 ) -> np.ndarray:
     """Images that detectors see of one exposure, without spots, blur and noise."""
-    require(signal in ("bright field", "dark field"), "signal", BOTH, signal)
+    beam = _beam_index(signal)
     x, y = (np.arange(n) * microscope.pixel_size for n in shape[::-1])
     owner = np.repeat(np.arange(len(detectors)), [len(d.weights) for d in detectors])
     weights = np.concatenate([d.weights for d in detectors]).astype(np.float32)
@@ -59,12 +49,16 @@ def detector_images(
     out = np.zeros((len(detectors), *shape), np.float32)
     for depth, chosen in focus_groups(rays, specimen.thickness, microscope):
         for indices, *images in iterate_images(specimen, rays[chosen], x, y, depth, *slicing):
-            for which, image in zip(chosen[indices], images[signal == "dark field"], strict=True):
+            for which, image in zip(chosen[indices], images[beam], strict=True):
                 out[owner[which]] += weights[which] * image
     return out
 
 
-BOTH = '"bright field" or "dark field"'
+def _beam_index(signal: Signal) -> int:
+    """Which of the two images, bright and dark field, a signal is."""
+    signals = get_args(Signal)
+    require(signal in signals, "signal", '"bright field" or "dark field"', signal)
+    return signals.index(signal)
 
 
 def focus_groups(
@@ -83,65 +77,40 @@ def focus_groups(
 
 
 def tilted_images(
-    specimen: Specimen,
     geometry: ViewGeometry,
     deviations: np.ndarray,
-    cone: tuple[np.ndarray, np.ndarray],
+    weights: np.ndarray,
+    signal: Signal,
+    specimen: Specimen,
     slicing: Slicing,
-    signal: Signal = "bright field",
 ) -> np.ndarray:
-    """Images of a specimen tilted about the vertical, without spots, blur and noise.
-
-    `deviations` are the errors of the excitation error of the views, `cone` those within each of
-    them and their weights, 1/nm.
-    """
-    require(signal in ("bright field", "dark field"), "signal", BOTH, signal)
-    offsets, weights = cone
+    """Images of a tilted specimen, each a weighted mean over deviations (V, n) of s in 1/nm."""
+    beam, depth = _beam_index(signal), geometry.zero_depth
     out = np.zeros((geometry.n_views, *geometry.shape), np.float32)
-    for view, deviation in enumerate(deviations):
-        x, y = geometry.entry(view, geometry.zero_depth)
+    for view, offsets in enumerate(deviations):
+        x, y = geometry.entry(view, depth)
         rays = np.repeat(geometry.rays[view : view + 1], len(offsets), axis=0)
         for indices, *images in iterate_images(
-            specimen,
-            rays,
-            x[0],
-            y[:, 0],
-            geometry.zero_depth,
-            *slicing,
-            tilt=True,
-            deviations=deviation + offsets,
+            specimen, rays, x[0], y[:, 0], depth, *slicing, tilt=True, deviations=offsets
         ):
-            chosen = images[signal == "dark field"]
-            out[view] += np.tensordot(weights[indices].astype(np.float32), chosen, axes=1)
+            out[view] += np.tensordot(weights[indices].astype(np.float32), images[beam], axes=1)
     return out
 
 
-def spot_transmission(specimen: Specimen, geometry: ViewGeometry) -> np.ndarray:
-    """Share of the electrons that the blobs on both faces let through."""
-    out = np.ones((geometry.n_views, *geometry.shape), np.float32)
-    for view in range(geometry.n_views):
-        for spot in specimen.spots:
-            window, rho2 = spot_radius(specimen, spot, geometry, view)
-            dome = np.clip(1 - rho2, 0, None) ** 2
-            out[view][window] *= (1 - spot.absorption * dome).astype(np.float32)
-    return np.clip(out, 0, None)
-
-
-def spot_radius(
-    specimen: Specimen, spot: SurfaceSpot, geometry: ViewGeometry, view: int
-) -> tuple[tuple[slice, slice], np.ndarray]:
-    """Squared radius of the pixels of a view in a spot's ellipse, and the window around it."""
-    depth = float(specimen.thickness_at(*spot.centre)) if spot.on_exit else 0.0
-    place = np.array([[*spot.centre, depth - geometry.zero_depth]])
-    middle = geometry.project(place)[view, 0]
-    reach = np.max(spot.radii) / geometry.pixel_size + 3
-    edges = [
-        np.clip([np.floor(m - reach), np.ceil(m + reach) + 1], 0, n).astype(int)
-        for m, n in zip(middle[::-1], geometry.shape, strict=True)
-    ]
-    window = slice(*edges[0]), slice(*edges[1])
-    x, y = geometry.entry(view, depth)
-    dx, dy = x[window] - spot.centre[0], y[window] - spot.centre[1]
-    c, s = np.cos(np.deg2rad(spot.azimuth)), np.sin(np.deg2rad(spot.azimuth))
-    first, second = (c * dx + s * dy) / spot.radii[0], (c * dy - s * dx) / spot.radii[1]
-    return window, first**2 + second**2
+def spot_profiles(
+    specimen: Specimen, geometry: ViewGeometry
+) -> Iterator[tuple[SurfaceSpot, tuple, np.ndarray]]:
+    """Each spot in each view: the index of a window, and in it 1 - r**2 within its ellipse."""
+    for view, spot in product(range(geometry.n_views), specimen.spots):
+        depth = float(specimen.thickness_at(*spot.centre)) if spot.on_exit else 0.0
+        middle = geometry.project([[*spot.centre, depth - geometry.zero_depth]])[view, 0]
+        reach = np.max(spot.radii) / geometry.pixel_size + 3
+        (left, top), (right, bottom) = np.maximum([middle - reach, middle + reach + 2], 0).astype(
+            int
+        )
+        window = np.s_[top:bottom, left:right]
+        x, y = geometry.entry(view, depth)
+        dx, dy = x[window] - spot.centre[0], y[window] - spot.centre[1]
+        c, s = np.cos(np.deg2rad(spot.azimuth)), np.sin(np.deg2rad(spot.azimuth))
+        first, second = (c * dx + s * dy) / spot.radii[0], (c * dy - s * dx) / spot.radii[1]
+        yield spot, (view, *window), np.clip(1 - (first**2 + second**2), 0, None)

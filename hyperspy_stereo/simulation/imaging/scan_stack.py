@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
+from functools import partial
 from typing import Any
 
-import numba
 import numpy as np
 from numpy.typing import ArrayLike
 from tqdm.auto import tqdm
@@ -31,25 +31,31 @@ from hyperspy_stereo.simulation.imaging.microscope import (
     scanned,
     warn_if_full,
 )
-from hyperspy_stereo.simulation.imaging.rendering import Slicing, focus_groups, image_shape
-from hyperspy_stereo.simulation.imaging.stereo_views import exposure_truth
-from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth
+from hyperspy_stereo.simulation.imaging.rendering import (
+    Slicing,
+    detector_images,
+    focus_groups,
+    image_shape,
+)
+from hyperspy_stereo.simulation.imaging.truth_maps import scanned_truth
+from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth, tiltless_geometry
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.truth import ScanTruth, to_scan_frame
+from hyperspy_stereo.threads import in_threads
 
 
 @dataclass(frozen=True, eq=False)
 class ScanStack(ScanTruth):
-    """A simulated 4D scan and everything that is true about it."""
+    """A simulated 4D scan with its truth."""
 
     # (Ny, Nx, H, W): uint16 counts; float32 with vacuum at 1 where the dose is infinite.
     stack: np.ndarray
-    # It was recorded with, its pixel size that of the scan.
+    # With which it was recorded; its pixel size is that of the scan.
     microscope: Microscope
 
     @property
     def truth(self) -> ScanTruth:
-        """What is true about the scan, without the scan itself."""
+        """The truth of the scan, without the scan itself."""
         names = [field.name for field in fields(ScanTruth)]
         return ScanTruth(**{name: getattr(self, name) for name in names})
 
@@ -91,19 +97,17 @@ def scan_stack(
     scan_shape : tuple of int, optional
         Rows and columns of the scan, at least 2 and at most those of the field. Default: the whole
         field in steps of the pixel size.
-    detector_shape : tuple of int, default (128, 128)
-        Rows and columns of the patterns, at least 16.
+    detector_shape, vacuum_shape : tuple of int
+        Rows and columns of the patterns, at least 16, and of the vacuum scan.
     disc_radius, disc_centre, edge_width : optional
-        px; by default 0.4 of the smaller side, a place near the middle drawn from the seed, 0.6.
+        px; by default 0.4 of the smaller side, a position near the middle drawn from the seed, 0.6.
     descan : (2, 2) or (2, 3) array_like, optional
         Motion of the disc, detector px per scan px; by default drawn from the seed, about 1.5 px
-        over the scan. A third column is not used: `disc_centre` is the place at the middle.
+        over the scan. A third column is not used: `disc_centre` is the position at the middle.
     scan_rotation, scan_flip : float, bool
-        See `ScanStack`; default -18 degrees, not flipped.
+        As in :class:`~hyperspy_stereo.simulation.GeometricScan`; degrees.
     background : float, default 0.002
         Counts between disc and frame, as a share of those in the disc in vacuum, 0 to 1.
-    vacuum_shape : tuple of int, default (8, 8)
-        Rows and columns of the vacuum scan.
     supersampling : int, optional
         Incidences per pixel along g. Default: as many as its mean over the rocking fringes of the
         foil needs. With fewer, contrast differs from view to view as it never does on a microscope.
@@ -112,14 +116,10 @@ def scan_stack(
     show_progressbar : bool, default False
         Show how many incidences are done.
 
-    Returns
-    -------
-    ScanStack
-
     Raises
     ------
     TypeError
-        If a shape, a number or the microscope is something else.
+        If a shape, a number or the microscope has the wrong type.
     ValueError
         If a shape or number is out of its range, the scan is larger than the field, the middle of
         the disc lies beyond the detector, or g runs along the beam.
@@ -131,13 +131,10 @@ def scan_stack(
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation.beam import TwoBeam
-    >>> from hyperspy_stereo.simulation.dislocation import Dislocation
-    >>> line = Dislocation([[16, 0, 20], [16, 32, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((32, 32), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,), ("line",))
-    >>> scan = scan_stack(foil, scan_shape=(8, 8), detector_shape=(16, 16))
-    >>> scan.stack.shape, scan.stack.dtype, round(scan.parallax_azimuth, 3) % 180
-    ((8, 8, 16, 16), dtype('uint16'), 0.0)
+    >>> from hyperspy_stereo.simulation import random_specimen
+    >>> foil = random_specimen(0, size=(32, 32), thickness=80, n_lines=1)
+    >>> scan_stack(foil, scan_shape=(8, 8), detector_shape=(16, 16)).stack.shape
+    (8, 8, 16, 16)
     """
     kikuchi_azimuth(specimen)  # which refuses a g along the beam
     microscope, shape = _scan_grid(specimen, microscope, scan_shape)
@@ -167,17 +164,8 @@ def scan_stack(
         fringes = float(np.linalg.norm(g)) * specimen.thickness * cone / radius * 1e-3
         supersampling = int(np.ceil(fringes)) + 1
     require(is_whole(supersampling, 1), "supersampling", "a whole number above 0", supersampling)
-    sampling = sample_patterns(
-        detector_shape,
-        centre,
-        radius,
-        edge_width,
-        cone,
-        to_scan,
-        g,
-        microscope.wavelength,
-        supersampling,
-    )
+    disc = centre, radius, edge_width
+    sampling = sample_patterns(detector_shape, disc, microscope, to_scan, g, supersampling)
     path = scan_path(microscope.scan, shape, microscope.pixel_size, rng)
 
     # The truth is that of two small detectors far apart on the Kikuchi line.
@@ -187,8 +175,10 @@ def scan_stack(
         Samples(side * 0.7 * cone * along.reshape(1, 2), np.ones(1)) for side in (1.0, -1.0)
     ]
     slicing = slice_thickness, poisson_ratio
-    geometry, truth, _ = exposure_truth(
-        specimen, detectors, shape, microscope, path, slicing, line_width
+    geometry = tiltless_geometry(specimen, detectors, shape, microscope)
+    render = partial(detector_images, detectors, shape, microscope, "bright field")
+    truth, _ = scanned_truth(
+        specimen, geometry, render, slicing, [path] * 2, microscope, line_width
     )
     planes = _planes(specimen, sampling, shape, microscope, slicing, show_progressbar)
     stack, vacuum = _recorded(
@@ -266,7 +256,7 @@ def _planes(
     rays = sampling.incidence
     # Incidences whose rays differ by less than 0.4 px and 1 nm share one displacement field: in the
     # image of a detector, which adds up many of them, the differences cancel. Slices are higher
-    # than weak beams ask, which hardly count next to the bright field to which they add.
+    # than weak beams require, as these hardly count next to the bright field to which they add.
     coarse: dict[str, Any] = {
         "tolerance": min(0.4 * microscope.pixel_size, 1.0),
         "slice_turns": 0.3,
@@ -283,42 +273,29 @@ def _planes(
                         if slot >= 0:
                             planes[slot] += sampling.df_weights[which, corner] * dark
                 bar.update(len(indices))
-    if specimen.spots:
-        spots = [
-            [
-                *spot.centre,
-                *spot.radii,
-                np.deg2rad(spot.azimuth),
-                spot.absorption,
-                specimen.thickness_at(*spot.centre) if spot.on_exit else 0.0,
-            ]
-            for spot in specimen.spots
-        ]
-        sizes = np.linalg.norm(sampling.rays, axis=1).tolist()
-        focus = np.array([microscope.focus_for(specimen.thickness, size) for size in sizes])
-        _shade(planes, sampling.rays, focus, float(microscope.pixel_size), np.array(spots, float))
+    sizes = np.linalg.norm(sampling.rays, axis=1).tolist()
+    focus = np.array([microscope.focus_for(specimen.thickness, size) for size in sizes])
+    for spot in specimen.spots:
+        depth = specimen.thickness_at(*spot.centre) if spot.on_exit else 0.0
+        centres = (spot.centre - sampling.rays * (depth - focus)[:, None]) / microscope.pixel_size
+        a, b = np.asarray(spot.radii) / microscope.pixel_size
+        _shade(planes, centres, a, b, np.deg2rad(spot.azimuth), float(spot.absorption))
     return planes
 
 
-@compiled(parallel=True)
-def _shade(planes, rays, focus, pixel_size, spots):
-    """Darken the images of detector pixels by blobs on the faces, in place."""
+@compiled()
+def _shade(planes, centres, a, b, azimuth, absorption):
+    """Darken the image of each detector pixel by a blob with semi-axes a and b, in place."""
     n, height, width = planes.shape
-    for slot in numba.prange(n):
-        for k in range(len(spots)):
-            below = spots[k, 6] - focus[slot]
-            cx = (spots[k, 0] - rays[slot, 0] * below) / pixel_size
-            cy = (spots[k, 1] - rays[slot, 1] * below) / pixel_size
-            a, b = spots[k, 2] / pixel_size, spots[k, 3] / pixel_size
-            c, s = np.cos(spots[k, 4]), np.sin(spots[k, 4])
-            reach = max(a, b)
-            for y in range(max(int(cy - reach), 0), min(int(cy + reach) + 2, height)):
-                for x in range(max(int(cx - reach), 0), min(int(cx + reach) + 2, width)):
-                    u = (c * (x - cx) + s * (y - cy)) / a
-                    v = (c * (y - cy) - s * (x - cx)) / b
-                    rest = 1 - u * u - v * v
-                    if rest > 0:
-                        planes[slot, y, x] *= max(1 - spots[k, 5] * rest * rest, 0.0)
+    c, s, reach = np.cos(azimuth), np.sin(azimuth), max(a, b)
+    for slot in range(n):
+        cx, cy = centres[slot, 0], centres[slot, 1]
+        for y in range(max(int(cy - reach), 0), min(int(cy + reach) + 2, height)):
+            for x in range(max(int(cx - reach), 0), min(int(cx + reach) + 2, width)):
+                u, v = (c * (x - cx) + s * (y - cy)) / a, (c * (y - cy) - s * (x - cx)) / b
+                rest = 1 - u * u - v * v
+                if rest > 0:
+                    planes[slot, y, x] *= max(1 - absorption * rest * rest, 0.0)
 
 
 def _recorded(
@@ -334,9 +311,12 @@ def _recorded(
 ) -> tuple[np.ndarray, np.ndarray]:
     """Count the patterns of a scan and of a coarse one in vacuum."""
     (ny, nx), (height, width), counter = planes.shape[1:], sampling.slots.shape, microscope.counter
-    for first in range(0, len(planes), 256):  # some at a time, which bounds the memory
-        part = planes[first : first + 256]
+
+    def distort(first: int) -> None:
+        part = planes[first : first + 256]  # some at a time, which bounds the memory
         part[:] = scanned(blurred(part, microscope), path)
+
+    in_threads(distort, range(0, len(planes), 256))
     counting = bool(np.isfinite(microscope.dose))
     limit = (counter.limit or 65535) if counting else 0
     rate = microscope.dose / (np.pi * radius**2) if counting else 1.0
@@ -345,97 +325,63 @@ def _recorded(
         brightest = (float(planes.max()) + background) * rate / microscope.dose
         warn_if_full(full / planes.size, brightest, limit)
 
-    # Pixels that always read high, and those that read nothing.
+    # Pixels that always read high, and those that read zero.
     number = min(counter.hot_pixels + counter.dead_pixels, height * width)
-    bad = [divmod(int(place), width) for place in rng.choice(height * width, number, replace=False)]
+    bad = [
+        divmod(int(position), width)
+        for position in rng.choice(height * width, number, replace=False)
+    ]
     levels = 4 * rate * rng.uniform(1, 4, counter.hot_pixels)
     if counting:
         levels = np.minimum(levels.astype(int) + 1, limit)
     readings = np.concatenate([levels, np.zeros(counter.dead_pixels)])
 
     seeds = rng.integers(1, 2**31 - 1, ny + vacuum_shape[0])
-    empty = np.empty((len(planes), *vacuum_shape), np.float32)
-    empty[:] = sampling.aperture[:, None, None]
-    coarse = descan.copy()
-    coarse[:, :2] *= np.array([nx, ny]) / np.array(vacuum_shape)[::-1]
-    stacks = []
-    for signal, gain, plane, own in (
-        (planes, path.gain, descan, seeds[:ny]),
-        (empty, np.ones(vacuum_shape[0]), coarse, seeds[ny:]),
-    ):
-        out = np.empty((*signal.shape[1:], height, width), np.uint16 if counting else np.float32)
-        _count_patterns(
-            out,
-            signal,
-            sampling.slots,
-            float(rate),
-            gain,
-            plane,
-            background,
-            float(counter.afterglow),
-            limit,
-            own,
-        )
+    empty = sampling.aperture.astype(np.float32)[:, None, None] * np.ones(vacuum_shape, np.float32)
+    coarse = descan[:, :2] * (np.array([nx, ny]) / np.array(vacuum_shape)[::-1])
+
+    def count(signal, gain, plane, seeds) -> np.ndarray:
+        rows, columns = signal.shape[1:]
+        out = np.empty((rows, columns, height, width), np.uint16 if counting else np.float32)
+
+        def count_row(row: int) -> None:
+            patterns = np.where(sampling.slots >= 0, signal[:, row].T[:, sampling.slots], 0)
+            ix, iy = np.arange(columns) - (columns - 1) / 2, row - (rows - 1) / 2
+            dx, dy = plane[:, :1] * ix + plane[:, 1:2] * iy
+            moved = _shifted(np.ascontiguousarray(patterns), dx, dy)
+            level = np.maximum(moved, 0) * gain[row] + background
+            if counter.afterglow:
+                level[1:] += counter.afterglow * (level[:-1].astype(np.float32) - level[1:])
+            if counting:  # seeded per row: the counts do not depend on which thread takes it
+                level = np.minimum(np.random.RandomState(seeds[row]).poisson(rate * level), limit)
+            out[row] = level
+
+        in_threads(count_row, range(rows))
         for (row, column), reading in zip(bad, readings, strict=False):
             out[:, :, row, column] = reading
-        stacks.append(out)
-    return stacks[0], stacks[1]
+        return out
+
+    vacuum = count(empty, np.ones(vacuum_shape[0]), coarse, seeds[ny:])
+    return count(planes, path.gain, descan, seeds[:ny]), vacuum
 
 
-BLOCK = 16  # scan positions whose patterns are gathered together: one cache line of the images
-
-
-@compiled(parallel=True)
-def _count_patterns(out, planes, slots, rate, gain, plane, background, afterglow, limit, seeds):
-    """Fill patterns with Poisson counts, one scan row at a time."""
-    ny, nx, height, width = out.shape
-    for row in numba.prange(ny):
-        # seeded per row: the counts do not depend on which thread takes it
-        np.random.seed(seeds[row])  # noqa: NPY002 (numba)
-        block = np.empty((BLOCK, height, width), np.float32)
-        mean = np.zeros((height, width), np.float32)
-        before = np.zeros((height, width), np.float32)
+@compiled(nogil=True)
+def _shifted(patterns, dx, dy):
+    """Move each pattern right by its dx and down by its dy, Catmull-Rom; what comes in is dark."""
+    n, height, width = patterns.shape
+    out = np.zeros(patterns.shape, np.float32)
+    for k in range(n):
+        mx, my = int(np.floor(-dx[k])), int(np.floor(-dy[k]))
+        fx, fy = np.float32(-dx[k] - mx), np.float32(-dy[k] - my)
         part = np.zeros((height, width))
-        for first in range(0, nx, BLOCK):
-            count = min(BLOCK, nx - first)
+        for i in range(-1, 3):
+            weight, first, last = cubic_weight(fx, i), max(-mx - i, 0), min(width - mx - i, width)
             for y in range(height):
+                for x in range(first, last):
+                    part[y, x] += weight * patterns[k, y, x + mx + i]
+        for i in range(-1, 3):
+            weight = cubic_weight(fy, i)
+            for y in range(max(-my - i, 0), min(height - my - i, height)):
                 for x in range(width):
-                    slot = slots[y, x]
-                    for k in range(count):
-                        block[k, y, x] = planes[slot, row, first + k] if slot >= 0 else 0.0
-            for k in range(count):
-                ix, iy = first + k - (nx - 1) / 2, row - (ny - 1) / 2
-                dx = plane[0, 0] * ix + plane[0, 1] * iy + plane[0, 2]
-                dy = plane[1, 0] * ix + plane[1, 1] * iy + plane[1, 2]
-                _shifted(block[k], dx, dy, part, mean)
-                for y in range(height):
-                    for x in range(width):
-                        level = max(mean[y, x], np.float32(0.0)) * gain[row] + background
-                        late = before[y, x] if first + k > 0 else level
-                        before[y, x] = level
-                        level = rate * (level + afterglow * (late - level))
-                        if limit > 0:
-                            drawn = np.random.poisson(level)  # noqa: NPY002 (numba)
-                            out[row, first + k, y, x] = min(drawn, limit)
-                        else:
-                            out[row, first + k, y, x] = level
-
-
-@compiled()
-def _shifted(pattern, dx, dy, part, out):
-    """Move a pattern right by dx and down by dy, Catmull-Rom; what comes in is dark."""
-    height, width = pattern.shape
-    mx, my = int(np.floor(-dx)), int(np.floor(-dy))
-    fx, fy = np.float32(-dx - mx), np.float32(-dy - my)
-    part[:] = 0.0
-    out[:] = 0.0
-    for i in range(-1, 3):
-        weight, first, last = cubic_weight(fx, i), max(-mx - i, 0), min(width - mx - i, width)
-        for y in range(height):
-            for x in range(first, last):
-                part[y, x] += weight * pattern[y, x + mx + i]
-    for i in range(-1, 3):
-        weight = cubic_weight(fy, i)
-        for y in range(max(-my - i, 0), min(height - my - i, height)):
-            for x in range(width):
-                out[y, x] += weight * np.float32(part[y + my + i, x])
+                    out[k, y, x] += weight * np.float32(part[y + my + i, x])
+    return out

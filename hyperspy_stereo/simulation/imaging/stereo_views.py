@@ -4,17 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 
 import numpy as np
 
 from hyperspy_stereo.geometry.views import check_stereo_angle
 from hyperspy_stereo.simulation.checks import bounded, is_whole, require
-from hyperspy_stereo.simulation.imaging.detectors import (
-    Samples,
-    deviation_samples,
-    disc_samples,
-    segment_samples,
-)
+from hyperspy_stereo.simulation.imaging.detectors import Samples, disc_samples, segment_samples
 from hyperspy_stereo.simulation.imaging.microscope import (
     Microscope,
     ScanPath,
@@ -30,14 +26,13 @@ from hyperspy_stereo.simulation.imaging.rendering import (
     detector_images,
     image_shape,
     tilted_images,
-    with_reference,
 )
 from hyperspy_stereo.simulation.imaging.truth_maps import scanned_truth
 from hyperspy_stereo.simulation.imaging.view_geometry import (
     ViewGeometry,
     kikuchi_azimuth,
+    rotated_specimen,
     tiltless_geometry,
-    turned_specimen,
 )
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.truth import Truth
@@ -45,7 +40,7 @@ from hyperspy_stereo.simulation.truth import Truth
 
 @dataclass(frozen=True, eq=False)
 class StereoViews:
-    """Recorded views and what is true about them."""
+    """Recorded views with their truth."""
 
     # (V, H, W) float32: Share of the incident electrons that was counted.
     images: np.ndarray
@@ -55,7 +50,7 @@ class StereoViews:
     truth: Truth
     # Direction in the given specimen that runs along the rows of the images, degrees.
     azimuth: float
-    # It was recorded with.
+    # With which they were recorded.
     microscope: Microscope
 
 
@@ -85,8 +80,8 @@ def stereo_views(
     Parameters
     ----------
     specimen : Specimen
-        The images show its field, turned so that the parallax runs along the rows: the sides of a
-        field change places where g is along x.
+        The images show its field, rotated so that the parallax runs along the rows: the sides of
+        the field are swapped where g is along x.
     microscope : Microscope, optional
         Default: ``Microscope()``.
     stereo_angle : float, default 6.0
@@ -95,15 +90,14 @@ def stereo_views(
         Equally spaced; the first has the largest incidence along x.
     azimuth : float, optional
         Direction of the parallax in the specimen, degrees, atan2(dy, dx) with y down; it runs
-        along the rows. Default: the Kikuchi line. Where it is not x, the specimen is turned about
+        along the rows. Default: the Kikuchi line. Where it is not x, the specimen is rotated about
         the middle of its field.
     detector_radius : float, default 0.0
         mrad; 0 is one incidence, which is fastest and has the strongest contrast.
     detector_shape : {"disc", "slit"}
         A slit is an ellipse along the Kikuchi line of the same area, twice as long as wide.
     max_samples : int, default 96
-        Incidences that stand for a detector, at most, 3 or more; see
-        `detectors.disc_samples`.
+        Largest number of incidences that stand for a detector; 3 or more.
     signal : {"bright field", "dark field"}
         ``|phi_0|**2``, or ``|phi_g|**2`` at the same incidences: one beam alone. In a wide probe
         its diffracted disc overlaps the other and reaches the same detectors; `scan_stack` has the
@@ -117,14 +111,10 @@ def stereo_views(
     seed : int, default 0
         Of all noise; the same seed gives the same images.
 
-    Returns
-    -------
-    StereoViews
-
     Raises
     ------
     TypeError
-        If the microscope or the seed is something else.
+        If the microscope or the seed has the wrong type.
     ValueError
         If a number is out of its range, or the views lie outside the disc.
 
@@ -134,34 +124,23 @@ def stereo_views(
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation.beam import TwoBeam
-    >>> from hyperspy_stereo.simulation.dislocation import Dislocation
-    >>> line = Dislocation([[32, 0, 20], [32, 64, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((64, 64), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,), ("line",))
-    >>> views = stereo_views(foil, stereo_angle=6)
-    >>> views.images.shape, views.incidence.round(2)[:, 0]
-    ((2, 64, 64), array([ 52.36, -52.36]))
+    >>> from hyperspy_stereo.simulation import random_specimen
+    >>> foil = random_specimen(0, size=(64, 64), thickness=80, n_lines=1)
+    >>> stereo_views(foil, stereo_angle=6).incidence.round(2)[:, 0]
+    array([ 52.36, -52.36])
     """
     microscope, rng = as_microscope(microscope), random_source(seed)
     require(is_whole(n_views, 2), "n_views", "a whole number of at least 2", n_views)
     angle = float(kikuchi_azimuth(specimen) if azimuth is None else azimuth)
-    turned = turned_specimen(specimen, angle)
+    rotated = rotated_specimen(specimen, angle)
     half = 500.0 * np.deg2rad(check_stereo_angle(stereo_angle))
     middles = np.column_stack([np.linspace(half, -half, n_views), np.zeros(n_views)])
-    detectors = [
-        disc_samples(
-            middle,
-            detector_radius,
-            turned.beam.g,
-            turned.thickness,
-            microscope.pixel_size,
-            detector_shape,
-            max_samples=max_samples,
-        )
-        for middle in middles
-    ]
+    disc = disc_samples(
+        detector_radius, rotated, microscope.pixel_size, detector_shape, max_samples
+    )
+    detectors = [Samples(middle + disc.incidence, disc.weights) for middle in middles]
     slicing = slice_thickness, poisson_ratio
-    return _exposure(turned, detectors, microscope, signal, slicing, line_width, rng, angle)
+    return _exposure(rotated, detectors, microscope, signal, slicing, line_width, rng, angle)
 
 
 def segment_views(
@@ -181,37 +160,23 @@ def segment_views(
 ) -> StereoViews:
     """Views of the segments of an annular detector, all of one exposure.
 
-    The specimen is not turned: the incidences point along the segments' azimuths.
+    The specimen is not rotated, and the incidence of a view is the centroid of its segment. The
+    truth's disparity is that of the two views farthest apart, along the axis between them.
 
     Parameters
     ----------
     specimen : Specimen
         The images show its whole field.
-    microscope : Microscope, optional
-        Default: ``Microscope()``.
+    microscope, signal, slice_thickness, poisson_ratio, line_width, seed
+        As in `stereo_views`, with the same errors: all segments must lie inside the disc.
     inner, outer : float, default 20, 50
         Radii of the segments, mrad.
     azimuths : sequence of float
-        Directions of their middles, degrees, atan2(y, x) with y down.
+        Directions of their middles, degrees, atan2(y, x) with y down; at least two.
     width : float, optional
         Angle that each spans, degrees. Default: 360 over their number, 180 at most.
     n_samples : int, default 64
         Incidences per segment.
-    signal, slice_thickness, poisson_ratio, line_width, seed
-        As `stereo_views`.
-
-    Returns
-    -------
-    StereoViews
-        The incidence of a view is the centroid of its segment. The truth's disparity is that of
-        the two views farthest apart, along the axis between them.
-
-    Raises
-    ------
-    TypeError
-        If the microscope or the seed is something else.
-    ValueError
-        If there are fewer than two segments, or they lie outside the disc.
     """
     microscope, rng = as_microscope(microscope), random_source(seed)
     directions = np.atleast_1d(np.asarray(azimuths, float))
@@ -244,32 +209,11 @@ def _exposure(
             f"Microscope(convergence_angle={np.ceil(farthest):g})."
         )
     shape = image_shape(specimen, microscope.pixel_size)
-    path = scan_path(microscope.scan, shape, microscope.pixel_size, rng)
-    _, truth, picture = exposure_truth(
-        specimen, detectors, shape, microscope, path, slicing, line_width, signal
-    )
-    return _recorded(truth, picture, [path] * len(detectors), microscope, rng, azimuth)
-
-
-def exposure_truth(
-    specimen: Specimen,
-    detectors: Sequence[Samples],
-    shape: tuple[int, int],
-    microscope: Microscope,
-    path: ScanPath,
-    slicing: Slicing,
-    line_width: float,
-    signal: Signal = "bright field",
-) -> tuple[ViewGeometry, Truth, np.ndarray]:
-    """Geometry and truth of the views of detectors in one scan, and the views before their scan."""
+    paths = [scan_path(microscope.scan, shape, microscope.pixel_size, rng)] * len(detectors)
     geometry = tiltless_geometry(specimen, detectors, shape, microscope)
-
-    def images(foil: Specimen, slicing: Slicing) -> np.ndarray:
-        return detector_images(foil, detectors, shape, microscope, slicing, signal)
-
-    both = with_reference(images, specimen, slicing)
-    paths = [path] * len(detectors)
-    return geometry, *scanned_truth(specimen, geometry, both, paths, microscope, line_width)
+    render = partial(detector_images, detectors, shape, microscope, signal)
+    ideal = scanned_truth(specimen, geometry, render, slicing, paths, microscope, line_width)
+    return _recorded(*ideal, paths, microscope, rng, azimuth)
 
 
 def tilt_views(
@@ -292,19 +236,16 @@ def tilt_views(
 
     The operator tilts about g and so keeps the excitation error; each view is a scan of its own,
     with its own drift, jitter and current. x is foreshortened by the cosine of the tilt, and the
-    path through the foil is longer by its inverse.
+    path through the foil is longer by its inverse. The incidence holds the tilts in mrad along x.
 
     Parameters
     ----------
-    specimen : Specimen
-        The images show its field, turned so that g runs along the columns: the sides of a field
-        change places where g is along x.
+    specimen, microscope
+        As in `stereo_views`: g runs along the columns. The detector is on the axis; focus and
+        aberration do not affect the views.
     angles : sequence of float, default (4, -4)
         Tilts in degrees, two or more different ones within 60 degrees; the views are ordered from
         the largest to the smallest. A tilt moves what lies deeper than the axis by -sin(tilt) z.
-    microscope : Microscope, optional
-        Default: ``Microscope()``. The detector is on the axis; focus and aberration have no part
-        in the views.
     axis_depth : float, optional
         Depth of the tilt axis, the plane of zero disparity, from the entrance face, nm. Default:
         the mid plane. The axis runs through the middle of the field.
@@ -318,30 +259,23 @@ def tilt_views(
         that size does. Within it only the excitation error differs, not the parallax. 0 is one
         incidence, which has the strongest contrast.
     max_samples : int, default 96
-        Incidences that stand for it, at most; 3 or more. They share the strain along
-        the rays, so that many cost little more than one.
+        As in `stereo_views`; they share the strain along the rays, so many cost little more than
+        one.
     signal, slice_thickness, poisson_ratio, line_width, seed
         As `stereo_views`.
-
-    Returns
-    -------
-    StereoViews
-        The incidence holds the tilts in mrad along x.
 
     Raises
     ------
     TypeError
-        If the microscope or a number is something else.
+        If the microscope or a number has the wrong type.
     ValueError
         If there are fewer than two different tilts, one is beyond 60 degrees, or a number is out
         of its range.
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation.beam import TwoBeam
-    >>> from hyperspy_stereo.simulation.dislocation import Dislocation
-    >>> line = Dislocation([[32, 0, 20], [32, 64, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((64, 64), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,), ("line",))
+    >>> from hyperspy_stereo.simulation import random_specimen
+    >>> foil = random_specimen(0, size=(64, 64), thickness=80, n_lines=1)
     >>> tilt_views(foil, (-4, 4)).incidence.round(1)[:, 0]
     array([ 69.8, -69.8])
     """
@@ -352,26 +286,22 @@ def tilt_views(
     if not np.abs(tilts).max() <= 60:
         raise ValueError(f"tilts must lie within 60 degrees either way; got {angles!r}.")
     bounded(deviation_error, "deviation_error", "1/nm, an rms", 0.0)
-    bounded(detector_radius, "detector_radius", "mrad, a semi-angle", 0.0)
     azimuth = float(kikuchi_azimuth(specimen) if azimuth is None else azimuth)
-    turned = turned_specimen(specimen, azimuth)
+    rotated = rotated_specimen(specimen, azimuth)
     unit = "nm from the entrance face, or None for the mid plane"
-    depth = turned.thickness / 2 if axis_depth is None else bounded(axis_depth, "axis_depth", unit)
-    shape = image_shape(turned, microscope.pixel_size)
+    depth = rotated.thickness / 2 if axis_depth is None else bounded(axis_depth, "axis_depth", unit)
+    shape = image_shape(rotated, microscope.pixel_size)
     incidence = np.column_stack([1000.0 * np.deg2rad(tilts), np.zeros(len(tilts))])
     geometry = ViewGeometry.even(incidence, "tilt", depth, shape, microscope.pixel_size)
     deviations = rng.normal(0.0, 1.0, len(tilts)) * deviation_error
-    cone = deviation_samples(
-        detector_radius, turned.beam.g, turned.thickness, max_samples=max_samples
-    )
-
-    def images(foil: Specimen, slicing: Slicing) -> np.ndarray:
-        return tilted_images(foil, geometry, deviations, cone, slicing, signal)
-
+    # Infinite pixels: no parallax within the detector, so one node along the Kikuchi line will do.
+    cone = disc_samples(detector_radius, rotated, np.inf, "disc", max_samples)
+    offsets = -1e-3 * cone.incidence @ rotated.beam.g[:2]
+    render = partial(tilted_images, geometry, deviations[:, None] + offsets, cone.weights, signal)
     paths = [scan_path(microscope.scan, shape, microscope.pixel_size, rng) for _ in tilts]
-    both = with_reference(images, turned, (slice_thickness, poisson_ratio))
-    truth, picture = scanned_truth(turned, geometry, both, paths, microscope, line_width)
-    return _recorded(truth, picture, paths, microscope, rng, azimuth)
+    slicing = slice_thickness, poisson_ratio
+    ideal = scanned_truth(rotated, geometry, render, slicing, paths, microscope, line_width)
+    return _recorded(*ideal, paths, microscope, rng, azimuth)
 
 
 def _recorded(

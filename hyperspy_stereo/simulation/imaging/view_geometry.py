@@ -34,10 +34,10 @@ class ViewGeometry:
     shape: tuple[int, int]
     # nm.
     pixel_size: float
-    # (V, 2): Displacement of each view in nm that depends on neither place nor depth.
+    # (V, 2): Displacement of each view in nm that depends on neither position nor depth.
     shift: np.ndarray
-    # (V, H, 2) and (V, W, 2)s: How far, in nm, the probe is beyond the even grid at each row and
-    # column (drift, flyback); what is seen there appears as much before its place.
+    # (V, H, 2) and (V, W, 2): How far, in nm, the probe is beyond the even grid at each row and
+    # column (drift, flyback); what lies there appears displaced as far back.
     rows: np.ndarray
     columns: np.ndarray
 
@@ -79,16 +79,16 @@ class ViewGeometry:
         if not (self.rows.any() or self.columns.any()):
             return placed
         for view, rows, columns in zip(placed, self.rows, self.columns, strict=True):
-            seen = view.copy()
-            # the probe's lateness is that of the place where a point is seen, not where it is
+            actual = view.copy()
+            # the probe's offset is that of the pixel at which a point appears
             for _ in range(3):
-                late = [
-                    np.interp(seen[:, 1], np.arange(len(rows)), rows[:, axis])
-                    + np.interp(seen[:, 0], np.arange(len(columns)), columns[:, axis])
+                offset = [
+                    np.interp(actual[:, 1], np.arange(len(rows)), rows[:, axis])
+                    + np.interp(actual[:, 0], np.arange(len(columns)), columns[:, axis])
                     for axis in range(2)
                 ]
-                seen = view - np.stack(late, axis=1) / self.pixel_size
-            view[:] = seen
+                actual = view - np.stack(offset, axis=1) / self.pixel_size
+            view[:] = actual
         return placed
 
     def entry(self, view: int, depth: float) -> tuple[np.ndarray, np.ndarray]:
@@ -107,12 +107,12 @@ class ViewGeometry:
     def disparity(self, points: ArrayLike) -> np.ndarray:
         """Disparity of points between the two views farthest apart, along the axis between them."""
 
-        def apart(pair: tuple[int, int]) -> np.ndarray:
+        def baseline(pair: tuple[int, int]) -> np.ndarray:
             return self.incidence[pair[0]] - self.incidence[pair[1]]
 
         pairs = combinations(range(self.n_views), 2)
-        first, last = max(pairs, key=lambda pair: np.round(np.linalg.norm(apart(pair)), 6))
-        axis = apart((first, last))
+        first, last = max(pairs, key=lambda pair: np.round(np.linalg.norm(baseline(pair)), 6))
+        axis = baseline((first, last))
         placed = self.project(points)
         return (placed[last] - placed[first]) @ (axis / np.linalg.norm(axis))
 
@@ -151,55 +151,55 @@ def kikuchi_azimuth(specimen: Specimen) -> float:
     return angle - 180.0 if angle > 90.0 + 1e-9 else angle
 
 
-def turned_specimen(specimen: Specimen, azimuth: float) -> Specimen:
-    """Turn a specimen about the middle of its field, so that a direction becomes +x."""
+def rotated_specimen(specimen: Specimen, azimuth: float) -> Specimen:
+    """Rotate a specimen about the middle of its field, so that a direction becomes +x."""
     require(np.isfinite(azimuth), "azimuth", "a finite number of degrees", azimuth)
     if abs(azimuth) < 1e-9:
         return specimen
     c, s = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
-    turn = np.array([[c, s, 0.0], [-s, c, 0.0], [0.0, 0.0, 1.0]])
-    # width and height change places as the field turns with the specimen
+    rotation = np.array([[c, s, 0.0], [-s, c, 0.0], [0.0, 0.0, 1.0]])
+    # width and height swap as the field rotates with the specimen
     width, height = specimen.size
     longer = (width**2 - height**2) * c**2
     size = float(np.sqrt(height**2 + longer)), float(np.sqrt(width**2 - longer))
     before, after = (np.array([*sides, 0.0]) / 2 for sides in (specimen.size, size))
 
-    def place(points):
-        return (np.asarray(points, float) - before) @ turn.T + after
+    def moved(points):
+        return (np.asarray(points, float) - before) @ rotation.T + after
 
     beam = specimen.beam
     return replace(
         specimen,
         size=size,
-        beam=TwoBeam(turn @ beam.g, beam.s, beam.xi_g, beam.xi_g_abs, beam.xi_0_abs),
+        beam=TwoBeam(rotation @ beam.g, beam.s, beam.xi_g, beam.xi_g_abs, beam.xi_0_abs),
         dislocations=tuple(
-            Dislocation(place(line.points), turn @ line.burgers, line.extend)
+            Dislocation(moved(line.points), rotation @ line.burgers, line.extend)
             for line in specimen.dislocations
         ),
         faults=tuple(
-            StackingFault(place(f.edge_a), place(f.edge_b), turn @ f.displacement)
+            StackingFault(moved(f.edge_a), moved(f.edge_b), rotation @ f.displacement)
             for f in specimen.faults
         ),
         boundaries=tuple(
-            Boundary(place(plane.point), turn @ plane.normal) for plane in specimen.boundaries
+            Boundary(moved(plane.point), rotation @ plane.normal) for plane in specimen.boundaries
         ),
         spots=tuple(
-            replace(spot, centre=place([*spot.centre, 0.0])[:2], azimuth=spot.azimuth - azimuth)
+            replace(spot, centre=moved([*spot.centre, 0.0])[:2], azimuth=spot.azimuth - azimuth)
             for spot in specimen.spots
         ),
-        wedge=_turned_polynomial(specimen.wedge, specimen.size, size, turn[:2, :2]),
-        bend=_turned_polynomial(specimen.bend, specimen.size, size, turn[:2, :2]),
+        wedge=_rotated_polynomial(specimen.wedge, specimen.size, size, rotation[:2, :2]),
+        bend=_rotated_polynomial(specimen.bend, specimen.size, size, rotation[:2, :2]),
     )
 
 
-def _turned_polynomial(coefficients, size, turned_size, turn) -> np.ndarray:
-    """Coefficients of the polynomial as seen from the turned frame."""
+def _rotated_polynomial(coefficients, size, new_size, rotation) -> np.ndarray:
+    """Coefficients of the polynomial as seen from the rotated frame."""
     coefficients = np.asarray(coefficients, float)
     if not coefficients.any():
         return coefficients
     u, v = (grid.ravel() for grid in np.meshgrid(*[np.linspace(-1, 1, 9)] * 2, indexing="ij"))
-    half, turned_half = np.asarray(size, float) / 2, np.asarray(turned_size, float) / 2
-    x, y = (np.column_stack([u, v]) * turned_half @ turn / half).T
+    half, new_half = np.asarray(size, float) / 2, np.asarray(new_size, float) / 2
+    x, y = (np.column_stack([u, v]) * new_half @ rotation / half).T
     values = polyval2d(x, y, coefficients)
     basis = polyvander2d(u, v, [2, 2])
     return np.linalg.lstsq(basis, values, rcond=None)[0].reshape(3, 3)
@@ -208,10 +208,7 @@ def _turned_polynomial(coefficients, size, turned_size, turn) -> np.ndarray:
 def lines_in_foil(
     specimen: Specimen, step: float, margin: tuple[float, float] = (0.0, 0.0)
 ) -> tuple[list[np.ndarray], list[int]]:
-    """Pieces of the dislocations between the faces of the foil, and which each belongs to.
-
-    Points lie at most `step` nm apart; `margin` (x, y) nm beyond the field still counts.
-    """
+    """Pieces of the lines inside the foil, in steps of at most `step` nm, and whose they are."""
     require(step > 0, "step", "a distance above 0 nm", step)
     sides, foil = np.asarray(specimen.size), specimen.thickness
 
@@ -219,8 +216,9 @@ def lines_in_foil(
         """Distance to the nearest limit of the foil and the field, nm; negative outside."""
         x, y, z = path.T
         faces = np.minimum(z, specimen.thickness_at(x, y) - z)
-        beside = np.minimum(path[:, :2], sides - path[:, :2]) + margin
-        return np.minimum(faces, beside.min(axis=1))
+        # `margin` (x, y) nm beyond the field still counts as inside.
+        borders = np.minimum(path[:, :2], sides - path[:, :2]) + margin
+        return np.minimum(faces, borders.min(axis=1))
 
     lines, owners = [], []
     for number, line in enumerate(specimen.dislocations):

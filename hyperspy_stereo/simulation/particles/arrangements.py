@@ -8,6 +8,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.simulation.checks import require
 
 
 @dataclass(frozen=True)
@@ -15,21 +16,20 @@ class Interaction:
     """Hard core and a smooth well: infinite for h < 0, else -depth exp(-(h - gap)^2 / 2 width^2).
 
     `h` is the gap between two surfaces, r - (R1 + R2). With depth 0 the particles are hard spheres.
-    A Gaussian well is chosen because its g(r) has one smooth peak whose place is known.
+    A Gaussian well is chosen because its g(r) has one smooth peak whose position is known.
 
     Attributes
     ----------
     depth : float
-        Of the well, kT. Negative for a repulsive shoulder. Default 0.
+        Of the well, kT. Negative for a repulsive shoulder.
     gap : float
         Between the surfaces at the bottom of the well, nm. Default 1, a usual ligand shell.
     width : float
-        1-sigma of the well, nm, above 0. Default 0.4.
+        1-sigma of the well, nm, above 0.
 
     Examples
     --------
-    >>> attraction = Interaction(depth=2.0, gap=1.0, width=0.4)
-    >>> attraction.energy([-0.1, 1.0]).tolist()
+    >>> Interaction(depth=2.0, gap=1.0, width=0.4).energy([-0.1, 1.0]).tolist()
     [inf, -2.0]
     """
 
@@ -59,7 +59,7 @@ class Interaction:
     def radial_distribution(
         self, r: ArrayLike, diameter: float, density: float = 0.0
     ) -> np.ndarray:
-        """g(r) of equal particles, to first order in the density.
+        """g(r) of equal particles, to first order in the density; shaped like `r`.
 
         ``g(r) = exp(-U) (1 + density * integral f(s) f(|r - s|) d^3 s)`` with ``f = exp(-U) - 1``:
         Hansen & McDonald, Theory of Simple Liquids (4th ed., 2013), section 3.9. What is left out
@@ -73,11 +73,6 @@ class Interaction:
             Of the particles, nm.
         density : float
             Particles per nm^3. Default 0: exp(-U) alone.
-
-        Returns
-        -------
-        numpy.ndarray
-            Of the shape of `r`.
 
         Examples
         --------
@@ -123,7 +118,7 @@ def equilibrium(
         Attempted moves per particle. Default 200: the start is random, so that a dilute suspension
         needs few.
     seed : int
-        Source of chance.
+        Of the random moves.
 
     Returns
     -------
@@ -138,8 +133,7 @@ def equilibrium(
 
     Examples
     --------
-    >>> points = equilibrium(np.full(50, 2.5), (200, 200), 50, sweeps=20)
-    >>> points.shape
+    >>> equilibrium(np.full(50, 2.5), (200, 200), 50, sweeps=20).shape
     (50, 3)
     """
     radii = np.asarray(radius, dtype=np.float64).ravel()
@@ -147,10 +141,8 @@ def equilibrium(
     width, height = (float(v) for v in size)
     if radii.size and not (radii > 0).all():
         raise ValueError(f"radius must be positive (nm); {radii.min():g} is among those given.")
-    if not (width > 0 and height > 0 and thickness > 0):
-        raise ValueError(
-            f"The slab needs positive lengths (nm); size={size!r}, thickness={thickness!r}."
-        )
+    fits = width > 0 and height > 0 and thickness > 0
+    require(fits, "size and thickness", "positive lengths in nm", (size, thickness))
     if radii.size == 0:
         return np.zeros((0, 3))
     cut = 2 * radii.max() + acting.reach
@@ -182,7 +174,7 @@ def _cell(p, box, shape):
 
 
 @compiled(nogil=True)
-def _energy(p, own, who, points, radii, box, shape, head, after, law):
+def _energy(p, who, points, radii, box, shape, head, after, law):
     """Energy of particle `who` at p, or infinity where it would overlap another."""
     ci, cj, ck = _cell(p, box, shape)
     total = 0.0
@@ -197,7 +189,7 @@ def _energy(p, own, who, points, radii, box, shape, head, after, law):
                         dx, dy = min(dx, box[0] - dx), min(dy, box[1] - dy)
                         dz = p[2] - points[other, 2]
                         r2 = dx * dx + dy * dy + dz * dz
-                        contact = own + radii[other]
+                        contact = radii[who] + radii[other]
                         if r2 < contact * contact:
                             return np.inf
                         gap = np.sqrt(r2) - contact
@@ -209,59 +201,55 @@ def _energy(p, own, who, points, radii, box, shape, head, after, law):
 
 @compiled(nogil=True)
 def _settled(radii, box, shape, law, sweeps, rng):
-    """Particles at random places that are free, then moved until they are in equilibrium.
-
-    Returns their centres and how many found a place. Each cell holds a chain of particles: `head`
-    is the first one, `after` the next of each, -1 the end.
-    """
+    """Centres of particles placed at random, then moved to equilibrium; and how many fitted."""
     n = len(radii)
     points = np.zeros((n, 3))
+    # Each cell holds a linked list of particles: its first one, the next of each, -1 at the end.
     head = np.full((shape[0], shape[1], shape[2]), -1)
     after = np.full(n, -1)
+    trial = np.empty(3)
     for who in range(n):
-        energy, tries = np.inf, 0
-        trial = np.zeros(3)
-        while energy > 1e9:
-            if tries == 2000:  # the slab counts as full
-                return points, who
-            tries += 1
-            trial = np.array([rng.random(), rng.random(), rng.random()]) * box
-            energy = _energy(trial, radii[who], who, points, radii, box, shape, head, after, law)
-        points[who] = trial
-        i, j, k = _cell(trial, box, shape)
-        after[who], head[i, j, k] = head[i, j, k], who
-    longest = np.min(box) / 2
+        for _ in range(2000):
+            for c in range(3):
+                points[who, c] = rng.random() * box[c]
+            if _energy(points[who], who, points, radii, box, shape, head, after, law) <= 1e9:
+                break
+        else:  # the slab counts as full
+            return points, who
+        cell = _cell(points[who], box, shape)
+        after[who], head[cell] = head[cell], who
+    longest = min(box[0], box[1], box[2]) / 2
     step = min(2.0 * radii.max(), longest)
     for sweep in range(sweeps):
         accepted = 0
         for _ in range(n):
             who = rng.integers(0, n)
-            # Now and then to anywhere: particles that stick would else move with their clusters.
+            # Some moves go anywhere: particles that stick would otherwise stay in their clusters.
             anywhere = rng.random() < 0.1
-            drawn = np.array([rng.random(), rng.random(), rng.random()])
-            trial = drawn * box
-            if not anywhere:
-                trial = points[who] + step * (2 * drawn - 1)
-                trial[0] %= box[0]
-                trial[1] %= box[1]
+            for c in range(3):
+                drawn = rng.random()
+                trial[c] = drawn * box[c] if anywhere else points[who, c] + step * (2 * drawn - 1)
+            trial[0] %= box[0]
+            trial[1] %= box[1]
             if trial[2] < 0 or trial[2] >= box[2]:
                 continue
-            new = _energy(trial, radii[who], who, points, radii, box, shape, head, after, law)
+            new = _energy(trial, who, points, radii, box, shape, head, after, law)
             if new == np.inf:
                 continue
-            old = _energy(points[who], radii[who], who, points, radii, box, shape, head, after, law)
+            old = _energy(points[who], who, points, radii, box, shape, head, after, law)
             if new <= old or rng.random() < np.exp(old - new):
-                i, j, k = _cell(points[who], box, shape)
-                at = head[i, j, k]
+                cell = _cell(points[who], box, shape)
+                at = head[cell]
                 if at == who:
-                    head[i, j, k] = after[who]
+                    head[cell] = after[who]
                 else:
                     while after[at] != who:
                         at = after[at]
                     after[at] = after[who]
-                points[who] = trial
-                i, j, k = _cell(trial, box, shape)
-                after[who], head[i, j, k] = head[i, j, k], who
+                for c in range(3):
+                    points[who, c] = trial[c]
+                cell = _cell(trial, box, shape)
+                after[who], head[cell] = head[cell], who
                 accepted += 1
         # The step adapts in the first half only, to accept 0.4 of the moves: later it would disturb
         # the balance.
@@ -274,7 +262,7 @@ def _settled(radii, box, shape, law, sweeps, rng):
 def radii(
     count: int, diameter: float, spread: float = 0.0, rng: np.random.Generator | None = None
 ) -> np.ndarray:
-    """Radii of a log-normal size distribution.
+    """Radii (count,) in nm of a log-normal size distribution.
 
     Parameters
     ----------
@@ -285,12 +273,7 @@ def radii(
     spread : float
         Standard deviation of the diameter over its mean. Default 0, all equal.
     rng : numpy.random.Generator, optional
-        Source of chance.
-
-    Returns
-    -------
-    numpy.ndarray
-        (count,), nm.
+        Random generator.
 
     Raises
     ------
@@ -302,11 +285,8 @@ def radii(
     >>> radii(3, 5.0)
     array([2.5, 2.5, 2.5])
     """
-    if not diameter > 0 or not 0 <= spread < 1:
-        raise ValueError(
-            "diameter must be positive (nm) and spread from 0 to below 1; "
-            f"{diameter!r} and {spread!r} were given."
-        )
+    require(diameter > 0, "diameter", "above 0 nm", diameter)
+    require(0 <= spread < 1, "spread", "from 0 to below 1", spread)
     if spread == 0:
         return np.full(count, diameter / 2)
     rng = np.random.default_rng(0) if rng is None else rng
@@ -317,24 +297,14 @@ def radii(
 def chain(
     radius: ArrayLike, gap: float = 0.5, bend: float = 30.0, rng: np.random.Generator | None = None
 ) -> np.ndarray:
-    """Centres of a flexible chain of particles, one after the other.
+    """Centres (N, 3) in nm, with their mean at 0, of a flexible chain of particles.
 
     Parameters
     ----------
-    radius : array-like of shape (N,)
-        nm.
-    gap : float
-        Between the surfaces of neighbours, nm. Default 0.5.
+    radius, gap, rng
+        As in :func:`agglomerate`.
     bend : float
-        1-sigma of the angle between two bonds, degrees. Default 30. Particles that would overlap
-        are turned away.
-    rng : numpy.random.Generator, optional
-        Source of chance.
-
-    Returns
-    -------
-    numpy.ndarray
-        (N, 3), nm, with their mean at 0.
+        1-sigma of the angle between two bonds, degrees. Particles that would overlap are deflected.
 
     Examples
     --------
@@ -351,8 +321,8 @@ def chain(
             wobble = np.deg2rad(bend) * (1 + attempt / 20) / np.sqrt(2) * rng.normal(size=3)
             trial = _unit(direction + wobble)
             points[i] = points[i - 1] + (r[i - 1] + r[i] + gap) * trial
-            apart = np.linalg.norm(points[: i - 1] - points[i], axis=1)
-            if (apart >= r[: i - 1] + r[i]).all():
+            gaps = np.linalg.norm(points[: i - 1] - points[i], axis=1)
+            if (gaps >= r[: i - 1] + r[i]).all():
                 break
         direction = trial
     return points - points.mean(axis=0)
@@ -364,24 +334,19 @@ def agglomerate(
     compactness: float = 0.5,
     rng: np.random.Generator | None = None,
 ) -> np.ndarray:
-    """Centres of an agglomerate: each particle sticks to one that is there.
+    """Centres (N, 3) in nm, with their mean at 0, of particles that each stick to an earlier one.
 
     Parameters
     ----------
     radius : array-like of shape (N,)
         nm.
     gap : float
-        Between touching surfaces, nm. Default 0.5.
+        Between touching surfaces, nm.
     compactness : float
-        0: every particle grows at a random place, which gives loose branched agglomerates; 1: at
-        the free place that is nearest to the middle, which gives dense ones. Default 0.5.
+        0: every particle grows at a random position, which gives loose branched agglomerates; 1: at
+        the free position that is nearest to the middle, which gives dense ones.
     rng : numpy.random.Generator, optional
-        Source of chance.
-
-    Returns
-    -------
-    numpy.ndarray
-        (N, 3), nm, with their mean at 0.
+        Random generator.
 
     Examples
     --------
@@ -396,8 +361,8 @@ def agglomerate(
         while not len(free):
             to = rng.integers(0, i, 40)
             trial = points[to] + (r[to] + r[i] + gap)[:, None] * _unit(rng.normal(size=(40, 3)))
-            apart = np.linalg.norm(trial[:, None] - points[None, :i], axis=2)
-            free = trial[(apart >= r[:i] + r[i] + 0.999 * gap).all(axis=1)]
+            gaps = np.linalg.norm(trial[:, None] - points[None, :i], axis=2)
+            free = trial[(gaps >= r[:i] + r[i] + 0.999 * gap).all(axis=1)]
         choice = max(1, round(compactness * len(free)))
         distance = np.linalg.norm(free[:choice] - points[:i].mean(axis=0), axis=1)
         points[i] = free[np.argmin(distance)]
@@ -407,27 +372,23 @@ def agglomerate(
 def placed_groups(
     groups: list[np.ndarray], size: tuple[float, float], thickness: float, rng: np.random.Generator
 ) -> np.ndarray:
-    """Hang groups of particles into a slab, turned at random, well apart where that is possible.
+    """Place randomly rotated groups of particles in a slab, well separated where possible.
+
+    The result is (N, 3) centres in nm, with z from -thickness/2 to thickness/2.
 
     Parameters
     ----------
     groups : list of (n, 3) arrays
         nm, each about 0.
     size, thickness
-        Of the slab, nm; groups are moved inside it, those that are too deep are squeezed by
-        turning.
+        Of the slab, nm; groups are moved inside it, and rotated until they fit.
     rng : numpy.random.Generator
-        Source of chance.
-
-    Returns
-    -------
-    numpy.ndarray
-        (N, 3), nm, z from -thickness/2 to thickness/2.
+        Random generator.
 
     Raises
     ------
     ValueError
-        If a group does not fit between the surfaces however it is turned.
+        If a group does not fit between the surfaces in any orientation.
     """
     from scipy.spatial.transform import Rotation
 
@@ -435,21 +396,21 @@ def placed_groups(
     middles, reach, placed = np.zeros((0, 3)), np.zeros(0), []
     for group in groups:
         for _ in range(200):
-            turned = Rotation.random(rng=rng).apply(group)
-            if (np.ptp(turned, axis=0) < box).all():
+            rotated = Rotation.random(rng=rng).apply(group)
+            if (np.ptp(rotated, axis=0) < box).all():
                 break
         else:
             raise ValueError(
                 f"A group of {len(group)} particles, {np.ptp(group, axis=0).max():.3g} nm long, "
                 f"does not fit into {box.tolist()} nm: make the slab thicker or the group smaller."
             )
-        low, high = -turned.min(axis=0), box - turned.max(axis=0)
-        own = np.linalg.norm(turned, axis=1).max()
+        low, high = -rotated.min(axis=0), box - rotated.max(axis=0)
+        own = np.linalg.norm(rotated, axis=1).max()
         trials = rng.uniform(low, high, (50, 3))
         clear = np.linalg.norm(trials[:, None] - middles, axis=2) - reach - own
         best = trials[np.argmax(clear.min(axis=1))] if len(middles) else trials[0]
         middles, reach = np.vstack([middles, best]), np.append(reach, own)
-        placed.append(turned + best - (0, 0, thickness / 2))
+        placed.append(rotated + best - (0, 0, thickness / 2))
     return np.vstack(placed) if placed else np.zeros((0, 3))
 
 

@@ -22,14 +22,10 @@ class ParticleViews:
 
     Attributes
     ----------
-    images : (V, H, W) float32 ndarray
-        As recorded.
-    clean : (V, H, W) float32 ndarray
-        Without noise.
-    points : (N, 3) ndarray
-        Centres, px (x, y from the centre of the first pixel; z from the middle of the slab).
-    radius : (N,) ndarray
-        px.
+    images, clean : (V, H, W) float32 ndarray
+        As recorded, and without noise.
+    points, radius : (N, 3) and (N,) ndarray
+        Centres (x, y from the centre of the first pixel; z from mid slab) and radii, px.
     positions : (V, N, 2) ndarray
         Where each particle appears in each view, px.
     incidence : (V, 2) ndarray
@@ -51,7 +47,7 @@ class ParticleViews:
 
 
 def segment_incidence(stereo_angle: float, segments: int = 4, start: float = 45.0) -> np.ndarray:
-    """Incidences of the segments of an annular detector.
+    """Incidences (V, 2) in mrad of the segments of an annular detector, inner ring first.
 
     Parameters
     ----------
@@ -62,11 +58,6 @@ def segment_incidence(stereo_angle: float, segments: int = 4, start: float = 45.
     start : float
         Azimuth of the first segment, degrees.
 
-    Returns
-    -------
-    numpy.ndarray
-        (V, 2), mrad; inner ring first.
-
     Raises
     ------
     ValueError
@@ -74,11 +65,8 @@ def segment_incidence(stereo_angle: float, segments: int = 4, start: float = 45.
 
     Examples
     --------
-    >>> segment_incidence(3.0).round(2)
-    array([[ 18.51,  18.51],
-           [-18.51,  18.51],
-           [-18.51, -18.51],
-           [ 18.51, -18.51]])
+    >>> segment_incidence(3.0).round(1).tolist()
+    [[18.5, 18.5], [-18.5, 18.5], [-18.5, -18.5], [18.5, -18.5]]
     """
     if segments not in (2, 4, 8, 12, 16):
         raise ValueError(f"segments must be 2, 4, 8, 12 or 16; {segments!r} was given.")
@@ -110,7 +98,7 @@ def particle_views(
     orientation: ArrayLike | None = None,
     background: ArrayLike | None = None,
 ) -> ParticleViews:
-    """Images of particles from several directions.
+    """Images of particles from several directions, with their truth in px.
 
     Each sphere adds its projected thickness, 2 sqrt(R^2 - rho^2), as a heavy particle in ice does
     for a detector that counts scattering (or, with a negative contrast, takes away from the bright
@@ -118,47 +106,39 @@ def particle_views(
 
     Parameters
     ----------
-    points : array-like of shape (N, 3)
-        Centres, nm; x, y from the centre of the first pixel, z from the middle of the slab.
-    radius : array-like of shape (N,)
-        nm.
+    points, radius : array-like of shape (N, 3) and (N,)
+        Centres and radii, nm; x, y from the centre of the first pixel, z from the middle of the
+        slab.
     incidence : array-like of shape (V, 2)
         mrad.
     shape : (int, int)
         Rows and columns of a view.
     pixel_size : float
-        nm. Default 0.4.
+        nm.
     contrast : float
-        Of the middle of a particle of mean size, in the unit of `level`; negative for dark
-        particles. Default 1.
+        Of the middle of a particle of mean size, in the unit of `level`; negative for dark ones.
     noise : float
-        Standard deviation of Gaussian noise of each pixel, in the same unit. Default 0.
+        Standard deviation of Gaussian noise of each pixel, in the same unit.
     dose : float, optional
         Electrons per pixel and view that make the ice's level: Poisson noise. None by default.
     level : float, optional
         Of the ice. Default 0, or three times the contrast's size with a dose.
     ice_gradient : float
-        Relative change of the ice's level from the left to the right border. Default 0.
+        Relative change of the ice's level from the left to the right border.
     blur : float
-        1-sigma of the probe, px. Default 0.8.
+        1-sigma of the probe, px.
     defocus : float
-        Depth that is in focus, nm: a shift of all views linear in their incidence. Default 0.
+        Depth that is in focus, nm: a shift of all views linear in their incidence.
     geometry : {"tiltless", "tilt"}
         See :func:`hyperspy_stereo.geometry.views.projection_matrices`.
     seed : int
         Of the noise.
     shapes : str or sequence of N str
-        Of `SHAPES`; `radius` is that of a circle of the same area. Default "sphere".
+        Of `SHAPES`; `radius` is that of a circle of the same area.
     orientation : array-like of shape (N,), optional
-        Of what is not round, degrees from x towards y; drawn by default.
+        Of particles that are not round, degrees from x towards y; drawn by default.
     background : array-like of shape (H, W) or (V, H, W), optional
-        An empty image of one's own, onto which they are painted in place of the ice: its noise is
-        in it already.
-
-    Returns
-    -------
-    ParticleViews
-        With the truth in px.
+        A recorded empty image, with its noise, onto which they are painted instead of the ice.
 
     Raises
     ------
@@ -167,8 +147,7 @@ def particle_views(
 
     Examples
     --------
-    >>> views = particle_views([[10, 10, 0]], [2.0], segment_incidence(3.0), (64, 64), noise=0.1)
-    >>> views.images.shape
+    >>> particle_views([[10, 10, 0]], [2.0], segment_incidence(3.0), (64, 64)).images.shape
     (4, 64, 64)
     """
     xyz = np.asarray(points, dtype=np.float64).reshape(-1, 3) / pixel_size
@@ -191,11 +170,11 @@ def particle_views(
     ice = 0.0 if background is not None else ice
     wedge = ice * (1 + ice_gradient * np.linspace(-0.5, 0.5, shape[1]))
     clean = np.zeros((len(theta), *shape), np.float32)
-    for image, seen in zip(clean, positions, strict=True):
+    for image, xy in zip(clean, positions, strict=True):
         image += wedge
         for number, kind in enumerate(SHAPES):
             own = kinds == kind
-            _add_particles(image, seen[own], size[own], height[own], angle[own], number)
+            _add_particles(image, xy[own], size[own], height[own], angle[own], number)
         if blur > 0:
             ndimage.gaussian_filter(image, blur, output=image, mode="nearest")
     if background is not None:
@@ -224,7 +203,7 @@ def particle_stack(
     blur: float = 0.8,
     seed: int = 0,
 ) -> np.ndarray:
-    """A 4D-STEM scan of a suspension: every detector pixel in the disc is a view.
+    """A 4D-STEM scan (H, W, detector, detector) of uint16 counts: each lit pixel is a view.
 
     Parameters
     ----------
@@ -233,14 +212,9 @@ def particle_stack(
     convergence_angle : float
         Semi-angle of the probe, mrad: the disc fills 0.8 of the detector's width.
     detector : int
-        Width of the detector, px. Default 16.
+        Width of the detector, px.
     dose : float
-        Electrons per scan position. Default 100.
-
-    Returns
-    -------
-    numpy.ndarray
-        (H, W, detector, detector) uint16.
+        Electrons per scan position.
 
     Examples
     --------
@@ -263,7 +237,7 @@ def particle_stack(
 
 @compiled(nogil=True)
 def _add_particles(image, positions, radius, height, angle, kind):
-    """Add the thickness of particles of one of `SHAPES`, averaged over 4 x 4 places in a pixel."""
+    """Add the thickness of particles of one of `SHAPES`, averaged over 4 x 4 points per pixel."""
     subsamples = 4
     rows, columns = image.shape
     for i in range(len(positions)):

@@ -19,7 +19,6 @@ from hyperspy_stereo.simulation.specimens.paths import (
     bowed,
     plane_frame,
     random_waves,
-    reach,
 )
 from hyperspy_stereo.simulation.specimens.systems import (
     Arrangement,
@@ -42,7 +41,7 @@ def threading_lines(
     visible: float = 0.75,
     centre: tuple[float, float] | None = None,
 ) -> Arrangement:
-    """Dislocations that go straight from face to face.
+    """Dislocations that go straight from face to face, of kind "threading".
 
     They lie on glide planes, a little bowed. In layers of nitrides, `systems.grown_along_c`, they
     follow the c axis, with a, c and a + c Burgers vectors, and wander by some degrees.
@@ -58,16 +57,11 @@ def threading_lines(
     thickness : float
         Of the foil, nm.
     rng : numpy.random.Generator
-        Source of randomness.
+        Random generator.
     visible : float, default 0.75
-        See `choose_glide`.
+        Probability of drawing only from the glide systems that are visible with this g.
     centre : (float, float), optional
         Where the first of the lines crosses the mid plane, nm; drawn by default.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "threading".
 
     Raises
     ------
@@ -77,20 +71,19 @@ def threading_lines(
     Examples
     --------
     >>> foil = FoilOrientation("Al", zone_axis=(1, 1, 0), g=(0, 0, 2))
-    >>> rng = np.random.default_rng(0)
-    >>> len(threading_lines(foil, 5, (300, 300), 120, rng).dislocations)
+    >>> len(threading_lines(foil, 5, (300, 300), 120, np.random.default_rng(0)).dislocations)
     5
     """
     require(n > 0, "n", "at least one line", n)
     lines = []
     for number in range(n):
-        place = random_place(size, thickness, rng, centre if number == 0 else None)
+        origin = random_position(size, thickness, rng, centre if number == 0 else None)
         if grown_along_c(orientation.crystal):
-            lines.append(_along_c(orientation, place, size, thickness, rng, visible))
+            lines.append(_along_c(orientation, origin, size, thickness, rng, visible))
             continue
         system = choose_glide(orientation, rng, visible)
-        frame = plane_frame(system.normal, place)
-        top, bottom = reach(frame, thickness, 0.7 * max(size))
+        frame = plane_frame(system.normal, origin)
+        top, bottom = frame.reach(size, thickness)
         lean = rng.uniform(-0.5, 0.5) * (bottom - top)
         length = np.hypot(lean, bottom - top)
         bow, waves = rng.normal(0, 0.03) * length, random_waves(rng, 0.004 * length)
@@ -109,31 +102,16 @@ def bowed_lines(
     centre: tuple[float, float] | None = None,
     waviness: float = 1.0,
 ) -> Arrangement:
-    """Long curved glide dislocations: across the foil, or half loops that start and end on a face.
+    """Curved lines in their glide planes, across the foil or as half loops; of kind "line".
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    n : int
-        Number of lines.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
+    orientation, n, size, thickness, rng, visible
+        As in :func:`threading_lines`.
     centre : (float, float), optional
         Middle of the first of the lines, nm; drawn by default.
     waviness : float, default 1.0
         Factor on the waves that lie on top of the arc.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "line"; each line lies in a glide plane that holds its Burgers vector.
 
     Raises
     ------
@@ -149,9 +127,9 @@ def bowed_lines(
     require(n > 0, "n", "at least one line", n)
     lines = []
     for number in range(n):
-        place = random_place(size, thickness, rng, centre if number == 0 else None)
+        origin = random_position(size, thickness, rng, centre if number == 0 else None)
         system = choose_glide(orientation, rng, visible)
-        frame = plane_frame(system.normal, place)
+        frame = plane_frame(system.normal, origin)
         path = glide_path(system, frame, size, thickness, rng, waviness)
         lines.append(Dislocation(frame.points(path), system.burgers))
     return Arrangement("line", tuple(lines))
@@ -164,7 +142,7 @@ def _length(given: float | None, drawn: float, name: str) -> float:
     return length
 
 
-def random_place(
+def random_position(
     size: tuple[float, float],
     thickness: float,
     rng: np.random.Generator,
@@ -185,7 +163,7 @@ def glide_path(
     waviness: float = 1.0,
 ) -> np.ndarray:
     """Path (n, 2) in nm of a bowed line in the axes of its glide plane."""
-    top, bottom = reach(frame, thickness, 0.7 * max(size))
+    top, bottom = frame.reach(size, thickness)
     height, way = bottom - top, rng.random()
     side = rng.choice([-1.0, 1.0])
     if way < 0.25:  # a half loop from a face into the foil and back, elliptic and a little skew
@@ -211,7 +189,7 @@ def glide_path(
     return path if rng.random() < 0.5 else path[::-1]
 
 
-def _along_c(orientation, place, size, thickness, rng, visible):
+def _along_c(orientation, origin, size, thickness, rng, visible):
     """One threading line of an epitaxial layer."""
     system = choose_glide(orientation, rng, visible, one_of_each_vector(glide_systems(orientation)))
     # layers are never perfectly parallel: lines lean by some degrees
@@ -220,7 +198,7 @@ def _along_c(orientation, place, size, thickness, rng, visible):
     limit = 0.8 * max(size) + thickness
     before, after = (
         min(way / max(axis[2], 1e-6), limit)
-        for way in (place[2] + BEYOND, thickness + BEYOND - place[2])
+        for way in (origin[2] + BEYOND, thickness + BEYOND - origin[2])
     )
     side = np.cross(axis, rng.normal(size=3))
     side /= np.linalg.norm(side)
@@ -229,7 +207,7 @@ def _along_c(orientation, place, size, thickness, rng, visible):
     path = bowed(
         (-before, 0), (after, 0), rng.normal(0, 0.015) * length, random_waves(rng, 0.006 * length)
     )
-    points = place + path @ along
+    points = origin + path @ along
     return Dislocation(points if rng.random() < 0.5 else points[::-1], system.burgers)
 
 
@@ -243,20 +221,12 @@ def pile_up(
     n: int | None = None,
     first_spacing: float | None = None,
 ) -> Arrangement:
-    """Equal dislocations on one inclined glide plane, pressed against an obstacle.
+    """A "pile-up" of equal lines from face to face on one inclined glide plane, head first.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
+    orientation, size, thickness, rng, visible
+        As in :func:`threading_lines`.
     centre : (float, float), optional
         Middle of the pile-up, nm; drawn by default.
     n : int, optional
@@ -265,11 +235,6 @@ def pile_up(
         Distance of the first two at the head, nm; drawn from 8 to 18 by default, but so that the
         pile-up is not longer than 0.7 of the field.
 
-    Returns
-    -------
-    Arrangement
-        Of kind "pile-up"; the head comes first. The lines go from face to face.
-
     Raises
     ------
     ValueError
@@ -277,7 +242,7 @@ def pile_up(
 
     Notes
     -----
-    The places of the lines are the zeros of the derivative of the Laguerre polynomial L_n, with
+    The positions of the lines are the zeros of the derivative of the Laguerre polynomial L_n, with
     the first one locked at the obstacle: J. D. Eshelby, F. C. Frank, F. R. N. Nabarro, Phil. Mag.
     42 (1951) 351.
 
@@ -290,20 +255,20 @@ def pile_up(
     drawn = int(rng.integers(4, 11))
     n = drawn if n is None else int(n)
     require(n > 1, "n", "at least two lines", n)
-    places = pile_up_places(n)
-    longest = 0.7 * max(size) / places[-1]
+    positions = pile_up_positions(n)
+    longest = 0.7 * max(size) / positions[-1]
     spacing = _length(first_spacing, min(rng.uniform(8, 18), longest), "first_spacing")
     # on clearly inclined planes, if there are any
     systems = glide_systems(orientation)
     inclined = tuple(s for s in systems if abs(s.normal[2]) < np.cos(np.radians(20)))
     system = choose_glide(orientation, rng, visible, inclined or systems)
-    frame = plane_frame(system.normal, random_place(size, thickness, rng, centre))
-    top, bottom = reach(frame, thickness, 0.7 * max(size))
+    frame = plane_frame(system.normal, random_position(size, thickness, rng, centre))
+    top, bottom = frame.reach(size, thickness)
     height = bottom - top
     lean = rng.uniform(-0.8, 0.8) * height
     bow, waves = rng.normal(0, 0.12) * height, random_waves(rng, 0.006 * height)
     lines = []
-    for offset in spacing * (places - places[-1] / 2) * rng.choice([-1, 1]):
+    for offset in spacing * (positions - positions[-1] / 2) * rng.choice([-1, 1]):
         # the lines push each other into nearly the same shape
         jitter = np.clip(rng.normal(0, 0.05, 2), -0.1, 0.1) * spacing
         start, end = (offset - lean / 2 + jitter[0], top), (offset + lean / 2 + jitter[1], bottom)
@@ -311,8 +276,8 @@ def pile_up(
     return Arrangement("pile-up", tuple(lines))
 
 
-def pile_up_places(n: int) -> np.ndarray:
-    """Places (n,) of the lines of a pile-up, the first at 0, the second at 1."""
+def pile_up_positions(n: int) -> np.ndarray:
+    """Positions (n,) of the lines of a pile-up, the first at 0, the second at 1."""
     zeros = np.sort(Laguerre.basis(n).deriv().roots().real)
     return np.concatenate([[0.0], zeros]) / zeros[0]
 
@@ -326,30 +291,16 @@ def dipole(
     centre: tuple[float, float] | None = None,
     separation: float | None = None,
 ) -> Arrangement:
-    """Two lines with opposite Burgers vectors on close parallel glide planes.
+    """A "dipole": two lines with opposite Burgers vectors on close parallel glide planes.
+
+    The second is offset by up to 45 degrees, where a pair of edge dislocations is at rest.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
-    centre : (float, float), optional
-        nm; drawn by default.
+    orientation, size, thickness, rng, visible, centre
+        As in :func:`threading_lines`.
     separation : float, optional
         Distance of the two glide planes, nm; drawn from 4 to 20 by default.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "dipole". The second line is beside the first, at up to 45 degrees, where a pair
-        of edge dislocations is at rest.
 
     Raises
     ------
@@ -365,7 +316,7 @@ def dipole(
     """
     separation = _length(separation, rng.uniform(4, 20), "separation")
     system = choose_glide(orientation, rng, visible)
-    frame = plane_frame(system.normal, random_place(size, thickness, rng, centre))
+    frame = plane_frame(system.normal, random_position(size, thickness, rng, centre))
     path = glide_path(system, frame, size, thickness, rng)
     aside = rng.uniform(0, 1) * separation * rng.choice([-1, 1])
     first = frame.points(path)
@@ -383,39 +334,21 @@ def dissociated(
     centre: tuple[float, float] | None = None,
     width: float | None = None,
 ) -> Arrangement:
-    """A dislocation split into two Shockley partials with an intrinsic fault between them.
+    """A "dissociated" line: trailing and leading Shockley partial, and their intrinsic fault.
+
+    Which partial leads follows from the stacking: see `hyperspy_stereo.crystal.burgers.dissociate`.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal, f.c.c. or alike, and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
-    centre : (float, float), optional
-        nm; drawn by default.
+    orientation, size, thickness, rng, visible, centre
+        As in :func:`threading_lines`. The crystal must be f.c.c. or similar.
     width : float, optional
         Of the ribbon, nm; drawn from 3 to 25 by default, narrow ones more often.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "dissociated": trailing and leading partial, and the fault.
 
     Raises
     ------
     ValueError
         If the width is not above zero, or no Burgers vector of the crystal splits in this way.
-
-    Notes
-    -----
-    Which partial leads follows from the stacking; see
-    `hyperspy_stereo.crystal.burgers`.
 
     Examples
     --------
@@ -437,7 +370,7 @@ def dissociated(
             "an f.c.c. crystal or another kind than 'dissociated'."
         )
     system = choose_glide(orientation, rng, visible, splitting)
-    frame = plane_frame(system.normal, random_place(size, thickness, rng, centre))
+    frame = plane_frame(system.normal, random_position(size, thickness, rng, centre))
     path = glide_path(system, frame, size, thickness, rng, waviness=0.3)
     leading, trailing = dissociate(crystal, system.uvw, system.plane)
     middle, half = frame.points(path), 0.5 * width * _across(path, frame)
@@ -464,33 +397,17 @@ def loop(
     radius: float | None = None,
     system: Glide | None = None,
 ) -> Arrangement:
-    """A closed prismatic loop on its habit plane; a faulted one with its fault.
+    """A closed prismatic "loop" on its habit plane, with its fault if b is a partial vector.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm; the loop lies wholly inside.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
-    centre : (float, float), optional
-        nm; drawn by default.
+    orientation, size, thickness, rng, visible, centre
+        As in :func:`threading_lines`. The loop lies wholly inside the foil.
     radius : float, optional
         Larger semi-axis, nm; drawn from 4 to 45 nm by default, small ones more often. It is made
         smaller where the foil has no room for it.
     system : Glide, optional
         One of `loop_systems`; drawn by default.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "loop": one closed line and, if its Burgers vector is a partial one, the fault
-        inside.
 
     Raises
     ------
@@ -504,8 +421,7 @@ def loop(
     Examples
     --------
     >>> foil = FoilOrientation("Al", zone_axis=(1, 1, 0), g=(0, 0, 2))
-    >>> found = loop(foil, (300, 300), 120, np.random.default_rng(0), radius=20)
-    >>> found.dislocations[0].closed
+    >>> loop(foil, (300, 300), 120, np.random.default_rng(0), radius=20).dislocations[0].closed
     True
     """
     long = _length(radius, np.exp(rng.uniform(np.log(4), np.log(45))), "radius")
@@ -515,8 +431,8 @@ def loop(
     # the loop's own half height along the beam must fit between the faces
     height = np.hypot(*axes[:, 2])
     long = min(long, 0.45 * thickness / max(height, 1e-6))
-    place = random_place(size, thickness, rng, centre)
-    place[2] = rng.uniform(height * long, thickness - height * long)
+    origin = random_position(size, thickness, rng, centre)
+    origin[2] = rng.uniform(height * long, thickness - height * long)
     # a slightly irregular ellipse
     ratio = rng.uniform(0.6, 1.0)
     half = max(int(np.pi * long / STEP), 10)
@@ -524,7 +440,7 @@ def loop(
     wobble = 1 - 0.04 * (1 + np.sin(3 * t + rng.uniform(0, 2 * np.pi)))
     turn = long * wobble[:, None] * np.column_stack([np.cos(t), ratio * np.sin(t)])
     turn[-1] = turn[0]
-    line = Dislocation(place + turn @ axes, system.burgers)
+    line = Dislocation(origin + turn @ axes, system.burgers)
     if system.kind not in {f.kind for f in orientation.crystal.burgers if f.partial}:
         return Arrangement("loop", (line,))
     # the fault inside: a strip between one half of the line and the other, run backwards
@@ -542,30 +458,18 @@ def helix(
     radius: float | None = None,
     pitch: float | None = None,
 ) -> Arrangement:
-    """A screw dislocation that has climbed into a helix about its Burgers vector.
+    """A "helix": one screw dislocation that has climbed, and winds about its Burgers vector.
+
+    It runs from face to face, or across the field where b lies nearly in the plane of the foil.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
+    orientation, size, thickness, rng, visible
+        As in :func:`threading_lines`.
     centre : (float, float), optional
         A point of the axis, nm; drawn by default.
     radius, pitch : float, optional
         nm; drawn from 6 to 22 and 25 to 70 nm by default.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "helix": one line whose axis is parallel to b, from face to face, or across the
-        field where b lies nearly in the plane of the foil.
 
     Raises
     ------
@@ -579,8 +483,7 @@ def helix(
     Examples
     --------
     >>> foil = FoilOrientation("Al", zone_axis=(1, 1, 0), g=(0, 0, 2))
-    >>> found = helix(foil, (300, 300), 120, np.random.default_rng(0), radius=10, pitch=40)
-    >>> len(found.dislocations)
+    >>> len(helix(foil, (300, 300), 120, np.random.default_rng(0), radius=10).dislocations)
     1
     """
     radius = min(_length(radius, rng.uniform(6, 22), "radius"), 0.4 * thickness)
@@ -588,10 +491,10 @@ def helix(
     system = choose_glide(orientation, rng, visible, glide_systems(orientation))
     axis = system.burgers / np.linalg.norm(system.burgers)
     axis = axis if axis[2] >= 0 else -axis
-    place = random_place(size, thickness, rng, centre)
+    origin = random_position(size, thickness, rng, centre)
     limit = 0.7 * max(size)
     # where the axis is inclined, the windings at its ends are outside the foil as well
-    ends = -BEYOND - place[2], thickness + BEYOND - place[2]
+    ends = -BEYOND - origin[2], thickness + BEYOND - origin[2]
     first, last = (np.clip(end / max(axis[2], 1e-6), -limit, limit) for end in ends)
     per_length = np.hypot(1.0, 2 * np.pi * radius / pitch)
     along = np.linspace(first, last, max(int((last - first) * per_length / STEP), 24))
@@ -600,7 +503,7 @@ def helix(
     wide = radius * np.sin(0.5 * np.pi * np.clip(opening, 0, 1)) ** 2
     angle = rng.choice([-1, 1]) * 2 * np.pi * along / pitch + rng.uniform(0, 2 * np.pi)
     e1, e2 = _axes(axis, rng)
-    points = place + along[:, None] * axis
+    points = origin + along[:, None] * axis
     points = points + (wide * np.cos(angle))[:, None] * e1 + (wide * np.sin(angle))[:, None] * e2
     return Arrangement("helix", (Dislocation(points, system.burgers),))
 
@@ -621,31 +524,20 @@ def junction(
     centre: tuple[float, float] | None = None,
     length: float | None = None,
 ) -> Arrangement:
-    """Two dislocations of different glide planes that have joined over a length.
+    """A "junction": two dislocations of different glide planes that have joined over a length.
+
+    Four arms lead to the faces. The joined part has the sum of both Burgers vectors, whose square
+    is no larger than the sum of their squares.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`; for the first of the two.
+    orientation, size, thickness, rng, visible
+        As in :func:`threading_lines`. `visible` applies to the first of the two lines.
     centre : (float, float), optional
         Middle of the junction, nm; drawn by default.
     length : float, optional
         Of the junction along the line in which the planes meet, nm; drawn from 20 to 120 by
         default, and shorter where the foil has no room for it.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "junction": four arms to the faces, and the junction with the sum of both Burgers
-        vectors, which is no longer than the first two together (in the square).
 
     Raises
     ------
@@ -666,15 +558,17 @@ def junction(
             "kind than 'junction'."
         )
     first = choose_glide(orientation, rng, visible, systems)
-    partners = _partners(first, orientation)
-    second = partners[rng.integers(len(partners))]
+    partners = _partners(first, glide_systems(orientation))
+    number, opposite = partners[rng.integers(len(partners))]
+    second = glide_systems(orientation)[number]
+    second = second.reversed() if opposite else second
     axis = np.cross(first.normal, second.normal)
     axis /= np.linalg.norm(axis)
-    place = random_place(size, thickness, rng, centre)
+    origin = random_position(size, thickness, rng, centre)
     half = min(0.5 * length, 0.35 * thickness / max(abs(axis[2]), 1e-6))
-    place[2] = np.clip(place[2], 0.1 * thickness + half * abs(axis[2]), None)
-    place[2] = min(place[2], 0.9 * thickness - half * abs(axis[2]))
-    nodes = place - half * axis, place + half * axis
+    origin[2] = np.clip(origin[2], 0.1 * thickness + half * abs(axis[2]), None)
+    origin[2] = min(origin[2], 0.9 * thickness - half * abs(axis[2]))
+    nodes = origin - half * axis, origin + half * axis
     lines = []
     for system in (first, second):
         for node, side in zip(nodes, (-1, 1), strict=True):
@@ -700,31 +594,20 @@ def network(
     mesh: float | None = None,
     cells: tuple[int, int] | None = None,
 ) -> Arrangement:
-    """A patch of a hexagonal network in one plane, of three Burgers vectors that add up to zero.
+    """A hexagonal "network" in one plane, of three Burgers vectors that add up to zero.
+
+    Lines at the rim of the patch leave the foil or the field.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
+    orientation, size, thickness, rng, centre
+        As in :func:`threading_lines`.
     visible : float, default 0.75
         Probability of taking a set of which at least two are visible.
-    centre : (float, float), optional
-        nm; drawn by default.
     mesh : float, optional
         Length of the sides of the hexagons, nm; drawn from 25 to 60 by default.
     cells : (int, int), optional
         Nodes of one kind along two directions of the network; drawn from 2 to 4 by default.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "network". Lines at the rim of the patch leave the foil or the field.
 
     Raises
     ------
@@ -735,8 +618,7 @@ def network(
     Examples
     --------
     >>> foil = FoilOrientation("Al", zone_axis=(1, 1, 0), g=(0, 0, 2))
-    >>> net = network(foil, (300, 300), 120, np.random.default_rng(0), cells=(2, 2))
-    >>> net.kind
+    >>> network(foil, (300, 300), 120, np.random.default_rng(0), cells=(2, 2)).kind
     'network'
     """
     mesh = _length(mesh, rng.uniform(25, 60), "mesh")
@@ -744,8 +626,8 @@ def network(
     rows, columns = map(int, drawn if cells is None else cells)
     require(min(rows, columns) > 0, "cells", "at least 1 x 1", cells)
     systems = _triad(orientation, rng, visible)
-    place = random_place(size, thickness, rng, centre)
-    frame = plane_frame(systems[0].normal, place)
+    origin = random_position(size, thickness, rng, centre)
+    frame = plane_frame(systems[0].normal, origin)
     turns = rng.uniform(0, 2 * np.pi) + 2 * np.pi / 3 * np.arange(3)
     ways = mesh * np.column_stack([np.cos(turns), np.sin(turns)])
     # Nodes of two kinds by their cell: first[i, j] + ways[0] = second[i, j]; a step to the next
@@ -753,11 +635,10 @@ def network(
     down, right = ways[0] - ways[1], ways[0] - ways[2]
     middle = 0.5 * ((rows - 1) * down + (columns - 1) * right + ways[0])
     first, second = {}, {}
-    for i in range(rows):
-        for j in range(columns):
-            node = i * down + j * right - middle
-            first[i, j] = node + rng.normal(0, 0.12 * mesh, 2)
-            second[i, j] = node + ways[0] + rng.normal(0, 0.12 * mesh, 2)
+    for i, j in np.ndindex(rows, columns):
+        node = i * down + j * right - middle
+        first[i, j] = node + rng.normal(0, 0.12 * mesh, 2)
+        second[i, j] = node + ways[0] + rng.normal(0, 0.12 * mesh, 2)
     lines = []
     # each inner side of a hexagon runs from a node of the first kind to one of the second, so that
     # at each node the three Burgers vectors all go out or all come in
@@ -768,16 +649,13 @@ def network(
                 path = bowed(start, second[i - di, j - dj], rng.normal(0, 0.06) * mesh)
             else:
                 path = _leaving(start, ways[k], frame, thickness, max(size), rng)
-            lines.append((path, systems[k]))
+            lines.append(Dislocation(frame.points(path), systems[k].burgers, extend=False))
     for (i, j), end in second.items():
         for k, (di, dj) in enumerate(steps):
             if (i + di, j + dj) not in first:
                 path = _leaving(end, -ways[k], frame, thickness, max(size), rng)[::-1]
-                lines.append((path, systems[k]))
-    return Arrangement(
-        "network",
-        tuple(Dislocation(frame.points(path), s.burgers, extend=False) for path, s in lines),
-    )
+                lines.append(Dislocation(frame.points(path), systems[k].burgers, extend=False))
+    return Arrangement("network", tuple(lines))
 
 
 def tangle(
@@ -789,29 +667,14 @@ def tangle(
     centre: tuple[float, float] | None = None,
     n: int | None = None,
 ) -> Arrangement:
-    """Wavy lines of several glide systems through one small region.
+    """A "tangle": wavy lines of several glide systems through one small region.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
-    centre : (float, float), optional
-        nm; drawn by default.
+    orientation, size, thickness, rng, visible, centre
+        As in :func:`threading_lines`.
     n : int, optional
         Number of lines; drawn from 4 to 9 by default.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "tangle".
 
     Raises
     ------
@@ -827,11 +690,11 @@ def tangle(
     drawn = int(rng.integers(4, 10))
     n = drawn if n is None else int(n)
     require(n > 0, "n", "at least one line", n)
-    middle = random_place(size, thickness, rng, centre)[:2]
+    middle = random_position(size, thickness, rng, centre)[:2]
     lines: list[Dislocation] = []
     for _ in range(n):
-        place = tuple(middle + rng.normal(0, 0.06 * max(size), 2))
-        part = bowed_lines(orientation, 1, size, thickness, rng, visible, place, waviness=2.5)
+        origin = tuple(middle + rng.normal(0, 0.06 * max(size), 2))
+        part = bowed_lines(orientation, 1, size, thickness, rng, visible, origin, waviness=2.5)
         lines += part.dislocations
     return Arrangement("tangle", tuple(lines))
 
@@ -839,18 +702,18 @@ def tangle(
 @lru_cache(maxsize=32)
 def joining_systems(orientation: FoilOrientation) -> tuple[Glide, ...]:
     """Glide systems that form a `junction` with another one."""
-    return tuple(s for s in glide_systems(orientation) if _partners(s, orientation))
-
-
-def _partners(first: Glide, orientation: FoilOrientation) -> list[Glide]:
-    """Systems on another plane whose Burgers vector makes the junction shorter than its parts."""
     systems = glide_systems(orientation)
+    return tuple(system for system in systems if len(_partners(system, systems)))
+
+
+def _partners(first: Glide, systems: tuple[Glide, ...]) -> np.ndarray:
+    """Number and sign (n, 2) of the systems on other planes with which a junction lowers b**2."""
     normals, burgers = (np.array([getattr(s, n) for s in systems]) for n in ("normal", "burgers"))
     other_plane = np.abs(normals @ first.normal) < np.cos(0.2)
     parts = (burgers**2).sum(axis=1) + first.burgers @ first.burgers
     total = parts[:, None] + 2 * np.outer(burgers @ first.burgers, (1, -1))
     joins = other_plane[:, None] & (total > 1e-6) & (total < 0.999 * parts[:, None])
-    return [systems[k].reversed() if turned else systems[k] for k, turned in np.argwhere(joins)]
+    return np.argwhere(joins)
 
 
 def _leaving(
@@ -861,7 +724,7 @@ def _leaving(
     width: float,
     rng: np.random.Generator,
 ) -> np.ndarray:
-    """Path (n, 2) from a place in a plane along `way`, bending to a face, until it is outside."""
+    """Path (n, 2) from a point in a plane along `way`, bending to a face, until it is outside."""
     way = way / np.linalg.norm(way)
     side = np.sign(way[1]) if abs(way[1]) > 1e-9 else rng.choice([-1.0, 1.0])
     radius = rng.uniform(100, 400)
@@ -882,10 +745,10 @@ def _triad(orientation, rng, visible):
             "zero; take another kind than 'network'."
         )
     g = orientation.g_vector()
-    seen = [t for t in found if sum(abs(g @ s.burgers) > 0.5 for s in t) >= 2]
-    if seen and rng.random() < visible:
-        found = tuple(seen)
-    # seen edge-on a network is but a line; lying in the foil it does not reach the faces
+    shown = [t for t in found if sum(abs(g @ s.burgers) > 0.5 for s in t) >= 2]
+    if shown and rng.random() < visible:
+        found = tuple(shown)
+    # seen edge-on a network is only a line; lying in the foil it does not reach the faces
     weights = np.array([0.1 + abs(t[0].normal[2]) * np.hypot(*t[0].normal[:2]) for t in found])
     three = list(found[rng.choice(len(found), p=weights / weights.sum())])
     rng.shuffle(three)

@@ -17,7 +17,7 @@ from hyperspy_stereo.simulation.specimens.paths import (
     pieces_inside,
     plane_frame,
     random_waves,
-    reach,
+    runs,
 )
 from hyperspy_stereo.simulation.specimens.systems import (
     VISIBLE,
@@ -40,17 +40,11 @@ def lamellae(
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil; lamellae are parallel to {111} or (0001) where one of
-        these is steep enough.
+    orientation, size, thickness, rng
+        As in :func:`threading_lines`. Lamellae are parallel to {111} or (0001) where one of these
+        is steep enough.
     n : int
         Number of boundaries.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
 
     Returns
     -------
@@ -71,7 +65,7 @@ def lamellae(
     3
     """
     require(n >= 0, "n", "a number of boundaries, 0 or more", n)
-    # seen along the beam, an inclined boundary takes no more than a third of the field
+    # projected along the beam, an inclined boundary takes no more than a third of the field
     most = min(np.radians(55), np.arctan(min(size) / (3 * thickness)))
     normals = [orientation.plane_normal(hkl) for hkl in close_packed_planes(orientation.crystal)]
     normals = [normal for normal in normals if abs(normal[2]) < np.sin(most)]
@@ -87,13 +81,15 @@ def lamellae(
     level = normal[:2] / np.hypot(*normal[:2])
     narrowest = min(35.0, 0.25 * max(size))
     widths = np.exp(rng.uniform(np.log(narrowest), np.log(0.5 * max(size)), max(n - 1, 0)))
-    # widths are those seen in the image; the first plane is put so that the stack is in the field
-    places = np.concatenate([[0.0], np.cumsum(widths)])[:n]
+    # widths are those in the image; the first plane is put so that the stack is in the field
+    positions = np.concatenate([[0.0], np.cumsum(widths)])[:n]
     half_field = 0.5 * (abs(level) @ np.array(size))
-    span = places[-1] if n else 0.0
-    places = places - span / 2 + rng.uniform(-0.55, 0.55) * half_field
+    span = positions[-1] if n else 0.0
+    positions = positions - span / 2 + rng.uniform(-0.55, 0.55) * half_field
     middle = np.array([*size, thickness]) / 2
-    return tuple(Boundary(middle + place * np.array([*level, 0.0]), normal) for place in places)
+    return tuple(
+        Boundary(middle + position * np.array([*level, 0.0]), normal) for position in positions
+    )
 
 
 def grain_deviations(
@@ -102,24 +98,18 @@ def grain_deviations(
     extinction: float,
     rng: np.random.Generator,
 ) -> tuple[float, ...]:
-    """Draw how far each grain is from the diffraction condition of the first.
+    """Draw the excitation error of each grain relative to the first, 1/nm; the first is 0.
+
+    The largest grain is always near the condition; others may be too, or out of contrast.
 
     Parameters
     ----------
     boundaries : tuple of Boundary
         In order.
-    size : (float, float)
-        Width and height of the field, nm.
+    size, rng
+        As in :func:`threading_lines`.
     extinction : float
         Extinction distance, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-
-    Returns
-    -------
-    tuple of float
-        1/nm, one more than boundaries, the first 0. The largest grain of the field is always near
-        the condition; others may be as well, or out of contrast.
 
     Examples
     --------
@@ -158,29 +148,16 @@ def interface_dislocations(
     visible: float = 0.75,
     n: int | None = None,
 ) -> Arrangement:
-    """Lines that lie in a boundary: an array from face to face, or long ones along it.
+    """Lines of kind "interface" in a boundary: an array from face to face, or long ones along it.
 
     Parameters
     ----------
-    orientation : FoilOrientation
-        Crystal and how it lies in the foil.
+    orientation, size, thickness, rng, visible
+        As in :func:`threading_lines`.
     boundary : Boundary
         Plane that holds the lines.
-    size : (float, float)
-        Width and height of the field, nm.
-    thickness : float
-        Of the foil, nm.
-    rng : numpy.random.Generator
-        Source of randomness.
-    visible : float, default 0.75
-        See `choose_glide`.
     n : int, optional
         Number of lines; drawn from 3 to 9 by default.
-
-    Returns
-    -------
-    Arrangement
-        Of kind "interface".
 
     Raises
     ------
@@ -201,7 +178,7 @@ def interface_dislocations(
     systems = one_of_each_vector(glide_systems(orientation))
     burgers = choose_glide(orientation, rng, visible, systems).burgers
     frame = plane_frame(boundary.normal, boundary.point)
-    top, bottom = reach(frame, thickness, 0.7 * max(size))
+    top, bottom = frame.reach(size, thickness)
     long, height = np.hypot(*size), bottom - top
     lines = []
     if rng.random() < 0.5:
@@ -285,37 +262,25 @@ def _strips(arrangement: Arrangement, room: Callable) -> tuple[StackingFault, ..
     strips = []
     for fault in arrangement.faults:
         inside = (room(fault.edge_a) > 0) & (room(fault.edge_b) > 0)
-        edges = np.flatnonzero(np.diff(inside.astype(int), prepend=0, append=0))
         strips += [
             StackingFault(fault.edge_a[i:j], fault.edge_b[i:j], fault.displacement)
-            for i, j in edges.reshape(-1, 2)
+            for i, j in runs(inside)
             if j - i >= 2
         ]
     return tuple(strips)
 
 
 def visible_lengths(specimen: Specimen) -> np.ndarray:
-    """Length of each dislocation in nm, seen along the beam, where it ought to be visible.
+    """Length in nm of each dislocation of a specimen, projected along the beam, that is visible.
 
     That is inside the field and the foil, in grains near the diffraction condition, if the
     absolute g.b is above 0.5; else 0.
-
-    Parameters
-    ----------
-    specimen : Specimen
-        Specimen.
-
-    Returns
-    -------
-    (n,) ndarray
-        One per dislocation.
 
     Examples
     --------
     >>> from hyperspy_stereo.simulation.beam import TwoBeam
     >>> line = Dislocation([[10, 20, 40], [30, 20, 60]], [0.2, 0, 0])
-    >>> foil = Specimen((64, 64), 100, TwoBeam([5, 0, 0], 0, 40), (line,), ("line",))
-    >>> visible_lengths(foil)
+    >>> visible_lengths(Specimen((64, 64), 100, TwoBeam([5, 0, 0], 0, 40), (line,)))
     array([20.])
     """
     beam = specimen.beam
@@ -327,8 +292,8 @@ def visible_lengths(specimen: Specimen) -> np.ndarray:
         middle = 0.5 * (line.points[1:] + line.points[:-1])
         s = states[grain_of(specimen.boundaries, middle)]
         s = s + specimen.deviation_at(middle[:, 0], middle[:, 1])
-        seen = _inside(line, specimen) & (abs(s) * beam.xi_g < 3.0)
-        lengths[number] = np.hypot(*np.diff(line.points[:, :2], axis=0).T)[seen].sum()
+        visible = _inside(line, specimen) & (abs(s) * beam.xi_g < 3.0)
+        lengths[number] = np.hypot(*np.diff(line.points[:, :2], axis=0).T)[visible].sum()
     return lengths
 
 

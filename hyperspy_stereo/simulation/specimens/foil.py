@@ -20,10 +20,13 @@ def random_spots(
 ) -> tuple[SurfaceSpot, ...]:
     """Draw dirt: small dark blobs, wide faint patches, now and then a bright hole or slip traces.
 
+    Semi-axes are 2 to 14 nm (blobs) or 30 to 150 nm (patches, which absorb 12 % at most); traces
+    are up to 3 nm by half of the field.
+
     Parameters
     ----------
     rng : numpy.random.Generator
-        Source of randomness.
+        Random generator.
     size : (float, float)
         Width and height of the field, nm.
     mean_number : float, default 4.0
@@ -32,16 +35,9 @@ def random_spots(
         Direction in degrees of slip traces, the thin straight steps that dislocations have left on
         a face; a fifth of the scenes then have one to four of them. None by default.
 
-    Returns
-    -------
-    tuple of SurfaceSpot
-        Semi-axes 2 to 14 nm (blobs) and 30 to 150 nm (patches, losses of at most 12 %);
-        traces are up to 3 nm by half of the field.
-
     Examples
     --------
-    >>> spots = random_spots(np.random.default_rng(1), (512, 512))
-    >>> all(spot.absorption < 1 for spot in spots)
+    >>> all(spot.absorption < 1 for spot in random_spots(np.random.default_rng(1), (512, 512)))
     True
     """
     area = size[0] * size[1] / 512.0**2
@@ -66,9 +62,7 @@ def random_spots(
             centre = rng.uniform(0, 1, 2) * size
             radii = np.array([rng.uniform(0.1, 0.5) * max(size), rng.uniform(1.0, 3.0)])
             absorption, on_exit = float(loss * rng.uniform(0.6, 1.0)), bool(rng.random() < 0.5)
-            spots.append(
-                SurfaceSpot(centre, radii, float(trace_azimuth % 180), absorption, on_exit)
-            )
+            spots.append(SurfaceSpot(centre, radii, trace_azimuth % 180.0, absorption, on_exit))
     return tuple(spots)
 
 
@@ -94,7 +88,9 @@ _CONDITIONS = {
 
 
 def random_orientation(crystal: Crystal, rng: np.random.Generator) -> FoilOrientation:
-    """Draw a foil as it is used for two-beam pictures.
+    """Draw an orientation that is usual for two-beam images.
+
+    It is 3 to 22 degrees off a low-index zone axis about g, with g in any direction of the image.
 
     Parameters
     ----------
@@ -102,13 +98,7 @@ def random_orientation(crystal: Crystal, rng: np.random.Generator) -> FoilOrient
         A preset, or another one: its conditions are those of hexagonal crystals if it is, else
         those of cubic ones; forbidden reflections are left out.
     rng : numpy.random.Generator
-        Source of randomness.
-
-    Returns
-    -------
-    FoilOrientation
-        Some degrees (3 to 22) off a low-index zone axis about g, with g in any direction of the
-        image.
+        Random generator.
 
     Raises
     ------
@@ -118,8 +108,7 @@ def random_orientation(crystal: Crystal, rng: np.random.Generator) -> FoilOrient
     Examples
     --------
     >>> from hyperspy_stereo.crystal.structure import crystal
-    >>> foil = random_orientation(crystal("GaN"), np.random.default_rng(0))
-    >>> foil.crystal.name
+    >>> random_orientation(crystal("GaN"), np.random.default_rng(0)).crystal.name
     'GaN'
     """
     conditions = _allowed_conditions(crystal)
@@ -135,9 +124,9 @@ def _allowed_conditions(crystal: Crystal) -> tuple[tuple[tuple, tuple], ...]:
     usual = _HEXAGONAL if crystal.hexagonal else _CONDITIONS.get(crystal.name, _CUBIC)
     allowed = []
     for zone, reflections in usual:
-        seen = tuple(g for g in reflections if is_allowed(crystal, crystal.plane_indices(g)))
-        if seen:
-            allowed.append((zone, seen))
+        present = tuple(g for g in reflections if is_allowed(crystal, crystal.plane_indices(g)))
+        if present:
+            allowed.append((zone, present))
     if not allowed:
         raise ValueError(
             f"{crystal.name} has none of the usual reflections: give orientation="
@@ -149,33 +138,27 @@ def _allowed_conditions(crystal: Crystal) -> tuple[tuple[tuple, tuple], ...]:
 @lru_cache(maxsize=64)
 def _zones_near(crystal: Crystal, zone: tuple, g: tuple) -> tuple[tuple[int, ...], ...]:
     """Whole-number directions perpendicular to g, 3 to 22 degrees from a zone axis."""
-    axis = np.array([float(u) for u in crystal.direction_indices(zone)])
+    along = np.array(crystal.direction_indices(zone), float) @ crystal.direct
     k = np.arange(-12, 13)
     candidates = np.stack(np.meshgrid(k, k, k, indexing="ij"), axis=-1).reshape(-1, 3)
     candidates = candidates[(candidates @ np.array(crystal.plane_indices(g))) == 0]
     candidates = candidates[candidates.any(axis=1)]
     vectors = candidates @ crystal.direct
     vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
-    along = axis @ crystal.direct
     angle = np.degrees(np.arccos(np.clip(vectors @ (along / np.linalg.norm(along)), -1, 1)))
     near = candidates[(angle > 3) & (angle < 22)]
     return tuple(map(tuple, near.tolist()))
 
 
 def random_wedge(rng: np.random.Generator, thickness: float) -> np.ndarray:
-    """Draw the polynomial of a wedge-shaped foil.
+    """Draw a `Specimen.wedge`, nm: the thickness changes by at most 40 % and stays above 40 nm.
 
     Parameters
     ----------
     rng : numpy.random.Generator
-        Source of randomness.
+        Random generator.
     thickness : float
         At the middle of the field, nm.
-
-    Returns
-    -------
-    (3, 3) ndarray
-        As `Specimen.wedge`, nm: the thickness changes by at most 40 % and stays above 40 nm.
 
     Examples
     --------
@@ -183,25 +166,21 @@ def random_wedge(rng: np.random.Generator, thickness: float) -> np.ndarray:
     0.0
     """
     slope = rng.uniform(0, 0.28) * thickness
-    wedge = _polynomial(rng, slope, 0.04 * thickness)
     # not thinner than 40 nm, unless the foil itself is
-    return _limited(wedge, min(0.4 * thickness, max(thickness - 41.0, 0.0)))
+    return _polynomial(
+        rng, slope, 0.04 * thickness, min(0.4 * thickness, max(thickness - 41.0, 0.0))
+    )
 
 
 def random_bend(rng: np.random.Generator, extinction: float) -> np.ndarray:
-    """Draw the polynomial of a bent foil.
+    """Draw a `Specimen.bend`, 1/nm: s changes by at most 1.5 / extinction.
 
     Parameters
     ----------
     rng : numpy.random.Generator
-        Source of randomness.
+        Random generator.
     extinction : float
         Extinction distance, nm.
-
-    Returns
-    -------
-    (3, 3) ndarray
-        As `Specimen.bend`, 1/nm: s changes by at most 1.5 / extinction.
 
     Examples
     --------
@@ -209,19 +188,16 @@ def random_bend(rng: np.random.Generator, extinction: float) -> np.ndarray:
     True
     """
     strength = rng.uniform(0, 1) ** 1.5
-    bend = _polynomial(rng, 1.2 * strength, 0.5 * strength)
-    return _limited(bend, 1.5) / extinction
+    return _polynomial(rng, 1.2 * strength, 0.5 * strength, 1.5) / extinction
 
 
-def _polynomial(rng: np.random.Generator, slope: float, curvature: float) -> np.ndarray:
+def _polynomial(
+    rng: np.random.Generator, slope: float, curvature: float, most: float
+) -> np.ndarray:
+    """Random terms up to second order, scaled down where their sum could exceed `most`."""
     angle = rng.uniform(0, 2 * np.pi)
     terms = np.zeros((3, 3))
     terms[1, 0], terms[0, 1] = slope * np.cos(angle), slope * np.sin(angle)
     terms[2, 0], terms[1, 1], terms[0, 2] = curvature * rng.normal(0, 0.5, 3)
-    return terms
-
-
-def _limited(terms: np.ndarray, most: float) -> np.ndarray:
-    """The polynomial, scaled down where the sum of its terms could be more than `most`."""
     largest = np.abs(terms).sum()
     return terms * min(1.0, most / largest) if largest > 0 else terms

@@ -35,6 +35,11 @@ class PlaneFrame:
         uv = np.asarray(uv, dtype=float)
         return self.origin + uv[:, :1] * self.trace + uv[:, 1:] * self.down
 
+    def reach(self, size: tuple[float, float], thickness: float) -> tuple[float, float]:
+        """Coordinates along `down` just beyond the two faces, but within 0.7 of the field."""
+        slope, z, limit = max(self.down[2], 1e-6), self.origin[2], 0.7 * max(size)
+        return max((-BEYOND - z) / slope, -limit), min((thickness + BEYOND - z) / slope, limit)
+
 
 def plane_frame(normal: ArrayLike, origin: ArrayLike) -> PlaneFrame:
     """Axes of the plane through a point."""
@@ -49,37 +54,33 @@ def plane_frame(normal: ArrayLike, origin: ArrayLike) -> PlaneFrame:
     return PlaneFrame(np.asarray(origin, dtype=float), normal, trace, down)
 
 
-def reach(frame: PlaneFrame, thickness: float, limit: float) -> tuple[float, float]:
-    """Coordinates along ``frame.down`` at which a plane is just beyond the two faces."""
-    slope, z = max(frame.down[2], 1e-6), frame.origin[2]
-    top, bottom = (-BEYOND - z) / slope, (thickness + BEYOND - z) / slope
-    return max(top, -limit), min(bottom, limit)
-
-
-def bowed(
-    start: ArrayLike, end: ArrayLike, bow: float, waves: ArrayLike = (), step: float = STEP
-) -> np.ndarray:
+def bowed(start: ArrayLike, end: ArrayLike, bow: float, waves: ArrayLike = ()) -> np.ndarray:
     """Path in a plane from one point to another that bows sideways."""
     start, end = np.asarray(start, float), np.asarray(end, float)
     chord = end - start
     length = max(float(np.hypot(*chord)), 1e-9)
-    t = np.linspace(0.0, 1.0, max(int(length / step), 6) + 1)
+    t = np.linspace(0.0, 1.0, max(int(length / STEP), 6) + 1)
     sideways = 4 * bow * t * (1 - t)
     for half_periods, (amplitude, phase) in enumerate(np.reshape(waves, (-1, 2)), start=2):
         wave = amplitude * np.sin(half_periods * np.pi * t + phase)
         sideways += wave - wave[0] * (1 - t) - wave[-1] * t
     across = np.array([-chord[1], chord[0]]) / length
-    return evenly(start + t[:, None] * chord + sideways[:, None] * across, step)
+    return evenly(start + t[:, None] * chord + sideways[:, None] * across, STEP)
 
 
-def random_waves(rng: np.random.Generator, amplitude: float, n: int = 4) -> np.ndarray:
+def random_waves(rng: np.random.Generator, amplitude: float) -> np.ndarray:
     """Amplitudes (nm, falling with frequency) and phases (rad) of the waves of `bowed`."""
-    sizes = amplitude * rng.normal(size=n) / np.arange(1, n + 1)
-    return np.column_stack([sizes, rng.uniform(0, 2 * np.pi, n)])
+    sizes = amplitude * rng.normal(size=4) / np.arange(1, 5)
+    return np.column_stack([sizes, rng.uniform(0, 2 * np.pi, 4)])
+
+
+def runs(flags: np.ndarray) -> np.ndarray:
+    """(n, 2) first and one past the last index of each run of True."""
+    return np.flatnonzero(np.diff(flags.astype(np.int8), prepend=0, append=0)).reshape(-1, 2)
 
 
 def pieces_inside(
-    points: np.ndarray, room: Callable[[np.ndarray], np.ndarray], shortest: float = 1.0
+    points: np.ndarray, room: Callable[[np.ndarray], np.ndarray], shortest: float
 ) -> list[tuple[np.ndarray, bool, bool]]:
     """Parts of a polyline where `room` is above 0, and whether they were cut at either end."""
     value = np.asarray(room(points), dtype=float)
@@ -91,8 +92,7 @@ def pieces_inside(
         return points[i] + value[i] / (value[i] - value[j]) * (points[j] - points[i])
 
     pieces = []
-    edges = np.flatnonzero(np.diff(inside.astype(int), prepend=0, append=0)).reshape(-1, 2)
-    for i, j in edges:
+    for i, j in runs(inside):
         piece = points[i:j]
         if i > 0:
             piece = np.vstack([border(i - 1, i), piece])

@@ -11,7 +11,7 @@ import numpy as np
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as preset
-from hyperspy_stereo.simulation.checks import is_whole, require
+from hyperspy_stereo.simulation.checks import check_type, is_whole, require
 from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.specimens import arrangements, boundaries
@@ -29,45 +29,23 @@ from hyperspy_stereo.simulation.specimens.systems import (
     triads,
 )
 
-# How often a crystal is drawn, and an arrangement in layers of nitrides and in other crystals.
+# How often a crystal is drawn.
 _CRYSTALS = {"TiAl": 0.25, "GaN": 0.2, "CrMnFeCoNi": 0.2, "Al": 0.15, "Ni": 0.15, "Si": 0.05}
-_LAYERS = {
-    "line": 1,
-    "threading": 8,
-    "loop": 1.5,
-    "helix": 0.3,
-    "pile-up": 0.3,
-    "dipole": 0.5,
-    "junction": 0.3,
-    "network": 0.2,
-    "tangle": 0.2,
-}
-_SHARES = {
-    "line": 5,
-    "threading": 3,
-    "loop": 2,
-    "helix": 0.5,
-    "pile-up": 1,
-    "dipole": 0.7,
-    "dissociated": 1,
-    "junction": 1,
-    "network": 0.35,
-    "tangle": 0.4,
-}
-_BUILDERS: dict[str, Callable[..., Arrangement]] = {
-    "line": partial(arrangements.bowed_lines, n=1),
-    "threading": partial(arrangements.threading_lines, n=1),
-    "loop": arrangements.loop,
-    "helix": arrangements.helix,
-    "pile-up": arrangements.pile_up,
-    "dipole": arrangements.dipole,
-    "dissociated": arrangements.dissociated,
-    "junction": arrangements.junction,
-    "network": arrangements.network,
-    "tangle": arrangements.tangle,
+# What builds each kind, and how often it is drawn: in most crystals, and in layers of nitrides.
+_ARRANGEMENTS: dict[str, tuple[Callable[..., Arrangement], float, float]] = {
+    "line": (partial(arrangements.bowed_lines, n=1), 5, 1),
+    "threading": (partial(arrangements.threading_lines, n=1), 3, 8),
+    "loop": (arrangements.loop, 2, 1.5),
+    "helix": (arrangements.helix, 0.5, 0.3),
+    "pile-up": (arrangements.pile_up, 1, 0.3),
+    "dipole": (arrangements.dipole, 0.7, 0.5),
+    "dissociated": (arrangements.dissociated, 1, 0),
+    "junction": (arrangements.junction, 1, 0.3),
+    "network": (arrangements.network, 0.35, 0.2),
+    "tangle": (arrangements.tangle, 0.4, 0.2),
 }
 # What `random_specimen` can draw.
-KINDS = (*_BUILDERS, "interface")
+KINDS = (*_ARRANGEMENTS, "interface")
 
 
 def random_specimen(
@@ -89,7 +67,7 @@ def random_specimen(
     Parameters
     ----------
     seed : int
-        Seed, 0 or more.
+        0 or more.
     crystal : str or Crystal, optional
         Such as "TiAl"; one of the presets is drawn by default.
     size : (float, float), default (512.0, 512.0)
@@ -97,14 +75,13 @@ def random_specimen(
     thickness : float, optional
         Of the foil at the middle of the field, nm; drawn from 80 to 300 by default.
     n_lines : int, optional
-        Number of dislocations. Arrangements are never torn apart: what would give more is left out,
-        but for the first of those in `kinds`. Lines that leave the foil and come back, and those
-        between two nodes, count one by one. 0 gives
-        a foil without any. By default the density is drawn from 1e13 to 2e14 per m^2, but no more
-        than can be told apart, and up to 80 lines.
+        Number of dislocations; 0 gives a foil without any. Arrangements are never split: one that
+        would exceed the number is left out, except for the first of `kinds`. Lines that leave the
+        foil and come back, and those between two nodes, count one by one. By default the density is
+        drawn from 1e13 to 2e14 per m^2, but no more lines than can be resolved, and 80 at most.
     kinds : str or sequence of str, optional
         Arrangements to draw from, out of `KINDS`; each occurs at least once if `n_lines` leaves
-        room. By default one to four are drawn, which lines of their own always go with.
+        room. By default one to four are drawn, always together with single lines.
     voltage : float, default 200.0
         Accelerating voltage, kV.
     distractors : bool, default True
@@ -124,7 +101,7 @@ def random_specimen(
     Raises
     ------
     ValueError
-        If an argument cannot be, or no line of these kinds is visible with this g.
+        If an argument is invalid, or no line of these kinds is visible with this g.
     TypeError
         If the orientation is not a FoilOrientation.
 
@@ -141,7 +118,15 @@ def random_specimen(
             wrong = f"{unknown[0]!r} is no kind" if unknown else "kinds is empty"
             raise ValueError(f"{wrong}; choose from {', '.join(KINDS)}.")
     _check(seed, size, thickness, n_lines, voltage, n_boundaries)
-    material = _material(crystal, orientation)
+    material = None if crystal is None else preset(crystal)
+    if orientation is not None:
+        example = "FoilOrientation('Al', zone_axis=(1, 1, 0), g=(0, 0, 2))"
+        check_type(orientation, FoilOrientation, "orientation", example)
+    if material and orientation and material != orientation.crystal:
+        raise ValueError(
+            f"crystal is {material.name} but the orientation is one of "
+            f"{orientation.crystal.name}; give only one of the two."
+        )
     size = (float(size[0]), float(size[1]))
     for attempt in range(40):
         first, shape, grains, lines, dirt = np.random.default_rng([int(seed), attempt]).spawn(5)
@@ -149,13 +134,12 @@ def random_specimen(
         drawn = preset(str(first.choice(names, p=weights)))
         foil = orientation or random_orientation(material or drawn, first)
         specimen = _bare_foil(foil, shape, grains, size, thickness, voltage, n_boundaries)
-        # where chance has drawn nothing visible, it is drawn again from the visible systems
+        # where nothing visible was drawn, the scene is drawn again from the visible systems
         visible = 0.75 if attempt == 0 else 1.0
         specimen = _with_lines(specimen, foil, n_lines, kinds, visible, lines)
-        # one line of a scene at least is seen over some length along the beam
-        if n_lines == 0 or boundaries.visible_lengths(specimen).max(initial=0) >= min(
-            20.0, 0.2 * min(size)
-        ):
+        # at least one line of a scene is visible over some length
+        longest = boundaries.visible_lengths(specimen).max(initial=0)
+        if n_lines == 0 or longest >= min(20.0, 0.2 * min(size)):
             if distractors:
                 # blobs, contamination and the traces of one of the glide planes
                 trace = plane_frame(choose_glide(foil, dirt).normal, np.zeros(3)).trace
@@ -170,7 +154,7 @@ def random_specimen(
 
 
 def _bare_foil(foil, shape, grains, size, thickness, voltage, n_boundaries) -> Specimen:
-    """The foil without lines; `shape` and `grains` are sources of chance."""
+    """The foil without lines; `shape` and `grains` are random generators."""
     thick = float(shape.uniform(80, 300)) if thickness is None else float(thickness)
     # lines are drawn narrow and clear at s somewhat above zero, the usual choice, wide at zero
     deviation = shape.uniform(-0.2, 0.6) if shape.random() < 0.35 else shape.uniform(0.6, 2.2)
@@ -227,7 +211,6 @@ def _with_lines(specimen, foil, n_lines, kinds, visible, rng) -> Specimen:
 def _plan(specimen, foil, kinds, rng):
     """Kinds that come first, and those that the rest is drawn from with their shares."""
     layers = grown_along_c(foil.crystal)
-    shares: dict[str, float] = dict(_LAYERS if layers else _SHARES)
     impossible = {}
     if not foil.crystal.face_centred:
         impossible["dissociated"] = "has no f.c.c. stacking"
@@ -235,8 +218,11 @@ def _plan(specimen, foil, kinds, rng):
         impossible["junction"] = "has no two glide systems that attract each other"
     if not triads(foil):
         impossible["network"] = "has no three Burgers vectors in a plane that add up to zero"
-    for name in impossible:
-        shares.pop(name, None)
+    shares = {
+        name: in_layers if layers else share
+        for name, (_, share, in_layers) in _ARRANGEMENTS.items()
+        if name not in impossible
+    }
     if specimen.boundaries:
         shares["interface"] = 1.5
     if kinds is None:
@@ -259,7 +245,7 @@ def _plan(specimen, foil, kinds, rng):
 
 
 def _placed(kind, specimen, foil, visible, rng) -> Arrangement:
-    """One arrangement at a random place, cut to the foil and mostly to its grain."""
+    """One arrangement at a random position, cut to the foil and mostly to its grain."""
     u, v = np.linspace(0, specimen.size[0], 5), np.linspace(0, specimen.size[1], 5)
     thickest = float(specimen.thickness_at(u[:, None], v[None]).max())
     if kind == "interface":
@@ -272,7 +258,7 @@ def _placed(kind, specimen, foil, visible, rng) -> Arrangement:
     local = float(specimen.thickness_at(*centre))
     # loops lie inside the foil where they are; the others have to reach its faces everywhere
     depth = local if kind == "loop" else thickest
-    part = _BUILDERS[kind](
+    part = _ARRANGEMENTS[kind][0](
         foil, size=specimen.size, thickness=depth, rng=rng, visible=visible, centre=tuple(centre)
     )
     part = boundaries.cut_to_foil(part, specimen)
@@ -283,7 +269,7 @@ def _placed(kind, specimen, foil, visible, rng) -> Arrangement:
 
 
 def _check(seed, size, thickness, n_lines, voltage, n_boundaries) -> None:
-    """Refuse numbers that cannot be, all as ValueError."""
+    """Refuse invalid numbers, all as ValueError."""
 
     def at_least(value, least: float) -> bool:
         plain = isinstance(value, int | float | np.number) and not isinstance(value, bool)
@@ -299,20 +285,3 @@ def _check(seed, size, thickness, n_lines, voltage, n_boundaries) -> None:
     for name, count in (("n_lines", n_lines), ("n_boundaries", n_boundaries)):
         fits = count is None or (at_least(count, 0) and int(count) == count)
         require(fits, name, "a whole number, 0 or more", count)
-
-
-def _material(crystal, orientation) -> Crystal | None:
-    """The crystal that is given, by itself or with its orientation."""
-    if orientation is None:
-        return None if crystal is None else preset(crystal)
-    if not isinstance(orientation, FoilOrientation):
-        raise TypeError(
-            "orientation must be a FoilOrientation, such as FoilOrientation('Al', zone_axis="
-            f"(1, 1, 0), g=(0, 0, 2)); got {orientation!r}."
-        )
-    if crystal is not None and preset(crystal) != orientation.crystal:
-        raise ValueError(
-            f"crystal is {preset(crystal).name} but the orientation is one of "
-            f"{orientation.crystal.name}; give only one of the two."
-        )
-    return orientation.crystal

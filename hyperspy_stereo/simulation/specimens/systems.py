@@ -17,7 +17,7 @@ from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 # Lines with an absolute g.b above this count as visible; perfect ones then have 1 or more.
 VISIBLE = 0.5
 
-# how often types of glide dislocations are met; the others count 1
+# how often types of glide dislocations occur; the others count 1
 _SHARES = {
     "super 101": 0.7,
     "super 112": 0.25,
@@ -64,17 +64,12 @@ class Arrangement:
 
 @lru_cache(maxsize=32)
 def glide_systems(orientation: FoilOrientation) -> tuple[Glide, ...]:
-    """Glide systems of the perfect dislocations of a foil.
+    """Glide systems of the perfect dislocations of a foil, with only one of b and -b.
 
     Parameters
     ----------
     orientation : FoilOrientation
         Crystal and how it lies in the foil.
-
-    Returns
-    -------
-    tuple of Glide
-        Of each pair of opposite Burgers vectors one.
 
     Raises
     ------
@@ -83,8 +78,7 @@ def glide_systems(orientation: FoilOrientation) -> tuple[Glide, ...]:
 
     Examples
     --------
-    >>> foil = FoilOrientation("Al", zone_axis=(1, 1, 0), g=(0, 0, 2))
-    >>> len(glide_systems(foil))
+    >>> len(glide_systems(FoilOrientation("Al", zone_axis=(1, 1, 0), g=(0, 0, 2))))
     12
     """
     systems = slip_systems(orientation.crystal)
@@ -102,19 +96,14 @@ def glide_systems(orientation: FoilOrientation) -> tuple[Glide, ...]:
 def loop_systems(orientation: FoilOrientation) -> tuple[Glide, ...]:
     """Habit planes of prismatic loops with their Burgers vectors, which lie out of the plane.
 
-    Perfect loops are pure edge, on the plane perpendicular to b. Faulted ones (b not a translation
-    of the lattice and without a glide plane: Frank loops) lie on the close-packed plane that is
-    nearest to that: {111}, or (0001) of a hexagonal lattice.
+    Perfect loops are pure edge, on the plane perpendicular to b (``plane`` is (0, 0, 0)). Faulted
+    ones (b not a translation of the lattice and without a glide plane: Frank loops) lie on the
+    close-packed plane that is nearest to that: {111}, or (0001) of a hexagonal lattice.
 
     Parameters
     ----------
     orientation : FoilOrientation
         Crystal and how it lies in the foil.
-
-    Returns
-    -------
-    tuple of Glide
-        ``plane`` is (0, 0, 0) for the planes perpendicular to b.
 
     Examples
     --------
@@ -123,18 +112,17 @@ def loop_systems(orientation: FoilOrientation) -> tuple[Glide, ...]:
     ['frank', 'perfect']
     """
     glissile = {family.kind for family in orientation.crystal.burgers if family.planes}
+    planes = close_packed_planes(orientation.crystal)
+    normals = {hkl: orientation.plane_normal(hkl) for hkl in planes}
     found = []
     for vector in burgers_vectors(orientation.crystal):
-        b = orientation.burgers(vector.uvw)
-        if vector.partial and vector.kind not in glissile:
-            plane = max(
-                close_packed_planes(orientation.crystal),
-                key=lambda hkl: abs(orientation.plane_normal(hkl) @ b),
-            )
-            normal = orientation.plane_normal(plane)
-            found.append(Glide(vector.kind, plane, vector.uvw, normal, b))
-        elif not vector.partial:
+        if not vector.partial:
+            b = orientation.burgers(vector.uvw)
             found.append(Glide(vector.kind, (0, 0, 0), vector.uvw, b / np.linalg.norm(b), b))
+        elif vector.kind not in glissile:
+            b = orientation.burgers(vector.uvw)
+            plane = max(normals, key=lambda hkl: abs(normals[hkl] @ b))
+            found.append(Glide(vector.kind, plane, vector.uvw, normals[plane], b))
     return tuple(found)
 
 
@@ -146,7 +134,7 @@ def close_packed_planes(material: Crystal) -> tuple[tuple[int, int, int], ...]:
 
 
 def grown_along_c(material: Crystal) -> bool:
-    """Whether a crystal is met as layers grown along c, whose lines thread them along it."""
+    """Whether a crystal occurs as layers grown along c, whose lines thread them along it."""
     return material.hexagonal and material.space_group == 186
 
 
@@ -160,7 +148,7 @@ def triads(orientation: FoilOrientation) -> tuple[tuple[Glide, Glide, Glide], ..
     for systems in planes.values():
         for a, b, c in combinations(systems, 3):
             for i, j in ((1, 1), (1, -1), (-1, 1), (-1, -1)):
-                if all(x + i * y + j * z == 0 for x, y, z in zip(a.uvw, b.uvw, c.uvw, strict=True)):
+                if np.abs(a.burgers + i * b.burgers + j * c.burgers).max() < 1e-9:
                     found.append((a, b if i > 0 else b.reversed(), c if j > 0 else c.reversed()))
     return tuple(found)
 
@@ -171,7 +159,7 @@ def choose_glide(
     visible: float = 0.75,
     systems: tuple[Glide, ...] | None = None,
 ) -> Glide:
-    """Draw a glide system, more often one that is seen."""
+    """Draw a glide system, more often one that is visible."""
     systems = glide_systems(orientation) if systems is None else systems
     # planes that lie nearly in the foil hold no lines that cross it
     flat = np.cos(np.radians(12))
@@ -180,12 +168,12 @@ def choose_glide(
     )
     if rng.random() < visible:
         g = orientation.g_vector()
-        seen = np.array([abs(g @ s.burgers) > VISIBLE for s in systems])
-        weights = weights * seen if seen.any() else weights
+        shown = np.array([abs(g @ s.burgers) > VISIBLE for s in systems])
+        weights = weights * shown if shown.any() else weights
     system = systems[rng.choice(len(systems), p=weights / weights.sum())]
     return system if rng.random() < 0.5 else system.reversed()
 
 
 def one_of_each_vector(systems: tuple[Glide, ...]) -> tuple[Glide, ...]:
-    """Of each Burgers vector one system, so that types count by their number of vectors."""
+    """One system for each Burgers vector, so that types count by their number of vectors."""
     return tuple({system.uvw: system for system in systems}.values())

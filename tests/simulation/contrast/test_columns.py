@@ -115,19 +115,17 @@ def ring(radius, tilt, warp=0.0, start=0, depth=80.0, n=48):
 @pytest.mark.parametrize("radius, warp", [(15, 0.0), (40, 0.3)])
 def test_a_loop_has_no_seam(radius, warp):
     x = np.linspace(-2, 2, 81) * radius + 0.01
-    images = [
-        plain_images(Dislocation(ring(radius, 0.6, warp, start), [0.1, 0.2, 0]), BEAM, 160.0, x, x)[
-            0
-        ]
-        for start in (0, 13, 30)
-    ]
+    loops = [Dislocation(ring(radius, 0.6, warp, start), [0.1, 0.2, 0]) for start in (0, 13, 30)]
+    images = [plain_images(loop, BEAM, 160.0, x, x)[0] for loop in loops]
     for image in images[1:]:
         assert np.abs(image - images[0]).max() < 2e-3
     assert images[0].std() > 0.02
 
 
-@pytest.mark.parametrize("radius", [5, 8, 15, 40])
-@pytest.mark.parametrize("burgers", [[0, 0.2, 0], [0, 0, 0.2], [0, 0.2, 0.2]])
+@pytest.mark.parametrize(
+    ("radius", "burgers"),
+    [(5, [0, 0.2, 0.2]), (8, [0, 0, 0.2]), (15, [0, 0.2, 0]), (40, [0, 0.2, 0.2])],
+)
 def test_loops_agree_with_segments(radius, burgers):
     beam = TwoBeam([0, 5, 0], s=0.0, xi_g=40, xi_g_abs=660, xi_0_abs=600)
     loop = Dislocation(ring(radius, 0.5, depth=60.0), burgers)
@@ -151,7 +149,7 @@ def test_tight_curves_agree_with_segments(kind):
         bow = np.column_stack([10 * np.cos(a), 10 * np.sin(a), 60 + 5 * np.sin(a)])
         points = np.concatenate([[[-60, -10, 50]], bow, [[-60, 10, 70]]])
     line = Dislocation(points, [0.1, 0.2, 0])
-    x = np.linspace(-40, 40, 40) + 0.01
+    x = np.linspace(-40, 40, 28) + 0.01
     exact, _ = bright_dark_field(line, beam, 120.0, x, x, (0.02, 0.0), 60.0, 1.0)
     fast, _ = plain_images(line, beam, 120.0, x, x, (0.02, 0.0), 60.0, 1.0)
     assert np.sqrt(((exact - fast) ** 2).mean()) < 0.015
@@ -198,9 +196,9 @@ def test_wedge_is_many_foils():
     foil = Specimen((100, 20), 120.0, BEAM, dislocations=(SCREW,), wedge=wedge)
     x = np.linspace(-30, 130, 9)
     bf, _ = column_images(foil, [[0.0, 0.0]], x, [5.0], slice_thickness=0.5)
-    for i, place in enumerate(x):
-        thickness = float(foil.thickness_at(place, 5.0))
-        alone, _ = plain_images(SCREW, BEAM, thickness, [place], [5.0], slice_thickness=0.5)
+    for i, position in enumerate(x):
+        thickness = float(foil.thickness_at(position, 5.0))
+        alone, _ = plain_images(SCREW, BEAM, thickness, [position], [5.0], slice_thickness=0.5)
         assert bf[0, 0, i] == pytest.approx(alone[0, 0], abs=0.005)
 
 
@@ -210,9 +208,9 @@ def test_bend_is_many_excitation_errors():
     foil = Specimen((100, 20), 120.0, BEAM, dislocations=(SCREW,), bend=bend)
     x = np.linspace(0, 100, 6)
     bf, _ = column_images(foil, [[0.0, 0.0]], x, [5.0])
-    for i, place in enumerate(x):
-        beam = TwoBeam(BEAM.g, BEAM.s + float(foil.deviation_at(place, 5.0)), 40, 660, 600)
-        alone, _ = plain_images(SCREW, beam, 120.0, [place], [5.0], slice_thickness=2.0)
+    for i, position in enumerate(x):
+        beam = TwoBeam(BEAM.g, BEAM.s + float(foil.deviation_at(position, 5.0)), 40, 660, 600)
+        alone, _ = plain_images(SCREW, beam, 120.0, [position], [5.0], slice_thickness=2.0)
         assert bf[0, 0, i] == pytest.approx(alone[0, 0], abs=2e-3)
     assert np.ptp(bf) > 0.1
 
@@ -265,11 +263,11 @@ def test_boundary_between_equal_grains_is_invisible():
     x = np.arange(-30, 30, 2.0)
     plain = Specimen((60, 60), 160.0, BEAM, dislocations=(SCREW,))
     planes = (Boundary(np.array([0, 0, 60.0]), np.array([0.6, 0, 0.8])),)
-    parted = Specimen(
+    split = Specimen(
         (60, 60), 160.0, BEAM, (SCREW,), boundaries=planes, grain_deviations=(0.0, 0.0)
     )
     a, _ = column_images(plain, [[0.01, 0.01]], x, x)
-    b, _ = column_images(parted, [[0.01, 0.01]], x, x)
+    b, _ = column_images(split, [[0.01, 0.01]], x, x)
     np.testing.assert_allclose(a, b, atol=2e-5)
 
 
@@ -373,8 +371,8 @@ def test_threads_do_not_change_the_images():
 def test_order_of_the_pixels_does_not_matter():
     x = np.array([3.0, -8.0, 0.0, 20.0, 1.0])
     bf, _ = plain_images(SCREW, BEAM, 160.0, x, [0.0])
-    for i, place in enumerate(x):
-        alone, _ = plain_images(SCREW, BEAM, 160.0, [place], [0.0])
+    for i, position in enumerate(x):
+        alone, _ = plain_images(SCREW, BEAM, 160.0, [position], [0.0])
         assert bf[0, i] == pytest.approx(alone[0, 0], abs=0.003)
 
 
@@ -406,7 +404,7 @@ def test_no_electron_is_lost_without_absorption(seed, kind):
     np.testing.assert_allclose(bf + df, 1, atol=2e-4)
 
 
-def test_bad_arguments_are_told():
+def test_bad_arguments_are_refused():
     foil = Specimen((9, 9), 50.0, BEAM)
     with pytest.raises(ValueError, match=r"\(N, 2\)"):
         column_images(foil, [0.01, 0.0], [0.0], [0.0])

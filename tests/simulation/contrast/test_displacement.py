@@ -80,8 +80,8 @@ def test_burgers_circuit_closes_around_every_piece_of_polylines_and_loops(seed, 
         circuit = circle((a + b) / 2, b - a, n=n)
         total = displacement_change(line, circuit).sum(axis=0)
         np.testing.assert_allclose(total, burgers, atol=1e-11)
-    beside = circle(np.array([200.0, 300.0, 50.0]), rng.normal(size=3), n=n)
-    np.testing.assert_allclose(displacement_change(line, beside).sum(axis=0), 0, atol=1e-12)
+    outside = circle(np.array([200.0, 300.0, 50.0]), rng.normal(size=3), n=n)
+    np.testing.assert_allclose(displacement_change(line, outside).sum(axis=0), 0, atol=1e-12)
 
 
 def test_circuits_around_the_arms_of_nodes():
@@ -192,7 +192,7 @@ def test_points_on_the_line_and_on_its_axis_give_numbers():
 
 
 @pytest.mark.parametrize("path", [[[0, 0, 0]], [[0, 0], [1, 1]], [[0, 0, 0], [0, 0, np.nan]]])
-def test_bad_paths_are_told(path):
+def test_bad_paths_are_refused(path):
     with pytest.raises(ValueError, match="path must"):
         displacement_change(Dislocation([[0, 0, 0], [0, 1, 0]], [0.2, 0, 0]), path)
 

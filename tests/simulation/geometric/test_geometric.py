@@ -62,7 +62,7 @@ def test_a_line_beyond_the_focus_moves_against_the_incidence(side):
     assert (trough(image) < 24.0) == (side > 0)
 
 
-def test_scan_rotation_turns_the_parallax():
+def test_scan_rotation_rotates_the_parallax():
     level = UPRIGHT[:, [1, 0, 2]]
     scan = one_line(level, scan_rotation=90.0)
     image, incidence = view(scan, (0.7, 0.0))
@@ -74,15 +74,15 @@ def test_scan_rotation_turns_the_parallax():
 
 def test_flip_mirrors_the_detector_rows_only():
     level = UPRIGHT[:, [1, 0, 2]]
-    places = {}
+    positions = {}
     for flip in (False, True):
         scan = one_line(level, kikuchi_azimuth=90.0, scan_flip=flip)
-        places[flip] = trough(view(scan, (0.0, 0.7))[0], axis=0)
-    assert places[False] < 24 < places[True]
-    assert places[False] + places[True] == pytest.approx(48.0, abs=0.1)
+        positions[flip] = trough(view(scan, (0.0, 0.7))[0], axis=0)
+    assert positions[False] < 24 < positions[True]
+    assert positions[False] + positions[True] == pytest.approx(48.0, abs=0.1)
 
 
-def test_project_gives_the_place_of_the_trough():
+def test_project_gives_the_position_of_the_trough():
     scan = one_line(scan_rotation=25.0, kikuchi_azimuth=-25.0)
     image, incidence = view(scan, (0.5, -0.3))
     (xy,) = scan.project(incidence)
@@ -92,9 +92,9 @@ def test_project_gives_the_place_of_the_trough():
 def test_contrast_is_even_along_the_kikuchi_line_and_falls_across_it():
     scan = one_line(np.column_stack([UPRIGHT[:, :2], np.zeros(80)]), band_width=0.3)
     depth = {}
-    for place in ((0, 0), (0.6, 0), (-0.6, 0), (0, 0.6)):
-        image, _ = view(scan, place, 0.1)
-        depth[place] = 1 - image[:, 24].mean() / image[:, 5].mean()
+    for position in ((0, 0), (0.6, 0), (-0.6, 0), (0, 0.6)):
+        image, _ = view(scan, position, 0.1)
+        depth[position] = 1 - image[:, 24].mean() / image[:, 5].mean()
     assert depth[0.6, 0] == pytest.approx(depth[0, 0], rel=0.05)
     assert depth[-0.6, 0] == pytest.approx(depth[0, 0], rel=0.05)
     assert depth[0, 0.6] / depth[0, 0] == pytest.approx(np.exp(-0.5 * 4), abs=0.06)

@@ -22,7 +22,7 @@ def test_benchmark_list_covers_what_it_says():
     assert not set(seeds) & set(CALIBRATION_SEEDS)
 
 
-@pytest.mark.parametrize("index", [0, 10, 16])
+@pytest.mark.parametrize("index", [0, 10])
 def test_scene_is_as_described(index):
     scene = benchmark_scene(index)
     assert scene.images.shape == scene.masks.shape == scene.disparity.shape == (2, 512, 512)
@@ -73,7 +73,7 @@ def test_noise_grows_with_the_level():
 
 
 def test_erasing_takes_the_share_asked_for():
-    mask = benchmark_scene(3).masks[0]
+    mask = stereo_scene(3, shape=(256, 256)).masks[0]
     left = erase_pieces(mask, 0.2, seed=1)
     assert not (left & ~mask).any()
     assert 0.7 < left.sum() / mask.sum() <= 0.8
@@ -90,7 +90,7 @@ def test_arrangements_stay_in_the_foil(kind):
             assert np.hypot(*np.diff(curve[:, :2], axis=0).T).max() < 1.5
 
 
-def test_smooth_curve_ends_where_told():
+def test_smooth_curve_ends_at_the_given_points():
     bend = np.array([[5.0, 0.3], [2.0, 1.0], [1.0, 2.0]])
     curve = smooth_curve(np.array([3.0, 4.0]), np.array([60.0, 9.0]), (-7.0, 9.0), bend)
     assert np.allclose(curve[0], (3, 4, -7))

@@ -17,9 +17,15 @@ from hyperspy_stereo.simulation.imaging.microscope import (
     scan_path,
     scanned,
 )
+from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.two_beam import bright_dark_field
 
 REFERENCE = "reference/two_beam/V1_detector_radius.npz"
+
+
+def detector_of(radius, g, thickness, shape="disc", pixel_size=1.0):
+    foil = Specimen((9, 9), thickness, TwoBeam([*g, 0], 0.0, 40))
+    return disc_samples(radius, foil, pixel_size, shape, 96)
 
 
 def ramp(shape=(64, 64), views=1):
@@ -54,10 +60,10 @@ def test_counts_are_poisson(dose):
 
 def test_counts_of_neighbours_and_views_are_independent():
     counts = counted(np.full((2, 200, 200), 0.4), 50.0, Counter(), np.random.default_rng(2))
-    apart = counts - counts.mean()
-    variance = (apart**2).mean()
-    assert abs((apart[:, :, 1:] * apart[:, :, :-1]).mean()) < 0.03 * variance
-    assert abs((apart[0] * apart[1]).mean()) < 0.03 * variance
+    noise = counts - counts.mean()
+    variance = (noise**2).mean()
+    assert abs((noise[:, :, 1:] * noise[:, :, :-1]).mean()) < 0.03 * variance
+    assert abs((noise[0] * noise[1]).mean()) < 0.03 * variance
 
 
 @pytest.mark.parametrize("bits", [8, 12, 16])
@@ -114,7 +120,7 @@ def test_drift_moves_the_last_row_against_the_first_by_its_distance():
     x = scanned(ramp((65, 65)), path)[0] - ramp((65, 65))[0]
     y = scanned(ramp((65, 65)).transpose(0, 2, 1), path)[0] - ramp((65, 65))[0].T
     across = x[-5, 32] - x[4, 32], y[-5, 32] - y[4, 32]
-    # rows 4 to 60 of 64 steps, and a slow bend of at most a tenth beside it
+    # rows 4 to 60 of 64 steps, and a slow bend of at most a tenth on top
     assert np.hypot(*across) == pytest.approx(3.0 * 56 / 64, abs=0.25)
     assert np.hypot(*(path.rows[-1] - path.rows[0])) * 2.0 == pytest.approx(6.0)
     assert np.hypot(x[32, 32], y[32, 32]) < 1e-3
@@ -140,12 +146,12 @@ def test_row_gain_scales_rows_by_its_rms():
 
 
 def test_detectors_average_polynomials_exactly():
-    detector = disc_samples((20.0, -5.0), 6.0, g=(3.0, 4.0), thickness=100)
-    x, y = (detector.incidence - (20.0, -5.0)).T
+    detector = detector_of(6.0, (3.0, 4.0), 100)
+    x, y = detector.incidence.T
     mean = detector.weights @ np.column_stack([x, y, x * y, x**2, y**2])
     assert mean == pytest.approx([0, 0, 0, 9.0, 9.0], abs=1e-9)
-    slit = disc_samples((0.0, 0.0), 6.0, g=(0.0, 5.0), thickness=100, shape="slit", aspect=4.0)
-    assert slit.weights @ slit.incidence**2 == pytest.approx([36.0, 2.25], abs=1e-9)
+    slit = detector_of(6.0, (0.0, 5.0), 100, "slit")
+    assert slit.weights @ slit.incidence**2 == pytest.approx([18.0, 4.5], abs=1e-9)
 
 
 def test_segments_have_the_centroid_of_their_area():
@@ -168,14 +174,14 @@ def test_disc_detectors_agree_with_the_reference(shared_data, radius):
         y, expected = file["y"], file["BF"][{2.0: 2, 5.0: 4}[radius]]
     beam = TwoBeam([5.0, 0, 0], 0.0, 40.0, 660.0, 600.0)
     line = Dislocation([[-1.0, 0, 50], [1.0, 0, 50]], [0.2, 0, 0])
-    detector = disc_samples((0.0, 50.0), radius, beam.g, 200.0, pixel_size=0.5)
+    detector = detector_of(radius, beam.g[:2], 200.0, pixel_size=0.5)
     seen = np.zeros(len(y))
-    for weight, theta in zip(detector.weights, detector.incidence / 1000, strict=True):
+    for weight, theta in zip(detector.weights, detector.incidence / 1000 + (0, 0.05), strict=True):
         bf, _ = bright_dark_field(
             [line], beam, 200.0, [0.0], y, theta, focus_depth=150.0, slice_thickness=1.0
         )
         seen += weight * bf[:, 0]
-    # the line appears at 5 nm; beside its core the field is steeper than any slice
+    # the line appears at 5 nm; next to its core the field is steeper than any slice
     off = np.abs(y - 5.0) > 0.6
     assert np.abs(seen - expected)[off].max() < 0.003
 
@@ -193,16 +199,16 @@ def test_disc_detectors_agree_with_the_reference(shared_data, radius):
         (lambda: Counter(bits=10), "8, 12 or 16"),
         (lambda: Counter(afterglow=1.0), "afterglow"),
         (lambda: Counter(hot_pixels=-3), "hot_pixels"),
-        (lambda: disc_samples((0, 0), 5, (5, 0), 100, shape="ring"), "segment_views"),
-        (lambda: segment_samples(40, 20, 0, 90), "inner"),
+        (lambda: detector_of(5, (5, 0), 100, "ring"), "segment_views"),
+        (lambda: segment_samples(40, 20, 0, 90, 64), "inner"),
     ],
 )
-def test_numbers_that_make_no_sense_are_told(make, word):
+def test_numbers_that_make_no_sense_are_refused(make, word):
     with pytest.raises(ValueError, match=word):
         make()
 
 
-def test_wrong_kinds_are_told():
+def test_wrong_types_are_refused():
     with pytest.raises(TypeError, match="voltage"):
         Microscope(voltage="300")
     with pytest.raises(TypeError, match="ScanNoise"):

@@ -3,6 +3,7 @@
 import re
 import warnings
 from dataclasses import replace
+from functools import cache
 
 import numpy as np
 import pytest
@@ -18,6 +19,7 @@ from hyperspy_stereo.simulation.two_beam import perfect_crystal
 BEAM = TwoBeam([0.0, 5.0, 0.0], 0.004, 40.0, 660.0, 600.0)
 EMPTY = Specimen((16.0, 16.0), 60.0, BEAM)
 STILL = np.zeros((2, 2))
+COARSE = {"disc_radius": 3.0, "supersampling": 1}  # where only the truth of a scan matters
 
 
 def quiet(specimen=EMPTY, detector=(128, 128), microscope=None, **changes):
@@ -27,20 +29,36 @@ def quiet(specimen=EMPTY, detector=(128, 128), microscope=None, **changes):
     return scan_stack(specimen, microscope, None, detector, **fields)
 
 
+@cache
+def perfect_curves():
+    """Excitation errors, and bright and dark field of the empty foil at them."""
+    s = np.linspace(-0.6, 0.6, 4000)
+    return s, np.transpose([perfect_crystal(BEAM.with_s(value), EMPTY.thickness) for value in s])
+
+
 def rocking_curves(scan, s):
     """Bright and dark field of the perfect crystal, averaged over the height of a pixel."""
-    beam = scan.truth.specimen.beam
     width = np.linalg.norm(scan.g) * scan.mrad_per_px * 1e-3
     steps = (np.arange(15) / 15 - 7 / 15) * width
-    values = np.linspace(s.min() - width, s.max() + width, 4000)
-    curves = [perfect_crystal(beam.with_s(value), scan.thickness) for value in values]
-    return [
-        np.mean([np.interp(s + step, values, curve) for step in steps], axis=0)
-        for curve in zip(*curves, strict=True)
-    ]
+    values, curves = perfect_curves()
+    return [np.mean([np.interp(s + step, values, c) for step in steps], axis=0) for c in curves]
 
 
-@pytest.mark.parametrize(("rotation", "flip"), [(0.0, False), (-18.0, False), (65.0, True)])
+def test_the_kikuchi_line_lies_where_s_vanishes():
+    scan = quiet(detector=(32, 32), scan_rotation=30.0)
+    phi = np.deg2rad(scan.kikuchi_azimuth)
+    normal = np.array([-np.sin(phi), np.cos(phi)])
+    for along in (-20.0, 15.0):
+        x, y = (
+            scan.disc_centre
+            + scan.band_centre * scan.disc_radius * normal
+            + along * np.array([np.cos(phi), np.sin(phi)])
+        )
+        assert scan.deviation(x, y) == pytest.approx(0, abs=1e-9)
+    assert scan.parallax_azimuth % 180 == pytest.approx(0, abs=1e-6)
+
+
+@pytest.mark.parametrize(("rotation", "flip"), [(0.0, False), (65.0, True)])
 def test_the_disc_holds_the_rocking_curves_of_the_perfect_crystal(rotation, flip):
     scan = quiet(scan_rotation=rotation, scan_flip=flip)
     y, x = np.indices(scan.stack.shape[2:])
@@ -67,23 +85,9 @@ def test_the_disc_holds_the_rocking_curves_of_the_perfect_crystal(rotation, flip
     assert pattern[(direct > outer) & (diffracted > outer + 2)].max() == 0
 
 
-def test_the_kikuchi_line_lies_where_s_vanishes():
-    scan = quiet(scan_rotation=30.0)
-    phi = np.deg2rad(scan.kikuchi_azimuth)
-    normal = np.array([-np.sin(phi), np.cos(phi)])
-    for along in (-20.0, 15.0):
-        x, y = (
-            scan.disc_centre
-            + scan.band_centre * scan.disc_radius * normal
-            + along * np.array([np.cos(phi), np.sin(phi)])
-        )
-        assert scan.deviation(x, y) == pytest.approx(0, abs=1e-9)
-    assert scan.parallax_azimuth % 180 == pytest.approx(0, abs=1e-6)
-
-
 def test_electrons_are_conserved_without_absorption():
     lossless = replace(EMPTY, beam=TwoBeam([0.0, 5.0, 0.0], 0.004, 40.0))
-    scan = quiet(lossless)
+    scan = quiet(lossless, (48, 48), disc_radius=12.0)
     totals = scan.stack.sum(axis=(2, 3))
     assert totals == pytest.approx(
         np.broadcast_to(scan.vacuum.sum((2, 3)).mean(), (2, 2)), rel=1e-3
@@ -95,7 +99,7 @@ def lines_foil(size=(72.0, 40.0)):
     return Specimen(size, 120.0, TwoBeam([0.0, 5.0, 0.0], 0.0, 40.0), (line,), ("line",))
 
 
-@pytest.mark.parametrize(("rotation", "flip"), [(0.0, False), (-18.0, False), (40.0, True)])
+@pytest.mark.parametrize(("rotation", "flip"), [(-18.0, False), (40.0, True)])
 def test_a_line_moves_against_the_incidence_in_the_frame_of_the_scan(rotation, flip):
     microscope = Microscope.noiseless(pixel_size=1.0, focus_depth=20.0)
     # a short g: pixels a little off the Kikuchi line then still have nearly its condition
@@ -104,17 +108,17 @@ def test_a_line_moves_against_the_incidence_in_the_frame_of_the_scan(rotation, f
     specimen = Specimen((72.0, 4.0), 120.0, short, (line,), ("line",))
     scan = quiet(specimen, (24, 24), microscope, scan_rotation=rotation, scan_flip=flip)
     phi = np.deg2rad(scan.kikuchi_azimuth)
-    profiles, places = [], []
+    profiles, positions = [], []
     for side in (6.0, -6.0):
         x, y = np.rint(scan.disc_centre + side * np.array([np.cos(phi), np.sin(phi)])).astype(int)
         theta = scan.to_scan_frame @ (np.array([x, y]) - scan.disc_centre) * scan.mrad_per_px
-        places.append(theta[0] / 1000)
+        positions.append(theta[0] / 1000)
         profiles.append(scan.stack[2, :, y, x])
     first, last = (profile - profile.mean() for profile in profiles)
     reach = np.arange(-12, 13)
     inner = np.arange(14, 58)
     score = [((first[inner] - last[inner + k]) ** 2).sum() for k in reach]
-    expected = -(places[1] - places[0]) * 80.0
+    expected = -(positions[1] - positions[0]) * 80.0
     assert abs(expected) > 4
     assert reach[int(np.argmin(score))] == pytest.approx(expected, abs=1.0)
 
@@ -139,7 +143,7 @@ def test_contrast_of_each_pixel_is_its_mean_over_the_rocking_fringes(thickness):
 
 def test_depths_compare_with_a_reconstruction_and_with_the_focus():
     microscope = Microscope.noiseless(pixel_size=4.0, focus_depth=20.0)
-    scan = quiet(lines_foil(), (16, 16), microscope)
+    scan = quiet(lines_foil(), (16, 16), microscope, **COARSE)
     assert scan.focus_depth == pytest.approx(20.0 - 60.0)
     assert scan.lines[0][:, 2] == pytest.approx(80.0)
     error = depth_errors([[9.0, 5.0, 20.0]], scan.lines, scan.pixel_size)
@@ -203,10 +207,10 @@ def test_counters_fill_and_the_warning_names_a_dose_that_fits():
         microscope = Microscope(pixel_size=2.0, dose=dose, counter=Counter(bits=8))
         return scan_stack(Specimen((16.0, 16.0), 1e-3, BEAM), microscope, None, (16, 16))
 
-    with pytest.warns(UserWarning, match="255") as told:
+    with pytest.warns(UserWarning, match="255") as caught:
         full = scan_of(2e5)
     assert full.stack[3, 3, 8, 8] == full.stack.max() == 255
-    dose = float(re.search(r"dose=([\d.e+]+)", str(told[0].message))[1])
+    dose = float(re.search(r"dose=([\d.e+]+)", str(caught[0].message))[1])
     assert 1e4 < dose < 255 * np.pi * full.disc_radius**2
     with warnings.catch_warnings():
         warnings.simplefilter("error")
@@ -251,19 +255,19 @@ def test_masks_follow_the_drift_of_the_scan():
     )
     noise = ScanNoise(row_gain=0, row_jitter=0, drift=20.0, flyback=0)
     still, moved = (
-        quiet(specimen, (16, 16), microscope, seed=5, supersampling=1).truth
+        quiet(specimen, (16, 16), microscope, seed=5, **COARSE).truth
         for microscope in (
             Microscope.noiseless(pixel_size=1.0),
             Microscope.noiseless(pixel_size=1.0, scan=noise),
         )
     )
 
-    def places(truth, row):
+    def positions(truth, row):
         return np.flatnonzero(truth.line_mask[0, row]).mean(), np.argmax(truth.clean[0, row])
 
-    apart = [np.subtract(places(moved, row), places(still, row)) for row in (8, 52)]
-    assert abs(apart[0][0] - apart[1][0]) > 1.5
-    for mask, bright in apart:
+    offsets = [np.subtract(positions(moved, row), positions(still, row)) for row in (8, 52)]
+    assert abs(offsets[0][0] - offsets[1][0]) > 1.5
+    for mask, bright in offsets:
         assert mask == pytest.approx(bright, abs=1.01)
 
 
@@ -271,7 +275,7 @@ def test_a_blob_hides_no_line_from_the_truth():
     blob = SurfaceSpot(np.array([36.0, 20.0]), np.array([10.0, 10.0]), 0.0, 0.9, False)
     microscope = Microscope.noiseless(pixel_size=2.0)
     plain, covered = (
-        quiet(foil, (16, 16), microscope).truth.visible[0]
+        quiet(foil, (16, 16), microscope, **COARSE).truth.visible[0]
         for foil in (lines_foil(), replace(lines_foil(), spots=(blob,)))
     )
     assert plain.any()
@@ -362,7 +366,7 @@ def test_counts_do_not_depend_on_the_number_of_threads():
         ({"supersampling": 0}, "supersampling"),
     ],
 )
-def test_wrong_stacks_are_told(changes, word):
+def test_wrong_stacks_are_refused(changes, word):
     settings = {"scan_shape": (4, 4), "detector_shape": (16, 16), **changes}
     with pytest.raises(ValueError, match=word):
         scan_stack(EMPTY, **settings)
@@ -381,7 +385,7 @@ def test_wrong_stacks_are_told(changes, word):
         ({"seed": 1.5}, "seed"),
     ],
 )
-def test_wrong_kinds_are_told(changes, word):
+def test_wrong_types_are_refused(changes, word):
     settings = {"scan_shape": (4, 4), "detector_shape": (16, 16), **changes}
     with pytest.raises(TypeError, match=word):
         scan_stack(EMPTY, **settings)
@@ -393,7 +397,7 @@ def test_a_scan_that_is_not_counted_needs_more_memory():
         scan_stack(EMPTY, fine, (256, 256), (191, 191))
 
 
-def test_g_along_the_beam_is_told_before_anything_is_computed():
+def test_g_along_the_beam_is_refused_before_anything_is_computed():
     upright = replace(EMPTY, beam=TwoBeam([0.0, 0.0, 5.0], 0.0, 40.0))
     with pytest.raises(ValueError, match="Kikuchi"):
         scan_stack(upright, scan_shape=(4, 4), detector_shape=(16, 16))

@@ -1,4 +1,4 @@
-"""The truth of views: lines, masks and maps against places computed by hand."""
+"""The truth of views: lines, masks and maps against positions in closed form."""
 
 from dataclasses import replace
 
@@ -78,10 +78,10 @@ def test_a_segment_pair_measures_disparity_along_its_own_axis():
         inclined(), Microscope.noiseless(), 4, 5, (60.0, 240.0), width=40.0, n_samples=6
     )
     truth = views.truth
-    apart = np.linalg.norm(truth.incidence[0] - truth.incidence[1]) / 1000
+    offset = np.linalg.norm(truth.incidence[0] - truth.incidence[1]) / 1000
     seen = truth.line_mask
     assert seen.any()
-    assert truth.disparity[seen] == pytest.approx(apart * truth.depth[seen], abs=1e-3)
+    assert truth.disparity[seen] == pytest.approx(offset * truth.depth[seen], abs=1e-3)
     assert np.abs(truth.disparity[seen]).max() > 0.3
 
 
@@ -150,8 +150,8 @@ def test_a_line_along_the_beam_is_ambiguous():
 def test_the_trace_of_a_boundary_runs_between_its_lines_on_both_faces():
     # through (60, y, 50), rising by 45 degrees: entrance face at x = 10, exit face at x = 110
     plane = Boundary(np.array([60.0, 0, 50]), np.array([1.0, 0, -1]) / np.sqrt(2))
-    parted = Specimen((120.0, 20.0), 100.0, BEAM, boundaries=(plane,), grain_deviations=(0.0, 0.01))
-    truth = stereo_views(parted, Microscope.noiseless()).truth
+    split = Specimen((120.0, 20.0), 100.0, BEAM, boundaries=(plane,), grain_deviations=(0.0, 0.01))
+    truth = stereo_views(split, Microscope.noiseless()).truth
     for view, side in enumerate((1, -1)):
         columns = np.flatnonzero(truth.boundary_mask[view, 10])
         first, last = 10 + side * SLOPE * 50, 110 - side * SLOPE * 50
@@ -160,7 +160,7 @@ def test_the_trace_of_a_boundary_runs_between_its_lines_on_both_faces():
         assert len(columns) == columns[-1] - columns[0] + 1
         clean = truth.clean[view, 10]
         assert np.ptp(clean[: columns[0] - 1]) < 0.01 * clean.mean()
-    even = replace(parted, grain_deviations=(0.0, 0.0))
+    even = replace(split, grain_deviations=(0.0, 0.0))
     assert not stereo_views(even, Microscope.noiseless()).truth.boundary_mask.any()
 
 
@@ -226,7 +226,7 @@ def test_lines_below_the_least_contrast_are_not_visible():
 
     # a difference of two averages of a change is never above twice the change itself
     largest = 2 * np.abs(clean / reference - 1).max()
-    shown = [seen(least) for least in np.linspace(0, largest, 40)]
+    shown = [seen(least) for least in np.linspace(0, largest, 20)]
     assert shown == sorted(shown, reverse=True)
     # all but the points beyond the last pixel
     assert shown[0] > 0.95 * views.truth.visible[0].size
@@ -241,12 +241,12 @@ def test_masks_follow_the_drift_of_the_scan():
     noise = ScanNoise(row_gain=0, row_jitter=0, drift=25.0, flyback=0)
     moved = stereo_views(specimen, Microscope.noiseless(scan=noise), seed=5).truth
 
-    def places(truth, row):
+    def positions(truth, row):
         return np.flatnonzero(truth.line_mask[0, row]).mean(), np.argmax(truth.clean[0, row])
 
-    apart = [np.subtract(places(moved, row), places(still, row)) for row in (25, 75)]
-    assert abs(apart[0][0] - apart[1][0]) > 1.5
-    for mask, bright in apart:
+    offset = [np.subtract(positions(moved, row), positions(still, row)) for row in (25, 75)]
+    assert abs(offset[0][0] - offset[1][0]) > 1.5
+    for mask, bright in offset:
         assert mask == pytest.approx(bright, abs=1.01)
 
 

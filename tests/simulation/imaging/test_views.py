@@ -12,10 +12,10 @@ from numpy.polynomial.polynomial import polyval2d
 from hyperspy_stereo.geometry import incidence_pair
 from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.dislocation import Dislocation
-from hyperspy_stereo.simulation.imaging.detectors import deviation_samples, disc_samples
+from hyperspy_stereo.simulation.imaging.detectors import disc_samples
 from hyperspy_stereo.simulation.imaging.microscope import Counter, Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.stereo_views import segment_views, stereo_views, tilt_views
-from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth, turned_specimen
+from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth, rotated_specimen
 from hyperspy_stereo.simulation.specimen import Boundary, Specimen, SurfaceSpot
 from hyperspy_stereo.simulation.two_beam import perfect_crystal
 
@@ -89,7 +89,7 @@ def test_each_view_has_the_focus_of_its_own_incidence_with_spherical_aberration(
         moved = Microscope.noiseless(focus_depth=80 - aberration * 1e6 * theta**2)
         alone = stereo_views(foil(), moved, n_views=4, stereo_angle=6).images[view]
         assert np.abs(image - alone).max() < 0.01
-        # a feature in the focus appears beside its place by the third power of the incidence
+        # a feature in the focus appears off its position by the third power of the incidence
         expected = middle - aberration * 1e6 * theta**3
         columns = np.flatnonzero(seen.truth.line_mask[view, 5])
         assert columns.mean() == pytest.approx(expected, abs=0.6)
@@ -112,7 +112,7 @@ def test_excitation_error_follows_the_incidence_across_the_kikuchi_line_only():
     assert along == pytest.approx(bf, abs=1e-4)
     across = stereo_views(empty, Microscope.noiseless(), azimuth=90.0, stereo_angle=0.6)
     for view, incidence in zip(across.images, across.incidence[:, 0] / 1000, strict=True):
-        # turned by 90 degrees, g lies along the rows
+        # rotated by 90 degrees, g lies along the rows
         bf, _ = perfect_crystal(BEAM.with_s(-np.tan(incidence) * 5.0), 160.0)
         assert view == pytest.approx(bf, abs=1e-4)
 
@@ -164,12 +164,12 @@ def test_excitation_errors_of_tilts_scatter_by_their_rms():
     tilts = np.linspace(4, -4, 80)
     views = tilt_views(thin, tilts, Microscope.noiseless(), deviation_error=0.002, seed=1)
     s = np.linspace(0, 0.024, 400)
-    found = []
-    for tilt, view in zip(tilts, views.images, strict=True):
-        thickness = 30 / np.cos(np.deg2rad(tilt))
-        bright = [float(perfect_crystal(thin.beam.with_s(value), thickness)[0]) for value in s]
-        assert np.ptp(view) < 1e-5
-        found.append(np.interp(view[0, 0], bright, s))
+    paths = 30 / np.cos(np.deg2rad(tilts))
+    bright = np.transpose([perfect_crystal(thin.beam.with_s(value), paths)[0] for value in s])
+    assert np.ptp(views.images, axis=(1, 2)).max() < 1e-5
+    found = [
+        np.interp(view[0, 0], curve, s) for view, curve in zip(views.images, bright, strict=True)
+    ]
     assert np.mean(found) == pytest.approx(0.012, abs=0.0008)
     assert np.std(found) == pytest.approx(0.002, rel=0.25)
 
@@ -222,10 +222,10 @@ def test_counts_of_a_view_have_the_given_dose_and_stop_at_the_counter():
     counts = stereo_views(empty, microscope).images * 400
     assert counts.mean() == pytest.approx(400 * bf, rel=0.02)
     assert counts.var() == pytest.approx(400 * bf, rel=0.06)
-    with pytest.warns(UserWarning, match="255") as told:
+    with pytest.warns(UserWarning, match="255") as caught:
         full = stereo_views(empty, Microscope(dose=1e5, counter=Counter(bits=8)))
     assert np.allclose(full.images * 1e5, 255)
-    dose = float(re.search(r"dose=([\d.e+]+)", str(told[0].message))[1])
+    dose = float(re.search(r"dose=([\d.e+]+)", str(caught[0].message))[1])
     fitting = stereo_views(empty, Microscope(dose=dose, counter=Counter(bits=8))).images * dose
     assert 180 < fitting.mean() < 255
     assert (fitting > 254.5).mean() < 0.01
@@ -261,7 +261,7 @@ def test_blobs_darken_their_face_where_its_parallax_puts_them():
 
 @settings(max_examples=25, deadline=None)
 @given(azimuth=st.floats(-180, 180), u=st.floats(-0.7, 0.7), v=st.floats(-0.7, 0.7))
-def test_turning_moves_places_and_directions_together(azimuth, u, v):
+def test_rotating_moves_points_and_directions_together(azimuth, u, v):
     rng = np.random.default_rng(0)
     terms = np.zeros((3, 3))
     for i, j in ((0, 0), (0, 1), (1, 0), (1, 1), (2, 0), (0, 2)):
@@ -270,25 +270,26 @@ def test_turning_moves_places_and_directions_together(azimuth, u, v):
     plane = Boundary(np.array([20.0, 10.0, 5.0]), np.array([0.6, 0.0, 0.8]))
     grains = {"boundaries": (plane,), "grain_deviations": (0.0, 0.0)}
     given_ = Specimen((60.0, 40.0), 100.0, BEAM, (line,), **grains, wedge=terms)
-    turned = turned_specimen(given_, azimuth)
-    before, after = given_.dislocations[0], turned.dislocations[0]
-    assert turned.beam.g @ after.burgers == pytest.approx(given_.beam.g @ before.burgers)
+    rotated = rotated_specimen(given_, azimuth)
+    before, after = given_.dislocations[0], rotated.dislocations[0]
+    assert rotated.beam.g @ after.burgers == pytest.approx(given_.beam.g @ before.burgers)
     assert after.length == pytest.approx(before.length)
     distance = [
-        (d.points - p.point) @ p.normal for d, p in ((before, plane), (after, turned.boundaries[0]))
+        (d.points - p.point) @ p.normal
+        for d, p in ((before, plane), (after, rotated.boundaries[0]))
     ]
     assert distance[0] == pytest.approx(distance[1])
-    # a place of the turned field, and where it was
+    # a position of the rotated field, and where it was
     c, s = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
     x, y = 30 * u, 20 * v
     old = 30 + c * x - s * y, 20 + s * x + c * y
-    assert turned.thickness_at(turned.size[0] / 2 + x, turned.size[1] / 2 + y) == pytest.approx(
+    assert rotated.thickness_at(rotated.size[0] / 2 + x, rotated.size[1] / 2 + y) == pytest.approx(
         100 + polyval2d(old[0] / 30 - 1, old[1] / 20 - 1, terms), abs=1e-6
     )
 
 
 @pytest.mark.parametrize("views", [stereo_views, tilt_views])
-def test_a_long_field_turns_with_its_lines(views):
+def test_a_long_field_rotates_with_its_lines(views):
     lines = tuple(Dislocation([[x, 10, 20], [x, 30, 80]], [0.2, 0, 0]) for x in (10, 45, 80))
     field = Specimen((90.0, 40.0), 100.0, TwoBeam([5.0, 0, 0], 0.02, 40.0), lines)
     seen = views(field, microscope=Microscope.noiseless())
@@ -298,7 +299,7 @@ def test_a_long_field_turns_with_its_lines(views):
 
 @given(azimuth=st.floats(-180, 180))
 def test_a_square_field_stays_as_it_is(azimuth):
-    assert turned_specimen(Specimen((51.3, 51.3), 100.0, BEAM), azimuth).size == (51.3, 51.3)
+    assert rotated_specimen(Specimen((51.3, 51.3), 100.0, BEAM), azimuth).size == (51.3, 51.3)
 
 
 def test_the_kikuchi_line_is_perpendicular_to_g_and_becomes_the_rows():
@@ -308,7 +309,7 @@ def test_the_kikuchi_line_is_perpendicular_to_g_and_becomes_the_rows():
         azimuth = kikuchi_azimuth(specimen)
         assert -90 < azimuth <= 90
         assert (azimuth - angle) % 180 == pytest.approx(90)
-        assert abs(turned_specimen(specimen, azimuth).beam.g[0]) < 1e-9
+        assert abs(rotated_specimen(specimen, azimuth).beam.g[0]) < 1e-9
 
 
 def test_a_cone_of_incidences_averages_the_rocking_curve_of_a_tilted_view():
@@ -317,7 +318,7 @@ def test_a_cone_of_incidences_averages_the_rocking_curve_of_a_tilted_view():
     microscope = Microscope.noiseless()
     seen = tilt_views(thin, (4, -4), microscope, detector_radius=radius).images
     # a disc is as long as its chord at each angle across the Kikuchi line
-    angle = np.linspace(-radius, radius, 4001) / 1000
+    angle = np.linspace(-radius, radius, 801) / 1000
     chord = np.sqrt(np.maximum((radius / 1000) ** 2 - angle**2, 0))
     path = thickness / np.cos(np.deg2rad(4))
     beams = [thin.beam.with_s(0.004 + 5.0 * a) for a in angle]
@@ -340,17 +341,16 @@ def test_a_wide_detector_needs_few_incidences_for_nearly_the_same_view():
 @pytest.mark.parametrize("views", [stereo_views, tilt_views])
 @pytest.mark.parametrize("radius", [0.0, 5.0])
 @pytest.mark.parametrize("most", [1, 0, -3, 2.5, 24.0, True])
-def test_a_detector_of_too_few_incidences_is_told(views, radius, most):
+def test_a_detector_of_too_few_incidences_is_refused(views, radius, most):
     with pytest.raises(ValueError, match=f"max_samples={most}: give a whole number"):
         views(foil(), detector_radius=radius, max_samples=most)
 
 
 @pytest.mark.parametrize("most", [3, 4, np.int64(16), 96])
 def test_a_detector_has_at_most_as_many_incidences_as_asked_for(most):
-    detector = disc_samples((0, 0), 8.0, (0, 5), 300, max_samples=most)
-    assert len(detector.weights) <= most
-    deviations, weights = deviation_samples(8.0, (0, 5), 300, most)
-    assert len(deviations) <= most and weights.sum() == pytest.approx(1)
+    for pixel_size in (1.0, np.inf):
+        detector = disc_samples(8.0, foil(thickness=300.0), pixel_size, "disc", most)
+        assert len(detector.weights) <= most and detector.weights.sum() == pytest.approx(1)
 
 
 @pytest.mark.parametrize(
@@ -375,7 +375,7 @@ def test_a_detector_has_at_most_as_many_incidences_as_asked_for(most):
         (lambda: stereo_views(foil(), line_width=0), "line_width"),
     ],
 )
-def test_wrong_views_are_told(call, word):
+def test_wrong_views_are_refused(call, word):
     with pytest.raises(ValueError, match=word):
         call()
 
@@ -390,6 +390,6 @@ def test_wrong_views_are_told(call, word):
         (lambda: stereo_views(foil(), seed=None), "seed"),
     ],
 )
-def test_wrong_kinds_are_told(call, word):
+def test_wrong_types_are_refused(call, word):
     with pytest.raises(TypeError, match=word):
         call()

@@ -45,7 +45,7 @@ def test_attraction_gives_the_g_that_theory_says():
     assert np.abs(off).max() < 4.5 and np.sqrt((off**2).mean()) < 1.5
     assert g.g[g.r < 4.8].max() == 0
     peak = g.first_peak()
-    # Some hundred pairs tell the place to 0.1 nm: the error must say so, and be honest.
+    # A few hundred pairs give the position to 0.1 nm: the error must say so, and be honest.
     assert peak.position_error < 0.12
     assert abs(peak.position - 6.5) < 3.5 * peak.position_error
     assert peak.height == pytest.approx(law.radial_distribution(6.5, 5.0, 700 / 4e6), rel=0.1)

@@ -16,8 +16,8 @@ def test_particles_appear_where_the_conventions_say():
     views = particle_views([[12.0, 10.0, 20.0]], 1.6, theta, (60, 64), pixel_size=0.4)
     expected = np.array([30.0, 25.0]) - np.tan(np.array(theta) / 1000) * 50
     np.testing.assert_allclose(views.positions[:, 0], expected)
-    for image, place in zip(views.images, expected, strict=True):
-        np.testing.assert_allclose(centroid(image), place, atol=0.02)
+    for image, position in zip(views.images, expected, strict=True):
+        np.testing.assert_allclose(centroid(image), position, atol=0.02)
     # The projected thickness of a sphere holds 2/3 of the cylinder around it.
     assert views.images[0].sum() == pytest.approx(2 / 3 * np.pi * 4.0**2, rel=0.01)
 

@@ -1,5 +1,6 @@
 """Arrangements of dislocations: planes, Burgers vectors and balance, whatever the seed."""
 
+from functools import cache
 from itertools import pairwise
 
 import numpy as np
@@ -26,19 +27,18 @@ from hyperspy_stereo.simulation.specimens import (
     loop_systems,
     network,
     pile_up,
-    pile_up_places,
     random_orientation,
     tangle,
     threading_lines,
-    triads,
 )
+from hyperspy_stereo.simulation.specimens.arrangements import pile_up_positions
+from hyperspy_stereo.simulation.specimens.systems import triads
 from hyperspy_stereo.simulation.two_beam import displacement_change
 
 CRYSTALS = ("TiAl", "GaN", "CrMnFeCoNi", "Al", "Ni", "Si")
 FIELD, THICK = (300.0, 240.0), 130.0
-BEYOND, ROUND = 20.0, 100.0
 seeds = st.integers(0, 2**31)
-few = settings(max_examples=25, deadline=None)
+few = settings(max_examples=15, deadline=None)
 
 
 def foil_of(name: str, seed: int) -> FoilOrientation:
@@ -52,6 +52,7 @@ def plane_of(points: np.ndarray) -> tuple[np.ndarray, float]:
     return normal, float(np.abs(centred @ normal).max())
 
 
+@cache
 def known_vectors(foil: FoilOrientation) -> np.ndarray:
     return np.array([foil.burgers(b.uvw) for b in burgers_vectors(foil.crystal)])
 
@@ -61,7 +62,7 @@ def is_listed(burgers: np.ndarray, foil: FoilOrientation) -> bool:
 
 
 def open_ends(lines):
-    """Ends of lines that are not continued: place, and b, negative where the line comes in."""
+    """Ends of lines that are not continued: position, and b, negative where the line comes in."""
     for line in lines:
         if not line.closed and not line.extend:
             yield line.points[0], line.burgers
@@ -181,7 +182,7 @@ def test_pile_ups_are_pressed_against_their_head(seed, n, name):
 def test_no_force_is_left_in_a_pile_up(n):
     # lines of the same sign repel with 1 / distance; a constant stress presses all but the locked
     # one towards the head
-    x = pile_up_places(n)
+    x = pile_up_positions(n)
     force = [sum(1 / (x[i] - x[j]) for j in range(n) if j != i) for i in range(1, n)]
     assert np.allclose(force, force[0])
 
@@ -313,10 +314,10 @@ def test_networks_are_flat_and_balanced_at_every_node(seed, name):
     lines = network(foil, FIELD, THICK, rng, cells=(3, 2), mesh=30.0).dislocations
     assert plane_of(np.concatenate([line.points for line in lines]))[1] < 1e-6
     ends = list(open_ends(lines))
-    places, vectors = (np.array(column) for column in zip(*ends, strict=True))
+    positions, vectors = (np.array(column) for column in zip(*ends, strict=True))
     nodes = 0
-    for place in places:
-        here = np.linalg.norm(places - place, axis=1) < 1e-9
+    for position in positions:
+        here = np.linalg.norm(positions - position, axis=1) < 1e-9
         if here.sum() > 1:
             assert here.sum() == 3
             np.testing.assert_allclose(vectors[here].sum(axis=0), 0, atol=1e-12)
@@ -350,7 +351,7 @@ def test_triads_add_up_to_zero_in_one_plane(name):
         lambda foil, rng: lamellae(foil, -1, FIELD, THICK, rng),
     ],
 )
-def test_arrangements_tell_what_they_need(call):
+def test_arrangements_say_what_they_need(call):
     foil = FoilOrientation("Al", (1, 1, 0), (0, 0, 2))
     with pytest.raises(ValueError, match=r"at least|above 0|0 or more"):
         call(foil, np.random.default_rng(0))

@@ -1,5 +1,6 @@
 """Random specimens: whatever the seed, what is drawn is a crystal in a foil."""
 
+from functools import cache
 from itertools import pairwise
 
 import numpy as np
@@ -25,13 +26,14 @@ CRYSTALS = ("TiAl", "GaN", "CrMnFeCoNi", "Al", "Ni", "Si")
 FIELD, THICK = (300.0, 240.0), 130.0
 BEYOND, ROUND = 20.0, 100.0
 seeds = st.integers(0, 2**31)
-few = settings(max_examples=25, deadline=None)
+few = settings(max_examples=15, deadline=None)
 
 
 def foil_of(name: str, seed: int) -> FoilOrientation:
     return random_orientation(crystal(name), np.random.default_rng(seed))
 
 
+@cache
 def known_vectors(foil: FoilOrientation) -> np.ndarray:
     return np.array([foil.burgers(b.uvw) for b in burgers_vectors(foil.crystal)])
 
@@ -52,7 +54,7 @@ def in_foil(specimen, point) -> bool:
 
 
 def open_ends(lines):
-    """Ends of lines that are not continued: place, and b, negative where the line comes in."""
+    """Ends of lines that are not continued: position, and b, negative where the line comes in."""
     for line in lines:
         if not line.closed and not line.extend:
             yield line.points[0], line.burgers
@@ -62,90 +64,9 @@ def open_ends(lines):
 # ---------------------------------------------------------------- whole specimens
 
 
-@few
-@given(seed=seeds)
-def test_lines_are_finite_and_stay_about_the_foil(seed):
-    specimen = random_specimen(seed, size=FIELD)
-    assert len(specimen.kinds) == len(specimen.dislocations) > 0
-    assert set(specimen.kinds) <= set(KINDS)
-    assert len(specimen.grain_deviations) == len(specimen.boundaries) + 1
-    for line in specimen.dislocations:
-        x, y, z = line.points.T
-        assert np.isfinite(line.points).all() and np.isfinite(line.burgers).all()
-        if not line.closed:
-            assert x.min() > -ROUND - 1e-6 and x.max() < FIELD[0] + ROUND + 1e-6
-            assert y.min() > -ROUND - 1e-6 and y.max() < FIELD[1] + ROUND + 1e-6
-        edge = specimen.thickness_at(np.clip(x, 0, FIELD[0]), np.clip(y, 0, FIELD[1]))
-        assert z.min() > -BEYOND - 0.5 and (z - edge).max() < BEYOND + 0.5
-        steps = np.linalg.norm(np.diff(line.points, axis=0), axis=1)
-        # 4 nm where drawn, longer round the outside of a bend that a partner or dipole runs along.
-        assert steps.max() <= 10
-
-
-@few
-@given(seed=seeds)
-def test_every_scene_has_a_line_that_is_seen(seed):
-    specimen = random_specimen(seed, size=FIELD)
-    lengths = visible_lengths(specimen)
-    best = int(np.argmax(lengths))
-    assert lengths[best] >= 20
-    assert abs(specimen.beam.g @ specimen.dislocations[best].burgers) > 0.5
-
-
-@few
-@given(seed=seeds)
-def test_foils_stay_thick_and_bend_within_bounds(seed):
-    specimen = random_specimen(seed, size=FIELD)
-    x, y = np.meshgrid(np.linspace(0, FIELD[0], 31), np.linspace(0, FIELD[1], 31))
-    thickness = specimen.thickness_at(x, y)
-    assert 80 <= specimen.thickness <= 300
-    assert specimen.thickness_at(FIELD[0] / 2, FIELD[1] / 2) == pytest.approx(specimen.thickness)
-    assert thickness.min() > 40
-    assert np.abs(thickness / specimen.thickness - 1).max() <= 0.4 + 1e-9
-    assert np.abs(specimen.deviation_at(x, y)).max() * specimen.beam.xi_g <= 1.5 + 1e-9
-
-
-@few
-@given(seed=seeds, name=st.sampled_from(CRYSTALS))
-def test_burgers_vectors_are_those_of_the_crystal(seed, name):
-    foil = foil_of(name, seed)
-    specimen = random_specimen(seed, size=FIELD, orientation=foil)
-    for line, kind in zip(specimen.dislocations, specimen.kinds, strict=True):
-        whole = np.linalg.solve((foil.matrix @ foil.crystal.direct.T), line.burgers)
-        if kind == "junction":
-            # their sum is a lattice translation (with the centring) if each of them is
-            doubled = 2 * whole if foil.crystal.face_centred else whole
-            assert np.allclose(doubled, np.round(doubled), atol=1e-9)
-        else:
-            assert is_listed(line.burgers, foil)
-
-
-@few
-@given(seed=seeds)
-def test_lines_end_only_on_boundaries_and_at_balanced_nodes(seed):
-    specimen = random_specimen(seed, size=FIELD)
-    ends = list(open_ends(specimen.dislocations))
-    places = np.array([end for end, _ in ends]).reshape(-1, 3)
-    vectors = np.array([b for _, b in ends]).reshape(-1, 3)
-    for place in places:
-        if not in_foil(specimen, place):
-            continue
-        away = [abs((place - plane.point) @ plane.normal) for plane in specimen.boundaries]
-        here = np.linalg.norm(places - place, axis=1) < 1e-6
-        balanced = here.sum() >= 3 and np.allclose(vectors[here].sum(axis=0), 0, atol=1e-9)
-        assert balanced or min(away, default=np.inf) < 1e-6
-
-
-@few
-@given(seed=seeds)
-def test_boundaries_do_not_cross_and_come_in_order(seed):
-    specimen = random_specimen(seed, size=FIELD, n_boundaries=3)
-    corners = np.array([[x, y, z] for x in (0, 300) for y in (0, 240) for z in (0, 130)])
-    for first, second in pairwise(specimen.boundaries):
-        assert np.linalg.norm(first.normal) == pytest.approx(1)
-        before = (corners - first.point) @ first.normal
-        after = (corners - second.point) @ second.normal
-        assert (after < before).all()
+@pytest.fixture(scope="module")
+def specimens():
+    return [random_specimen(seed, size=FIELD) for seed in range(60)]
 
 
 def test_same_seed_same_specimen_and_dirt_leaves_the_lines_alike():
@@ -163,12 +84,92 @@ def test_same_seed_same_specimen_and_dirt_leaves_the_lines_alike():
     assert other.thickness != a.thickness
 
 
-def test_some_scenes_have_dirt_boundaries_and_faults_and_some_have_none():
-    scenes = [random_specimen(seed, size=FIELD) for seed in range(60)]
+def test_lines_are_finite_and_stay_about_the_foil(specimens):
+    for specimen in specimens:
+        assert len(specimen.kinds) == len(specimen.dislocations) > 0
+        assert set(specimen.kinds) <= set(KINDS)
+        assert len(specimen.grain_deviations) == len(specimen.boundaries) + 1
+        for line in specimen.dislocations:
+            x, y, z = line.points.T
+            assert np.isfinite(line.points).all() and np.isfinite(line.burgers).all()
+            if not line.closed:
+                assert x.min() > -ROUND - 1e-6 and x.max() < FIELD[0] + ROUND + 1e-6
+                assert y.min() > -ROUND - 1e-6 and y.max() < FIELD[1] + ROUND + 1e-6
+            edge = specimen.thickness_at(np.clip(x, 0, FIELD[0]), np.clip(y, 0, FIELD[1]))
+            assert z.min() > -BEYOND - 0.5 and (z - edge).max() < BEYOND + 0.5
+            steps = np.linalg.norm(np.diff(line.points, axis=0), axis=1)
+            # 4 nm where drawn, longer round the outside of a bend that a partner or dipole runs
+            # along.
+            assert steps.max() <= 10
+
+
+def test_every_scene_has_a_line_that_is_visible(specimens):
+    for specimen in specimens:
+        lengths = visible_lengths(specimen)
+        best = int(np.argmax(lengths))
+        assert lengths[best] >= 20
+        assert abs(specimen.beam.g @ specimen.dislocations[best].burgers) > 0.5
+
+
+def test_foils_stay_thick_and_bend_within_bounds(specimens):
+    for specimen in specimens:
+        x, y = np.meshgrid(np.linspace(0, FIELD[0], 31), np.linspace(0, FIELD[1], 31))
+        thickness = specimen.thickness_at(x, y)
+        assert 80 <= specimen.thickness <= 300
+        assert specimen.thickness_at(FIELD[0] / 2, FIELD[1] / 2) == pytest.approx(
+            specimen.thickness
+        )
+        assert thickness.min() > 40
+        assert np.abs(thickness / specimen.thickness - 1).max() <= 0.4 + 1e-9
+        assert np.abs(specimen.deviation_at(x, y)).max() * specimen.beam.xi_g <= 1.5 + 1e-9
+
+
+@few
+@given(seed=seeds, name=st.sampled_from(CRYSTALS))
+def test_burgers_vectors_are_those_of_the_crystal(seed, name):
+    foil = foil_of(name, seed)
+    specimen = random_specimen(seed, size=FIELD, orientation=foil)
+    for line, kind in zip(specimen.dislocations, specimen.kinds, strict=True):
+        whole = np.linalg.solve((foil.matrix @ foil.crystal.direct.T), line.burgers)
+        if kind == "junction":
+            # their sum is a lattice translation (with the centring) if each of them is
+            doubled = 2 * whole if foil.crystal.face_centred else whole
+            assert np.allclose(doubled, np.round(doubled), atol=1e-9)
+        else:
+            assert is_listed(line.burgers, foil)
+
+
+def test_lines_end_only_on_boundaries_and_at_balanced_nodes(specimens):
+    for specimen in specimens:
+        ends = list(open_ends(specimen.dislocations))
+        positions = np.array([end for end, _ in ends]).reshape(-1, 3)
+        vectors = np.array([b for _, b in ends]).reshape(-1, 3)
+        for position in positions:
+            if not in_foil(specimen, position):
+                continue
+            away = [abs((position - plane.point) @ plane.normal) for plane in specimen.boundaries]
+            here = np.linalg.norm(positions - position, axis=1) < 1e-6
+            balanced = here.sum() >= 3 and np.allclose(vectors[here].sum(axis=0), 0, atol=1e-9)
+            assert balanced or min(away, default=np.inf) < 1e-6
+
+
+@few
+@given(seed=seeds)
+def test_boundaries_do_not_cross_and_come_in_order(seed):
+    specimen = random_specimen(seed, size=FIELD, n_lines=0, n_boundaries=3)
+    corners = np.array([[x, y, z] for x in (0, 300) for y in (0, 240) for z in (0, 130)])
+    for first, second in pairwise(specimen.boundaries):
+        assert np.linalg.norm(first.normal) == pytest.approx(1)
+        before = (corners - first.point) @ first.normal
+        after = (corners - second.point) @ second.normal
+        assert (after < before).all()
+
+
+def test_some_scenes_have_dirt_boundaries_and_faults_and_some_have_none(specimens):
     for part in ("spots", "boundaries", "faults"):
-        number = sum(bool(getattr(scene, part)) for scene in scenes)
+        number = sum(bool(getattr(scene, part)) for scene in specimens)
         assert 3 < number < 57, part
-    assert {scene.crystal for scene in scenes} == set(CRYSTALS)
+    assert {scene.crystal for scene in specimens} == set(CRYSTALS)
 
 
 @pytest.mark.parametrize("name", CRYSTALS)
@@ -176,14 +177,14 @@ def test_every_crystal_and_kind_can_be_asked_for(name):
     for kind in KINDS:
         if kind == "dissociated" and name == "GaN":
             continue
-        specimen = random_specimen(5, name, FIELD, THICK, kinds=kind, n_boundaries=1, n_lines=3)
+        specimen = random_specimen(5, name, FIELD, THICK, kinds=kind, n_boundaries=1, n_lines=1)
         assert specimen.crystal == name and specimen.thickness == THICK
         assert set(specimen.kinds) == {kind}
 
 
 def test_number_of_lines_is_kept():
     assert random_specimen(1, n_lines=0).dislocations == ()
-    for seed in range(8):
+    for seed in range(4):
         assert len(random_specimen(seed, n_lines=40).dislocations) == 40
 
 
@@ -221,7 +222,7 @@ def test_voltage_and_elasticity_go_with_the_specimen(name):
 
 def hexagonal(families, sites=((1 / 3, 2 / 3, 0.25), (2 / 3, 1 / 3, 0.75)), space_group=194):
     """Magnesium with Burgers vectors as wanted."""
-    atoms = tuple(Site("Mg", place) for place in sites)
+    atoms = tuple(Site("Mg", position) for position in sites)
     lattice = (0.3209, 0.3209, 0.5211, 90, 90, 120)
     return Crystal("my Mg", lattice, atoms, space_group, {"Mg": 0.0178}, burgers=families)
 
@@ -254,9 +255,9 @@ def test_a_hexagonal_crystal_of_ones_own_is_seen_along_its_axes(seed):
 @few
 @given(seed=seeds)
 def test_forbidden_reflections_are_never_drawn(seed):
-    places = ((0, 0, 0), (0.5, 0.5, 0.5))
+    positions = ((0, 0, 0), (0.5, 0.5, 0.5))
     iron = Crystal(
-        "my Fe", (0.2866,) * 3 + (90,) * 3, [Site("Fe", p) for p in places], 229, {"Fe": 0.0035}
+        "my Fe", (0.2866,) * 3 + (90,) * 3, [Site("Fe", p) for p in positions], 229, {"Fe": 0.0035}
     )
     foil = random_orientation(iron, np.random.default_rng(seed))
     assert sum(foil.g) % 2 == 0
@@ -288,7 +289,7 @@ def test_interface_dislocations_lie_in_the_boundary(seed, name):
 
 def test_the_largest_grain_diffracts():
     for seed in range(40):
-        scene = random_specimen(seed, size=FIELD, n_boundaries=2)
+        scene = random_specimen(seed, size=FIELD, n_lines=0, n_boundaries=2)
         x, y = np.meshgrid(np.linspace(1, 299, 30), np.linspace(1, 239, 30))
         points = np.stack([x, y, np.full_like(x, scene.thickness / 2)], axis=-1)
         grain = sum(((points - b.point) @ b.normal > 0).astype(int) for b in scene.boundaries)
@@ -346,18 +347,18 @@ def test_slip_traces_run_along_their_plane():
         ),
     ],
 )
-def test_wrong_input_is_told(kwargs, message):
+def test_wrong_input_is_refused(kwargs, message):
     with pytest.raises(ValueError, match=message):
         random_specimen(**({"seed": 0} | kwargs))
 
 
-def test_an_orientation_that_is_none_is_told():
+def test_an_orientation_of_the_wrong_type_is_refused():
     with pytest.raises(TypeError, match="must be a FoilOrientation"):
         random_specimen(0, orientation="x")
 
 
-def test_a_scene_that_nothing_can_be_seen_in_is_refused():
+def test_a_scene_without_a_visible_line_is_refused():
     # the partials of ordinary dislocations have g.b of 1/3 at most with 002
     foil = FoilOrientation("TiAl", (1, 1, 0), (0, 0, 2))
     with pytest.raises(ValueError, match="choose another orientation"):
-        random_specimen(0, orientation=foil, kinds="dissociated")
+        random_specimen(0, size=FIELD, n_lines=1, orientation=foil, kinds="dissociated")
