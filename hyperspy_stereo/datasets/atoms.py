@@ -1,4 +1,4 @@
-"""Images of atomic columns with their truth, to learn and to test with."""
+"""Images of atomic columns with their truth, for learning and testing."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
+from scipy.ndimage import gaussian_filter
 
 from hyperspy_stereo.signals.atomic_image import AtomicImage
 
@@ -27,7 +28,7 @@ def example_atoms(
         Electrons per square Angstrom in each frame; 10000 for dark field, else 64 (a
         signal-to-noise ratio of 2).
     frames : int, default 1
-        More than one make a series over time.
+        More than one make a time series.
     seed : int, default 0
         Of the noise.
 
@@ -54,35 +55,28 @@ def example_atoms(
         raise ValueError(f'mode is "HAADF" or "HRTEM"; got {mode!r}.')
     dose = (1e4 if mode == "HAADF" else 64.0) if dose is None else dose
     if not dose > 0 or frames < 1:
-        raise ValueError(f"dose and frames are above zero; got {dose!r} and {frames!r}.")
-    image, step, columns = _platinum() if mode == "HAADF" else _ceria()
+        raise ValueError(f"dose and frames must be above zero; got {dose!r} and {frames!r}.")
+    instrument: dict[str, float | str] = {"beam_energy": 300.0}
+    if mode == "HAADF":
+        # Share of the beam on the detector, made by benchmarks/platinum.py.
+        with np.load(Path(__file__).parent / "platinum.npz") as file:
+            image, step, columns = file["image"], float(file["step"]), file["columns"]
+        source = 0.35  # Angstrom, standard deviation of the probe's source
+        image = gaussian_filter(image.astype(float), source / step)
+        instrument |= {"convergence_angle": 21.0, "acquisition_mode": "STEM"}
+    else:
+        image, step, columns = _ceria()
+        instrument |= {"acquisition_mode": "TEM"}
     electrons = dose * step**2
-    rng = np.random.default_rng(seed)
-    noisy = rng.poisson(image * electrons, (frames, *image.shape)) / electrons
+    counts = np.random.default_rng(seed).poisson(image * electrons, (frames, *image.shape))
+    noisy = (counts / electrons).astype(np.float32)
     space = [{"name": n, "scale": step / 10, "units": "nm", "size": len(image)} for n in "yx"]
     time = [{"name": "time", "scale": 1.0, "units": "s", "size": frames}] if frames > 1 else []
-    result = AtomicImage(
-        noisy.astype(np.float32) if frames > 1 else noisy[0].astype(np.float32), axes=time + space
-    )
+    result = AtomicImage(noisy if frames > 1 else noisy[0], axes=time + space)
     result.metadata.General.title = "platinum" if mode == "HAADF" else "ceria"
-    result.metadata.set_item("Acquisition_instrument.TEM.beam_energy", 300.0)
-    if mode == "HAADF":
-        result.metadata.set_item("Acquisition_instrument.TEM.convergence_angle", 21.0)
-    kind = "STEM" if mode == "HAADF" else "TEM"
-    result.metadata.set_item("Acquisition_instrument.TEM.acquisition_mode", kind)
-    places = (columns[:, :2] - step / 2) / 10  # from the centre of the first pixel
-    truth = pd.DataFrame({"x": places[:, 0], "y": places[:, 1], "atoms": columns[:, 2].astype(int)})
-    return result, truth
-
-
-def _platinum() -> tuple[np.ndarray, float, np.ndarray]:
-    """Share of the beam on the detector, scan step, and columns; made by benchmarks/platinum.py."""
-    from scipy import ndimage as ndi
-
-    with np.load(Path(__file__).parent / "platinum.npz") as file:
-        image, step, columns = file["image"], float(file["step"]), file["columns"]
-    source = 0.35  # Angstrom, standard deviation of the probe's source
-    return ndi.gaussian_filter(image.astype(float), source / step), step, columns
+    result.metadata.set_item("Acquisition_instrument.TEM", instrument)
+    x, y = (columns[:, :2].T - step / 2) / 10  # from the centre of the first pixel
+    return result, pd.DataFrame({"x": x, "y": y, "atoms": columns[:, 2].astype(int)})
 
 
 def _ceria() -> tuple[np.ndarray, float, np.ndarray]:

@@ -1,4 +1,4 @@
-"""Small simulated data sets for notebooks, docs and tests; kept on disk once simulated."""
+"""Small simulated data sets for notebooks, docs and tests; cached once simulated."""
 
 from __future__ import annotations
 
@@ -32,10 +32,6 @@ SEED = 4
 def example_specimen() -> Specimen:
     """A foil of 256 x 256 nm with some dislocations; always the same.
 
-    Returns
-    -------
-    Specimen
-
     Examples
     --------
     >>> example_specimen().size
@@ -50,11 +46,6 @@ def example_stereo_pair() -> tuple[StereoPair, Truth]:
 
     The first call simulates; later ones read the result from :func:`cache_folder`.
 
-    Returns
-    -------
-    pair : StereoPair
-    truth : Truth
-
     Examples
     --------
     >>> pair, truth = example_stereo_pair()
@@ -62,19 +53,12 @@ def example_stereo_pair() -> tuple[StereoPair, Truth]:
     <StereoPair, title: example stereo pair, dimensions: (2|256, 256), stereo angle 6°, 1 nm/px>
     """
     angle: dict[str, Any] = {"stereo_angle": 6.0}
-    views = _kept("stereo_pair", lambda: stereo_views(example_specimen(), seed=SEED, **angle))
+    views = _cached("stereo_pair", lambda: stereo_views(example_specimen(), seed=SEED, **angle))
     return views_as_pair(views, "example stereo pair", SEED, angle), views.truth
 
 
 def example_tilt_series() -> tuple[StereoPair, Truth]:
-    """Five views of a specimen tilted from 8 to -8 degrees, 256 x 256 pixels of 1 nm.
-
-    The first call simulates; later ones read the result from :func:`cache_folder`.
-
-    Returns
-    -------
-    views : StereoPair
-    truth : Truth
+    """Five views tilted from 8 to -8 degrees, 256 x 256 pixels of 1 nm, and their truth; cached.
 
     Examples
     --------
@@ -83,21 +67,14 @@ def example_tilt_series() -> tuple[StereoPair, Truth]:
     <StereoPair, title: example tilt series, dimensions: (5|256, 256), stereo angle 16°, 1 nm/px>
     """
     angles: dict[str, Any] = {"angles": (8.0, 4.0, 0.0, -4.0, -8.0)}
-    views = _kept("tilt_series", lambda: tilt_views(example_specimen(), seed=SEED, **angles))
+    views = _cached("tilt_series", lambda: tilt_views(example_specimen(), seed=SEED, **angles))
     return views_as_pair(views, "example tilt series", SEED, angles), views.truth
 
 
 def example_4dstem() -> tuple[Diffraction4DStereo, ScanTruth]:
-    """A 4D-STEM scan of 64 x 64 positions with patterns of 32 x 32 pixels, and its truth.
+    """A 4D-STEM scan of 64 x 64 patterns of 32 x 32 pixels, and its truth; cached.
 
-    The first call simulates; later ones read the result from :func:`cache_folder`.
-
-    Returns
-    -------
-    signal : Diffraction4DStereo
-        Not calibrated yet.
-    truth : ScanTruth
-        With `vacuum` patterns.
+    The scan is not calibrated yet; the truth has `vacuum` patterns for that.
 
     Examples
     --------
@@ -112,18 +89,18 @@ def example_4dstem() -> tuple[Diffraction4DStereo, ScanTruth]:
         microscope = Microscope(dose=60_000.0, pixel_size=3.0)
         return scan_stack(foil, microscope, detector_shape=(32, 32), seed=SEED)
 
-    scan = _kept("4dstem", simulate)
+    scan = _cached("4dstem", simulate)
     return scan_as_signal(scan, "example 4D-STEM scan", SEED, {}), scan.truth
 
 
 def cache_folder() -> Path:
-    """Where examples are kept: ``$HYPERSPY_STEREO_CACHE``, or the user's folder for such files."""
+    """Where examples are cached: ``$HYPERSPY_STEREO_CACHE``, or the user's cache folder."""
     folder = os.environ.get("HYPERSPY_STEREO_CACHE")
     return Path(folder).expanduser() if folder else Path(pooch.os_cache("hyperspy_stereo"))
 
 
-def _kept(name: str, simulate: Callable[[], Any]) -> Any:
-    """A result from its file, or simulated and then kept where the folder can be written."""
+def _cached(name: str, simulate: Callable[[], Any]) -> Any:
+    """A result from its file, or simulated and then saved if the folder can be written."""
     path = cache_folder() / f"{name}-{_fingerprint()}.npz"
     if path.is_file():
         try:
@@ -165,14 +142,10 @@ def save_result(path: str | Path, result: Any) -> Path:
 
     text = json.dumps(described(result))
     path.parent.mkdir(parents=True, exist_ok=True)
-    handle, temporary = tempfile.mkstemp(dir=path.parent, suffix=".part")
-    try:
-        with os.fdopen(handle, "wb") as file:
-            np.savez_compressed(file, description=np.array(text), **arrays)  # type: ignore[arg-type]
-        Path(temporary).replace(path)
-    except BaseException:
-        Path(temporary).unlink(missing_ok=True)
-        raise
+    with tempfile.TemporaryDirectory(dir=path.parent, suffix=".part") as folder:
+        temporary = Path(folder) / "result.npz"
+        np.savez_compressed(temporary, description=np.array(text), **arrays)  # type: ignore[arg-type]
+        temporary.replace(path)
     return path
 
 
@@ -189,7 +162,7 @@ def load_result(path: str | Path) -> Any:
             made: Any = importlib.import_module(f"hyperspy_stereo.simulation.{module}")
             made = getattr(made, name)
             if not (isinstance(made, type) and is_dataclass(made)):
-                raise TypeError(f"{name} is no class of results")
+                raise TypeError(f"{name} is not a class of results")
             return made(**{key: restored(part) for key, part in value["fields"].items()})
         ((kind, items),) = value.items()
         return {"list": list, "tuple": tuple}[kind](restored(item) for item in items)
@@ -200,5 +173,5 @@ def load_result(path: str | Path) -> Any:
         return restored(json.loads(str(arrays["description"])))
     except Exception as error:  # zip, zlib, numpy, json and our own classes raise some twelve kinds
         raise ValueError(
-            f"{path} is damaged, or no result of save_result: delete it and simulate again."
+            f"{path} is damaged, or not a result of save_result: delete it and simulate again."
         ) from error

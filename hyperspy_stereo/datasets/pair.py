@@ -1,4 +1,4 @@
-"""A pair of views that is there at once; it needs neither the simulator nor pyxem."""
+"""A pair of views that loads at once; it needs neither the simulator nor pyxem."""
 
 from __future__ import annotations
 
@@ -12,18 +12,13 @@ if TYPE_CHECKING:
 def stereo_pair() -> StereoPair:
     """Two tilt-less views of dislocations, 6 degrees apart; read from a file of the package.
 
-    They are those of :func:`~hyperspy_stereo.datasets.example_stereo_pair`, which also returns the
-    true lines.
-
-    Returns
-    -------
-    StereoPair
-        256 x 256 pixels of 1 nm.
+    They have 256 x 256 pixels of 1 nm and are those of
+    :func:`~hyperspy_stereo.datasets.example_stereo_pair`, which also returns the true lines.
 
     Examples
     --------
-    >>> stereo_pair().detect_dislocations().reconstruct().n_lines > 3
-    True
+    >>> stereo_pair()
+    <StereoPair, title: example stereo pair, dimensions: (2|256, 256), stereo angle 6°, 1 nm/px>
     """
     from hyperspy.api import load
 

@@ -1,4 +1,4 @@
-"""Simulated views and scans as signals of this package, with what is true about them."""
+"""Simulated views and scans as signals of this package, with their truth."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ import numpy as np
 
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.stereo_pair import StereoPair
-from hyperspy_stereo.simulation.checks import is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.scan_stack import ScanStack, scan_stack
 from hyperspy_stereo.simulation.imaging.stereo_views import (
@@ -36,17 +35,15 @@ def simulate_stereo_pair(
     Parameters
     ----------
     specimen : Specimen, optional
-        What to look at. By default a random one,
-        :func:`hyperspy_stereo.simulation.specimens.random.random_specimen` with this seed.
+        By default :func:`~hyperspy_stereo.simulation.specimens.random_specimen` with this seed.
     microscope : Microscope, optional
-        By default ``Microscope()``: 200 kV, pixels of 1 nm, the noise of a good picture.
+        By default ``Microscope()``: 200 kV, pixels of 1 nm, the noise of a good image.
     seed : int, default 0
         Of the noise, and of a random specimen.
     **settings
         stereo_angle, n_views, azimuth, detector_radius, detector_shape, signal, slice_thickness,
         line_width, poisson_ratio: passed to
-        :func:`hyperspy_stereo.simulation.imaging.stereo_views.stereo_views`. Poisson's ratio is
-        that of the specimen by default.
+        :func:`hyperspy_stereo.simulation.imaging.stereo_views.stereo_views`.
 
     Returns
     -------
@@ -63,14 +60,10 @@ def simulate_stereo_pair(
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation import Dislocation, Microscope, Specimen, TwoBeam
-    >>> line = Dislocation([[20, 8, 20], [40, 56, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((64, 64), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,), ("line",))
+    >>> foil = random_specimen(0, size=(64, 64), thickness=80, n_lines=1)
     >>> pair, truth = simulate_stereo_pair(foil, stereo_angle=5)
     >>> pair
     <StereoPair, title: simulated stereo pair, dimensions: (2|64, 64), stereo angle 5°, 1 nm/px>
-    >>> truth.line_mask.shape
-    (2, 64, 64)
     """
     return _pair(stereo_views, "stereo pair", specimen, microscope, seed, settings)
 
@@ -87,36 +80,23 @@ def simulate_tilt_series(
 
     Parameters
     ----------
-    specimen : Specimen, optional
-        As for :func:`simulate_stereo_pair`.
+    specimen, microscope, seed
+        As in :func:`simulate_stereo_pair`, with the same errors.
     angles : sequence of float, default (8, 4, 0, -4, -8)
         Tilts in degrees.
-    microscope : Microscope, optional
-        As for :func:`simulate_stereo_pair`.
-    seed : int, default 0
-        Of the noise, and of a random specimen.
     **settings
         axis_depth, azimuth, deviation_error, signal, slice_thickness, line_width, poisson_ratio:
         passed to :func:`hyperspy_stereo.simulation.imaging.stereo_views.tilt_views`.
 
     Returns
     -------
-    views : StereoPair
+    views, truth : StereoPair, Truth
         One view for each angle, from the largest to the smallest; geometry "tilt", the tilt axis
-        along the columns, registered up to the drift of each scan.
-    truth : Truth
-        In the frame of the images.
-
-    Raises
-    ------
-    ValueError
-        If a setting is out of its range, or specimen and microscope differ in voltage.
+        along the columns, registered up to the drift of each scan. The truth is in their frame.
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation import Dislocation, Specimen, TwoBeam
-    >>> line = Dislocation([[20, 8, 20], [40, 56, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((64, 64), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,), ("line",))
+    >>> foil = random_specimen(0, size=(64, 64), thickness=80, n_lines=1)
     >>> views, truth = simulate_tilt_series(foil, angles=(5, 0, -5))
     >>> views.geometry, views.incidence[:, 0].round(1)
     ('tilt', array([ 87.3,   0. , -87.3]))
@@ -139,43 +119,27 @@ def simulate_segments(
 
     Parameters
     ----------
-    specimen : Specimen, optional
-        As for :func:`simulate_stereo_pair`.
-    microscope : Microscope, optional
-        As for :func:`simulate_stereo_pair`; the segments must lie within its cone of 60 mrad.
+    specimen, microscope, seed
+        As in :func:`simulate_stereo_pair`, with the same errors. The segments must lie within the
+        microscope's cone, 60 mrad by default.
     inner, outer : float, default 20, 50
         Radii of the segments, mrad.
     azimuths : sequence of float, default (45, 135, 225, 315)
         Directions of the middles of the segments in degrees, from x right towards y down: the
         quadrants of a usual detector.
-    seed : int, default 0
-        Of the noise, and of a random specimen.
     **settings
         width, n_samples, signal, slice_thickness, line_width, poisson_ratio: passed to
         :func:`hyperspy_stereo.simulation.imaging.stereo_views.segment_views`.
 
     Returns
     -------
-    views : StereoPair
-        One view for each segment; share of the incident electrons; axes in nm. The incidence of a
-        view is the centroid of its segment.
-    truth : Truth
-        In the frame of the images.
-
-    Raises
-    ------
-    ValueError
-        If a setting is out of its range, the segments lie outside the cone, or specimen and
-        microscope differ in voltage.
+    views, truth : StereoPair, Truth
+        As in :func:`simulate_stereo_pair`; one view per segment, whose centroid is its incidence.
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation import Dislocation, Specimen, TwoBeam
-    >>> line = Dislocation([[20, 8, 20], [40, 56, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((64, 64), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,), ("line",))
+    >>> foil = random_specimen(0, size=(64, 64), thickness=80, n_lines=1)
     >>> views, truth = simulate_segments(foil, n_samples=4)
-    >>> views
-    <StereoPair, title: simulated segments, dimensions: (4|64, 64), stereo angle 4°, 1 nm/px>
     >>> np.sign(views.incidence).tolist()  # right and left, down and up
     [[1.0, 1.0], [-1.0, 1.0], [-1.0, -1.0], [1.0, -1.0]]
     """
@@ -199,7 +163,7 @@ def _pair(
 
 
 def _specimen(specimen: Specimen | None, seed: int, voltage: float, **drawn: Any) -> Specimen:
-    """The specimen given, or a random one under the microscope's voltage, drawn as said."""
+    """The specimen given, or else a random one; checks the voltage."""
     if specimen is None:
         return random_specimen(seed, voltage=voltage, **drawn)
     if not isinstance(specimen, Specimen):
@@ -296,8 +260,7 @@ def simulate_4dstem(
     Parameters
     ----------
     specimen : Specimen, optional
-        What to look at. By default a random one of 128 x 128 nm with some
-        five lines and loops.
+        By default a random one of 128 x 128 nm with about five lines and loops.
     microscope : Microscope, optional
         Its dose is that of the whole disc. By default 200 kV, a cone of 60 mrad, 60,000 electrons
         for each pattern, and the largest pixels with which the scan fits into the specimen's field.
@@ -316,7 +279,7 @@ def simulate_4dstem(
     -------
     signal : Diffraction4DStereo
         Counts; scan axes in nm, detector axes in mrad from the middle of the disc. It is not
-        calibrated: that is what ``calibrate_disc`` and its like are for.
+        calibrated: that is what ``calibrate_disc`` and the other ``calibrate_`` methods are for.
     truth : ScanTruth
         In the frame of the scan; with `vacuum`, and what calibration should find.
 
@@ -324,32 +287,24 @@ def simulate_4dstem(
     ------
     ValueError
         If a setting is out of its range, or specimen and microscope differ in voltage.
+    TypeError
+        If a shape is not two whole numbers.
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation import Dislocation, Specimen, TwoBeam
-    >>> line = Dislocation([[16, 0, 20], [16, 32, 80]], burgers=[0, 0.2, 0])
-    >>> foil = Specimen((32, 32), 100, TwoBeam([0, 5, 0], 0.0, 40), (line,), ("line",))
+    >>> foil = random_specimen(0, size=(32, 32), thickness=80, n_lines=1)
     >>> s, truth = simulate_4dstem(foil, scan_shape=(8, 8), detector_shape=(24, 24))
     >>> s
     <Diffraction4DStereo, title: simulated 4D-STEM scan, dimensions: (8, 8|24, 24)>
     >>> round(s.calibrate_disc(vacuum=truth.vacuum).metadata.Stereo.Disc.radius, 1)
     9.6
     """
-    if scan_shape is not None:
-        shape = scan_shape if np.ndim(scan_shape) == 1 else ()
-        wanted = "the rows and columns of the scan, whole numbers of 2 or more, such as (64, 64)"
-        fits = len(shape) == 2 and all(is_whole(n, 2) for n in shape)
-        require(fits, "scan_shape", wanted, scan_shape)
     voltage = (microscope or Microscope()).voltage
     # Few lines: the time that a scan takes grows with their length.
     drawn = {"size": (128.0, 128.0), "n_lines": 5, "kinds": ("line", "threading", "loop")}
     specimen = _specimen(specimen, seed, voltage, **drawn)
-    if microscope is None:
-        pixel_size = max(specimen.size) / 64
-        if scan_shape is not None:
-            pixel_size = min(np.array(specimen.size) / np.array(scan_shape)[::-1])
-        microscope = Microscope(dose=60_000.0, pixel_size=float(pixel_size))
+    if microscope is None and scan_shape is None:
+        microscope = Microscope(dose=60_000.0, pixel_size=max(specimen.size) / 64)
     scan = scan_stack(specimen, microscope, scan_shape, detector_shape, seed=seed, **settings)
     return scan_as_signal(scan, "simulated 4D-STEM scan", seed, settings), scan.truth
 

@@ -56,6 +56,17 @@ def check_handedness(network, pixel_size=1.0):
     assert np.linalg.det(to_y_up(np.eye(3))) == pytest.approx(1)
 
 
+def test_images_themselves_have_the_parallax_of_the_specimen():
+    line = [[80, -10, 100], [80, 140, 100]]  # level, 40 nm below the mid plane
+    clear = Microscope.noiseless()
+    pair, truth = simulate_stereo_pair(foil(line), clear, stereo_angle=6)
+    profiles = pair.data.mean(axis=1)
+    left, right = (np.argmax(np.abs(p - np.median(p))) for p in profiles)
+    assert right - left == pytest.approx(40 * np.deg2rad(6), abs=1.01)
+    assert np.nanmedian(truth.disparity) == pytest.approx(40 * np.deg2rad(6), abs=0.1)
+    assert np.nanmedian(truth.depth) == pytest.approx(40, abs=0.5)
+
+
 def test_depth_of_a_stereo_pair_has_the_sign_of_the_specimen():
     pair, truth = simulate_stereo_pair(foil(FALLING), stereo_angle=6)
     assert pair.incidence[0, 0] > pair.incidence[1, 0]
@@ -68,18 +79,7 @@ def test_depth_of_a_tilt_series_has_the_sign_of_the_specimen():
     check_handedness(reconstructed(pair, truth))
 
 
-def test_images_themselves_have_the_parallax_of_the_specimen():
-    line = [[80, -10, 100], [80, 140, 100]]  # level, 40 nm below the mid plane
-    clear = Microscope.noiseless()
-    pair, truth = simulate_stereo_pair(foil(line), clear, stereo_angle=6)
-    profiles = pair.data.mean(axis=1)
-    left, right = (np.argmax(np.abs(p - np.median(p))) for p in profiles)
-    assert right - left == pytest.approx(40 * np.deg2rad(6), abs=1.01)
-    assert np.nanmedian(truth.disparity) == pytest.approx(40 * np.deg2rad(6), abs=0.1)
-    assert np.nanmedian(truth.depth) == pytest.approx(40, abs=0.5)
-
-
-def test_pairs_have_calibrated_axes_and_tell_their_origin():
+def test_pairs_have_calibrated_axes_and_record_their_origin():
     microscope = Microscope(voltage=200.0, pixel_size=2.0, dose=800.0)
     pair, truth = simulate_stereo_pair(foil(FALLING), microscope, seed=7, stereo_angle=5, n_views=3)
     assert isinstance(pair, StereoPair)
@@ -95,7 +95,7 @@ def test_pairs_have_calibrated_axes_and_tell_their_origin():
     assert (simulated.seed, simulated.dose, simulated.settings.n_views) == (7, 800.0, 3)
 
 
-def test_the_same_seed_gives_the_same_images_and_another_other_noise():
+def test_the_same_seed_gives_the_same_images_and_another_seed_other_noise():
     one, two, other = (simulate_stereo_pair(foil(FALLING), seed=seed)[0].data for seed in (1, 1, 2))
     np.testing.assert_array_equal(one, two)
     assert (one != other).mean() > 0.5
@@ -113,7 +113,7 @@ def test_pairs_survive_saving(tmp_path):
 
 
 SMALL = {"points": [[20, 8, 20], [40, 56, 80]], "size": (64.0, 48.0)}
-TINY_SCAN = {"scan_shape": (4, 6), "detector_shape": (16, 16)}
+TINY_SCAN = {"scan_shape": (4, 6), "detector_shape": (16, 16), "supersampling": 1}
 MAKERS = {
     "pair": lambda foil, microscope, **settings: simulate_stereo_pair(foil, microscope, **settings),
     "tilts": lambda foil, microscope, **settings: simulate_tilt_series(
@@ -205,14 +205,17 @@ def test_segments_see_what_their_azimuths_say():
     assert views.incidence[0, 0] > 20 > -20 > views.incidence[1, 0]
     np.testing.assert_allclose(views.incidence, truth.incidence)
     middle = [np.flatnonzero(mask.any(axis=0)).mean() for mask in truth.line_mask]
-    apart = 40 * np.ptp(views.incidence[:, 0]) / 1000
-    assert middle[1] - middle[0] == pytest.approx(apart, abs=1.0)
+    disparity = 40 * np.ptp(views.incidence[:, 0]) / 1000
+    assert middle[1] - middle[0] == pytest.approx(disparity, abs=1.0)
 
 
-@pytest.mark.parametrize("shape", [(0, 8), (8, -1), (8,), 8, (8.5, 8), "ab"])
-def test_a_scan_without_positions_is_told(shape):
-    with pytest.raises(ValueError, match="scan_shape must be the rows and columns"):
-        simulate_4dstem(foil(**SMALL), scan_shape=shape)
+@pytest.mark.parametrize(
+    ("error", "shapes"), [(ValueError, [(0, 8), (8, -1)]), (TypeError, [(8,), 8, (8.5, 8), "ab"])]
+)
+def test_a_scan_without_positions_is_refused(error, shapes):
+    for shape in shapes:
+        with pytest.raises(error, match=r"scan_shape needs .*\(rows, columns\)"):
+            simulate_4dstem(foil(**SMALL), scan_shape=shape)
 
 
 @pytest.fixture(scope="module")
@@ -278,6 +281,6 @@ def test_every_public_name_is_there(name):
     assert getattr(simulation, name).__name__ == name
 
 
-def test_something_else_than_a_specimen_is_told():
+def test_something_else_than_a_specimen_is_refused():
     with pytest.raises(TypeError, match="random_specimen"):
         simulate_stereo_pair(np.zeros((5, 5)))
