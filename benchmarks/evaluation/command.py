@@ -7,13 +7,15 @@ import logging
 import sys
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from pathlib import Path
 
-from evaluation.report import write
 from evaluation.systems import Weights
-from hyperspy_stereo.training.evaluation.frozen import FOLDER, FROZEN_PAIRS, POINT_PAIRS
+from hyperspy_stereo.training.evaluation.frozen import FOLDER, FROZEN_PAIRS
 
 _LOG = logging.getLogger(__name__)
+#: The frozen specimens with point detectors, which show the strain fringes that others average out.
+POINT_PAIRS = tuple(replace(recipe, detector=0.0) for recipe in FROZEN_PAIRS)
 
 
 def run(arguments: Sequence[str] | None = None) -> None:
@@ -34,7 +36,8 @@ def run(arguments: Sequence[str] | None = None) -> None:
             continue
         sys.stdout.write(text + "\n")
         sys.stdout.flush()
-        write(options.out / f"networks_{name}.txt", text)
+        options.out.mkdir(parents=True, exist_ok=True)
+        (options.out / f"networks_{name}.txt").write_text(text, encoding="utf-8")
 
 
 def _parser() -> argparse.ArgumentParser:

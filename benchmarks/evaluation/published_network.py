@@ -12,17 +12,20 @@ from evaluation.report import in_processes, mean_scores, table
 from evaluation.systems import Weights
 from hyperspy_stereo.lines.published_matcher import load_network, raw_disparity, refine_disparity
 from hyperspy_stereo.lines.published_network import SCMNet
-from hyperspy_stereo.training.config import FROZEN
+from hyperspy_stereo.training.config import FROZEN, load_config
+from hyperspy_stereo.training.detector.config import ValidationSettings
+from hyperspy_stereo.training.detector.validation import recorded
+from hyperspy_stereo.training.engine import load_state
 from hyperspy_stereo.training.evaluation.scores import matching_scores
-from hyperspy_stereo.training.recipe.noise import acquire
 from hyperspy_stereo.training.recipe.physical import scene_of
 from hyperspy_stereo.training.recipe.scene import LINE, Scene, kept_scene
+from hyperspy_stereo.training.scm.train import SCMConfig, build
 
 ANGLES = (2.0, 4.0, 6.0, 8.0, 10.0, 12.0)  # degrees
 ANGLE = 8.0  # degrees, of the table of losses
 SEEDS = FROZEN[900:908]  # away from those of the other tables
 SIDE = 384  # px
-DOSE = 1000.0  # electrons per pixel of the ground
+DOSE = 1000.0  # electrons per pixel of the background
 FOLDER = Path("training_data/angles")
 #: Runs with different losses, by the name of their configuration and folder.
 LOSSES = {
@@ -86,10 +89,15 @@ def published_network_tables(weights: Weights, runs: Path, workers: int = 2) -> 
     return "\n".join(parts)
 
 
+def snapshot_network(folder: Path) -> SCMNet:
+    """The network of a run's best snapshot, ready for inference."""
+    network = build(load_config(folder / "config.json", SCMConfig))
+    network.load_state_dict(load_state(folder / "best.safetensors")[0])
+    return network.eval()
+
+
 def _row(job: _Job) -> Mapping[str, float]:
     if isinstance(job.source, Path):
-        from hyperspy_stereo.training.scm.train import snapshot_network
-
         return errors_at(snapshot_network(job.source), job.angle)
     return errors_at(load_network(job.source), job.angle)
 
@@ -108,10 +116,7 @@ def errors_at(
         scene = kept_scene(path, angle_scene, seed, angle, side)
         if not (scene.label[0] & LINE).any():
             continue
-        images = np.stack([
-            acquire(clean, DOSE, 0.008, 0.15, np.random.default_rng([seed, view]))
-            for view, clean in enumerate(scene.clean)
-        ])  # fmt: skip
+        images = recorded(scene, DOSE, seed, ValidationSettings(row_gain=0.008, row_jitter=0.15))
         masks = (scene.label & LINE) > 0
         raw, _ = raw_disparity(images, masks[0], network)
         row = {}

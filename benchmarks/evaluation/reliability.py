@@ -124,11 +124,9 @@ def _collect(job: _Job) -> tuple[np.ndarray, ...]:
 
 
 def _draw(found: dict, picture: Path) -> None:
-    from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
     figure = Figure(figsize=(12, 4), layout="constrained")
-    FigureCanvasAgg(figure)
     titles = ("probability of a line", "probability of a wrong match", "sigma, px")
     for k, (ax, title) in enumerate(zip(figure.subplots(1, 3), titles, strict=True)):
         top = 1.0

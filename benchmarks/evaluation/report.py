@@ -5,9 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
-from functools import partial
 from multiprocessing import get_context
-from pathlib import Path
 from typing import Any, TypeVar
 
 import numpy as np
@@ -59,13 +57,6 @@ def mean_scores(rows: Iterable[Mapping[str, float]]) -> dict[str, float]:
     return result
 
 
-def write(path: Path, text: str) -> str:
-    """Write a text, folder included, and return it."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(text, encoding="utf-8")
-    return text
-
-
 def in_processes(
     function: Callable[[Task], Result], tasks: Iterable[Task], workers: int = 2
 ) -> list[Result]:
@@ -75,11 +66,7 @@ def in_processes(
         return [function(task) for task in tasks]
     # fresh, because torch and numba do not survive a fork once their threads run
     with ProcessPoolExecutor(workers, get_context("spawn"), _one_thread) as pool:
-        return list(pool.map(partial(_call, function), tasks))
-
-
-def _call(function: Callable[[Task], Result], task: Task) -> Result:
-    return function(task)
+        return list(pool.map(function, tasks))
 
 
 def _one_thread() -> None:

@@ -27,7 +27,7 @@ from hyperspy_stereo.training.evaluation.scores import line_scores, matching_sco
 from hyperspy_stereo.training.recipe.noise import acquire
 from hyperspy_stereo.training.recipe.scene import Scene
 
-DOSE = 1000.0  # electrons per pixel of the ground, where the dose is not what is changed
+DOSE = 1000.0  # electrons per pixel of the background, where the dose is not what is changed
 ROWS = (0.008, 0.15)  # rms of the rows' current and of their shift in px
 FIELD = 640.0  # nm, side of the field where the pixel size is changed
 SIDE, PIXEL = 320, 2.0  # px and nm otherwise
@@ -106,14 +106,14 @@ def robustness_recipes(sweep: Sweep, value: float, scenes: int = 4) -> list[Pair
 
 
 def altered(pair: FrozenPair, sweep: Sweep, value: float) -> tuple[np.ndarray, Scene]:
-    """A pair recorded anew with one property changed."""
+    """A pair recorded again with one property changed."""
     scene, dose = pair.scene, DOSE
     clean, label = scene.clean, scene.label
     if sweep.name == "dose":
         dose = float(value)
     elif sweep.name == "contrast":
-        ground = ndi.gaussian_filter(clean, (0, 25, 25), mode="nearest")
-        clean = np.maximum(ground + value * (clean - ground), 0)
+        background = ndi.gaussian_filter(clean, (0, 25, 25), mode="nearest")
+        clean = np.maximum(background + value * (clean - background), 0)
     elif sweep.name == "vertical":
         # both move by half of it, in opposite directions, so that no view is sharper
         halves = (-value / 2, value / 2)
@@ -157,8 +157,8 @@ def robustness(
     curves: dict[str, dict[float, dict[str, float]]] = {}
     for sweep in sweeps:
         for value in sweep.values:
-            scores = [r for j, r in zip(jobs, results, strict=True)
-                      if j.sweep is sweep and j.value == value]  # fmt: skip
+            pairs = zip(jobs, results, strict=True)
+            scores = [result for job, result in pairs if job.sweep is sweep and job.value == value]
             curves.setdefault(sweep.name, {})[value] = mean_scores(scores)
     parts = [
         f"robustness: {scenes} physical pairs of {SIDE} px at {ANGLE:g} degrees for each row; "
@@ -174,7 +174,7 @@ def robustness(
 
 
 def _limit(sweep: Sweep, curves: dict) -> str:
-    """From where on the scores are too bad, and how often the user is warned there."""
+    """Where the scores are too bad, and how often the user is warned there."""
     rows = curves[sweep.name]
     bad = [v for v, r in rows.items() if not (r["f1"] >= LEAST_F1 and r["epe"] <= MOST_EPE)]
     good = [v for v in rows if v not in bad]
@@ -220,11 +220,9 @@ def _score(job: _Job) -> dict[str, float]:
 
 def draw_robustness(curves: dict, sweeps: Sequence[Sweep], picture: Path) -> None:
     """Draw F1 and EPE of all sweeps; where the tool should not be trusted is shaded."""
-    from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
     figure = Figure(figsize=(3.3 * len(sweeps), 5.2), layout="constrained")
-    FigureCanvasAgg(figure)
     axes = figure.subplots(2, len(sweeps), squeeze=False)
     for column, sweep in enumerate(sweeps):
         rows = curves[sweep.name]

@@ -70,11 +70,9 @@ def _at(curves: dict[str, np.ndarray], step: float, minutes: float) -> dict[str,
 
 def _draw(found: dict[str, dict[str, np.ndarray]], longest: str, picture: Path) -> None:
     """The course of the longest run, and of the other renderer's score in all runs."""
-    from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
     figure = Figure(figsize=(11, 4), layout="constrained")
-    FigureCanvasAgg(figure)
     left, right = figure.subplots(1, 2)
     for (name, label), colour in zip(SETS.items(), COLOURS, strict=True):
         if name in found[longest]:

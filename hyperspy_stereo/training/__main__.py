@@ -25,7 +25,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if rest:
             parser.error(f"unrecognized arguments: {' '.join(rest)}")
         if "config_path" in given and given["config_path"] is None:
-            own = Path(given["out"]) / "config.json"  # of the run to go on with
+            own = Path(given["out"]) / "config.json"  # of the run to resume
             given["config_path"] = own if given["resume"] else command
         module, _, name = function.rpartition(".")
         getattr(importlib.import_module(f"hyperspy_stereo.training.{module}"), name)(**given)
@@ -36,7 +36,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def evaluate(arguments: Sequence[str]) -> None:
-    """Make the tables of the documentation, which are part of the sources only."""
+    """Make the tables of the documentation; their code is in the repository, not the package."""
     benchmarks = Path(__file__).parents[2] / "benchmarks"
     if not (benchmarks / "evaluation").is_dir():
         raise ValueError(
@@ -48,7 +48,7 @@ def evaluate(arguments: Sequence[str]) -> None:
 
 
 def _parser() -> argparse.ArgumentParser:
-    """Describe the command line; options are named as the arguments of the function they go to."""
+    """Describe the command line; each option is named after the argument that it sets."""
     parser = argparse.ArgumentParser(
         prog="python -m hyperspy_stereo.training",
         description="Draw scenes, train the networks on them, evaluate and export them.",
@@ -83,7 +83,7 @@ def _parser() -> argparse.ArgumentParser:
             "of the run)",
         )
         add("--out", required=True, help="folder for checkpoints, log and curves")
-        add("--resume", action="store_true", help="go on with the run in --out")
+        add("--resume", action="store_true", help="resume the run in --out")
         if name in ("detector", "columns"):
             add("--data", **drawn)
         if name == "detector":
@@ -98,7 +98,7 @@ def _parser() -> argparse.ArgumentParser:
         ("export", "export_detector", "a snapshot of the detector", None),
         ("export-scm", "export_scm", "a snapshot of the published stereo network", "scm"),
         ("export-descriptor", "export_descriptor", "a snapshot of the descriptor", "descriptor"),
-        ("export-columns", "export_columns", "a snapshot of the finder of columns", None),
+        ("export-columns", "export_columns", "a snapshot of the column finder", None),
     ):
         add = command(name, f"export.{function}", f"turn {what} into weights with model card")
         add("--run", dest="folder", required=True, help="--out of the training")
@@ -107,19 +107,19 @@ def _parser() -> argparse.ArgumentParser:
         add("--snapshot", help="snapshot to take (default: the best)")
         if name == "export":
             add("--data", **drawn)
-            add("--blend", metavar="WEIGHTS", help="make a third of the result of these weights")
+            add("--blend", metavar="WEIGHTS", help="weights that make up a third of the result")
     add = command(
         "calibrate-detector",
         "export.calibrate_detector",
-        "fit a detector's probabilities and thresholds anew",
+        "refit a detector's probabilities and thresholds",
     )
     add("--weights", required=True, help="name of shipped ones, or a file")
-    add("--to", help="folder to write to (default: where they lie)")
+    add("--to", help="folder to write to (default: where they are)")
     add("--data", **drawn)
     add = command(
         "calibrate-matcher",
         "matcher.calibration.calibrate",
-        "fit the matcher's confidence and sigma anew",
+        "refit the matcher's confidence and sigma",
     )
     add("--kind", choices=("learned", "correlation"), default="learned")
     add("--scenes", type=_count, default=40, help="scenes of each sort")
@@ -130,7 +130,7 @@ def _parser() -> argparse.ArgumentParser:
 def _count(text: str) -> int:
     """A whole number above 0 from the command line."""
     if not text.isdigit() or int(text) == 0:
-        raise argparse.ArgumentTypeError(f"{text!r} is no whole number above 0")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number above 0")
     return int(text)
 
 

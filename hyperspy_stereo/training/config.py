@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 TRAIN = range(1_000_000, 2_000_000)  #: physical scenes to train on
-VALID = range(2_000_000, 2_100_000)  #: physical scenes to watch training with
+VALID = range(2_000_000, 2_100_000)  #: physical scenes to monitor training with
 CALIBRATION = range(2_500_000, 2_600_000)  #: scenes that probabilities are calibrated on
 FROZEN = range(3_000_000, 3_001_000)  #: the frozen test set
 CRUDE = range(4_000_000, 4_100_000)  #: scenes of another renderer, to select checkpoints
@@ -24,21 +24,12 @@ PAINTED = range(5_000_000, 6_000_000)  #: painted scenes to train on
 
 
 def training_seed(seed: int) -> int:
-    """Return the seed if scenes drawn from it may be trained on.
-
-    Parameters
-    ----------
-    seed : int
-        Seed of a scene.
-
-    Returns
-    -------
-    int
+    """Return the seed of a scene if that scene may be trained on.
 
     Raises
     ------
     ValueError
-        If it belongs to a validation, calibration or test set, or to nothing.
+        If the seed belongs to a validation, calibration or test set, or to no set at all.
 
     Examples
     --------
@@ -64,42 +55,34 @@ class EngineSettings:
     Attributes
     ----------
     steps : int
-        Length of the run in steps; the learning rate reaches its end there.
-    learning_rate : float
-        Largest learning rate of AdamW. 3e-3 was the best in the feasibility study.
+        Length of the run; the learning rate reaches its final value there.
+    learning_rate, warmup, final_share : float, int, float
+        AdamW's learning rate rises linearly over `warmup` steps to `learning_rate` (3e-3 was the
+        best in the feasibility study), then falls along a cosine to `final_share` of it.
     weight_decay : float
-        Of weights with two or more dimensions; biases and norms are not decayed.
-    warmup : int
-        Steps over which the learning rate rises linearly to its largest value.
-    final_share : float
-        Share of the largest learning rate that the cosine ends at.
+        Applies to weights with two or more dimensions, not to biases and norms.
     ema : float
-        Decay of the average of the weights, min(ema, (1 + step) / (10 + step)) early on.
+        Decay of the moving average of the weights, min(ema, (1 + step) / (10 + step)) early on.
     clip : float
         Largest norm of the gradient.
     bf16 : bool
-        Compute in bfloat16 where the processor or the graphics card has it.
+        Compute in bfloat16 where the CPU or GPU supports it.
     threads : int
-        Threads that torch may use. 1 makes runs repeat bit for bit.
+        Threads that torch may use. With 1, runs repeat bit for bit.
     workers : int
-        Processes that prepare batches while the training runs; 0 prepares them in the same process.
-        The batches, and so the run, are the same for every number.
+        Extra processes that prepare batches. Their number does not change the batches or the run.
     seed : int
-        Of the first weights, of dropout, and of the batches.
+        Seeds the initial weights, dropout and the batches.
     minutes : float or None
-        Stop (and save) after this time of one call; None for no limit.
+        Stop and save once a call has taken this long; None for no limit.
     checkpoint_seconds : float
         Time between checkpoints.
-    validate_every : int
-        Steps between validations; each also keeps a snapshot of the averaged weights.
-    log_every : int
-        Steps between rows of the log; the loss there is the mean since the row before.
-    select : str
-        Name of the validation score to choose the best snapshot by, the largest wins. Empty
-        keeps the last.
-    decide : str
-        Name of a second score, which chooses among snapshots that are equal by the first
-        when weights are exported.
+    validate_every, log_every : int
+        Steps between validations, each of which keeps a snapshot of the averaged weights, and
+        between rows of the log, where the loss is the mean since the previous row.
+    select, decide : str
+        Names of validation scores. The snapshot with the largest `select` is the best (the last
+        one if empty); `decide` breaks ties when weights are exported.
     """
 
     steps: int
@@ -144,10 +127,6 @@ def load_config(path: str | Path, kind: type[T]) -> T:
     kind : type
         The dataclass to read.
 
-    Returns
-    -------
-    instance of `kind`
-
     Raises
     ------
     ValueError
@@ -171,7 +150,7 @@ def load_config(path: str | Path, kind: type[T]) -> T:
         known = ", ".join(sorted(other.stem for other in CONFIGS.glob("*.json")))
         raise ValueError(f"there is no configuration {path}: give a JSON file, or one of {known}.")
     try:
-        values = json.loads(file.read_bytes())  # takes byte-order marks, too
+        values = json.loads(file.read_bytes())  # accepts byte-order marks, too
     except (UnicodeDecodeError, json.JSONDecodeError) as error:
         raise ValueError(f"{file.name} is not JSON: {error}.") from error
     return config_from(values, kind)
@@ -180,27 +159,22 @@ def load_config(path: str | Path, kind: type[T]) -> T:
 def save_config(config: Any, path: str | Path) -> None:
     """Write a configuration as JSON, every value spelled out; its folder is made if needed."""
     Path(path).parent.mkdir(parents=True, exist_ok=True)
-    text = json.dumps(to_json(config), indent=2) + "\n"
+    text = json.dumps(dataclasses.asdict(config), indent=2) + "\n"
     Path(path).write_text(text, encoding="utf-8")
-
-
-def to_json(config: Any) -> dict[str, Any]:
-    """Return a configuration as it comes back from its JSON file (tuples are lists)."""
-    return json.loads(json.dumps(dataclasses.asdict(config)))
 
 
 def config_from(values: Any, kind: type[T], where: str = "") -> T:
     """Build a dataclass from plain JSON values; nested dataclasses too."""
-    place = where or "the configuration"
+    subject = where or "the configuration"
     if not isinstance(values, dict):
-        raise ValueError(f"{place} is {values!r}, but must be an object with keys.")
+        raise ValueError(f"{subject} is {values!r}, but must be an object with keys.")
     hints = typing.get_type_hints(kind)
     fields = {field.name: field for field in dataclasses.fields(kind) if field.init}
     for key in values:
         if key not in fields:
             near = difflib.get_close_matches(key, fields, n=1)
             advice = f"did you mean {near[0]}?" if near else f"known are {', '.join(fields)}."
-            raise ValueError(f"{place} has an unknown key {key!r}: {advice}")
+            raise ValueError(f"{subject} has an unknown key {key!r}: {advice}")
     missing = [
         name
         for name, field in fields.items()
@@ -209,7 +183,7 @@ def config_from(values: Any, kind: type[T], where: str = "") -> T:
         and field.default_factory is dataclasses.MISSING
     ]
     if missing:
-        raise ValueError(f"{place} lacks {', '.join(missing)}: add {missing[0]} to it.")
+        raise ValueError(f"{subject} lacks {', '.join(missing)}: add {missing[0]} to it.")
     prefix = f"{where}." if where else ""
     parsed = {key: _value(value, hints[key], prefix + key) for key, value in values.items()}
     return kind(**parsed)
@@ -235,5 +209,6 @@ def _value(value: Any, hint: Any, where: str) -> Any:
         return float(value)
     if hint in (int, str, bool) and type(value) is hint:
         return value
-    name = getattr(hint, "__name__", None) if origin is None else str(hint)
-    raise ValueError(f"{where} is {value!r}, but must be of type {name or hint}.")
+    raise ValueError(
+        f"{where} is {value!r}, but must be of type {hint if origin else hint.__name__}."
+    )

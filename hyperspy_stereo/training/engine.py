@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
+import numba
 import pandas as pd
 import torch
 from safetensors import safe_open
@@ -29,9 +30,9 @@ LOGGER = logging.getLogger(__name__)
 Batch = Mapping[str, Any]
 Model = TypeVar("Model", bound=torch.nn.Module)
 CHECKPOINT = "checkpoint.json"
-#: What it holds of a run, besides settings and tensors.
+#: What a checkpoint records besides settings and tensors.
 RECORDED = ("step", "seconds", "best_step", "best_score", "sums", "counted")
-#: Settings that may change when a run goes on.
+#: Settings that may change when a run is resumed.
 FREE = ("minutes", "checkpoint_seconds", "workers", "threads", "log_every")
 
 
@@ -41,16 +42,12 @@ class TrainingResult:
 
     Attributes
     ----------
-    step : int
-        Steps done, over all calls.
-    seconds : float
-        Time of training, over all calls.
+    step, seconds : int, float
+        Steps done and training time, summed over all calls.
     reason : str
         "finished", "time" (the limit `minutes`) or "stopped" (SIGTERM or Ctrl-C).
-    best_step : int
-        Step of the snapshot in ``best.safetensors``.
-    best_score : float
-        Its score; NaN where nothing was validated.
+    best_step, best_score : int, float
+        Step and score of the snapshot in ``best.safetensors``; NaN if nothing was validated.
     """
 
     step: int
@@ -75,7 +72,7 @@ def train(
     Parameters
     ----------
     model : Module
-        With fresh weights; call ``torch.manual_seed(settings.seed)`` before you build it.
+        Freshly initialised; call ``torch.manual_seed(settings.seed)`` before you build it.
     batch : callable
         ``batch(step)`` returns a dict of numpy arrays or tensors. It must depend on the step
         only (``np.random.default_rng([seed, step])``), because a resumed run asks for the next
@@ -97,12 +94,8 @@ def train(
         evaluation mode; gradients are off and the random numbers of training are left alone.
         Called every `validate_every` steps and at the end.
     resume : bool
-        Go on from the checkpoint in `out`. At one thread the weights are the same, bit for bit,
+        Resume from the checkpoint in `out`. At one thread the weights are the same, bit for bit,
         as those of a run that was never interrupted.
-
-    Returns
-    -------
-    TrainingResult
 
     Raises
     ------
@@ -112,21 +105,16 @@ def train(
     Examples
     --------
     >>> import tempfile
-    >>> import numpy as np
-    >>> _ = torch.manual_seed(0)
-    >>> model = torch.nn.Linear(1, 1)
-    >>> def batch(step):
-    ...     x = np.random.default_rng([0, step]).normal(size=(8, 1)).astype("f4")
-    ...     return {"x": x, "y": 2 * x}
     >>> def loss(model, batch):
-    ...     return {"loss": ((model(batch["x"]).float() - batch["y"]) ** 2).mean()}
+    ...     return {"loss": model(batch["x"]).float().square().mean()}
+    >>> model, settings = torch.nn.Linear(1, 1), EngineSettings(steps=3)
     >>> with tempfile.TemporaryDirectory() as out:
-    ...     train(model, batch, loss, EngineSettings(steps=3), out).reason
+    ...     train(model, lambda step: {"x": torch.ones(8, 1)}, loss, settings, out).reason
     'finished'
     """
     out = Path(out)
-    if not resume and (out / CHECKPOINT).exists():
-        raise ValueError(f"{out} holds a run: add --resume to go on, or give another folder.")
+    if not resume:
+        check_folder(settings, out, resume=False)
     (out / "snapshots").mkdir(parents=True, exist_ok=True)
     threads_before = torch.get_num_threads()
     torch.set_num_threads(settings.threads)
@@ -201,7 +189,7 @@ class _Run:
         yield from ((f"optimizer.{number}.", p) for number, p in enumerate(parameters))
 
     def save(self) -> None:
-        """Write all that a run needs to go on as if it had never stopped."""
+        """Write all that a run needs to continue as if it had never stopped."""
         tensors = {"random.cpu": torch.get_rng_state()}
         if torch.cuda.is_available():
             tensors["random.cuda"] = torch.cuda.get_rng_state()
@@ -264,8 +252,8 @@ class _Run:
         data = {}
         for name, value in batch.items():
             value = torch.as_tensor(value).to(self.device, non_blocking=True)
-            pictures = value.ndim == 4 and value.is_floating_point()
-            data[name] = value.contiguous(memory_format=torch.channels_last) if pictures else value
+            is_image = value.ndim == 4 and value.is_floating_point()
+            data[name] = value.contiguous(memory_format=torch.channels_last) if is_image else value
         self.model.train()
         self.optimizer.zero_grad(set_to_none=True)
         kind = self.device.type
@@ -317,13 +305,9 @@ class _Run:
     def log(self, scores: Mapping[str, float]) -> None:
         """Add a row to the log; draw the curves when there are new scores."""
         parts = {name: value / max(self.counted, 1) for name, value in self.sums.items()}
-        row = {
-            "step": self.step,
-            "seconds": round(self.seconds, 1),
-            "learning_rate": learning_rate(self.step - 1, self.settings),
-            **parts,
-            **scores,
-        }
+        rate = learning_rate(self.step - 1, self.settings)
+        row = {"step": self.step, "seconds": round(self.seconds, 1), "learning_rate": rate}
+        row |= {**parts, **scores}
         self.rows.append(row)
         self.sums, self.counted = {}, 0
         log = pd.DataFrame(self.rows)
@@ -345,12 +329,9 @@ def learning_rate(step: int, settings: EngineSettings) -> float:
 
 def draw_curves(losses: pd.DataFrame, scores: pd.DataFrame, picture: Path) -> None:
     """Draw the parts of the loss, and the validation scores, against the step (the index)."""
-    # no pyplot: it keeps figures, and asks for a display
-    from matplotlib.backends.backend_agg import FigureCanvasAgg
-    from matplotlib.figure import Figure
+    from matplotlib.figure import Figure  # not pyplot, which keeps figures and asks for a display
 
     figure = Figure(figsize=(10, 4), layout="constrained")
-    FigureCanvasAgg(figure)
     left, right = figure.subplots(1, 2)
     for axes, curves in ((left, losses), (right, scores)):
         for name, values in curves.items():
@@ -368,10 +349,10 @@ def draw_curves(losses: pd.DataFrame, scores: pd.DataFrame, picture: Path) -> No
 def prepared(
     batch: Callable[[int], Batch], first: int, settings: EngineSettings
 ) -> Iterator[Batch]:
-    """Give the batches of the remaining steps, prepared ahead where there are workers."""
-    if settings.workers == 0:
-        return (batch(step) for step in range(first, settings.steps))
+    """Return the batches of the remaining steps, prepared ahead where there are workers."""
     steps: Any = range(first, settings.steps)
+    if settings.workers == 0:
+        return map(batch, steps)
     make: Any = batch
     loader: torch.utils.data.DataLoader = torch.utils.data.DataLoader(
         steps,
@@ -383,24 +364,22 @@ def prepared(
         multiprocessing_context="spawn",
         # its own generator: the loader draws a seed, which must not move that of training
         generator=torch.Generator(),
-        worker_init_fn=_quiet,
+        worker_init_fn=_start_worker,
     )
     return iter(loader)
 
 
-def _quiet(worker: int) -> None:
-    """Let the training process alone answer signals, and take one thread per worker."""
+def _start_worker(worker: int) -> None:
+    """Leave signals to the training process, and use one thread per worker."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    import numba
-
     numba.set_num_threads(1)
     torch.set_num_threads(1)
 
 
 @contextmanager
 def _stop_signal() -> Iterator[threading.Event]:
-    """Give an event that SIGTERM and Ctrl-C set; elsewhere than in the main thread, never set."""
+    """Yield an event that SIGTERM and Ctrl-C set; outside the main thread it is never set."""
     event = threading.Event()
     if threading.current_thread() is not threading.main_thread():
         yield event
@@ -417,7 +396,7 @@ def _stop_signal() -> Iterator[threading.Event]:
 
 
 def save_state(path: str | Path, state: Mapping[str, torch.Tensor], **info: Any) -> None:
-    """Write tensors to a safetensors file, in one move, so that no half file is left."""
+    """Write tensors to a safetensors file, atomically, so that no partial file is left."""
     path = Path(path)
     tensors = {name: value.detach().cpu().contiguous() for name, value in state.items()}
     partial = path.with_name(path.name + ".part")
@@ -440,7 +419,7 @@ def check_folder(config: Any, out: str | Path, resume: bool) -> None:
     if resume:
         _refuse_changes(load_config(out / "config.json", type(config)), config, out)
     elif (out / CHECKPOINT).exists():
-        raise ValueError(f"{out} holds a run: add --resume to go on, or give another folder.")
+        raise ValueError(f"{out} holds a run: add --resume to continue it, or give another folder.")
     elif out.exists() and not out.is_dir():
         raise ValueError(f"{out} is a file: give a folder for the run, which is made if needed.")
 
@@ -453,6 +432,6 @@ def _refuse_changes(before: Any, now: Any, out: Path, where: str = "") -> None:
             _refuse_changes(old, new, out, f"{where}{name}.")
         elif name not in FREE and old != new:
             raise ValueError(
-                f"{where}{name} is {new}, but the run in {out} began with {old}: put it back to go "
-                "on, or give another folder to start again."
+                f"{where}{name} is {new}, but the run in {out} began with {old}: restore it to "
+                "resume, or give another folder to start again."
             )

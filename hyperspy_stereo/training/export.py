@@ -17,13 +17,7 @@ from hyperspy_stereo.lines.appearance import NAME, descriptor_network
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns
 from hyperspy_stereo.training.columns.train import ColumnsConfig
 from hyperspy_stereo.training.columns.train import build as build_columns
-from hyperspy_stereo.training.config import (
-    CONFIGS,
-    EngineSettings,
-    config_from,
-    load_config,
-    to_json,
-)
+from hyperspy_stereo.training.config import CONFIGS, EngineSettings, config_from, load_config
 from hyperspy_stereo.training.detector.config import DetectorConfig
 from hyperspy_stereo.training.detector.train import build as build_detector
 from hyperspy_stereo.training.detector.validation import calibration_of
@@ -31,7 +25,8 @@ from hyperspy_stereo.training.engine import load_state
 from hyperspy_stereo.training.matcher.train import MatcherConfig
 from hyperspy_stereo.training.scm.train import NetworkSettings, SCMConfig
 from hyperspy_stereo.training.scm.train import build as build_scm
-from hyperspy_stereo.weights.loading import FOLDER, file_of, load_weights, read_info, save_weights
+from hyperspy_stereo.weights import load_weights, read_info, restore, save_weights
+from hyperspy_stereo.weights.loading import FOLDER, file_of
 
 
 def export_detector(
@@ -43,26 +38,26 @@ def export_detector(
     scenes: int = 24,
     blend: str | Path | None = None,
 ) -> Path:
-    """Turn a snapshot of a detector's run into weights with JSON and model card.
+    """Turn a snapshot of a detector's run into weights with a JSON file and a model card.
 
     Parameters
     ----------
     folder : str or Path
-        Of the run: ``config.json``, ``data.json``, ``log.csv``, ``checkpoint.json``. The
-        reliability diagram is written there.
+        The run: ``config.json``, ``data.json``, ``log.csv``, ``checkpoint.json``. The reliability
+        diagram is written there.
     name : str
-        Of the weights, such as "detector-lines-1"; a number at its end is the version.
+        Name of the weights, such as "detector-lines-1"; a number at its end is the version.
     to : str or Path, optional
         Folder to write to; by default that of the package's weights.
     snapshot : str or Path, optional
-        By default the one that `chosen_snapshot` takes.
+        By default the one that `chosen_snapshot` picks.
     data : str or Path
-        Data folder; drawn scenes are kept in its "calibration".
+        Data folder; rendered scenes are cached in its subfolder "calibration".
     scenes : int
         Scenes to calibrate with, at least 2; every other one only measures the result.
     blend : str or Path, optional
-        Weights that the run began with: they make a third of the result, which then forgets less of
-        what they knew.
+        Weights that the run began with. They make up a third of the result, which then forgets
+        less of what they knew.
 
     Returns
     -------
@@ -72,14 +67,12 @@ def export_detector(
     Raises
     ------
     ValueError
-        If the run lacks a file.
+        If the run lacks a file, or the snapshot does not fit its configuration.
     """
     folder = Path(folder)
     config = load_config(folder / "config.json", DetectorConfig)
-    state, header = load_state(snapshot or chosen_snapshot(folder, config.engine))
-    model = build_detector(config)
-    model.load_state_dict(state)
-    info = _about_run(folder, config, header, name, "detector", model.architecture)
+    model, snapshot = build_detector(config), snapshot or chosen_snapshot(folder, config.engine)
+    state, info = _read_run(folder, config, snapshot, model, name, "detector", model.architecture)
     if blend is not None:
         before, _ = load_weights(blend, "detector")
         state = {
@@ -93,7 +86,7 @@ def export_detector(
     info["data"] = _read(folder, "data.json")
     picture = folder / "reliability.png"
     info |= calibration_of(state, info, config.validation, data, scenes, picture)
-    return _write_detector(Path(to or FOLDER) / f"{name}.safetensors", state, info)
+    return _write_detector(to, state, info)
 
 
 def calibrate_detector(
@@ -102,20 +95,19 @@ def calibrate_detector(
     data: str | Path = "training_data",
     scenes: int = 24,
 ) -> Path:
-    """Fit calibration and thresholds of a detector anew, and leave its network as it is."""
+    """Refit the calibration and thresholds of a detector, and leave its network as it is."""
     state, info = load_weights(weights, "detector")
     if not isinstance(info.get("config"), dict):
         raise ValueError(
             f"{info['name']}.json does not say how the network was trained: only weights of "
             "`python -m hyperspy_stereo.training export` can be calibrated."
         )
-    path = Path(to or file_of(weights, "detector").parent) / f"{info['name']}.safetensors"
     settings = config_from(info["config"], DetectorConfig).validation
     info |= calibration_of(state, info, settings, data, scenes)
-    return _write_detector(path, state, info)
+    return _write_detector(to or file_of(weights, "detector").parent, state, info)
 
 
-def _write_detector(path: Path, state: dict[str, Any], info: dict[str, Any]) -> Path:
+def _write_detector(to: str | Path | None, state: dict[str, Any], info: dict[str, Any]) -> Path:
     """Write a detector with its card, which says how to draw the scenes of its training."""
     by_hand = "user"  # what `recipe.labels` names as the renderer of pictures labelled by hand
     data, commands = [], []
@@ -142,20 +134,20 @@ def _write_detector(path: Path, state: dict[str, Any], info: dict[str, Any]) -> 
         kinds.insert(0, "simulated views")
     if any(store.get("grounds") for store in info["data"].values()):
         kinds.append("lines painted on real pictures")
-    seen = f"{' and on '.join(kinds)}{' only' if len(kinds) == 1 else ''}"
+    sources = f"{' and on '.join(kinds)}{' only' if len(kinds) == 1 else ''}"
     start, errors = info["config"].get("start"), info["calibration_error"]["line"]
-    exported, blend = [], info.get("blend")
-    if blend:
+    commands.append(info["command"])
+    if blend := info.get("blend"):
         how = f"export --run RUN --blend {blend} --name {info['name']}"
-        exported = [f"python -m hyperspy_stereo.training {how}"]
-    return write_weights(
-        path,
+        commands.append(f"python -m hyperspy_stereo.training {how}")
+    return _write(
+        to,
         state,
         info,
-        trained_on=f"Trained on {seen}.",
+        trained_on=f"Trained on {sources}.",
         start=f"It began with the weights `{start}`, not with fresh ones.\n" if start else "",
         data="\n".join(data),
-        commands="\n    ".join([*commands, info["command"], *exported]),
+        commands="\n    ".join(commands),
         select=info["config"]["engine"]["select"] or "last",
         calibration_scenes=info["calibration_scenes"][0],
         check_scenes=info["calibration_scenes"][1],
@@ -170,43 +162,17 @@ def export_descriptor(
     to: str | Path | None = None,
     snapshot: str | Path | None = None,
 ) -> Path:
-    """Turn a snapshot of a descriptor's run into weights with JSON and model card.
+    """Export a run of the descriptor, with the arguments, result and errors of `export_detector`.
 
-    Parameters
-    ----------
-    folder : str or Path
-        Of the run.
-    name : str, default "descriptor"
-        Of the weights; that of the package's own is the default.
-    to : str or Path, optional
-        Folder to write to; by default that of the package's weights.
-    snapshot : str or Path, optional
-        By default ``best.safetensors`` of the run.
-
-    Returns
-    -------
-    Path
-        The safetensors file.
-
-    Raises
-    ------
-    ValueError
-        If the run lacks a file, or the snapshot does not fit its configuration.
+    The default `snapshot` is the run's ``best.safetensors``, the default `name` the package's own.
     """
-    folder = Path(folder)
-    config = load_config(folder / "config.json", MatcherConfig)
-    state, header = load_state(snapshot or folder / "best.safetensors")
+    config = load_config(Path(folder) / "config.json", MatcherConfig)
     architecture: dict[str, Any] = {"widths": list(config.widths), "channels": config.channels}
-    descriptor_network(**architecture).load_state_dict(state)  # refuses what does not fit
-    info = _about_run(folder, config, header, name, "descriptor", architecture)
+    model = descriptor_network(**architecture)
+    state, info = _read_run(folder, config, snapshot, model, name, "descriptor", architecture)
     pairs = zip(config.shards, config.shares, strict=True)
-    return write_weights(
-        Path(to or FOLDER) / f"{name}.safetensors",
-        state,
-        info,
-        channels=config.channels,
-        data=", ".join(f"`{Path(shard).name}` {share:g}" for shard, share in pairs),
-    )
+    data = ", ".join(f"`{Path(shard).name}` {share:g}" for shard, share in pairs)
+    return _write(to, state, info, channels=config.channels, data=data)
 
 
 def export_scm(
@@ -215,49 +181,16 @@ def export_scm(
     to: str | Path | None = None,
     snapshot: str | Path | None = None,
 ) -> Path:
-    """Turn a snapshot of a run of the published network into weights with JSON and model card.
-
-    Parameters
-    ----------
-    folder : str or Path
-        Of the run.
-    name : str, default "scm"
-        Of the weights; that of the package's own is the default.
-    to : str or Path, optional
-        Folder to write to; by default that of the package's weights.
-    snapshot : str or Path, optional
-        By default ``best.safetensors`` of the run.
-
-    Returns
-    -------
-    Path
-        The safetensors file.
-
-    Raises
-    ------
-    ValueError
-        If the run lacks a file, or the snapshot does not fit its configuration.
-    """
-    folder = Path(folder)
-    config = load_config(folder / "config.json", SCMConfig)
-    state, header = load_state(snapshot or folder / "best.safetensors")
-    try:
-        build_scm(config).load_state_dict(state)
-    except RuntimeError as error:
-        raise ValueError(f"the snapshot does not fit {folder / 'config.json'}: {error}") from error
-    architecture = dataclasses.asdict(config.network)
-    full = dataclasses.asdict(NetworkSettings())
-    small = [
-        f"{key} {architecture[key]} instead of {full[key]}"
-        for key in full
-        if architecture[key] != full[key]
-    ]
+    """Export a run of the published stereo network; see `export_descriptor`."""
+    config = load_config(Path(folder) / "config.json", SCMConfig)
+    own, full = dataclasses.asdict(config.network), dataclasses.asdict(NetworkSettings())
+    state, info = _read_run(folder, config, snapshot, build_scm(config), name, "scm", own)
+    small = [f"{key} {own[key]} instead of {full[key]}" for key in full if own[key] != full[key]]
     ranges = zip(config.shards, config.seeds, config.shares, strict=True)
-    return write_weights(
-        Path(to or FOLDER) / f"{name}.safetensors",
-        # convolutions in half precision
-        {k: v.half() if v.ndim > 1 else v for k, v in state.items()},
-        _about_run(folder, config, header, name, "scm", architecture),
+    return _write(
+        to,
+        {k: v.half() if v.ndim > 1 else v for k, v in state.items()},  # convolutions in float16
+        info,
         **dataclasses.asdict(config.loss),
         reduction=f"Reduced from the published size: {', '.join(small)}." if small else "",
         data=", ".join(
@@ -274,57 +207,23 @@ def export_scm(
 def export_columns(
     folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
 ) -> Path:
-    """Turn a snapshot of the network that finds atomic columns into weights with JSON and card.
-
-    Parameters
-    ----------
-    folder : str or Path
-        Of the run.
-    name : str
-        Of the weights, such as "atomic-columns-1".
-    to : str or Path, optional
-        Folder to write to; by default that of the package's weights.
-    snapshot : str or Path, optional
-        By default ``best.safetensors`` of the run.
-
-    Returns
-    -------
-    Path
-        The safetensors file.
-
-    Raises
-    ------
-    ValueError
-        If the run lacks a file.
-    """
-    folder = Path(folder)
-    config = load_config(folder / "config.json", ColumnsConfig)
-    state, header = load_state(snapshot or folder / "best.safetensors")
-    network = build_columns(config)
-    network.load_state_dict(state)
-    info = _about_run(folder, config, header, name, "columns", network.architecture)
-    info["calibration"] = calibrate_columns(network, config.images)
-    return write_weights(
-        Path(to or FOLDER) / f"{name}.safetensors",
-        state,
-        info,
-        particles=config.particles,
-        error=f"{info['calibration']['error']:.3f}",
-    )
+    """Export a run of the column finder, say as "atomic-columns-1"; see `export_descriptor`."""
+    config = load_config(Path(folder) / "config.json", ColumnsConfig)
+    model = build_columns(config)
+    state, info = _read_run(folder, config, snapshot, model, name, "columns", model.architecture)
+    info["calibration"] = calibrate_columns(model, config.images)
+    error = f"{info['calibration']['error']:.3f}"
+    return _write(to, state, info, particles=config.particles, error=error)
 
 
 def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
-    """Return the snapshot of a run that is to be exported.
-
-    It is the best by `engine.decide` among those whose score by `engine.select` is within 0.01 of
-    the highest: so much it moves from one to the next.
-    """
+    """Return the best snapshot by `engine.decide` among the best ones by `engine.select`."""
     best, log = folder / "best.safetensors", folder / "log.csv"
     scores = pd.read_csv(log, index_col="step") if log.is_file() else pd.DataFrame()
     if engine.select not in scores or scores[engine.select].isna().all():
         return best
     first = scores[engine.select].dropna()
-    good = first[first >= first.max() - 0.01]
+    good = first[first >= first.max() - 0.01]  # the scatter from one snapshot to the next
     if engine.decide in scores:
         good = scores[engine.decide][good.index].fillna(good)
     step = good[good == good.max()].index[-1]
@@ -332,18 +231,22 @@ def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
     return path if path.is_file() else best
 
 
-def _about_run(
-    folder: Path,
+def _read_run(
+    folder: str | Path,
     config: ColumnsConfig | DetectorConfig | MatcherConfig | SCMConfig,
-    header: dict[str, Any],
+    snapshot: str | Path | None,
+    model: torch.nn.Module,
     name: str,
     kind: str,
     architecture: dict[str, Any],
-) -> dict[str, Any]:
-    """What the JSON of all weights says: what they are, how to train them, how that went."""
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Load a snapshot into `model`; return its tensors and the record of its training."""
+    snapshot = snapshot or Path(folder) / "best.safetensors"
+    state, header = load_state(snapshot)
+    restore(model, state, str(snapshot))
 
     def plain(settings: Any) -> Any:
-        """Without what changes nothing but the time that it takes."""
+        """Without the settings that affect only the speed."""
         engine = dataclasses.replace(settings.engine, minutes=None, threads=1)
         return dataclasses.replace(settings, engine=engine)
 
@@ -353,18 +256,18 @@ def _about_run(
         for path in sorted(CONFIGS.glob(f"{command}*.json"))
         if plain(load_config(path, type(config))) == plain(config)
     )
-    # of others the content is in the JSON of the weights
+    # any other configuration is spelled out in the JSON of the weights
     run = f"{command} --config {next(committed, 'config.json')} --out RUN"
-    record = _read(folder, "checkpoint.json")
+    record = _read(Path(folder), "checkpoint.json")
     version = name.rpartition("-")[2]
-    return {
+    return state, {
         "name": name,
         "version": version if version.isdigit() else "1",
         "kind": kind,
         "architecture": architecture,
         # without those that the validation could not determine
         "metrics": {k: v for k, v in header.get("scores", {}).items() if math.isfinite(v)},
-        "config": to_json(config),
+        "config": dataclasses.asdict(config),
         "command": f"python -m hyperspy_stereo.training {run}",
         "training": {
             "steps": record["step"],
@@ -378,9 +281,9 @@ def _about_run(
     }
 
 
-def write_weights(path: Path, state: dict[str, Any], info: dict[str, Any], **values: Any) -> Path:
+def _write(to: str | Path | None, state: dict, info: dict, **values: Any) -> Path:
     """Write weights, what is known about them, and their model card from ``cards/<kind>.md``."""
-    path = save_weights(path, state, info)
+    path = save_weights(Path(to or FOLDER) / f"{info['name']}.safetensors", state, info)
     info = read_info(path, info["kind"])
     statistics = ("running_mean", "running_var", "num_batches_tracked")
     shapes = [v for k, v in info["tensors"].items() if not k.endswith(statistics)]

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def working_precision(device: str = "cpu") -> torch.dtype:
-    """Return bfloat16 where a processor or graphics card is made for it, else float32."""
+    """Return bfloat16 where the CPU or GPU supports it, else float32."""
     import torch
 
     if torch.device(device).type == "cuda":
@@ -43,7 +43,6 @@ def shipped(kind: str) -> list[str]:
 
     Examples
     --------
-    >>> from hyperspy_stereo.weights import shipped
     >>> shipped("no such kind")
     []
     """
@@ -51,7 +50,7 @@ def shipped(kind: str) -> list[str]:
     for path in sorted(FOLDER.glob(f"*{SUFFIX}")):
         try:
             info = json.loads(path.with_suffix(".json").read_text(encoding="utf-8"))
-        except (OSError, ValueError):  # no weights of anything
+        except (OSError, ValueError):  # not a weights file
             continue
         if isinstance(info, dict) and info.get("kind") == kind:
             names.append(path.stem)
@@ -61,7 +60,7 @@ def shipped(kind: str) -> list[str]:
 def save_weights(
     path: str | os.PathLike, state: Mapping[str, torch.Tensor], info: Mapping[str, Any]
 ) -> Path:
-    """Write weights and what is known about them, as two files next to each other.
+    """Write weights and what is known about them as two files, and return the first one's path.
 
     Parameters
     ----------
@@ -74,27 +73,19 @@ def save_weights(
         `architecture` (arguments that build the network again). Usual: `calibration`, `metrics`,
         `config`, `command`. `format`, `size`, `sha256` and `tensors` are added.
 
-    Returns
-    -------
-    Path
-        The file of weights.
-
     Raises
     ------
     ValueError
         If the name does not end in .safetensors, something needed is missing, the information is
-        no plain data, or a tensor is not finite.
+        not plain data, or a tensor is not finite.
 
     Examples
     --------
     >>> import tempfile, torch
-    >>> from hyperspy_stereo.weights import load_weights, save_weights
     >>> info = {"name": "mine", "version": "1", "kind": "detector", "architecture": {}}
     >>> with tempfile.TemporaryDirectory() as folder:
-    ...     path = save_weights(f"{folder}/mine.safetensors", {"a": torch.ones(3)}, info)
-    ...     state, known = load_weights(path, "detector")
-    >>> state["a"].shape, known["size"]
-    (torch.Size([3]), 76)
+    ...     save_weights(f"{folder}/mine.safetensors", {"a": torch.ones(3)}, info).name
+    'mine.safetensors'
     """
     import torch
     from safetensors.torch import save
@@ -123,7 +114,7 @@ def save_weights(
     try:
         text = json.dumps(info, indent=1, allow_nan=False) + "\n"
     except (TypeError, ValueError) as error:
-        raise ValueError(f"info is no plain data that JSON can hold: {error}.") from error
+        raise ValueError(f"info is not plain data that JSON can hold: {error}.") from error
     path.parent.mkdir(parents=True, exist_ok=True)
     for file, content in ((path, blob), (path.with_suffix(".json"), text.encode())):
         partial = file.with_name(f".{file.name}.partial")  # a reader never sees half of it
@@ -140,7 +131,7 @@ def load_weights(
     Parameters
     ----------
     weights : str or path
-        A name out of :func:`shipped`, or the path of a ``.safetensors`` file with its ``.json``
+        A name from :func:`shipped`, or the path of a ``.safetensors`` file with its ``.json``
         next to it.
     kind : str
         What the network is for: "detector", "scm", ...
@@ -163,11 +154,9 @@ def load_weights(
 
     Examples
     --------
-    >>> from hyperspy_stereo.weights import load_weights
-    >>> load_weights("model.pt", "detector")  # doctest: +ELLIPSIS
-    Traceback (most recent call last):
-    ...
-    ValueError: model.pt looks like a pickle, which can run any code when it is opened, ...
+    >>> state, info = load_weights("detector-lines-2", "detector")
+    >>> info["version"]
+    '2'
     """
     from safetensors import SafetensorError
     from safetensors.torch import load
@@ -190,7 +179,7 @@ def load_weights(
     try:
         state = load(blob)
     except (SafetensorError, ValueError) as error:
-        raise ValueError(f"{path} is no safetensors file: {error}. {CONVERT}") from error
+        raise ValueError(f"{path} is not a safetensors file: {error}. {CONVERT}") from error
     found = {name: list(tensor.shape) for name, tensor in state.items()}
     if found != info["tensors"]:
         raise ValueError(
@@ -207,29 +196,29 @@ def read_info(weights: str | os.PathLike, kind: str) -> dict[str, Any]:
     Parameters and errors are those of :func:`load_weights`.
     """
     path = file_of(weights, kind)
-    beside = path.with_suffix(".json")
-    if not beside.is_file():
+    sidecar = path.with_suffix(".json")
+    if not sidecar.is_file():
         raise ValueError(
-            f"{beside.name} is missing next to {path}: it states kind, version, size and SHA-256, "
+            f"{sidecar.name} is missing next to {path}: it states kind, version, size and SHA-256, "
             "without which the weights are not used. Copy both files, or write them again with "
             "hyperspy_stereo.weights.loading.save_weights(path, state, info)."
         )
     try:
-        info = json.loads(beside.read_text(encoding="utf-8"))
+        info = json.loads(sidecar.read_text(encoding="utf-8"))
     except (UnicodeDecodeError, json.JSONDecodeError) as error:
-        raise ValueError(f"{beside} is no JSON: {error}. Copy it again.") from error
-    # A newer form may name things differently, so that it is looked at before the rest.
-    written = info.get("format") if isinstance(info, dict) else None
+        raise ValueError(f"{sidecar} is not JSON: {error}. Copy it again.") from error
+    # A newer format may name things differently, so its version is checked first.
+    info = info if isinstance(info, dict) else {}
+    written = info.get("format")
     if isinstance(written, int) and written > FORMAT:
         raise ValueError(
-            f"{path} was written by a newer version of hyperspy_stereo (form {written}; this one "
+            f"{path} was written by a newer version of hyperspy_stereo (format {written}; this one "
             f"reads up to {FORMAT}): update hyperspy_stereo, or take older weights."
         )
-    known = info if isinstance(info, dict) else {}
-    missing = [k for k, t in STATED.items() if not isinstance(known.get(k), t)]
+    missing = [k for k, t in STATED.items() if not isinstance(info.get(k), t)]
     if missing:
         raise ValueError(
-            f"{beside} lacks {_listed(missing)}: it is not the file that belongs to these weights. "
+            f"{sidecar} lacks {_listed(missing)}: it does not belong to these weights. "
             "Copy both files again, or write them with hyperspy_stereo.weights.save_weights."
         )
     if info["kind"] != kind:
@@ -255,12 +244,11 @@ def restore(network: torch.nn.Module, state: Mapping[str, torch.Tensor], name: s
     Raises
     ------
     ValueError
-        If a tensor is missing, too many or of another shape.
+        If a tensor is missing, unexpected or of another shape.
 
     Examples
     --------
     >>> import torch
-    >>> from hyperspy_stereo.weights import restore
     >>> restore(torch.nn.Linear(2, 1), {"weight": torch.ones(1, 2), "bias": torch.ones(1)}, "mine")
     """
     needed = {k: list(t.shape) for k, t in network.state_dict().items()}
@@ -310,7 +298,7 @@ def file_of(weights: str | os.PathLike, kind: str) -> Path:
 
 
 def stamp_of(path: Path) -> tuple[int, ...]:
-    """Numbers that change when weights or their JSON are written anew, for who keeps a network."""
+    """Numbers that change when weights or their JSON are rewritten, to key a cache with."""
     files = [file.stat() for file in (path, path.with_suffix(".json")) if file.exists()]
     return tuple(number for file in files for number in (file.st_mtime_ns, file.st_size))
 
@@ -332,7 +320,7 @@ def _finite(state: Mapping[str, torch.Tensor], name: str) -> None:
 
 
 def _difference(needed: Mapping[str, list], given: Mapping[str, list]) -> str:
-    """What is missing, too many or of another shape, in words."""
+    """What is missing, unexpected or of another shape, in words."""
     parts = []
     missing, extra = sorted(needed.keys() - given.keys()), sorted(given.keys() - needed.keys())
     if missing:

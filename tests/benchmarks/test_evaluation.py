@@ -14,7 +14,7 @@ from evaluation.training_curves import run_curves, training_curves
 
 from hyperspy_stereo.lines import CurveMatch
 from hyperspy_stereo.training.config import FROZEN
-from hyperspy_stereo.training.evaluation.frozen import FrozenPair, PairRecipe
+from hyperspy_stereo.training.evaluation.frozen import FROZEN_PAIRS, FrozenPair, PairRecipe
 from hyperspy_stereo.training.evaluation.scores import line_scores, matchable
 from hyperspy_stereo.training.recipe.scene import LINE, Scene
 
@@ -72,7 +72,8 @@ def test_processes_keep_the_order():
     assert in_processes(abs, [-3, 1, -2], workers=1) == [3, 1, 2]
 
 
-def test_detection_table(folder, tmp_path):
+def test_detection_table(folder, tmp_path, monkeypatch):
+    monkeypatch.setattr("evaluation.detection.SIDE", 96)
     text = detection_tables(RECIPES, NONE, tmp_path, folder, 1, crude_seeds=[4_000_001])
     assert "ridge filter" in text
     assert "2 frozen physical pairs" in text
@@ -82,6 +83,8 @@ def test_detection_table(folder, tmp_path):
 
 
 def test_point_detectors_have_a_row_of_their_own(folder, tmp_path):
+    assert [recipe.seed for recipe in command.POINT_PAIRS] == [r.seed for r in FROZEN_PAIRS]
+    assert not any(recipe.detector for recipe in command.POINT_PAIRS)
     text = detection_tables(
         RECIPES[:1], NONE, tmp_path, folder, 1, crude_seeds=[], point_recipes=RECIPES[1:]
     )

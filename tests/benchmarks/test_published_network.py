@@ -1,5 +1,7 @@
 """Tables of the published stereo network."""
 
+from dataclasses import replace
+
 import pytest
 import torch
 from evaluation import published_network
@@ -7,6 +9,9 @@ from evaluation.published_network import ANGLES, angle_scene, errors_at, publish
 from evaluation.systems import Weights
 
 from hyperspy_stereo.lines import SCMNet
+from hyperspy_stereo.training.config import load_config, save_config
+from hyperspy_stereo.training.engine import save_state
+from hyperspy_stereo.training.scm.train import NetworkSettings, SCMConfig, build
 
 
 def test_only_frozen_seeds():
@@ -20,6 +25,15 @@ def test_errors_of_a_network(tmp_path):
     rows = [errors_at(network, angle, (3_000_901,), 64, tmp_path) for angle in (4.0, 8.0)]
     assert rows[0]["epe_raw"] > 0 and rows[0]["depth_error_refined"] > 0
     assert rows[1]["beyond"] >= rows[0]["beyond"]
+
+
+def test_the_network_of_a_run_is_read_back(tmp_path):
+    config = replace(load_config("scm", SCMConfig), network=NetworkSettings(2, 16, 4, 1))
+    state = {name: torch.ones_like(value) for name, value in build(config).state_dict().items()}
+    save_config(config, tmp_path / "config.json")
+    save_state(tmp_path / "best.safetensors", state)
+    network = published_network.snapshot_network(tmp_path)
+    assert not network.training and all((p == 1).all() for p in network.parameters())
 
 
 def test_both_tables(tmp_path, monkeypatch):

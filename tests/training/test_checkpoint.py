@@ -1,4 +1,4 @@
-"""What a run leaves to go on from."""
+"""What a run leaves to resume from."""
 
 import dataclasses
 import json
@@ -60,6 +60,6 @@ def test_another_network_is_refused(tmp_path):
         run(tmp_path, width=4, resume=True)
 
 
-def test_nothing_to_resume_is_said(tmp_path):
+def test_nothing_to_resume_is_reported(tmp_path):
     with pytest.raises(ValueError, match="without --resume"):
         run(tmp_path, resume=True)

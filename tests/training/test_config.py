@@ -8,7 +8,6 @@ from hyperspy_stereo.training.config import (
     config_from,
     load_config,
     save_config,
-    to_json,
 )
 from hyperspy_stereo.training.detector.config import DetectorConfig
 
@@ -29,7 +28,7 @@ def test_every_value_is_written_out(tmp_path):
     save_config(EngineSettings(steps=3), tmp_path / "config.json")
     written = json.loads((tmp_path / "config.json").read_text())
     assert written["ema"] == 0.997
-    assert written == to_json(EngineSettings(steps=3))
+    assert written == vars(EngineSettings(steps=3))
 
 
 @pytest.mark.parametrize(
@@ -74,7 +73,7 @@ def test_byte_order_marks_are_read(tmp_path, encoding):
     assert load_config(tmp_path / "mine.json", DetectorConfig) == same
 
 
-def test_a_file_that_is_no_json_is_refused(tmp_path):
+def test_a_file_that_is_not_json_is_refused(tmp_path):
     (tmp_path / "a.json").write_text("{")
     with pytest.raises(ValueError, match="not JSON"):
         load_config(tmp_path / "a.json", DetectorConfig)

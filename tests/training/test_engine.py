@@ -1,13 +1,15 @@
 import csv
-import dataclasses
 import math
 import os
 import signal
+from dataclasses import replace
+from functools import partial
 
 import numpy as np
 import pytest
 import torch
 
+from hyperspy_stereo.training import engine
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.engine import learning_rate, load_state, train
 
@@ -61,8 +63,17 @@ def rows(out):
         return list(csv.DictReader(file))
 
 
-def test_training_lowers_the_loss_and_leaves_its_files(tmp_path):
-    settings = dataclasses.replace(SETTINGS, steps=80, validate_every=40, learning_rate=0.02)
+def test_the_learning_rate_rises_and_falls():
+    settings = EngineSettings(steps=100, warmup=10, final_share=0.1)
+    rates = [learning_rate(step, settings) for step in range(101)]
+    assert rates[9] == rates[10] == max(rates) == 3e-3
+    assert np.all(np.diff(rates[:10]) > 0) and np.all(np.diff(rates[10:]) < 0)
+    assert rates[100] == pytest.approx(3e-4)
+
+
+def test_training_lowers_the_loss_and_leaves_its_files(tmp_path, monkeypatch, draw_curves):
+    monkeypatch.setattr(engine, "draw_curves", draw_curves)
+    settings = replace(SETTINGS, steps=80, validate_every=40, learning_rate=0.02)
     result = train(network(), batch, loss, settings, tmp_path)
     log = rows(tmp_path)
     assert float(log[-1]["loss"]) < 0.5 * float(log[0]["loss"])
@@ -73,8 +84,9 @@ def test_training_lowers_the_loss_and_leaves_its_files(tmp_path):
     assert not list(tmp_path.rglob("*.p[tk]*")) and not list(tmp_path.rglob("*.part"))
 
 
-@pytest.mark.parametrize("kind", [signal.SIGTERM, signal.SIGINT])
-@pytest.mark.parametrize("after", [5, 8, 19])
+@pytest.mark.parametrize(
+    ("kind", "after"), [(signal.SIGTERM, 5), (signal.SIGINT, 8), (signal.SIGTERM, 19)]
+)
 def test_a_stopped_and_resumed_run_is_the_same_bit_for_bit(tmp_path, kind, after):
     whole, part = network(), network()
     train(whole, batch, loss, SETTINGS, tmp_path / "whole")
@@ -91,24 +103,31 @@ def test_a_stopped_and_resumed_run_is_the_same_bit_for_bit(tmp_path, kind, after
         assert {**one, "seconds": 0} == {**other, "seconds": 0}
 
 
+def test_workers_prepare_the_batches_of_the_remaining_steps_in_order():
+    state = torch.get_rng_state()
+    batches = engine.prepared(partial(dict.fromkeys, "x"), 21, replace(SETTINGS, workers=1))
+    assert list(batches) == [{"x": 21}, {"x": 22}, {"x": 23}]
+    assert torch.equal(torch.get_rng_state(), state)
+
+
 def test_the_signals_are_handed_back(tmp_path):
     before = signal.getsignal(signal.SIGTERM)
-    train(network(), batch, loss, dataclasses.replace(SETTINGS, steps=1), tmp_path)
+    train(network(), batch, loss, replace(SETTINGS, steps=1), tmp_path)
     assert signal.getsignal(signal.SIGTERM) is before
 
 
 def test_the_limit_of_time_stops_and_keeps_a_snapshot(tmp_path):
-    settings = dataclasses.replace(SETTINGS, minutes=1e-9)
+    settings = replace(SETTINGS, minutes=1e-9)
     result = train(network(), batch, loss, settings, tmp_path)
     assert (result.reason, result.step) == ("time", 1)
     assert (tmp_path / "snapshots" / "step_000001.safetensors").is_file()
-    later = dataclasses.replace(SETTINGS, minutes=None)
+    later = replace(SETTINGS, minutes=None)
     assert train(network(), batch, loss, later, tmp_path, resume=True).step == 24
 
 
 def test_the_best_snapshot_is_kept(tmp_path):
     falling.calls = 0
-    settings = dataclasses.replace(SETTINGS, select="set_f1")
+    settings = replace(SETTINGS, select="set_f1")
     result = train(network(), batch, loss, settings, tmp_path, validate=falling)
     assert (result.best_step, result.best_score) == (8, 1.0)
     state, info = load_state(tmp_path / "best.safetensors")
@@ -125,7 +144,7 @@ def test_without_a_score_to_select_by_the_last_snapshot_is_kept(tmp_path):
 
 def test_a_score_that_does_not_exist_is_named(tmp_path):
     falling.calls = 0
-    settings = dataclasses.replace(SETTINGS, select="f2")
+    settings = replace(SETTINGS, select="f2")
     with pytest.raises(ValueError, match=r"select is 'f2', but the validation gives set_f1"):
         train(network(), batch, loss, settings, tmp_path, validate=falling)
 
@@ -147,7 +166,7 @@ def test_the_validation_leaves_the_random_numbers_alone(tmp_path):
 def test_the_average_lags_behind_the_weights_but_follows_from_the_start(tmp_path):
     model = network()
     first = weights(network())
-    settings = dataclasses.replace(SETTINGS, steps=8, warmup=0, learning_rate=0.05)
+    settings = replace(SETTINGS, steps=8, warmup=0, learning_rate=0.05)
     train(model, batch, loss, settings, tmp_path)
     state, _ = load_state(tmp_path / "snapshots" / "step_000008.safetensors")
     average = torch.cat([state[key].double().ravel() for key in model.state_dict()])
@@ -167,18 +186,10 @@ def test_a_loss_that_is_not_finite_stops_with_advice(tmp_path):
 
 
 def test_a_folder_with_a_run_is_not_overwritten(tmp_path):
-    settings = dataclasses.replace(SETTINGS, steps=1)
+    settings = replace(SETTINGS, steps=1)
     train(network(), batch, loss, settings, tmp_path)
     with pytest.raises(ValueError, match="--resume"):
         train(network(), batch, loss, settings, tmp_path)
-
-
-def test_the_learning_rate_rises_and_falls():
-    settings = EngineSettings(steps=100, warmup=10, final_share=0.1)
-    rates = [learning_rate(step, settings) for step in range(101)]
-    assert rates[9] == rates[10] == max(rates) == 3e-3
-    assert np.all(np.diff(rates[:10]) > 0) and np.all(np.diff(rates[10:]) < 0)
-    assert rates[100] == pytest.approx(3e-4)
 
 
 def test_pictures_and_volumes_are_both_trained(tmp_path):
@@ -191,5 +202,5 @@ def test_pictures_and_volumes_are_both_trained(tmp_path):
         def forward(self, x):
             return self.deep(self.flat(x)[:, None])[:, :, 0]
 
-    settings = dataclasses.replace(SETTINGS, steps=2)
+    settings = replace(SETTINGS, steps=2)
     assert train(Both(), batch, loss, settings, tmp_path).step == 2

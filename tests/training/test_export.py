@@ -1,17 +1,18 @@
 import dataclasses
 import json
+import shutil
 
 import numpy as np
 import pytest
 
 from hyperspy_stereo.lines.appearance import describe, descriptor_network
 from hyperspy_stereo.lines.network_detector import unet_probability
-from hyperspy_stereo.training import export
+from hyperspy_stereo.training import engine, export
 from hyperspy_stereo.training.config import EngineSettings, config_from, save_config
 from hyperspy_stereo.training.detector import validation as calibration
 from hyperspy_stereo.training.detector.config import DetectorConfig
-from hyperspy_stereo.training.detector.losses import detector_loss
-from hyperspy_stereo.training.detector.train import build
+from hyperspy_stereo.training.detector.train import build, loss_of
+from hyperspy_stereo.training.detector.validation import _draw as draw_reliability
 from hyperspy_stereo.training.engine import load_state, save_state, train
 from hyperspy_stereo.training.export import chosen_snapshot
 from hyperspy_stereo.training.matcher.train import MatcherConfig
@@ -51,16 +52,27 @@ def plain_batch(step):
     }
 
 
-@pytest.fixture
-def folder(tmp_path, monkeypatch):
-    monkeypatch.setattr(calibration, "physical_scene", plain_scene)
-    out = tmp_path / "run"
+@pytest.fixture(scope="module", autouse=True)
+def plain_scenes():
+    """Calibrate on bars instead of rendered scenes, and draw no diagram unless a test asks."""
 
-    def loss(model, batch):
-        labels = (batch[name] for name in ("line", "boundary", "weight"))
-        return detector_loss(model(batch["image"]), *labels, CONFIG.loss)
+    def plain_pair(seed, side):
+        scene = plain_scene(seed, side)
+        return scene.clean, scene
 
-    train(build(CONFIG), plain_batch, loss, CONFIG.engine, out)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(calibration, "physical_scene", plain_scene)
+        patch.setattr(calibration, "crude_pair", plain_pair)
+        patch.setattr(calibration, "_draw", lambda *_: None)
+        yield
+
+
+@pytest.fixture(scope="module")
+def run(tmp_path_factory):
+    out = tmp_path_factory.mktemp("run")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(engine, "draw_curves", lambda *_: None)
+        train(build(CONFIG), plain_batch, loss_of(CONFIG), CONFIG.engine, out)
     save_config(CONFIG, out / "config.json")
     seeds = [[1_000_000, 1_000_031], [1_010_000, 1_010_063]]
     store = {"renderer": "physical", "share": 1.0, "count": 96, "seeds": seeds}
@@ -68,36 +80,56 @@ def folder(tmp_path, monkeypatch):
     return out
 
 
-def test_exported_weights_are_those_of_the_snapshot_and_find_lines(folder, tmp_path):
-    path = export.export_detector(folder, "lines-3", tmp_path, data=tmp_path, scenes=4)
-    state, info = load_weights(path, "detector")
-    model = build(CONFIG)
-    model.load_state_dict(state)
+@pytest.fixture
+def folder(run, tmp_path):
+    """A copy of the run, for a test to change."""
+    return shutil.copytree(run, tmp_path / "run")
+
+
+@pytest.fixture(scope="module")
+def exported(run, tmp_path_factory):
+    out = tmp_path_factory.mktemp("weights")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(calibration, "_draw", draw_reliability)
+        return export.export_detector(run, "lines-3", out, data=out, scenes=4)
+
+
+def test_pixels_to_calibrate_with_are_scored_ones():
+    label = plain_scene(0, 64).label
+    views = [(np.full((64, 64), 0.5), one) for one in label]
+    said, truth = calibration.scored_pixels(views, LINE)
+    crossing = 3 * 6  # pixels that are both belong to neither
+    assert said.shape == truth.shape == (2 * (64 * 64 - crossing),)
+    assert truth.sum() == 2 * (3 * 64 - crossing)
+
+
+def test_exported_weights_are_those_of_the_snapshot_and_find_lines(run, exported):
+    state, info = load_weights(exported, "detector")
+    best, _ = load_state(run / "best.safetensors")
+    assert all(np.array_equal(state[key], best[key]) for key in build(CONFIG).state_dict())
     assert info["version"] == "3" and info["training"]["steps"] == 4
-    assert info["config"] == json.loads((folder / "config.json").read_text())
-    assert (folder / "reliability.png").stat().st_size > 1000
-    line, _ = unet_probability(plain_scene(0, 64).clean[0], path)
+    assert info["config"] == json.loads((run / "config.json").read_text())
+    assert (run / "reliability.png").stat().st_size > 1000
+    line, _ = unet_probability(plain_scene(0, 64).clean[0], exported)
     assert line.shape == (64, 64) and 0 <= line.min() <= line.max() <= 1
 
 
-def test_calibration_brings_probabilities_closer_to_the_truth(folder, tmp_path):
-    path = export.export_detector(folder, "lines-3", tmp_path, data=tmp_path, scenes=4)
-    _, info = load_weights(path, "detector")
+def test_calibration_brings_probabilities_closer_to_the_truth(exported):
+    _, info = load_weights(exported, "detector")
     for before, after in info["calibration_error"].values():
         assert after < 0.5 * before  # four steps leave everything near one half
 
 
-def test_calibrating_anew_leaves_the_network_as_it_is(folder, tmp_path):
-    first = export.export_detector(folder, "lines-3", tmp_path, data=tmp_path, scenes=2)
-    second = export.calibrate_detector(first, tmp_path / "new", data=tmp_path, scenes=4)
-    (state, before), (same, after) = (load_weights(path, "detector") for path in (first, second))
+def test_recalibrating_leaves_the_network_as_it_is(exported, tmp_path):
+    again = export.calibrate_detector(exported, tmp_path, data=tmp_path, scenes=2)
+    (state, before), (same, after) = (load_weights(path, "detector") for path in (exported, again))
     assert all(np.array_equal(state[key], same[key]) for key in state)
-    assert (before["calibration_scenes"], after["calibration_scenes"]) == ([1, 1], [2, 2])
+    assert (before["calibration_scenes"], after["calibration_scenes"]) == ([2, 2], [1, 1])
     assert before["training"] == after["training"]
-    assert after["sha256"] in second.with_suffix(".md").read_text()
+    assert after["sha256"] in again.with_suffix(".md").read_text()
 
 
-def test_weights_that_do_not_tell_their_training_are_not_calibrated(tmp_path):
+def test_weights_without_a_record_of_their_training_are_not_calibrated(tmp_path):
     network = build(CONFIG)
     info = {"name": "mine", "version": "1", "kind": "detector"}
     info["architecture"] = network.architecture
@@ -106,31 +138,29 @@ def test_weights_that_do_not_tell_their_training_are_not_calibrated(tmp_path):
         export.calibrate_detector(path)
 
 
-def test_the_card_repeats_the_json_and_the_commands(folder, tmp_path):
-    path = export.export_detector(folder, "lines-3", tmp_path, data=tmp_path, scenes=2)
-    _, info = load_weights(path, "detector")
-    card = path.with_suffix(".md").read_text()
+def test_the_card_repeats_the_json_and_the_commands(exported):
+    _, info = load_weights(exported, "detector")
+    card = exported.with_suffix(".md").read_text()
     assert info["sha256"] in card and "$" not in card
     assert "--first 1000000 --count 32" in card and "--first 1010000 --count 64" in card
     assert "96 scenes of the physical renderer" in card and "It began with" not in card
 
 
-def test_a_third_of_a_blend_is_of_the_other_weights(folder, tmp_path):
+def test_a_third_of_a_blend_is_of_the_other_weights(run, exported, tmp_path):
     given = {"data": tmp_path, "scenes": 2}
-    own, info = load_weights(
-        export.export_detector(folder, "lines-3", tmp_path, **given), "detector"
-    )
+    own, info = load_weights(exported, "detector")
     about = {key: info[key] for key in ("name", "version", "kind", "architecture")}
     other = {key: 0 * value for key, value in own.items()}
     nothing = save_weights(tmp_path / "nothing.safetensors", other, about)
-    path = export.export_detector(folder, "lines-4", tmp_path, blend=nothing, **given)
+    path = export.export_detector(run, "lines-4", tmp_path, blend=nothing, **given)
     blended, _ = load_weights(path, "detector")
     weight = next(key for key, value in own.items() if value.ndim == 4)
     np.testing.assert_allclose(blended[weight], own[weight] * 2 / 3, rtol=1e-5)
     assert "--blend" in path.with_suffix(".md").read_text()
 
 
-def test_the_card_tells_labelled_pictures_from_drawn_scenes(folder, tmp_path):
+def test_the_card_names_labelled_pictures_and_initial_weights(folder, tmp_path):
+    save_config(dataclasses.replace(CONFIG, start="first.safetensors"), folder / "config.json")
     stores = json.loads((folder / "data.json").read_text())
     stores["mine"] = {"renderer": "user", "share": 0.1, "count": 8, "seeds": [[0, 7]]}
     (folder / "data.json").write_text(json.dumps(stores))
@@ -139,28 +169,17 @@ def test_the_card_tells_labelled_pictures_from_drawn_scenes(folder, tmp_path):
     assert "`mine`: 8 squares of pictures labelled by hand" in card
     assert "simulated views and on views labelled by hand" in card
     assert "--renderer user" not in card and "--renderer physical" in card
+    assert "began with the weights `first.safetensors`" in card
 
 
-def test_the_card_names_the_weights_that_a_run_began_with(folder, tmp_path):
-    save_config(dataclasses.replace(CONFIG, start="first.safetensors"), folder / "config.json")
-    path = export.export_detector(folder, "lines-3", tmp_path, data=tmp_path, scenes=2)
-    assert "began with the weights `first.safetensors`" in path.with_suffix(".md").read_text()
-
-
-def test_a_score_that_a_validation_cannot_tell_is_left_out(folder, tmp_path):
+def test_a_snapshot_can_be_chosen_and_its_undetermined_scores_are_left_out(folder, tmp_path):
     state, _ = load_state(folder / "best.safetensors")
     scores = {"crude_f1": 0.5, "crude_boundary_as_line": float("nan")}  # no scene has a boundary
     save_state(tmp_path / "chosen.safetensors", state, step=2, scores=scores)
     chosen = tmp_path / "chosen.safetensors"
     path = export.export_detector(folder, "lines-3", tmp_path, chosen, tmp_path, scenes=2)
-    assert load_weights(path, "detector")[1]["metrics"] == {"crude_f1": 0.5}
-
-
-def test_a_snapshot_can_be_chosen(folder, tmp_path):
-    snapshot = folder / "snapshots" / "step_000002.safetensors"
-    path = export.export_detector(folder, "lines-3", tmp_path, snapshot, tmp_path, scenes=2)
     _, info = load_weights(path, "detector")
-    assert info["training"]["snapshot"] == 2
+    assert info["metrics"] == {"crude_f1": 0.5} and info["training"]["snapshot"] == 2
 
 
 @pytest.mark.parametrize(
@@ -189,15 +208,6 @@ def test_a_run_without_its_record_is_refused(folder, tmp_path):
         export.export_detector(folder, "lines-3", tmp_path, data=tmp_path, scenes=2)
 
 
-def test_pixels_to_calibrate_with_are_scored_ones():
-    label = plain_scene(0, 64).label
-    views = [(np.full((64, 64), 0.5), one) for one in label]
-    said, truth = calibration.scored_pixels(views, LINE)
-    crossing = 3 * 6  # pixels that are both belong to neither
-    assert said.shape == truth.shape == (2 * (64 * 64 - crossing),)
-    assert truth.sum() == 2 * (3 * 64 - crossing)
-
-
 def test_a_descriptor_comes_with_its_card(tmp_path):
     run = tmp_path / "run"
     config = MatcherConfig(EngineSettings(steps=5), ("a",), (1.0,), widths=(4, 4, 4), channels=6)
@@ -209,3 +219,6 @@ def test_a_descriptor_comes_with_its_card(tmp_path):
     assert describe(np.eye(32), path).shape == (6, 32, 32)
     card = path.with_suffix(".md").read_text()
     assert "| valid_right | 0.500 |" in card and "$" not in card
+    save_config(dataclasses.replace(config, channels=8), run / "config.json")
+    with pytest.raises(ValueError, match="do not fit the network"):
+        export.export_descriptor(run, "mine", tmp_path / "weights")

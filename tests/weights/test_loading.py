@@ -31,10 +31,10 @@ def saved(network, tmp_path):
 
 
 def edited(path, **changes):
-    """Write other values into the JSON beside weights; None takes one out."""
-    beside = path.with_suffix(".json")
-    info = json.loads(beside.read_text()) | changes
-    beside.write_text(json.dumps({k: v for k, v in info.items() if v is not None}))
+    """Write other values into the JSON next to weights; None takes one out."""
+    sidecar = path.with_suffix(".json")
+    info = json.loads(sidecar.read_text()) | changes
+    sidecar.write_text(json.dumps({k: v for k, v in info.items() if v is not None}))
     return path
 
 
@@ -61,7 +61,7 @@ def test_shared_tensors_are_saved(tmp_path):
 
 
 class Trap:
-    """A pickle that tells when it is opened."""
+    """A pickle that fails the test when it is opened."""
 
     def __reduce__(self):
         return (pytest.fail, ("a pickle was opened",))
@@ -70,7 +70,7 @@ class Trap:
 @pytest.mark.parametrize("name", ["mine.pt", "mine.pkl", "mine.safetensors"])
 @pytest.mark.parametrize("torch_form", [True, False])
 def test_pickles_are_never_opened(tmp_path, saved, name, torch_form):
-    path = saved.parent / name  # the JSON beside it is a good one
+    path = saved.parent / name  # the JSON next to it is a good one
     if torch_form:
         torch.save({"a": Trap()}, path)
     else:
@@ -97,7 +97,7 @@ def test_text_file(saved):
     text = b"not a network\n" * 10
     saved.write_bytes(text)
     edited(saved, size=len(text), sha256=hashlib.sha256(text).hexdigest())
-    with pytest.raises(ValueError, match=r"no safetensors file"):
+    with pytest.raises(ValueError, match=r"not a safetensors file"):
         load_weights(saved, "detector")
 
 
@@ -116,7 +116,7 @@ def test_missing_json(saved):
 @pytest.mark.parametrize("text", ["{", "\xff\xfe", '"text"', "[]", "{}"])
 def test_foreign_json(saved, text):
     saved.with_suffix(".json").write_bytes(text.encode("latin1"))
-    with pytest.raises(ValueError, match=r"no JSON|lacks"):
+    with pytest.raises(ValueError, match=r"not JSON|lacks"):
         load_weights(saved, "detector")
 
 
@@ -131,7 +131,7 @@ def test_another_kind(saved):
         load_weights(saved, "scm")
 
 
-def test_newer_form(saved):
+def test_newer_format(saved):
     with pytest.raises(ValueError, match=r"newer version.*update"):
         load_weights(edited(saved, format=99, size=None), "detector")
 

@@ -20,7 +20,7 @@ from hyperspy_stereo.simulation.crystallite import random_crystallite
 
 LOGGER = logging.getLogger(__name__)
 TRAIN = range(1_000_000)  #: seeds of particles to train on
-VALID = range(1_000_000, 1_100_000)  #: seeds of particles to watch training with
+VALID = range(1_000_000, 1_100_000)  #: seeds of particles to monitor training with
 SIDE = 128  #: px of an image
 MARGIN = 32  #: px of the wave's grid beyond the image, on each side
 SHARD = 250  #: particles in a file
@@ -32,9 +32,9 @@ CRYSTALS = {"CeO2": 0.76, "Pt": 0.12, "Au": 0.12}
 
 @dataclass(frozen=True)
 class ImageSettings:
-    """How the images differ; ranges are evenly drawn from."""
+    """How the images differ; ranges are sampled uniformly."""
 
-    # Images of each particle, at another focus each.
+    # Images of each particle, each at a different focus.
     foci: int = 4
     # Angstrom; overfocus.
     defocus: tuple[float, float] = (15.0, 95.0)
@@ -113,7 +113,7 @@ class Images:
         self._files: list[tuple[np.ndarray, ...]] = []
 
     def __call__(self, step: int) -> dict[str, np.ndarray]:
-        """Images with noise of their own, turned and mirrored, and their labels."""
+        """Images with noise of their own, rotated and mirrored, and their labels."""
         if not self._files:
             for first in range(TRAIN.start, TRAIN.start + self.count, SHARD):
                 with np.load(Path(self.folder) / f"{first:06d}.npz") as file:
@@ -126,10 +126,8 @@ class Images:
             image = images[number, rng.integers(images.shape[1])].astype(np.float32)
             noise = 1 / np.exp(rng.uniform(*np.log(self.snr)))
             samples.append(sample(image, centre[number], atoms[number], noise, rng))
-        names = ("image", "centre", "atoms")
-        return dict(
-            zip(names, (np.stack(part) for part in zip(*samples, strict=True)), strict=True)
-        )
+        image, centre, atoms = map(np.stack, zip(*samples, strict=True))
+        return {"image": image, "centre": centre, "atoms": atoms}
 
 
 def sample(
@@ -139,7 +137,7 @@ def sample(
     noise: float,
     rng: np.random.Generator,
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """An image with noise as the network is given it, and its labels, turned alike."""
+    """An image with noise as the network receives it, and its labels, rotated alike."""
     noisy = rng.poisson(np.maximum(image, 0) / noise**2) * noise**2
     if rng.random() < 0.2:  # a camera that spreads each electron
         noisy = ndi.gaussian_filter(noisy, rng.uniform(0.3, 0.6))
@@ -148,15 +146,15 @@ def sample(
     given = network_input(noisy, noise * rng.uniform(0.85, 1.15))
     turns, mirrored = int(rng.integers(4)), rng.random() < 0.5
 
-    def turned(array: np.ndarray) -> np.ndarray:
+    def oriented(array: np.ndarray) -> np.ndarray:
         array = np.rot90(array, turns, (-2, -1))
         return np.ascontiguousarray(array[..., ::-1] if mirrored else array)
 
-    return turned(given), turned(centre.astype(np.float32)), turned(atoms.astype(np.int64))
+    return oriented(given), oriented(centre.astype(np.float32)), oriented(atoms.astype(np.int64))
 
 
 def labels(columns: np.ndarray, shape: tuple[int, int]) -> tuple[np.ndarray, np.ndarray]:
-    """Smoothed places of columns, and the number of atoms around each."""
+    """Smoothed positions of columns, and the number of atoms around each."""
     centre, atoms = np.zeros(shape, np.float32), np.zeros(shape, np.int64)
     reach = np.arange(-4, 5)
     for x, y, count in columns:

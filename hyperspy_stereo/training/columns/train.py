@@ -8,19 +8,13 @@ from pathlib import Path
 
 import numpy as np
 import torch
+from skimage.feature import peak_local_max
 from torch.nn import functional
 
 from hyperspy_stereo.columns.network_input import MOST
 from hyperspy_stereo.lines.unet import ResidualUNet
-from hyperspy_stereo.training.columns.images import (
-    VALID,
-    Images,
-    ImageSettings,
-    draw,
-    labels,
-    sample,
-    write,
-)
+from hyperspy_stereo.training.columns import images
+from hyperspy_stereo.training.columns.images import ImageSettings
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, train
 
@@ -30,20 +24,16 @@ WATCHED = (1.0, 2.0, 4.0)
 
 @dataclass(frozen=True)
 class ColumnsConfig:
-    """Settings of a training of the network that finds columns.
+    """Settings for training the column finder.
 
     Attributes
     ----------
-    engine : EngineSettings
-        Length and rates.
+    engine, images : EngineSettings, ImageSettings
+        Length and rates of the run, and how the images vary.
     widths : tuple of int
         Channels at 1/2, 1/4, 1/8, ... of the resolution.
-    particles : int
-        Simulated particles, a multiple of 250.
-    batch : int
-        Images in a step.
-    images : ImageSettings
-        How the images differ.
+    particles, batch : int
+        Simulated particles (a multiple of 250), and images per step.
     """
 
     engine: EngineSettings
@@ -65,31 +55,23 @@ def run(
     resume: bool = False,
     data: str | Path = "training_data",
 ) -> TrainingResult:
-    """Draw the particles where they are missing, and train; see `training.engine.train`."""
+    """Simulate any missing particles, and train; see `training.engine.train`."""
     config = load_config(config_path, ColumnsConfig)
     check_folder(config, out, resume)
     folder = Path(data) / "columns"
-    write(folder, config.particles, config.images)
+    images.write(folder, config.particles, config.images)
     snr = config.images.signal_to_noise
-    batches = Images(folder, config.particles, config.batch, config.engine.seed, snr)
-    model = build(config)
+    batches = images.Images(folder, config.particles, config.batch, config.engine.seed, snr)
+    model, validation = build(config), Validation(config.images)
     save_config(config, Path(out) / "config.json")
-    return train(
-        model,
-        batches,
-        loss,
-        config.engine,
-        out,
-        validate=Validation(config.images),
-        resume=resume,
-    )
+    return train(model, batches, loss, config.engine, out, validate=validation, resume=resume)
 
 
 def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
     """Cross-entropy of centres, and of the number of atoms where a column is."""
     found = network(batch["image"]).float()
     centre, atoms = batch["centre"], batch["atoms"]
-    # most pixels are no centre: those near one weigh more
+    # most pixels are not centres: those near one weigh more
     weight = 1 + 4 * centre
     where = functional.binary_cross_entropy_with_logits(found[:, 0], centre, weight)
     number = functional.cross_entropy(found[:, 1:], atoms - 1, ignore_index=-1)
@@ -102,12 +84,12 @@ class Validation:
     def __init__(self, settings: ImageSettings, particles: int = 24) -> None:
         self.samples = []
         for number in range(particles):
-            images, columns = draw(VALID.start + number, settings)
+            foci, columns = images.draw(images.VALID.start + number, settings)
             rng = np.random.default_rng(number)
             snr = WATCHED[number % len(WATCHED)]
-            painted = labels(columns, images.shape[1:])
-            turned = sample(images[0].astype(np.float32), *painted, 1 / snr, rng)
-            self.samples.append((snr, *turned))
+            painted = images.labels(columns, foci.shape[1:])
+            noisy = images.sample(foci[0].astype(np.float32), *painted, 1 / snr, rng)
+            self.samples.append((snr, *noisy))
 
     def __call__(self, network: torch.nn.Module) -> Mapping[str, float]:
         """Scores of the averaged network."""
@@ -116,9 +98,7 @@ class Validation:
         exact = total = 0
         for snr, given, centre, atoms in self.samples:
             found = network(torch.from_numpy(given)[None])[0].float()
-            probability = torch.sigmoid(found[0]).numpy()
-            best = peaks(probability, 0.35)
-            true = peaks(centre, 0.7)
+            best, true = peaks(found[0].sigmoid().numpy(), 0.35), peaks(centre, 0.7)
             distance = np.linalg.norm(best[:, None] - true[None], axis=-1)
             near = distance.min(axis=0, initial=99) < 3
             hits[snr] += 2 * near.sum()
@@ -128,15 +108,10 @@ class Validation:
             exact += (guess[row, column] == atoms[row, column]).sum()
             total += near.sum()
         scores = {f"f1_{snr:g}": hits[snr] / max(sizes[snr], 1) for snr in WATCHED}
-        return {
-            "f1": float(np.mean(list(scores.values()))),
-            **scores,
-            "exact": exact / max(total, 1),
-        }
+        mean = float(np.mean(list(scores.values())))
+        return {"f1": mean, **scores, "exact": exact / max(total, 1)}
 
 
 def peaks(image: np.ndarray, least: float) -> np.ndarray:
     """(N, 2) rows and columns of the local maxima above a value."""
-    from skimage.feature import peak_local_max
-
     return peak_local_max(image, min_distance=4, threshold_abs=least, exclude_border=False)

@@ -38,14 +38,14 @@ LOSS = LossWeights(line_bce=0.5, line_dice=1.0, boundary_bce=0.5)
 
 @dataclass(frozen=True)
 class AdaptedDetector(os.PathLike):
-    """Weights that went on learning from a user's labels; ``weights=`` takes them as they are.
+    """Weights fine-tuned on a user's labels; pass the object itself as ``weights=``.
 
     Attributes
     ----------
     path : Path
         The file of weights.
     before, after : float
-        F1 of the centre lines on a picture that was kept back, within 3 px; NaN if there was only
+        F1 of the centre lines on a picture that was held out, within 3 px; NaN if there was only
         one picture.
     """
 
@@ -70,10 +70,10 @@ def adapt(
     steps: int = 80,
     show_progressbar: bool = True,
 ) -> AdaptedDetector:
-    """Go on training a detector with labelled pictures of one's own microscope.
+    """Fine-tune a detector on labelled pictures from one's own microscope.
 
-    The last picture is kept back first, to say by how much the others have helped; then it is
-    learned, too.
+    The last picture is held out at first, to measure how much the others have helped; then it is
+    trained on, too.
 
     Parameters
     ----------
@@ -83,19 +83,15 @@ def adapt(
     to : str or Path
         File to write, ``.safetensors``.
     weights : DetectorWeights, str or path, optional
-        Where to begin; by default with the shipped detector.
-    steps : int, default 80
-        Before and after the test, each of 8 crops: some two minutes each on two cores.
-    show_progressbar : bool, default True
-
-    Returns
-    -------
-    AdaptedDetector
+        Weights to start from; by default the shipped detector.
+    steps : int
+        Steps of 8 crops, both before and after the test: about two minutes each time on two cores.
+    show_progressbar : bool
 
     Raises
     ------
     ValueError
-        If there are no labels, or a file is none of labelme's.
+        If there are no labels, or a file is not a labelme file.
 
     Examples
     --------
@@ -104,7 +100,7 @@ def adapt(
     """
     labels = [labels] if isinstance(labels, str | Path) else list(labels)
     if not labels:
-        raise ValueError("There are no labels: give maps of editor.maps, or files of labelme.")
+        raise ValueError("There are no labels: give maps of editor.maps, or labelme files.")
     scenes = [_scene(label) for label in labels]
     name = weights_name(weights)
     _, info = load_weights(name, "detector")
@@ -129,14 +125,14 @@ def adapt(
     before = after = float("nan")
     rounds = [scenes] if len(scenes) == 1 else [scenes[:-1], scenes]
     with (
-        tempfile.TemporaryDirectory() as place,
+        tempfile.TemporaryDirectory() as temporary,
         tqdm(total=steps * len(rounds), unit="step", disable=not show_progressbar) as bar,
     ):
-        folder = Path(place)
+        folder = Path(temporary)
         painted = [painted_scene(training_seed(5_400_000 + n)) for n in range(PAINTED)]
-        for number, seen in enumerate(rounds):
+        for number, used in enumerate(rounds):
             data = folder / f"data{number}"
-            write_labelled(data / "mine", [_as_seen(scene) for scene in seen])
+            write_labelled(data / "mine", [_at_detection_scale(scene) for scene in used])
             write_shard(data / "painted" / "shard_0", painted)
             engine = replace(config.engine, seed=number)
             batches = batches_of(data, config.data, number, inventory(data, config.data))
@@ -168,8 +164,8 @@ def _scene(label: Any) -> Scene:
     return labelled_pair(images[first], images[last], masks[first], masks[last], boundary=edges)
 
 
-def _as_seen(scene: Scene) -> Scene:
-    """A picture of wide lines at the smaller size at which the detector will look at it."""
+def _at_detection_scale(scene: Scene) -> Scene:
+    """A picture of wide lines reduced to the size at which the detector will see it."""
     width = line_width(scene.clean[0], scene.label[0] & LINE)
     if width is None or width <= SEEN_WELL[1]:
         return scene

@@ -21,7 +21,7 @@ class DataSettings:
     """What to train on."""
 
     # Folder of a store of scenes within the data folder, and how often its scenes are drawn
-    # against those of the others.
+    # relative to those of the others.
     shares: dict[str, float] = field(default_factory=lambda: {"physical": 0.5, "painted": 0.5})
     # Pictures in a step.
     batch: int = 8
@@ -42,7 +42,7 @@ class DataSettings:
 
 @dataclass(frozen=True)
 class ValidationSettings:
-    """What to watch the training with; its pictures and their noise never change."""
+    """What to monitor the training with; its pictures and their noise never change."""
 
     # Scenes of the training's renderer (with other seeds), and of another one. Only the second
     # may choose a snapshot.
@@ -69,23 +69,17 @@ class ValidationSettings:
 
 @dataclass(frozen=True)
 class DetectorConfig:
-    """Everything that a detector's training depends on, but for where its data lie.
+    """Everything that a detector's training depends on, except where its data are stored.
 
     Attributes
     ----------
-    engine : EngineSettings
-    model : ModelSettings
-    data : DataSettings
-    loss : LossWeights
-    validation : ValidationSettings
+    engine, model, data, loss, validation
+        `EngineSettings`, `ModelSettings`, `DataSettings`, `LossWeights` and `ValidationSettings`.
     start : str, optional
-        Weights to begin with instead of fresh ones: a name out of
-        `hyperspy_stereo.weights.loading.shipped`, a ``.safetensors`` file with its JSON, or a
-        snapshot
-        of a run.
-    keep_norms : bool, default False
-        Leave the statistics of the batch norms as they are: for a short training that begins with
-        good weights.
+        Weights to start from: a name from `hyperspy_stereo.weights.shipped`, a ``.safetensors``
+        file with its JSON, or a snapshot of a run.
+    keep_norms : bool
+        Freeze the statistics of the batch norms, for a short training from good weights.
     """
 
     engine: EngineSettings

@@ -91,7 +91,7 @@ def detector_loss(
         "line_cldice": lambda: cldice(logit.sigmoid(), line, weight, weights.skeleton_steps),
         "boundary_bce": lambda: cross_entropy(logits[:, 1], boundary, weight),
     }
-    factors = {name: getattr(weights, name) for name in makers}
+    factors = vars(weights)
     parts = {name: make() for name, make in makers.items() if factors[name] > 0}
     total = sum((factors[name] * part for name, part in parts.items()), logits.new_zeros(()))
     return {"loss": total, **parts}

@@ -6,26 +6,21 @@ import json
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import torch
 
+from hyperspy_stereo.lines.network_detector import normalised
+from hyperspy_stereo.lines.unet import ResidualUNet
 from hyperspy_stereo.training.config import load_config, save_config
 from hyperspy_stereo.training.detector.config import DataSettings, DetectorConfig
 from hyperspy_stereo.training.detector.losses import detector_loss
 from hyperspy_stereo.training.detector.validation import Validation
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, load_state, train
-from hyperspy_stereo.training.recipe.shards import (
-    ScenePool,
-    SeedRanges,
-    ShardStore,
-    detector_batch,
-)
+from hyperspy_stereo.training.recipe.augment import detector_sample
+from hyperspy_stereo.training.recipe.shards import ScenePool, SeedRanges, ShardStore
 from hyperspy_stereo.weights.loading import load_weights
-
-if TYPE_CHECKING:
-    from hyperspy_stereo.lines.unet import ResidualUNet
 
 
 def run(
@@ -44,15 +39,11 @@ def run(
     out : str or Path
         Folder of the run, see `engine.train`.
     resume : bool
-        Go on with the run in `out`.
+        Continue the run in `out`.
     data : str or Path
         Folder of the stores of scenes.
     watch : str or Path, optional
-        Folder with an annotated picture to log the score of.
-
-    Returns
-    -------
-    TrainingResult
+        Folder with an annotated picture whose score is logged.
 
     Raises
     ------
@@ -72,10 +63,8 @@ def run(
     validation = Validation(config.validation, data, watch)
     save_config(config, out / "config.json")
     record.write_text(json.dumps(scenes, indent=2) + "\n", encoding="utf-8")
-
-    return train(
-        model, batches, loss_of(config), config.engine, out, validate=validation, resume=resume
-    )
+    loss = loss_of(config)
+    return train(model, batches, loss, config.engine, out, validate=validation, resume=resume)
 
 
 def loss_of(config: DetectorConfig) -> Callable[[torch.nn.Module, Batch], dict[str, torch.Tensor]]:
@@ -93,7 +82,7 @@ def loss_of(config: DetectorConfig) -> Callable[[torch.nn.Module, Batch], dict[s
 
 
 def inventory(folder: str | Path, settings: DataSettings) -> dict[str, dict[str, Any]]:
-    """Say which scenes the stores hold now, for the record of a run."""
+    """List the scenes that the stores hold now, for the record of a run."""
     found = {}
     for name, share in settings.shares.items():
         if share > 0:
@@ -121,10 +110,21 @@ def batches_of(
     return partial(detector_batch, pool=pool, seed=seed, batch=settings.batch, size=settings.size)
 
 
+def detector_batch(
+    step: int, pool: ScenePool, seed: int, batch: int, size: int
+) -> dict[str, np.ndarray]:
+    """Return the batch of one step."""
+    samples = []
+    for number in range(batch):
+        rng = np.random.default_rng([seed, step, number])
+        image, *labels = detector_sample(pool.draw(rng), rng, size)
+        samples.append((normalised(image), *labels))
+    image, line, boundary, weight = map(np.stack, zip(*samples, strict=True))
+    return {"image": image, "line": line, "boundary": boundary, "weight": weight}
+
+
 def build(config: DetectorConfig) -> ResidualUNet:
     """Return the network with the fresh weights of the configuration's seed."""
-    from hyperspy_stereo.lines.unet import ResidualUNet
-
     torch.manual_seed(config.engine.seed)
     return ResidualUNet(widths=config.model.widths)
 

@@ -15,18 +15,14 @@ from hyperspy_stereo.lines.network_detector import normalised, unet_probability
 from hyperspy_stereo.training.config import CALIBRATION, CRUDE, VALID
 from hyperspy_stereo.training.detector.config import ValidationSettings
 from hyperspy_stereo.training.evaluation.crude import crude_noise, crude_pair, crude_scene
-from hyperspy_stereo.training.evaluation.scores import (
-    Reliability,
-    line_scores,
-    mask_scores,
-    reliability_of,
-)
+from hyperspy_stereo.training.evaluation.scores import line_scores, mask_scores, reliability_of
 from hyperspy_stereo.training.recipe.noise import acquire
 from hyperspy_stereo.training.recipe.physical import physical_scene
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene, kept_scene
 from hyperspy_stereo.weights.loading import save_weights
 
 Picture = tuple[np.ndarray, np.ndarray]  #: a view, or a probability, with its labels
+SCORES = ("f1", "precision", "recall", "cldice", "boundary_as_line")
 
 
 class Validation:
@@ -53,12 +49,9 @@ class Validation:
         result = {}
         for name, pictures in self.pictures.items():
             rows = [line_scores(probabilities(model, view)[0], label) for view, label in pictures]
-            for score in (
-                ("f1", "precision", "recall", "cldice", "boundary_as_line") if rows else ()
-            ):
-                values = np.array([row[score] for row in rows], float)
-                known = values[np.isfinite(values)]
-                result[f"{name}_{score}"] = float(known.mean()) if known.size else float("nan")
+            for score in SCORES if rows else ():
+                known = [row[score] for row in rows if np.isfinite(row[score])]
+                result[f"{name}_{score}"] = float(np.mean(known)) if known else float("nan")
         if self.watched is not None:
             image, mask = self.watched
             result["watch_f1"] = mask_scores(probabilities(model, image)[0] >= 0.5, mask)["f1"]
@@ -67,25 +60,21 @@ class Validation:
 
 def recorded(scene: Scene, dose: float, seed: int, settings: ValidationSettings) -> np.ndarray:
     """Both views of a scene, each from a scan of its own; `dose` in electrons per pixel."""
-    unsteady = settings.row_gain, settings.row_jitter
-    return np.stack(
-        [
-            acquire(clean, dose, *unsteady, np.random.default_rng([seed, view]))
-            for view, clean in enumerate(scene.clean)
-        ]
-    )
+    views = []
+    for view, clean in enumerate(scene.clean):
+        rng = np.random.default_rng([seed, view])
+        views.append(acquire(clean, dose, settings.row_gain, settings.row_jitter, rng))
+    return np.stack(views)
 
 
 def probabilities(model: torch.nn.Module, image: np.ndarray) -> np.ndarray:
     """Return the network's probabilities of a whole picture, as trained, without calibration."""
     height, width = image.shape
-    padding = ((0, -height % 16), (0, -width % 16))
-    channels = np.pad(normalised(image), ((0, 0), *padding), mode="symmetric")
-    place = next(model.parameters()).device
-    tensor = torch.from_numpy(channels)[None].to(place, memory_format=torch.channels_last)
-    with torch.no_grad():
-        found = model(tensor).sigmoid()
-    return found[0, :, :height, :width].cpu().numpy()
+    padding = ((0, 0), (0, -height % 16), (0, -width % 16))
+    channels = torch.from_numpy(np.pad(normalised(image), padding, mode="symmetric"))
+    device = next(model.parameters()).device
+    found = model(channels[None].to(device, memory_format=torch.channels_last)).sigmoid()
+    return found[0, :, :height, :width].detach().cpu().numpy()
 
 
 def _annotated(folder: Path) -> Picture:
@@ -100,7 +89,7 @@ def _annotated(folder: Path) -> Picture:
         arrays.append(array[..., :3].mean(axis=-1) if array.ndim == 3 else array)
     image, mask = arrays
     if image.shape != mask.shape:
-        raise ValueError(f"left.png is {image.shape}, but left_mask.png {mask.shape}: equal ones.")
+        raise ValueError(f"left.png is {image.shape}, left_mask.png {mask.shape}: they must match.")
     return image, mask > mask.max() / 2
 
 
@@ -108,57 +97,52 @@ def calibration_of(
     state: dict[str, Any],
     info: dict[str, Any],
     settings: ValidationSettings,
-    data: str | Path = "training_data",
-    scenes: int = 24,
+    data: str | Path,
+    scenes: int,
     picture: Path | None = None,
 ) -> dict[str, Any]:
-    """Calibrate a detector as it is used, with all its passes and scales, and choose thresholds.
-
-    Every other scene is fitted to; the others only measure the result, which `picture` shows.
-    """
+    """Calibrate a detector as it is used, with all passes and scales, and choose thresholds."""
     seeds, side = CALIBRATION[:scenes], settings.side
-    with tempfile.TemporaryDirectory() as place:
+    with tempfile.TemporaryDirectory() as temporary:
         bare = {key: info[key] for key in ("name", "version", "kind", "architecture")}
-        weights = save_weights(Path(place) / f"{info['name']}.safetensors", state, bare)
-        halves: tuple[list, list] = ([], [])  # line, boundary and label of each view
-        for turn, seed in enumerate(seeds):
+        weights = save_weights(Path(temporary) / f"{info['name']}.safetensors", state, bare)
+        # line, boundary and label of each view; the second half only measures the result
+        halves: tuple[list, list] = ([], [])
+        for number, seed in enumerate(seeds):
             path = Path(data) / "calibration" / f"physical_{seed}_{side}"
             scene = kept_scene(path, physical_scene, seed, side)
-            # both halves meet all doses
-            dose = settings.doses[turn // 2 % len(settings.doses)]
+            # both halves cover all doses
+            dose = settings.doses[number // 2 % len(settings.doses)]
             for view, label in zip(recorded(scene, dose, seed, settings), scene.label, strict=True):
                 found = unet_probability(view, weights=weights, straight_boundaries=False)
-                halves[turn % 2].append((*found, label))
+                halves[number % 2].append((*found, label))
         crude = []
         for seed in CRUDE[200 : 200 + scenes]:
             views, scene = crude_pair(seed, side)
             found = unet_probability(views[0], weights=weights, straight_boundaries=False)
             crude.append((found[0], scene.label[0]))
-    tables, errors = {}, {}
-    curves: dict[str, Reliability] = {}
+    tables, errors, curves = {}, {}, {}
     for number, (kind, bit) in enumerate((("line", LINE), ("boundary", BOUNDARY))):
-        fitted, (said, truth) = (
+        fitted, (stated, truth) = (
             scored_pixels([(view[number], view[2]) for view in half], bit) for half in halves
         )
         tables[kind] = fit_calibration(*fitted)
-        before = reliability_of(said, truth)
-        after = reliability_of(calibrated(said, tables[kind]), truth)
+        before = reliability_of(stated, truth)
+        after = reliability_of(calibrated(stated, tables[kind]), truth)
         errors[kind] = [before.error, after.error]
         curves |= {f"{kind}, as trained": before, f"{kind}, calibrated": after}
     if picture is not None:
         _draw(curves, picture)
     physical = [(line, label) for half in halves for line, _, label in half[::2]]
-    thresholds, tried = operating_point(
-        [
-            [(calibrated(line, tables["line"]), label) for line, label in pictures]
-            for pictures in (physical, crude)
-        ]
-    )
+    levels = [0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45, 0.5]
+    f1 = np.mean([_f1_at(levels, each, tables["line"]) for each in (physical, crude)], axis=0)
+    # a little F1 is given up for fewer false lines, which become wrong depths
+    best = levels[np.flatnonzero(f1 >= f1.max() - 0.007)[-1]]
     return {
         # few scenes have boundaries: what does not hold on others is left out
         "calibration": {k: table for k, table in tables.items() if errors[k][1] <= errors[k][0]},
-        "thresholds": thresholds,
-        "threshold_scores": tried,
+        "thresholds": (best, round(0.4 * best, 3)),
+        "threshold_scores": {"levels": levels, "f1": f1.tolist()},
         "calibration_error": errors,
         "calibration_scenes": [len(seeds[start::2]) for start in (0, 1)],
     }
@@ -166,47 +150,31 @@ def calibration_of(
 
 def scored_pixels(pictures: Sequence[Picture], bit: int) -> Picture:
     """Probabilities of pixels, and whether they have a label; 400,000 of them at most."""
-    said, true = [], []
+    stated, true = [], []
     for probability, label in pictures:
         both = (label & LINE > 0) & (label & BOUNDARY > 0)
         scored = (label & IGNORE == 0) & ~both
-        said.append(probability[scored])
+        stated.append(probability[scored])
         true.append((label & bit > 0)[scored])
-    probability, truth = np.concatenate(said), np.concatenate(true)
+    probability, truth = np.concatenate(stated), np.concatenate(true)
     chosen = np.random.default_rng(0).permutation(len(truth))[:400_000]
     return probability[chosen], truth[chosen]
 
 
-def operating_point(
-    sets: Sequence[Sequence[Picture]],
-) -> tuple[tuple[float, float], dict[str, list[float]]]:
-    """Choose the thresholds of lines and of candidates by the mean F1 of sets of pictures."""
-    levels = [0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45, 0.5]
-    scores = [
-        float(
-            np.mean(
-                [
-                    np.nanmean(
-                        [line_scores(p, label, threshold=level)["f1"] for p, label in pictures]
-                    )
-                    for pictures in sets
-                ]
-            )
-        )
-        for level in levels
-    ]
-    # a little F1 is given up for fewer false lines, which become wrong depths
-    best = max(level for level, f1 in zip(levels, scores, strict=True) if f1 >= max(scores) - 0.007)
-    return (best, round(0.4 * best, 3)), {"levels": levels, "f1": scores}
+def _f1_at(levels: Sequence[float], pictures: Sequence[Picture], table: Any) -> np.ndarray:
+    """Mean F1 of the calibrated probabilities of some pictures at each threshold."""
+    f1 = []
+    for probability, label in pictures:
+        line = calibrated(probability, table)
+        f1.append([line_scores(line, label, threshold=level)["f1"] for level in levels])
+    return np.nanmean(f1, axis=0)
 
 
-def _draw(curves: dict[str, Reliability], picture: Path) -> None:
+def _draw(curves: dict[str, Any], picture: Path) -> None:
     """Draw reliability diagrams of pixels that nothing was fitted to."""
-    from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
     figure = Figure(figsize=(5, 5), layout="constrained")
-    FigureCanvasAgg(figure)
     axes = figure.subplots()
     axes.plot([0, 1], [0, 1], color="0.7", linewidth=1)
     for name, curve in curves.items():

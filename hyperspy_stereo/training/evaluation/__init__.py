@@ -1,1 +1,1 @@
-"""Scores, and the test scenes: frozen ones, and crude ones that watch a training."""
+"""Scores, and the test scenes: frozen ones, and crude ones that monitor a training."""

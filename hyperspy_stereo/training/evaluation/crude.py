@@ -1,4 +1,4 @@
-"""A second, crude renderer: it watches training and tests the transfer, and never trains."""
+"""A second, crude renderer: it monitors training and tests the transfer, and never trains."""
 
 from __future__ import annotations
 
@@ -25,17 +25,17 @@ SIGNS = np.array([-1.0, 1.0])[:, None, None]  #: what is above moves to opposite
 
 
 def crude_scene(seed: int, side: int = 384) -> Scene:
-    """A scene by the crude renderer.
+    """A scene from the crude renderer.
 
-    Curves are laid into a slab and seen from two sides; their disparity is exact. What they look
-    like is drawn by blurring points, on a ground of noise of several sizes, among boundaries,
-    lamellae, steps, fringes, traces and dirt.
+    Curves are placed in a slab and viewed from two sides; their disparity is exact. They are drawn
+    as blurred points on a background of noise at several scales, among boundaries, lamellae, steps,
+    fringes, traces and dirt.
 
     Parameters
     ----------
     seed : int
         Seed, 0 or more; those of validation are `config.CRUDE`.
-    side : int, default 384
+    side : int
         Height and width, px, at least 64.
 
     Returns
@@ -43,7 +43,7 @@ def crude_scene(seed: int, side: int = 384) -> Scene:
     Scene
         Its info holds seed, renderer, angle in degrees, pixel_size, the kinds of boundaries, the
         sigma and optical depth of the lines, and `most_noise`: the level of `crude_noise` at which
-        its faintest lines are still seen.
+        its faintest lines are still visible.
 
     Raises
     ------
@@ -52,16 +52,15 @@ def crude_scene(seed: int, side: int = 384) -> Scene:
 
     Examples
     --------
-    >>> scene = crude_scene(4_000_000, side=96)
-    >>> scene.clean.shape, scene.info["renderer"]
-    ((2, 96, 96), 'crude')
+    >>> crude_scene(4_000_000, side=96).clean.shape
+    (2, 96, 96)
     """
     if side < 64:
         raise ValueError(f"side={side}: crude scenes need at least 64 px a side.")
     for attempt in range(20):
         scene = _scene(int(seed), int(side), np.random.default_rng([int(seed), 77, attempt]))
         if ((scene.label & LINE) > 0).mean(axis=(1, 2)).min() >= 0.004:
-            break  # lines enough in both views
+            break  # enough lines in both views
     return scene
 
 
@@ -79,15 +78,15 @@ def _scene(seed: int, side: int, rng: np.random.Generator) -> Scene:
         depth[view] += draw_lines(lines, view, side)
         bits, disparity[view], index[view] = label_lines(lines, view, side)
         label[view] |= bits
-    clean = ground(side, rng) * np.exp(-np.clip(depth, -0.9, 3.0))
+    clean = background(side, rng) * np.exp(-np.clip(depth, -0.9, 3.0))
     styles = {id(line.style): line.style for line in lines}.values()
-    # a line is seen if its contrast over 20 px is 12 times the noise where the ground is dark
+    # a line is visible if its contrast over 20 px is 12 times the noise of the dark background
     dark = float(np.percentile(clean, 10))
-    seen = [
+    signal = [
         np.sqrt(dark) * (1 - np.exp(-style["depth"])) * np.sqrt(20 * style["sigma"]) / 12
         for style in styles
     ]
-    levels = np.log(np.array(seen) / LEAST_NOISE) / np.log(NOISE_RANGE)
+    levels = np.log(np.array(signal) / LEAST_NOISE) / np.log(NOISE_RANGE)
     info = {
         "renderer": "crude",
         "seed": seed,
@@ -103,24 +102,17 @@ def _scene(seed: int, side: int, rng: np.random.Generator) -> Scene:
     return Scene(clean.astype(np.float32), label, disparity, index, info)
 
 
-def crude_pair(seed: int, side: int = 384, level: float | None = None) -> tuple[np.ndarray, Scene]:
-    """A scene with its noise."""
-    scene = crude_scene(seed, side)
-    rng = np.random.default_rng([int(seed), 78])
-    drawn = float(rng.uniform(0, scene.info["most_noise"]))
-    return crude_noise(scene.clean, rng, drawn if level is None else level), scene
+def crude_pair(seed: int, side: int) -> tuple[np.ndarray, Scene]:
+    """Noisy views of a scene, and the scene."""
+    scene, rng = crude_scene(seed, side), np.random.default_rng([int(seed), 78])
+    return crude_noise(scene.clean, rng, float(rng.uniform(0, scene.info["most_noise"]))), scene
 
 
-def crude_noise(
-    clean: np.ndarray, rng: np.random.Generator, level: float | None = None
-) -> np.ndarray:
-    """Record views (V, H, W) with noise of a simple kind, of a level from 0 to 1."""
+def crude_noise(clean: np.ndarray, rng: np.random.Generator, level: float) -> np.ndarray:
+    """Record views (V, H, W) with simple noise of a level from 0 to 1."""
     clean = np.asarray(clean, float)
-    if clean.ndim != 3:
-        raise ValueError(f"clean has the shape {clean.shape}; views (V, H, W) are needed.")
-    level = float(rng.uniform() if level is None else level)
     if not 0 <= level <= 1:
-        raise ValueError(f"level={level}: give a number from 0 to 1, or None.")
+        raise ValueError(f"level={level}: give a number from 0 to 1.")
     _, height, width = clean.shape
     # each row of all views is moved by a shift of its own
     shift = (0.05 + 0.4 * level) * rng.normal(size=(height, 1))
@@ -156,13 +148,13 @@ def crude_noise(
 class CrudeLine:
     """A line as dense points."""
 
-    # (n, 2): x, y half way between the views, px.
+    # (n, 2): x, y halfway between the views, px.
     points: np.ndarray
     # (n,): x_right - x_left, px.
     disparity: np.ndarray
     # (n,): Contrast along the line relative to its greatest, 0 to 1.
     strength: np.ndarray
-    # (n,) bool: Where the line is seen, oscillations bridged.
+    # (n,) bool: Where the line is visible, oscillations bridged.
     visible: np.ndarray
     # sigma (px), depth (optical), and the parts that it is drawn of: (offset px, weight).
     style: dict
@@ -185,11 +177,11 @@ def random_lines(side: int, reach: float, rng: np.random.Generator) -> list[Crud
     while sum(len(line.points) for line in lines) < wanted and len(lines) < 90:
         course = makers[rng.choice(len(makers), p=shares)](side, reach, rng)
         copies = int(rng.integers(3, 7)) if rng.random() < 0.08 else 1
-        aside = rng.normal(size=2)
-        aside *= rng.uniform(9, 18) / np.hypot(*aside)
+        sideways = rng.normal(size=2)
+        sideways *= rng.uniform(9, 18) / np.hypot(*sideways)
         style = styles[rng.integers(len(styles))]
         for k in range(copies):
-            moved = course + np.append(k * aside + 0.8 * rng.normal(size=2), 0.0)
+            moved = course + np.append(k * sideways + 0.8 * rng.normal(size=2), 0.0)
             line = _line(moved, style, side, rng)
             if line is not None:
                 lines.append(line)
@@ -199,16 +191,14 @@ def random_lines(side: int, reach: float, rng: np.random.Generator) -> list[Crud
 def _style(sigma: float, depth: float, rng: np.random.Generator) -> dict:
     sigma = float(np.clip(sigma * np.exp(0.2 * rng.normal()), 0.7, 2.8))
     depth = depth * float(np.exp(0.25 * rng.normal()))
-    kind = rng.choice(
-        ["dark", "bright", "fringed", "black-white", "double"], p=[0.55, 0.1, 0.12, 0.11, 0.12]
-    )
-    parts = {
-        "dark": [(0.0, 1.0)],
-        "bright": [(0.0, -0.8)],
-        "fringed": [(0.0, 1.0), (2.4 * sigma, -0.35), (-2.4 * sigma, -0.2)],
-        "black-white": [(0.75 * sigma, 1.0), (-0.75 * sigma, -0.9)],
-        "double": [(1.3 * sigma, 0.8), (-1.3 * sigma, 0.7)],
-    }[str(kind)]
+    profiles = [
+        [(0.0, 1.0)],  # dark
+        [(0.0, -0.8)],  # bright
+        [(0.0, 1.0), (2.4 * sigma, -0.35), (-2.4 * sigma, -0.2)],  # fringed
+        [(0.75 * sigma, 1.0), (-0.75 * sigma, -0.9)],  # black-white
+        [(1.3 * sigma, 0.8), (-1.3 * sigma, 0.7)],  # double
+    ]
+    parts = profiles[rng.choice(len(profiles), p=[0.55, 0.1, 0.12, 0.11, 0.12])]
     beads = float(rng.uniform(0.3, 1.0)) if rng.random() < 0.35 else 0.0
     period = float(rng.uniform(0.15, 0.6))
     return {"sigma": sigma, "depth": depth, "parts": parts, "beads": beads, "period": period}
@@ -241,7 +231,7 @@ def _line(course, style, side, rng) -> CrudeLine | None:
 
 
 def _catmull_rom(side, reach, rng) -> np.ndarray:
-    """A curve through a few random places, walking on across the picture."""
+    """A curve through a few random positions, walking on across the picture."""
     n = int(rng.integers(4, 8))
     heading = rng.uniform(0, 2 * np.pi)
     hop = rng.uniform(0.08, 0.3) * side
@@ -253,16 +243,10 @@ def _catmull_rom(side, reach, rng) -> np.ndarray:
     knots = np.column_stack([walk + start, reach * np.clip(across, -1, 1)])
     p = np.vstack([2 * knots[0] - knots[1], knots, 2 * knots[-1] - knots[-2]])
     t = np.linspace(0, 1, 60, endpoint=False)[:, None]
-    pieces = [
-        0.5
-        * (
-            2 * b
-            + (c - a) * t
-            + (2 * a - 5 * b + 4 * c - d) * t**2
-            + (3 * b - a - 3 * c + d) * t**3
-        )
-        for a, b, c, d in zip(p, p[1:], p[2:], p[3:], strict=False)
-    ]
+    pieces = []
+    for a, b, c, d in zip(p, p[1:], p[2:], p[3:], strict=False):
+        square, cube = 2 * a - 5 * b + 4 * c - d, 3 * b - a - 3 * c + d
+        pieces.append(0.5 * (2 * b + (c - a) * t + square * t**2 + cube * t**3))
     return np.vstack(pieces)
 
 
@@ -270,12 +254,10 @@ def _closed(side, reach, rng) -> np.ndarray:
     """A closed curve of three harmonics about a tilted plane."""
     t = np.linspace(0, 2 * np.pi, 240)
     size = rng.uniform(0.03, 0.16) * side
-    radius = size * (
-        1
-        + sum(
-            rng.uniform(0, 0.22 / k) * np.cos(k * t + rng.uniform(0, 2 * np.pi)) for k in (1, 2, 3)
-        )
-    )
+    harmonics = [
+        rng.uniform(0, 0.22 / k) * np.cos(k * t + rng.uniform(0, 2 * np.pi)) for k in (1, 2, 3)
+    ]
+    radius = size * (1 + sum(harmonics))
     squeeze, turn = rng.uniform(0.45, 1.0), rng.uniform(0, np.pi)
     a, b = radius * np.cos(t), squeeze * radius * np.sin(t)
     x = rng.uniform(0, side) + a * np.cos(turn) - b * np.sin(turn)
@@ -287,36 +269,28 @@ def _closed(side, reach, rng) -> np.ndarray:
 def _threading(side, reach, rng) -> np.ndarray:
     """A nearly straight piece from one face to the other."""
     t = np.linspace(0, 1, 50)
-    length, way = rng.uniform(0.06, 0.35) * side, rng.uniform(0, 2 * np.pi)
+    length, heading = rng.uniform(0.06, 0.35) * side, rng.uniform(0, 2 * np.pi)
     bow = rng.normal(0, 0.08) * length * np.sin(np.pi * t)
     x, y = rng.uniform(0, side, 2)
     along = length * (t - 0.5)
-    return np.column_stack(
-        [
-            x + along * np.cos(way) - bow * np.sin(way),
-            y + along * np.sin(way) + bow * np.cos(way),
-            reach * (2 * t - 1) * rng.choice([-1, 1]),
-        ]
-    )
+    x = x + along * np.cos(heading) - bow * np.sin(heading)
+    y = y + along * np.sin(heading) + bow * np.cos(heading)
+    return np.column_stack([x, y, reach * (2 * t - 1) * rng.choice([-1, 1])])
 
 
 def _wavy(side, reach, rng) -> np.ndarray:
-    """A sum of sines about a straight way, in depth as well."""
+    """A sum of sines about a straight axis, in depth as well."""
     t = np.linspace(-0.7, 0.7, 500)
-    way = rng.uniform(0, 2 * np.pi)
-    aside = sum(
+    heading = rng.uniform(0, 2 * np.pi)
+    sideways = sum(
         rng.normal() * 0.05 / k * side * np.sin(2 * np.pi * k * t + rng.uniform(0, 6.3))
         for k in (1, 2, 4)
     )
     deep = rng.uniform(-0.6, 0.6) + 0.4 * np.sin(2 * np.pi * rng.uniform(0.3, 2.0) * t)
     x, y = rng.uniform(0.1, 0.9, 2) * side
-    return np.column_stack(
-        [
-            x + side * t * np.cos(way) - aside * np.sin(way),
-            y + side * t * np.sin(way) + aside * np.cos(way),
-            reach * np.clip(deep, -1, 1),
-        ]
-    )
+    x = x + side * t * np.cos(heading) - sideways * np.sin(heading)
+    y = y + side * t * np.sin(heading) + sideways * np.cos(heading)
+    return np.column_stack([x, y, reach * np.clip(deep, -1, 1)])
 
 
 def draw_lines(lines: list[CrudeLine], view: int, side: int) -> np.ndarray:
@@ -325,22 +299,22 @@ def draw_lines(lines: list[CrudeLine], view: int, side: int) -> np.ndarray:
     for style in {id(line.style): line.style for line in lines}.values():
         splat = np.zeros((side, side))
         for line in (line for line in lines if line.style is style):
-            places = line.in_view(view)
-            tangent = np.gradient(places, axis=0)
+            positions = line.in_view(view)
+            tangent = np.gradient(positions, axis=0)
             tangent /= np.maximum(np.hypot(*tangent.T), 1e-9)[:, None]
             normal = np.column_stack([-tangent[:, 1], tangent[:, 0]])
             for offset, weight in style["parts"]:
-                _splat(splat, places + offset * normal, weight * line.strength * STEP)
+                _splat(splat, positions + offset * normal, weight * line.strength * STEP)
         sigma = style["sigma"]
         total += style["depth"] * np.sqrt(2 * np.pi) * sigma * ndi.gaussian_filter(splat, sigma)
     return total
 
 
-def _splat(picture: np.ndarray, places: np.ndarray, weight: np.ndarray) -> None:
-    """Share each weight among the four pixels around its place."""
+def _splat(picture: np.ndarray, positions: np.ndarray, weight: np.ndarray) -> None:
+    """Share each weight among the four pixels around its position."""
     side = picture.shape[0]
-    corner = np.floor(places).astype(int)
-    fx, fy = (places - corner).T
+    corner = np.floor(positions).astype(int)
+    fx, fy = (positions - corner).T
     for dx in (0, 1):
         for dy in (0, 1):
             x, y = corner[:, 0] + dx, corner[:, 1] + dy
@@ -357,17 +331,16 @@ def label_lines(
     nearest = np.full((side, side), np.inf)
     disparity = np.full((side, side), np.nan, np.float32)
     index = np.full((side, side), -1, np.int16)
-    taken, shared = np.zeros((2, side, side), bool)
-    hidden = np.zeros((side, side), bool)
+    taken, shared, hidden = np.zeros((3, side, side), bool)
     for number, line in enumerate(lines):
-        places = line.in_view(view)
-        hidden |= near_points(places[~line.visible], hidden.shape, 3.0)
+        positions = line.in_view(view)
+        hidden |= near_points(positions[~line.visible], hidden.shape, 3.0)
         wide = max(abs(offset) for offset, weight in line.style["parts"] if abs(weight) >= 0.5)
         # lines nearer than 2.4 sigmas are seen as one
         reach = max(overlap, wide + 1.2 * line.style["sigma"])
-        rows, columns, distance, point = _around(places, np.flatnonzero(line.visible), reach, side)
-        if rows.size == 0:
-            continue
+        rows, columns, distance, point = _around(
+            positions, np.flatnonzero(line.visible), reach, side
+        )
         take = (distance <= 1.5) & (distance < nearest[rows, columns])
         nearest[rows[take], columns[take]] = distance[take]
         disparity[rows[take], columns[take]] = line.disparity[point[take]]
@@ -387,13 +360,13 @@ def label_lines(
     return label, disparity, index
 
 
-def _around(places, numbers, distant, side):
+def _around(positions, numbers, radius, side):
     """All pixels within a distance of points: rows, columns, distances, points."""
-    reach = int(np.ceil(distant + 0.5))
+    reach = int(np.ceil(radius + 0.5))
     grid = np.stack(np.meshgrid(*[np.arange(-reach, reach + 1)] * 2), axis=-1).reshape(-1, 2)
-    pixel = np.rint(places[numbers]).astype(int)[:, None] + grid
-    distance = np.linalg.norm(pixel - places[numbers][:, None], axis=2)
-    keep = (distance <= distant) & ((pixel >= 0) & (pixel < side)).all(axis=2)
+    pixel = np.rint(positions[numbers]).astype(int)[:, None] + grid
+    distance = np.linalg.norm(pixel - positions[numbers][:, None], axis=2)
+    keep = (distance <= radius) & ((pixel >= 0) & (pixel < side)).all(axis=2)
     point = np.broadcast_to(numbers[:, None], keep.shape)[keep]
     # the nearest point of each pixel comes last, so that its values are those that stay
     order = np.argsort(-distance[keep], kind="stable")
@@ -414,7 +387,7 @@ def octaves(side: int, coarsest: float, rng: np.random.Generator, fall: float = 
     return (total - total.mean()) / max(float(total.std()), 1e-9)
 
 
-def ground(side: int, rng: np.random.Generator) -> np.ndarray:
+def background(side: int, rng: np.random.Generator) -> np.ndarray:
     """Intensity of the bare foil in the two views, (2, side, side), about 0.1 to 1."""
     y, x = np.mgrid[:side, :side] / side - 0.5
     slope = rng.normal(0, 0.25, 2)
@@ -428,9 +401,11 @@ def ground(side: int, rng: np.random.Generator) -> np.ndarray:
     if rng.random() < 0.2:  # thickness fringes
         level = octaves(side, rng.uniform(300, 500), rng, fall=0.2) + 2 * slope[0] * x
         log = log + rng.uniform(0.05, 0.3) * np.cos(rng.uniform(4, 11) * level)
-    unlike = [rng.uniform(0, 0.05) * octaves(side, rng.uniform(100, 300), rng) for _ in range(2)]
+    differences = [
+        rng.uniform(0, 0.05) * octaves(side, rng.uniform(100, 300), rng) for _ in range(2)
+    ]
     base = rng.uniform(0.25, 0.8)
-    return np.stack([np.clip(base * np.exp(log + own), 0.03, 1.2) for own in unlike])
+    return np.stack([np.clip(base * np.exp(log + own), 0.03, 1.2) for own in differences])
 
 
 def draw_extended(
@@ -449,30 +424,27 @@ def draw_extended(
     names = [str(n) for n in rng.choice(list(makers), number)]
     azimuth = rng.uniform(0, np.pi)  # most of them share a direction
     for name in names:
-        turned = azimuth + 0.04 * rng.normal() if rng.random() < 0.6 else rng.uniform(0, np.pi)
-        makers[name](depth, label, reach, turned, rng)
+        direction = azimuth + 0.04 * rng.normal() if rng.random() < 0.6 else rng.uniform(0, np.pi)
+        makers[name](depth, label, reach, direction, rng)
     return names
 
 
 def _across(
     side: int,
     azimuth: float,
-    place: np.ndarray,
+    position: np.ndarray,
     shift: np.ndarray | float = 0.0,
-    wave: tuple[float, float, float] = (0.0, 1.0, 0.0),
+    wave: tuple[float, float, float] = (0.0, 1.0, 0.0),  # amplitude, period, phase
 ) -> np.ndarray:
-    """Signed distances of all pixels from a line through a place, px.
-
-    In each view (2, 1, 1) it is shifted along x; `wave` holds amplitude, period and phase.
-    """
+    """Signed distances (px) of all pixels from a line, shifted along x in each view (2, 1, 1)."""
     y, x = np.mgrid[:side, :side]
-    x, y = x - place[0] - shift, y - place[1]
+    x, y = x - position[0] - shift, y - position[1]
     distance = -x * np.sin(azimuth) + y * np.cos(azimuth)
     along = x * np.cos(azimuth) + y * np.sin(azimuth)
     return distance - wave[0] * np.sin(2 * np.pi * along / wave[1] + wave[2])
 
 
-def _place(side: int, rng: np.random.Generator) -> np.ndarray:
+def _position(side: int, rng: np.random.Generator) -> np.ndarray:
     return rng.uniform(0.08, 0.92, 2) * side
 
 
@@ -488,13 +460,13 @@ def _shifts(reach: float, rng: np.random.Generator) -> np.ndarray:
 
 
 def _thin_boundary(depth, label, reach, azimuth, rng) -> None:
-    """A thin dark or bright line right across, often with another level beyond."""
+    """A thin dark or bright line right across, often with a different brightness beyond it."""
     side = len(depth[0])
-    place, wave = _place(side, rng), _wave(rng)
+    position, wave = _position(side, rng), _wave(rng)
     sigma, strength = rng.uniform(0.7, 2.6), rng.uniform(0.12, 1.0) * rng.choice([1, 1, 1, -0.6])
     beyond = rng.normal(0, 0.2) * (rng.random() < 0.6)
     twin = rng.uniform(4, 14) if rng.random() < 0.3 else None
-    d = _across(side, azimuth, place, _shifts(reach, rng), wave)
+    d = _across(side, azimuth, position, _shifts(reach, rng), wave)
     depth += strength * np.exp(-0.5 * (d / sigma) ** 2) + beyond * (d > 0)
     label[np.abs(d) <= max(THIN, 1.5 * sigma)] |= BOUNDARY
     if twin:
@@ -505,12 +477,12 @@ def _thin_boundary(depth, label, reach, azimuth, rng) -> None:
 def _lamellae(depth, label, reach, azimuth, rng) -> None:
     """Parallel plates of different level with thin dark or bright edges."""
     side = len(depth[0])
-    place, wave = _place(side, rng), _wave(rng)
+    position, wave = _position(side, rng), _wave(rng)
     edges = np.sort(rng.uniform(-0.6, 0.6, int(rng.integers(2, 8)))) * side
     levels = rng.normal(0, rng.uniform(0.05, 0.3), len(edges) + 1)
     strength = rng.uniform(-0.25, 0.8, len(edges))
     sigma, soft = rng.uniform(0.7, 2.0), rng.uniform(0.4, 1.5)
-    d = _across(side, azimuth, place, _shifts(reach, rng), wave)
+    d = _across(side, azimuth, position, _shifts(reach, rng), wave)
     for k, edge in enumerate(edges):
         depth += (levels[k + 1] - levels[k]) / (1 + np.exp(-(d - edge) / soft))
         depth += strength[k] * np.exp(-0.5 * ((d - edge) / sigma) ** 2)
@@ -520,10 +492,10 @@ def _lamellae(depth, label, reach, azimuth, rng) -> None:
 def _step(depth, label, reach, azimuth, rng) -> None:
     """A change of level along a straight or bent edge."""
     side = len(depth[0])
-    place, height, soft = _place(side, rng), rng.uniform(0.08, 0.6), rng.uniform(0.4, 2.5)
+    position, height, soft = _position(side, rng), rng.uniform(0.08, 0.6), rng.uniform(0.4, 2.5)
     bend, shift = rng.normal(0, 0.0012), _shifts(reach, rng)
-    along = _across(side, azimuth + np.pi / 2, place, shift)
-    d = _across(side, azimuth, place, shift) + bend * along**2
+    along = _across(side, azimuth + np.pi / 2, position, shift)
+    d = _across(side, azimuth, position, shift) + bend * along**2
     depth += height / (1 + np.exp(-d / soft))
     label[np.abs(d) <= max(THIN, 2 * soft)] |= BOUNDARY
 
@@ -531,15 +503,15 @@ def _step(depth, label, reach, azimuth, rng) -> None:
 def _fringes(depth, label, reach, azimuth, rng) -> None:
     """A strip of fringes, which narrow and fade from one face to the other."""
     side = len(depth[0])
-    place, width = _place(side, rng), rng.uniform(15, 80)
+    position, width = _position(side, rng), rng.uniform(15, 80)
     period, strength = width / rng.uniform(1.5, 5.5), rng.uniform(0.1, 0.6)
     phase, fade = rng.uniform(0, 2 * np.pi), rng.uniform(0.0, 0.8)
     length = rng.uniform(0.25, 1.6) * side
     # its upper and lower edge lie at different depth, so that the strip is not equally wide
-    d0 = _across(side, azimuth, place, -0.5 * reach * SIGNS)
-    d1 = _across(side, azimuth, place, 0.5 * reach * SIGNS) - width
+    d0 = _across(side, azimuth, position, -0.5 * reach * SIGNS)
+    d1 = _across(side, azimuth, position, 0.5 * reach * SIGNS) - width
     share = d0 / np.where(np.abs(d0 - d1) > 1, d0 - d1, width)
-    along = np.abs(_across(side, azimuth + np.pi / 2, place)) < length / 2
+    along = np.abs(_across(side, azimuth + np.pi / 2, position)) < length / 2
     inside = (d0 > 0) & (d1 < 0) & along
     wave = np.cos(2 * np.pi * share * width / period + phase)
     depth += inside * strength * (wave + 0.3) * (1 - fade * np.clip(share, 0, 1))
@@ -550,15 +522,15 @@ def _fringes(depth, label, reach, azimuth, rng) -> None:
 def _traces(depth, label, reach, azimuth, rng) -> None:
     """Slip traces: straight, thin, parallel; dark, bright or black and white; on a face."""
     side = len(depth[0])
-    place, number = _place(side, rng), int(rng.integers(1, 9))
+    position, number = _position(side, rng), int(rng.integers(1, 9))
     offsets = np.cumsum(rng.exponential(rng.uniform(6, 30), number))
     kinds = rng.choice([1.0, -1.0, 0.0], number, p=[0.5, 0.3, 0.2])
     strength, sigma = rng.uniform(0.06, 0.4), rng.uniform(0.6, 1.8)
     lengths, starts = rng.uniform(0.1, 1.5, number) * side, rng.normal(0, 60, number)
     shift = 0.5 * reach * rng.choice([-1, 1]) * SIGNS
-    along = _across(side, azimuth + np.pi / 2, place, shift)
+    along = _across(side, azimuth + np.pi / 2, position, shift)
     for offset, kind, length, start in zip(offsets, kinds, lengths, starts, strict=True):
-        d = _across(side, azimuth, place, shift) - offset
+        d = _across(side, azimuth, position, shift) - offset
         part = np.abs(along - start) < length / 2
         bell = np.exp(-0.5 * (d / sigma) ** 2)
         depth += part * strength * (kind * bell if kind else 1.6 * d / sigma * bell)
@@ -568,7 +540,7 @@ def _traces(depth, label, reach, azimuth, rng) -> None:
 def _rough(depth, label, reach, azimuth, rng) -> None:
     """A broad band with ragged edges and a texture of its own, as of a rough boundary."""
     side = len(depth[0])
-    place, width = _place(side, rng), rng.uniform(5, 22)
+    position, width = _position(side, rng), rng.uniform(5, 22)
     ragged = rng.uniform(1, 5) * octaves(side, 24, rng)
     inner = octaves(side, 10, rng)
     bend, strength = rng.normal(0, 0.0015), rng.uniform(0.15, 0.8) * rng.choice([1, 1, -0.5])
@@ -577,8 +549,8 @@ def _rough(depth, label, reach, azimuth, rng) -> None:
         np.stack([ndi.shift(field, (0, float(s)), mode="nearest") for s in shift.flat])
         for field in (ragged, inner)
     )
-    d = _across(side, azimuth, place, shift) + ragged
-    d = d + bend * _across(side, azimuth + np.pi / 2, place, shift) ** 2
+    d = _across(side, azimuth, position, shift) + ragged
+    d = d + bend * _across(side, azimuth + np.pi / 2, position, shift) ** 2
     band = 1 / (1 + np.exp(np.clip((np.abs(d) - width / 2) / 0.8, -30, 30)))
     depth += strength * band * (1 + 0.4 * inner)
     label[np.abs(d) <= width / 2 + 2] |= BOUNDARY
@@ -589,12 +561,12 @@ def draw_dirt(depth: np.ndarray, label: np.ndarray, reach: float, rng: np.random
     side = len(depth[0])
     y, x = np.mgrid[:side, :side]
     for _ in range(int(rng.poisson(rng.choice([0.5, 4, 14])))):
-        place, face = rng.uniform(0, 1, 2) * side, 0.5 * reach * rng.choice([-1, 1])
+        position, face = rng.uniform(0, 1, 2) * side, 0.5 * reach * rng.choice([-1, 1])
         size = np.exp(rng.uniform(np.log(1.2), np.log(11)))
         strength = rng.uniform(0.1, 1.1) * rng.choice([1, 1, 1, -0.6])
         squeeze, turn = rng.uniform(0.5, 1), rng.uniform(0, np.pi)
         power = rng.choice([1.0, 4.0])  # soft, or with an edge
-        dx, dy = x - place[0] - SIGNS * face, y - place[1]
+        dx, dy = x - position[0] - SIGNS * face, y - position[1]
         u = dx * np.cos(turn) + dy * np.sin(turn)
         v = (dy * np.cos(turn) - dx * np.sin(turn)) / squeeze
         rho = (u**2 + v**2) / size**2

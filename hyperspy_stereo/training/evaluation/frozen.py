@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -15,10 +15,14 @@ from typing import Any
 import numpy as np
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
+from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
+from hyperspy_stereo.simulation.specimens.random import random_specimen
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.config import FROZEN
 from hyperspy_stereo.training.recipe.apparent import apparent_lines
 from hyperspy_stereo.training.recipe.augment import drowned
+from hyperspy_stereo.training.recipe.physical import scene_of
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene, kept, near_points
 
 FOLDER = Path("training_data/frozen")  #: where pairs are kept once they are made
@@ -31,7 +35,7 @@ NOISE_LEVELS = ((4000, 0.003, 0.05), (800, 0.008, 0.15), (250, 0.015, 0.25), (80
 class PairRecipe:
     """What makes a test pair; the rest is drawn from the seed."""
 
-    # Of `config.FROZEN`.
+    # From `config.FROZEN`.
     seed: int
     # Stereo angle, degrees.
     angle: float
@@ -39,9 +43,9 @@ class PairRecipe:
     noise: int
     # nm.
     pixel_size: float
-    # str, optional: Arrangement that is there besides single lines; drawn if None.
+    # Arrangement present in addition to single lines; drawn if None.
     kind: str | None = None
-    # str, optional: Drawn if None.
+    # Drawn if None.
     crystal: str | None = None
     # Number of grain or lamella boundaries.
     boundaries: int = 0
@@ -49,7 +53,7 @@ class PairRecipe:
     detector: float = 0.0
     # The specimen is tilted between the views.
     tilt: bool = False
-    # int, optional: Drawn if None.
+    # Drawn if None.
     n_lines: int | None = None
     # Height and width, px.
     side: int = 512
@@ -57,7 +61,7 @@ class PairRecipe:
     def __post_init__(self) -> None:
         if self.seed not in FROZEN:
             raise ValueError(
-                f"seed {self.seed} is none of the frozen test set: take one from {FROZEN.start} "
+                f"seed {self.seed} is not in the frozen test set: take one from {FROZEN.start} "
                 f"to {FROZEN.stop - 1}."
             )
         if self.noise not in range(len(NOISE_LEVELS)):
@@ -70,7 +74,7 @@ class FrozenPair:
 
     # (2, H, W) float32: As recorded: share of the incident electrons.
     images: np.ndarray
-    # Clean views and labels in the frame of the recorded views, scan distortion included (but for
+    # Clean views and labels in the frame of the recorded views, scan distortion included (except
     # the random shifts of rows, which nobody could undo).
     scene: Scene
     # Stereo angle, degrees.
@@ -100,7 +104,7 @@ def _recipes() -> tuple[PairRecipe, ...]:
     angles = (6, 10, 3, 8, 12, 5, 2, 9, 4, 11, 7, 12, 8, 2, 11, 5, 9, 3, 10, 6, 12, 4, 7, 8)
     # Virtual detectors are about a fifth of a disc; tilted pairs are taken with narrower cones.
     radii = np.geomspace(5.0, 18.0, 24)[(np.arange(24) * 11) % 24]
-    seeds = {4: 104, 14: 114, 17: 117}  # those of their own number show hardly any line
+    seeds = {4: 104, 14: 114, 17: 117}  # the default seeds of these pairs show hardly any line
     sizes = np.exp(np.linspace(np.log(1.2), np.log(4.0), 24))[(np.arange(24) * 7) % 24]
     recipes = []
     for n in range(24):
@@ -123,17 +127,10 @@ def _recipes() -> tuple[PairRecipe, ...]:
 
 
 FROZEN_PAIRS = _recipes()  #: what `frozen_pairs` makes
-#: The same specimens seen by a point, with all the fringes of strain that a detector averages out.
-POINT_PAIRS = tuple(replace(recipe, detector=0.0) for recipe in FROZEN_PAIRS)
 
 
 def make_pair(recipe: PairRecipe) -> FrozenPair:
     """Simulate and record a pair."""
-    from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
-    from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
-    from hyperspy_stereo.simulation.specimens.random import random_specimen
-    from hyperspy_stereo.training.recipe.physical import scene_of
-
     dose, gain, jitter = NOISE_LEVELS[recipe.noise]
     field = recipe.side * recipe.pixel_size
     kinds = None if recipe.kind is None else tuple(dict.fromkeys((recipe.kind, "line")))
@@ -179,9 +176,9 @@ def make_pair(recipe: PairRecipe) -> FrozenPair:
         bits[hidden] = (bits[hidden] & ~np.uint8(LINE)) | IGNORE
     # images of lines, or of a helix's turns, merge if they are nearer than 10 nm or 4 px
     lines, distance = apparent_lines(views.truth), max(4.0, 10.0 / recipe.pixel_size)
+    if lines is None:
+        return FrozenPair(views.images, scene, recipe.angle, recipe.noise)
     for view, (index, bits) in enumerate(zip(scene.line_index, scene.label, strict=True)):
-        if lines is None:
-            break
         bits[merged_pixels(index, distance)] |= AMBIGUOUS
         for number in np.unique(index[index >= 0]):
             own = np.flatnonzero(lines.owner == number)
@@ -192,7 +189,7 @@ def make_pair(recipe: PairRecipe) -> FrozenPair:
 
 
 def merged_pixels(index: np.ndarray, distance: float) -> np.ndarray:
-    """Pixels of lines that are near another line, px."""
+    """Pixels of lines that are within `distance` px of another line."""
     drawn, merged = index >= 0, np.zeros(index.shape, bool)
     for number in np.unique(index[drawn]):
         own = index == number
@@ -200,21 +197,21 @@ def merged_pixels(index: np.ndarray, distance: float) -> np.ndarray:
     return merged
 
 
-def merged_turns(placed: np.ndarray, seen: np.ndarray, distance: float) -> np.ndarray:
+def merged_turns(points: np.ndarray, visible: np.ndarray, distance: float) -> np.ndarray:
     """Points of one line that are near another part of it, as in a tight helix, px."""
-    merged = np.zeros(len(placed), bool)
-    number = np.flatnonzero(seen)
+    merged = np.zeros(len(points), bool)
+    number = np.flatnonzero(visible)
     if number.size < 2:
         return merged
-    step = np.linalg.norm(np.diff(placed, axis=0), axis=1)
+    step = np.linalg.norm(np.diff(points, axis=0), axis=1)
     along = np.concatenate([[0.0], np.cumsum(step)])
-    pairs = cKDTree(placed[number]).query_pairs(distance, output_type="ndarray")
+    pairs = cKDTree(points[number]).query_pairs(distance, output_type="ndarray")
     first, second = number[pairs[:, 0]], number[pairs[:, 1]]
-    way = np.abs(along[first] - along[second])
-    if np.linalg.norm(placed[0] - placed[-1]) < 1.5 * np.median(step):  # closed
-        way = np.minimum(way, along[-1] - way)
-    straight = np.linalg.norm(placed[first] - placed[second], axis=1)
-    far = (way > distance) & (way > 1.5 * straight)
+    arc = np.abs(along[first] - along[second])
+    if np.linalg.norm(points[0] - points[-1]) < 1.5 * np.median(step):  # closed
+        arc = np.minimum(arc, along[-1] - arc)
+    straight = np.linalg.norm(points[first] - points[second], axis=1)
+    far = (arc > distance) & (arc > 1.5 * straight)
     merged[first[far]] = merged[second[far]] = True
     return merged
 
@@ -222,7 +219,7 @@ def merged_turns(placed: np.ndarray, seen: np.ndarray, distance: float) -> np.nd
 def make_pairs(
     recipes: Iterable[PairRecipe], folder: Path = FOLDER, workers: int = 2
 ) -> list[FrozenPair]:
-    """Pairs of recipes, from the disk where they are there."""
+    """Pairs of recipes, read from disk if they are cached."""
     kept_one = partial(_kept_pair, folder=Path(folder))
     if workers <= 1:
         return [kept_one(recipe) for recipe in recipes]
@@ -231,7 +228,7 @@ def make_pairs(
 
 
 def _kept_pair(recipe: PairRecipe, folder: Path) -> FrozenPair:
-    """A pair from the disk, made first where it is not there."""
+    """A pair from disk, simulated first if it is not cached."""
 
     def make() -> dict[str, Any]:
         pair = make_pair(recipe)

@@ -18,10 +18,7 @@ from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, L
 
 
 def line_scores(
-    probability: ArrayLike,
-    label: ArrayLike,
-    tolerance: float = 2.0,
-    threshold: float = 0.5,
+    probability: ArrayLike, label: ArrayLike, tolerance: float = 2.0, threshold: float = 0.5
 ) -> dict[str, float]:
     """Score detected lines against the labels of one view.
 
@@ -33,44 +30,33 @@ def line_scores(
     Parameters
     ----------
     probability : (H, W) array_like
-        Of a line in each pixel, 0 to 1; a bool mask will do.
+        Probability of a line in each pixel, 0 to 1; a bool mask will do.
     label : (H, W) array_like of uint8
         Bits of `recipe.scene`.
-    tolerance : float, default 2.0
-        px; a hand-drawn line is not drawn better.
-    threshold : float, default 0.5
-        On the probability.
+    tolerance : float
+        In px; a hand-drawn line is no more accurate than the default.
+    threshold : float
+        Lowest probability that counts as a line.
 
     Returns
     -------
     dict
-        precision : share of the predicted centre line within the tolerance of the true one;
-        recall : share of the true centre line within the tolerance of the predicted one;
-        f1 : their harmonic mean;
-        cldice : harmonic mean of the share of the predicted centre line inside the true lines
-        (3 px wide) and of the true centre line inside the predicted lines, without tolerance;
+        f1, precision, recall, cldice : as in `topology.centre_line_scores` (true lines are 3 px);
         boundary_as_line : share of `BOUNDARY` pixels, more than 3 px from `LINE` and `IGNORE`,
-        that are called line;
+        that are called line (NaN if there are none);
         boundary_pixels : number of these pixels.
-        Where there is nothing to score a value is NaN; where there are true lines and nothing is
-        predicted, precision, recall, F1 and clDice are 0.
 
     Raises
     ------
     ValueError
-        If the arrays are not two of one shape, or the label has no whole numbers.
-
-    Notes
-    -----
-    clDice is that of S. Shit et al., CVPR (2021) 16560, arXiv 2003.07311.
+        If the arrays differ in shape or are not 2-D, or the label is not of integers.
 
     Examples
     --------
     >>> label = np.zeros((32, 32), np.uint8)
     >>> label[15:18, 2:30] = LINE
-    >>> scores = line_scores(label == LINE, label)
-    >>> scores["f1"], scores["cldice"]
-    (1.0, 1.0)
+    >>> line_scores(label == LINE, label)["f1"]
+    1.0
     """
     probability, label = np.asarray(probability), np.asarray(label)
     if probability.ndim != 2 or probability.shape != label.shape:
@@ -98,7 +84,7 @@ def mask_scores(mask: ArrayLike, truth: ArrayLike, tolerance: float = 2.0) -> di
     """Score the pixels of a mask against those of a mask drawn by hand."""
     mask, truth = np.asarray(mask, bool), np.asarray(truth, bool)
     if mask.shape != truth.shape:
-        raise ValueError(f"the masks have the shapes {mask.shape} and {truth.shape}; give equal.")
+        raise ValueError(f"masks have the shapes {mask.shape} and {truth.shape}; they must match.")
     precision = share_of(near(truth, tolerance), mask)
     recall = share_of(near(mask, tolerance), truth)
     return {"f1": harmonic_mean(precision, recall), "precision": precision, "recall": recall}
@@ -121,10 +107,7 @@ def matchable(scene: Scene) -> np.ndarray:
 def point_errors(
     answer: np.ndarray | MatchedLines, scene: Scene, accepted: np.ndarray | None = None
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Error (px) of the answer at each scored pixel of the left view, and the answer's number.
-
-    NaN and -1 where no answer is within 2 px.
-    """
+    """Error (px) and index of the answer within 2 px of each scored pixel, else NaN and -1."""
     if isinstance(answer, MatchedLines):
         keep = np.ones(len(answer.points), bool) if accepted is None else np.asarray(accepted, bool)
         if keep.shape != (len(answer.points),):
@@ -150,8 +133,8 @@ def point_errors(
     rows, columns = np.nonzero(matchable(scene))
     error, index = np.full(rows.size, np.nan), np.full(rows.size, -1)
     if len(points) and rows.size:
-        places = np.column_stack([columns, rows])
-        distance, nearest = cKDTree(points).query(places, distance_upper_bound=2.0 + 1e-9)
+        pixels = np.column_stack([columns, rows])
+        distance, nearest = cKDTree(points).query(pixels, distance_upper_bound=2.0 + 1e-9)
         found = np.isfinite(distance)
         error[found] = disparity[nearest[found]] - scene.disparity[0][rows, columns][found]
         index[found] = number[nearest[found]]
@@ -229,7 +212,7 @@ class Reliability:
     """Probabilities that were stated and shares that were right, in bins."""
 
     said: np.ndarray  #: (B,) mean of what was stated in each bin, NaN in an empty one
-    true: np.ndarray  #: (B,) share that was right, or the deviation that was met
+    true: np.ndarray  #: (B,) share that was right, or the observed deviation
     count: np.ndarray  #: (B,) members of the bin
 
     @property

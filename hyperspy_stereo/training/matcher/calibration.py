@@ -1,7 +1,4 @@
-"""Constants of the curve matcher's confidence and sigma, from scenes that nothing else uses.
-
-``python -m hyperspy_stereo.training calibrate-matcher``
-"""
+"""Constants of the curve matcher's confidence and sigma, from scenes that nothing else uses."""
 
 from __future__ import annotations
 
@@ -10,7 +7,6 @@ import json
 import logging
 import warnings
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -41,16 +37,7 @@ LOGGER = logging.getLogger(__name__)
 FOLDER = Path(confidence.__file__).parent
 FILES = {"correlation": "calibration.json", "learned": confidence.LEARNED}
 SIDE = 384  #: px
-RIGHT = 3.0  #: px, error up to which a match is right
-
-
-@dataclass(frozen=True)
-class Collected:
-    """Points of matches with what is true about them."""
-
-    features: np.ndarray  #: (N, F), see `confidence.match_features`
-    errors: np.ndarray  #: (N,) disparity minus the true one, px
-    scenes: np.ndarray  #: (N,) int, scene of each point
+RIGHT = 3.0  #: px, error up to which a match counts as correct
 
 
 def calibrate(
@@ -59,17 +46,20 @@ def calibrate(
     """Fit the constants for one way of comparing ("learned" or "correlation") and write them."""
     if kind not in FILES:
         raise ValueError(f"kind={kind!r}: choose 'learned' or 'correlation'.")
-    points = collect(kind, scenes, Path(data))
+    features, errors, numbers = collect(kind, scenes, Path(data))
     command = f"python -m hyperspy_stereo.training calibrate-matcher --kind {kind}"
-    constants = {"made_by": f"{command} --scenes {scenes}", **fit_constants(points)}
+    constants = {
+        "made_by": f"{command} --scenes {scenes}",
+        **fit_constants(features, errors, numbers),
+    }
     (Path(to) / FILES[kind]).write_text(json.dumps(constants) + "\n")
-    wrong = 100 * np.mean(np.abs(points.errors) > RIGHT)
-    LOGGER.info("%d points, %.2f %% wrong -> %s", len(points.errors), wrong, FILES[kind])
+    wrong = 100 * np.mean(np.abs(errors) > RIGHT)
+    LOGGER.info("%d points, %.2f %% wrong -> %s", len(errors), wrong, FILES[kind])
     return constants
 
 
-def collect(kind: str, scenes: int, data: Path) -> Collected:
-    """Match calibration scenes and note how each point came about and how wrong it is."""
+def collect(kind: str, scenes: int, data: Path) -> tuple[np.ndarray, ...]:
+    """Match calibration scenes; return the features, error (px) and scene of each point."""
     cases = [_drawn("physical", scenes, data), _drawn("painted", scenes, data), _geometric(scenes)]
     if kind == "correlation":
         cases.append(_geometric(scenes // 2, with_images=False))
@@ -84,7 +74,7 @@ def collect(kind: str, scenes: int, data: Path) -> Collected:
             numbers.append(np.full(len(use), number))
         if number % 10 == 9:
             LOGGER.info("matched %d scenes", number + 1)
-    return Collected(np.concatenate(features), np.concatenate(errors), np.concatenate(numbers))
+    return np.concatenate(features), np.concatenate(errors), np.concatenate(numbers)
 
 
 #: Images (None for geometry alone), strict and permissive masks (None if there is one only), and
@@ -125,7 +115,7 @@ def _geometric(count: int, with_images: bool = True) -> Iterator[Case]:
 def _masks(
     images: np.ndarray, lines: np.ndarray, turn: int, seed: int
 ) -> tuple[np.ndarray, np.ndarray | None]:
-    """Strict and permissive masks: three times of four detected, else drawn with faults."""
+    """Strict and permissive masks: detected three times out of four, else flawed true ones."""
     if turn % 8 == 3:
         return np.stack([erase_pieces(m, 0.2, seed + view) for view, m in enumerate(lines)]), None
     if turn % 8 == 7:
@@ -159,9 +149,8 @@ def errors_of(
     return raw.disparity - truth, use
 
 
-def fit_constants(points: Collected) -> dict[str, Any]:
-    """Fit the probability of a right match, and sigma."""
-    features, errors, scenes = points.features, points.errors, points.scenes
+def fit_constants(features: np.ndarray, errors: np.ndarray, scenes: np.ndarray) -> dict[str, Any]:
+    """Fit the probability of a correct match, and sigma."""
     mean, scale = features.mean(0), features.std(0) + 1e-3
     x = np.clip((features - mean) / scale, -4, 4)
     right = np.abs(errors) <= RIGHT

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import numpy as np
@@ -11,43 +13,35 @@ from torch.nn import functional
 
 from hyperspy_stereo.lines.appearance import CHANNELS, WIDTHS, descriptor_input, descriptor_network
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
-from hyperspy_stereo.training.engine import TrainingResult, check_folder, train
+from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, train
 from hyperspy_stereo.training.recipe.augment import pair_sample
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE
 from hyperspy_stereo.training.recipe.shards import ScenePool, ShardStore
 
-NEAREST = 1.5  #: px; anything nearer to the true place is not wrong
+NEAREST = 1.5  #: px; anything nearer to the true position is not wrong
 VALID_STEP = 1 << 40  #: steps that no training reaches: the batches of validation
 
 
 @dataclass(frozen=True)
 class MatcherConfig:
-    """Settings of a training of the descriptor.
+    """Settings for training the descriptor.
 
     Attributes
     ----------
     engine : EngineSettings
         Length and rates.
-    shards : tuple of str
-        Folders of rendered scenes to draw from.
-    shares : tuple of float
-        Share of each folder in the pairs.
-    widths : tuple of int
-        Channels of the hidden layers.
-    channels : int
-        Length of a descriptor.
-    pairs : int
-        Pairs in a batch.
-    size : tuple of int
-        Height and width of the windows in px. Wide, so that counterparts lie inside.
+    shards, shares : tuple of str, tuple of float
+        Folders of rendered scenes to draw from, and the share of the pairs that each provides.
+    widths, channels : tuple of int, int
+        Channels of the hidden layers, and length of a descriptor.
+    pairs, size : int, tuple of int
+        Pairs in a batch, and their height and width in px: wide, so that counterparts lie inside.
     points, wrong : int
-        Points of each view in a batch, and wrong places for each.
+        Points of each view in a batch, and wrong positions for each point.
     temperature : float
-        Of the loss.
-    held : int
-        Last scenes of every folder, which only the validation sees.
-    valid_batches : int
-        Batches of the validation, always the same.
+        Softmax temperature of the loss.
+    held, valid_batches : int
+        The last `held` scenes of every folder are held out for so many fixed validation batches.
     """
 
     engine: EngineSettings
@@ -65,39 +59,14 @@ class MatcherConfig:
 
 
 def run(config_path: str | Path, out: str | Path, resume: bool = False) -> TrainingResult:
-    """Train a descriptor as a configuration says.
-
-    Parameters
-    ----------
-    config_path : str or Path
-        A JSON file, or the name of a committed configuration.
-    out : str or Path
-        Folder of the run; see `training.engine.train`.
-    resume : bool, default False
-        Go on from the checkpoint there.
-
-    Returns
-    -------
-    TrainingResult
-
-    Raises
-    ------
-    ValueError
-        If the configuration does not fit, there are no shards, or `out` holds another run.
-    """
+    """Train a descriptor; arguments, result and errors are as in `training.detector.train.run`."""
     config = load_config(config_path, MatcherConfig)
     check_folder(config, out, resume)
     batches, held = PairBatches(config), PairBatches(config, valid=True)
     torch.manual_seed(config.engine.seed)
     model = descriptor_network(config.widths, config.channels)
     save_config(config, Path(out) / "config.json")
-
-    def loss(network, batch):
-        found = network(batch["images"]).float()
-        value, right = contrast_loss(
-            found, batch["points"], batch["places"], batch["weight"], config.temperature
-        )
-        return {"loss": value, "right": right}
+    loss = partial(contrast_loss, temperature=config.temperature)
 
     def validate(network):
         device = next(network.parameters()).device
@@ -111,7 +80,7 @@ def run(config_path: str | Path, out: str | Path, resume: bool = False) -> Train
 
 
 class PairBatches:
-    """Batches of pairs of views with the places to compare, by the number of the step."""
+    """Batches of pairs of views with the positions to compare, by the number of the step."""
 
     def __init__(self, config: MatcherConfig, valid: bool = False) -> None:
         self.config, self.valid = config, valid
@@ -124,22 +93,21 @@ class PairBatches:
         views = 2 * config.pairs
         images = np.zeros((views, 1, *config.size), np.float32)
         points = np.zeros((views, config.points, 2), np.float32)
-        places = np.zeros((views, config.points, 1 + config.wrong, 2), np.float32)
+        positions = np.zeros((views, config.points, 1 + config.wrong, 2), np.float32)
         weight = np.zeros(views, np.float32)
         for number in range(0, views, 2):
-            # Counterparts lie on their row: a vertical misalignment would make the true place wrong
-            pair, label, disparity = pair_sample(
-                self.pool.draw(rng, self.valid), rng, *config.size, misalignment=0.0
-            )
+            # Counterparts lie on their row: a vertical misalignment would falsify the labels
+            scene = self.pool.draw(rng, self.valid)
+            pair, label, disparity = pair_sample(scene, rng, *config.size, misalignment=0.0)
             for view in (0, 1):
                 images[number + view, 0] = descriptor_input(pair[view])
                 found, compared = compare_points(
                     label, disparity, view, rng, config.points, config.wrong, 0.25 * config.size[1]
                 )
                 if len(found):
-                    points[number + view], places[number + view] = found, compared
+                    points[number + view], positions[number + view] = found, compared
                     weight[number + view] = 1
-        return {"images": images, "points": points, "places": places, "weight": weight}
+        return {"images": images, "points": points, "positions": positions, "weight": weight}
 
 
 def compare_points(
@@ -147,15 +115,11 @@ def compare_points(
     disparity: np.ndarray,
     view: int,
     rng: np.random.Generator,
-    count: int = 256,
-    wrong: int = 32,
-    reach: float = 60.0,
+    count: int,
+    wrong: int,
+    reach: float,
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Draw line pixels of a view, and places of the other view to distinguish.
-
-    Points x, y (count, 2) and places (count, 1 + wrong, 2), of which the first is the true one;
-    both empty where there is nothing to compare.
-    """
+    """Draw line pixels x, y (count, 2) of a view, and candidates for them in the other view."""
     height, width = label.shape[1:]
     shift = np.asarray(disparity[view], np.float32) * (1 if view == 0 else -1)
     usable = (label[view] & (LINE | IGNORE | AMBIGUOUS)) == LINE
@@ -182,33 +146,29 @@ def compare_points(
         distance = np.abs(other - target)
         use = (number > 0) & (distance > NEAREST) & (distance <= reach)
         column[:, : wrong // 2][use] = other[use]
-    places = np.empty((count, 1 + wrong, 2), np.float32)
-    places[:, 0] = np.column_stack([target, rows])
-    places[:, 1:, 0], places[:, 1:, 1] = np.clip(column, 0, width - 1), row
-    return np.column_stack([columns, rows]).astype(np.float32), places
+    # the first candidate is the true counterpart
+    positions = np.empty((count, 1 + wrong, 2), np.float32)
+    positions[:, 0] = np.column_stack([target, rows])
+    positions[:, 1:, 0], positions[:, 1:, 1] = np.clip(column, 0, width - 1), row
+    return np.column_stack([columns, rows]).astype(np.float32), positions
 
 
-def contrast_loss(
-    descriptors: torch.Tensor,
-    points: torch.Tensor,
-    places: torch.Tensor,
-    weight: torch.Tensor,
-    temperature: float = 0.1,
-) -> tuple[torch.Tensor, torch.Tensor]:
-    """InfoNCE: the cross entropy of the true counterpart among the places compared."""
+def contrast_loss(network: Callable, batch: Batch, temperature: float) -> dict[str, torch.Tensor]:
+    """InfoNCE: the cross entropy of the true counterpart among the candidates."""
+    descriptors = network(batch["images"]).float()
+    points, positions, weight = batch["points"], batch["positions"], batch["weight"]
 
-    def sampled(field: torch.Tensor, places: torch.Tensor) -> torch.Tensor:
+    def sampled(field: torch.Tensor, positions: torch.Tensor) -> torch.Tensor:
         """Unit vectors between pixels, bilinear."""
-        scale = 2.0 / (places.new_tensor(field.shape[:1:-1]) - 1)
-        found = functional.grid_sample(
-            field, places * scale - 1, padding_mode="border", align_corners=True
-        )
+        scale = 2.0 / (positions.new_tensor(field.shape[:1:-1]) - 1)
+        grid = positions * scale - 1
+        found = functional.grid_sample(field, grid, padding_mode="border", align_corners=True)
         return functional.normalize(found, dim=1)
 
     swapped = descriptors.unflatten(0, (-1, 2)).flip(1).flatten(0, 1)
-    cosine = (sampled(descriptors, points[:, :, None]) * sampled(swapped, places)).sum(1)
+    cosine = (sampled(descriptors, points[:, :, None]) * sampled(swapped, positions)).sum(1)
     log_share = functional.log_softmax(cosine / temperature, dim=2)[..., 0]
     right = (cosine[..., 0] > cosine[..., 1:].amax(2)).float()
     total = weight.sum().clamp(min=1.0)
     loss = -(log_share.mean(1) * weight).sum() / total
-    return loss, (right.mean(1) * weight).sum() / total
+    return {"loss": loss, "right": (right.mean(1) * weight).sum() / total}

@@ -1,4 +1,4 @@
-"""Where the images of lines run, which is next to their cores."""
+"""Where the images of lines run, which is offset from their cores."""
 
 from __future__ import annotations
 
@@ -32,25 +32,19 @@ class ApparentLines:
 
 
 def apparent_lines(truth: Truth) -> ApparentLines | None:
-    """Find where the images of the lines run in each view.
+    """Find where the images of the lines run in each view; None if there are no lines.
 
-    In each view the offset of the image along the line's normal is measured: the path next to the
-    line along which the change that the lines make to the picture is strongest, as far as no other
-    line is nearer, that bends little and keeps near the line where nothing calls it away. Each
-    point is then moved by one and the same vector in all views, that which fits these offsets
-    best. A vector for each view, along its own normal, would not keep the
-    disparity: a line that climbs has other normals in the other view, and moving along a line
-    whose disparity changes is changing its disparity.
+    In each view the offset of the image along the line's normal is measured. It is the path near
+    the line, and no nearer to another, along which the lines change the picture most; it bends
+    little and stays on the line where there is no contrast. Each point is then moved by the same
+    vector in all views, the one that fits these offsets best. A separate vector for each view would
+    change the disparity: a climbing line has different normals in the two views, and its disparity
+    varies along it.
 
     Parameters
     ----------
     truth : Truth
-        Of views on an even grid, or nearly so, with its `reference`.
-
-    Returns
-    -------
-    ApparentLines or None
-        None if there are no lines.
+        Truth of views on a regular or nearly regular grid, with its `reference`.
 
     Raises
     ------
@@ -77,7 +71,7 @@ def apparent_lines(truth: Truth) -> ApparentLines | None:
     slow = max(5.0, 10.0 / pixel_size)  # px; above this size a change is strain
     blur = max(1.5, 4.0 / pixel_size)  # px; it makes one image of dark and bright parts
     for view, (clean, reference) in enumerate(zip(truth.clean, truth.reference, strict=True)):
-        # relative to the surroundings of both: a bright line on dark ground must not saturate
+        # relative to the surroundings of both: a bright line on dark background must not saturate
         level = ndi.gaussian_filter(np.maximum(clean, reference), 2 * slow)
         change = (clean - reference) / np.maximum(level, 0.05 * np.median(reference))
         change -= ndi.gaussian_filter(change, slow)
@@ -93,7 +87,7 @@ def apparent_lines(truth: Truth) -> ApparentLines | None:
 def _offsets(
     xy: np.ndarray, seen: np.ndarray, owner: np.ndarray, strength: np.ndarray, pixel_size: float
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Offset of the image of each point along the normal, and the normal; 0 where not seen."""
+    """Offset of the image of each point along the normal, and the normal; 0 where hidden."""
     offsets, normals = np.zeros(len(xy)), np.zeros_like(xy)
     height, width = strength.shape
     nearest = np.full(strength.shape, -1, np.int32)  # number of the line nearest to each pixel
@@ -118,11 +112,11 @@ def _offsets(
         where = line[:, None] + across[:, None] * normal[:, None]
         columns = np.clip(np.rint(where[..., 0]).astype(int), 0, width - 1)
         rows = np.clip(np.rint(where[..., 1]).astype(int), 0, height - 1)
-        places = [where[..., 1], where[..., 0]]
-        profile = ndi.map_coordinates(strength, places, order=1, mode="nearest")
+        positions = [where[..., 1], where[..., 0]]
+        profile = ndi.map_coordinates(strength, positions, order=1, mode="nearest")
         profile = np.where(nearest[rows, columns] == number, profile, 0.0) * seen[part, None]
         spacing = max(float(np.median(np.linalg.norm(np.diff(line, axis=0), axis=1))), 1e-3)
-        along = max(3.0, 6.0 / pixel_size)  # px, over which dots are evened out
+        along = max(3.0, 6.0 / pixel_size)  # px, over which dots are smoothed out
         profile = ndi.gaussian_filter1d(profile, along / spacing, axis=0, mode="nearest")
         # a strong dot must not pull all of the line, and an offset as large as the reach costs 0.3
         usual = np.sqrt(np.mean(profile.max(axis=1) ** 2)) + 1e-9

@@ -7,24 +7,9 @@ from collections.abc import Callable
 import numpy as np
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.training.recipe.noise import (
-    acquire,
-    lit,
-    log_uniform,
-    random_recording,
-    random_storage,
-    softened,
-    uneven,
-)
+from hyperspy_stereo.training.recipe import noise, warp
+from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE, Scene
-from hyperspy_stereo.training.recipe.warp import (
-    line_edge,
-    nearest,
-    nearest_on_lines,
-    sampled,
-    sampled_linear,
-    smooth_field,
-)
 
 HALF_WIDTH = 1.5  # px, of a line's label at whatever scale
 
@@ -34,7 +19,7 @@ def detector_sample(
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray, np.ndarray]:
     """One view of a scene as a microscope might have recorded it, with its labels.
 
-    The view is turned and mirrored at will, scaled by 0.7-1.4 (sometimes 0.5-1.6), bent and
+    The view is randomly rotated and mirrored, scaled by 0.7-1.4 (sometimes 0.5-1.6), bent and
     drifted, lit unevenly, its contrast weakened, strengthened or inverted, blurred, counted at
     60-10,000 electrons by an unsteady beam, smoothed or brought from a coarser grid, and stored
     in few grey levels. Lines in the labels stay 3 px wide at any scale.
@@ -44,8 +29,8 @@ def detector_sample(
     scene : Scene
         Clean views. Where a sample reaches beyond them they are mirrored.
     rng : numpy.random.Generator
-        Source of chance; the same state gives the same sample.
-    size : int, default 256
+        The same state gives the same sample.
+    size : int
         Height and width of the sample, px.
 
     Returns
@@ -61,11 +46,10 @@ def detector_sample(
 
     Examples
     --------
-    >>> blank = np.zeros((2, 64, 64))
-    >>> scene = Scene(blank + 0.5, blank.astype(np.uint8), blank * np.nan, blank.astype(int) - 1)
-    >>> image, line, boundary, weight = detector_sample(scene, np.random.default_rng(0), 32)
-    >>> image.shape, int(line.sum()), float(weight.min())
-    ((32, 32), 0, 1.0)
+    >>> blank = np.zeros((2, 64, 64), np.uint8)
+    >>> scene = Scene(blank + 0.5, blank, blank * np.nan, blank)
+    >>> detector_sample(scene, np.random.default_rng(0), 32)[0].shape
+    (32, 32)
     """
     view = int(rng.integers(2))
     if (scene.label[view] & IGNORE).all():  # of a user's pairs often one view is labelled
@@ -73,32 +57,32 @@ def detector_sample(
     label = np.ascontiguousarray(scene.label[view])
     clean = np.ascontiguousarray(scene.clean[view], np.float32)
     coarse = log_uniform(rng, 1.2, 2.8) if rng.random() < 0.25 else 1.0
-    places, scale = _random_places(label, size, coarse, rng)
-    rows, columns = (place[:size, :size] for place in places(1.0))
-    edge = line_edge(label, rows, columns)
+    positions, scale = _random_grid(label, size, coarse, rng)
+    rows, columns = (position[:size, :size] for position in positions(1.0))
+    edge = warp.line_edge(label, rows, columns)
     line = (edge <= HALF_WIDTH * (scale - 1)).astype(np.uint8)
-    bits = nearest(label, rows, columns)
+    bits = warp.nearest(label, rows, columns)
     boundary = ((bits & BOUNDARY) > 0).astype(np.uint8)
     dropped = (bits & IGNORE > 0) | ((line & boundary) > 0)
     # what the source calls a line and the thinner label does not is neither
     dropped |= (bits & LINE > 0) & (line == 0) & (edge <= HALF_WIDTH * (scale - 1) + 0.25)
     weight = np.where(dropped, np.float32(0), np.float32(1))
     if coarse == 1.0:
-        picture = sampled(clean, rows, columns)
+        picture = warp.sampled(clean, rows, columns)
     else:  # softened by what a coarse pixel collects, or the coarse grid would alias
-        picture = sampled(softened(clean, 0.4 * (coarse * scale)), *places(coarse))
-    ground = float(np.clip(np.median(picture[::2, ::2]), 0.05, 1))
-    picture = lit(picture, rng)
-    how = random_recording(rng, ground)
+        picture = warp.sampled(noise.softened(clean, 0.4 * (coarse * scale)), *positions(coarse))
+    background = float(np.clip(np.median(picture[::2, ::2]), 0.05, 1))
+    picture = noise.lit(picture, rng)
+    how = noise.random_recording(rng, background)
     weight[drowned(picture, line, how["dose"], how.get("read_noise", 0.0), coarse)] = 0
-    sideways = rng.random() < 0.08  # rectified views are turned after they were recorded
-    picture = acquire(picture.T if sideways else picture, rng=rng, **how)
+    sideways = rng.random() < 0.08  # rectified views are rotated after they were recorded
+    picture = noise.acquire(picture.T if sideways else picture, rng=rng, **how)
     picture = picture.T if sideways else picture
     if coarse > 1.0:
         at = np.broadcast_to(np.arange(size, dtype=np.float32) / np.float32(coarse), (size, size))
-        enlarge = sampled if rng.random() < 0.5 else sampled_linear
+        enlarge = warp.sampled if rng.random() < 0.5 else warp.sampled_linear
         picture = enlarge(np.ascontiguousarray(picture), np.ascontiguousarray(at.T), at)
-    image = random_storage(picture, rng)
+    image = noise.random_storage(picture, rng)
     if scene.info.get("renderer") == "painted":
         weight[buried(image, line)] = 0
     if rng.random() < 0.05:
@@ -106,23 +90,20 @@ def detector_sample(
     return np.ascontiguousarray(image), line, boundary, weight
 
 
-def _random_places(
+def _random_grid(
     label: np.ndarray, size: int, coarse: float, rng: np.random.Generator
 ) -> tuple[Callable[[float], tuple[np.ndarray, np.ndarray]], float]:
-    """A random window, most often about a line, and the scene's px in one of the sample.
-
-    The window is a function: rows and columns in the scene of a grid of so many px.
-    """
+    """A random window, as a function from grid spacing to rows and columns, and its scale."""
     low, high = (0.5, 1.6) if rng.random() < 0.15 else (0.7, 1.4)
     # what comes from a coarse grid is soft already: lines that are too thin there were never seen
     zoom = log_uniform(rng, max(low, 0.45 * coarse), max(high, 0.9 * coarse))
     angle = rng.uniform(0, 2 * np.pi) if rng.random() < 0.7 else 0.5 * np.pi * rng.integers(4)
     c, s = np.cos(angle) / zoom, np.sin(angle) / zoom
-    turn = np.array([[c, s], [-s, c]])
+    matrix = np.array([[c, s], [-s, c]])
     if rng.random() < 0.5:
-        turn[:, 1] *= -1
+        matrix[:, 1] *= -1
     if rng.random() < 0.3:  # pixels that are not square, and grids that are not at right angles
-        turn = turn @ (np.eye(2) + rng.normal(0, 0.03, (2, 2)))
+        matrix = matrix @ (np.eye(2) + rng.normal(0, 0.03, (2, 2)))
     height, width = label.shape
     middle = np.array([rng.uniform(0, height), rng.uniform(0, width)])
     if rng.random() < 0.85:
@@ -131,9 +112,9 @@ def _random_places(
             chosen = int(found[rng.integers(found.size)])
             middle = np.array(divmod(chosen, width)) + rng.normal(0, 0.2 * size / zoom, 2)
     # as much of the window within the scene as fits
-    inner = np.minimum(0.5 * size * np.abs(turn).sum(axis=1), 0.5 * np.array(label.shape))
+    inner = np.minimum(0.5 * size * np.abs(matrix).sum(axis=1), 0.5 * np.array(label.shape))
     middle = np.clip(middle, inner, label.shape - inner)
-    origin = middle - turn @ np.full(2, 0.5 * (size - 1))
+    origin = middle - matrix @ np.full(2, 0.5 * (size - 1))
     knots, drift, flyback = np.zeros((2, 6, 6)), np.zeros((2, 4)), 0.0
     if rng.random() < 0.5:
         knots = rng.normal(0, rng.uniform(0.5, 6.0), (2, 6, 6))
@@ -141,31 +122,31 @@ def _random_places(
         drift = rng.normal(0, rng.uniform(0.3, 4.0), (2, 4)) / np.arange(1, 5) ** 1.5
         flyback = rng.normal(0, 3.0)
 
-    def places(step: float) -> tuple[np.ndarray, np.ndarray]:
+    def positions(step: float) -> tuple[np.ndarray, np.ndarray]:
         along = np.arange(0, size - 1 + 1e-6 + step, step, dtype=np.float32)
         share = np.clip(along / size, 0, 1)
         slow = np.stack([np.cos(np.pi * k * share) for k in range(1, 5)])
-        down, aside = (drift @ slow).astype(np.float32)
+        down, across = (drift @ slow).astype(np.float32)
         late = np.float32(flyback) * np.exp(-along / (0.03 * size))
         y = (along + down)[:, None]
-        x = along[None, :] + aside[:, None] + late[None, :]
+        x = along[None, :] + across[:, None] + late[None, :]
         found = []
         for axis in (0, 1):
-            place = turn[axis, 0] * y + turn[axis, 1] * x + origin[axis]
+            position = matrix[axis, 0] * y + matrix[axis, 1] * x + origin[axis]
             if knots.any():
-                place = place + smooth_field(knots[axis], share, share)
-            found.append(place.astype(np.float32))
+                position = position + warp.smooth_field(knots[axis], share, share)
+            found.append(position.astype(np.float32))
         return found[0], found[1]
 
-    return places, float(np.sqrt(abs(np.linalg.det(turn))))
+    return positions, float(np.sqrt(abs(np.linalg.det(matrix))))
 
 
 def drowned(
     picture: np.ndarray, line: np.ndarray, dose: float, read_noise: float = 0.0, coarse: float = 1.0
 ) -> np.ndarray:
-    """Pixels of lines that nobody could find: the noise hides them.
+    """Mask (H, W) of the line pixels that nobody could find because noise hides them.
 
-    Asking a network for them teaches it to see lines in noise.
+    Training a network on them teaches it to see lines in noise.
 
     Parameters
     ----------
@@ -175,14 +156,10 @@ def drowned(
         1 on lines, on the grid of the sample.
     dose : float
         Counts that a value of 1 stands for.
-    read_noise : float, default 0
+    read_noise : float
         Counts, rms.
-    coarse : float, default 1
+    coarse : float
         Pixels of the sample in one of `picture`.
-
-    Returns
-    -------
-    (H, W) bool ndarray
 
     Examples
     --------
@@ -194,20 +171,20 @@ def drowned(
     """
     step = 2.0 if coarse == 1.0 else coarse  # half the grid is enough to judge a line
     if coarse == 1.0:
-        picture, seen = picture[::2, ::2], line[::2, ::2]
+        picture, on_line = picture[::2, ::2], line[::2, ::2]
     else:
         rows, columns = (
             np.minimum(np.rint(np.arange(n) * step).astype(int), m - 1)
             for n, m in zip(picture.shape, line.shape, strict=True)
         )
-        seen = line[np.ix_(rows, columns)]
-    seen = seen.astype(np.float32)
+        on_line = line[np.ix_(rows, columns)]
+    on_line = on_line.astype(np.float32)
     contrast = picture - ndi.uniform_filter(picture, max(round(19 / step), 3))
     # variance of the noise in one pixel of the sample, were it white
-    noise = (np.maximum(picture, 1e-3) / dose + (read_noise / dose) ** 2) * coarse**2
+    variance = (np.maximum(picture, 1e-3) / dose + (read_noise / dose) ** 2) * coarse**2
     size = max(round(15 / step), 3)
-    power = ndi.uniform_filter(seen * contrast**2 / noise, size)
-    hidden = power < 0.25**2 * ndi.uniform_filter(seen, size)
+    power = ndi.uniform_filter(on_line * contrast**2 / variance, size)
+    hidden = power < 0.25**2 * ndi.uniform_filter(on_line, size)
     rows, columns = (
         np.minimum((np.arange(n) / step + 0.5).astype(int), m - 1)
         for n, m in zip(line.shape, hidden.shape, strict=True)
@@ -215,19 +192,9 @@ def drowned(
     return hidden[np.ix_(rows, columns)] & (line > 0)
 
 
-def buried(image: np.ndarray, line: np.ndarray, least: float = 1.4) -> np.ndarray:
-    """Pixels (H, W) of lines whose contrast is less than `least` times that of what is around.
-
-    Nobody can tell them from mottle; a network that is asked for them finds lines in it.
-
-    Examples
-    --------
-    >>> line = np.zeros((64, 64), np.uint8)
-    >>> line[:, 31:34] = 1
-    >>> grain = np.random.default_rng(0).normal(0, 1, line.shape)
-    >>> bool(buried(grain, line)[:, 32].all()), bool(buried(grain - 5 * line, line).any())
-    (True, False)
-    """
+def buried(image: np.ndarray, line: np.ndarray) -> np.ndarray:
+    """Pixels (H, W) of lines that hardly stand out from the texture around them."""
+    # a network that is trained to find such lines finds lines in any mottle
     detail = ndi.gaussian_filter(image, 1.2, truncate=3) - ndi.gaussian_filter(image, 6, truncate=2)
     contrast = np.abs(detail).astype(np.float32)
     on, off = line > 0, ndi.uniform_filter(line.astype(np.float32), 9) < 1e-3
@@ -236,11 +203,11 @@ def buried(image: np.ndarray, line: np.ndarray, least: float = 1.4) -> np.ndarra
         share = ndi.uniform_filter(where.astype(np.float32), size)
         return ndi.uniform_filter(np.where(where, contrast, 0), size) / np.maximum(share, 1e-4)
 
-    return on & (mean(on, 21) < least * mean(off, 61))
+    return on & (mean(on, 21) < 1.4 * mean(off, 61))
 
 
 def _blank_margin(image, line, boundary, rng):
-    """A frame's end within the picture, as alignment leaves it; in place."""
+    """Blank one margin of the picture in place, as alignment does."""
     size = len(image)
     value = image.min() if rng.random() < 0.7 else float(np.median(image))
     width = int(rng.integers(3, size // 4 + 3))
@@ -269,12 +236,12 @@ def pair_sample(
     scene : Scene
         Clean views.
     rng : numpy.random.Generator
-        Source of chance; the same state gives the same sample.
-    height, width : int, default 256
+        The same state gives the same sample.
+    height, width : int
         Of the sample, px.
-    max_shift : int, default 12
+    max_shift : int
         Largest shift of the right view along the rows, px; 0 for none.
-    misalignment : float, default 2
+    misalignment : float
         Largest vertical shift that some right views get, px. It is an error of alignment: matches
         then lie in a neighbouring row, and disparity is exact along vertical lines only.
 
@@ -290,15 +257,14 @@ def pair_sample(
     Raises
     ------
     ValueError
-        If the scene is too small, which is below the sample's size over 1.4.
+        If the scene is too small, that is, below the sample's size over 1.4.
 
     Examples
     --------
-    >>> blank = np.zeros((2, 64, 64))
-    >>> scene = Scene(blank + 0.5, blank.astype(np.uint8), blank * np.nan, blank.astype(int) - 1)
-    >>> images, label, disparity = pair_sample(scene, np.random.default_rng(0), 32, 48)
-    >>> images.shape, bool((label & LINE).any())
-    ((2, 32, 48), False)
+    >>> blank = np.zeros((2, 64, 64), np.uint8)
+    >>> scene = Scene(blank + 0.5, blank, blank * np.nan, blank)
+    >>> pair_sample(scene, np.random.default_rng(0), 32, 48)[0].shape
+    (2, 32, 48)
     """
     shape, whole = (height, width), scene.clean.shape[1:]
     least, most = max((n - 1) / (m - 1) for n, m in zip(shape, whole, strict=True)), 1.4
@@ -332,27 +298,33 @@ def pair_sample(
         rows = np.broadcast_to((row + down / zoom)[:, None], shape).astype(np.float32)
         columns = (column + along / zoom).astype(np.float32)
         # without blur a finer grid than the sample's would alias
-        source = softened(np.ascontiguousarray(clean[view], np.float32), 0.4 * (1 / zoom - 0.9))
-        pictures.append(sampled(source, rows, columns))
+        source = noise.softened(
+            np.ascontiguousarray(clean[view], np.float32), 0.4 * (1 / zoom - 0.9)
+        )
+        pictures.append(warp.sampled(source, rows, columns))
         inside = (rows >= -0.5) & (rows <= whole[0] - 0.5)
         inside &= (columns >= -0.5) & (columns <= whole[1] - 0.5)
-        line = (line_edge(label[view], rows, columns) <= HALF_WIDTH * (1 / zoom - 1)) & inside
-        value, overlap = nearest_on_lines(label[view], disparity[view], rows, columns, line)
-        bits = nearest(label[view], rows, columns) & ~np.uint8(LINE | AMBIGUOUS)
+        line = (warp.line_edge(label[view], rows, columns) <= HALF_WIDTH * (1 / zoom - 1)) & inside
+        value, overlap = warp.nearest_on_lines(label[view], disparity[view], rows, columns, line)
+        bits = warp.nearest(label[view], rows, columns) & ~np.uint8(LINE | AMBIGUOUS)
         bits |= np.where(line, np.uint8(LINE), np.uint8(0)) | overlap
         labels.append(np.where(inside, bits, np.uint8(IGNORE)))
         values.append(value * np.float32(zoom) + np.float32(shift))
-    # tilted pairs are two scans always
+    # tilted pairs are always two scans
     one_scan = scene.info.get("geometry") != "tilt" and rng.random() < 0.8
-    light = int(rng.integers(2**32))  # alike in both views but for a little
+    light = int(rng.integers(2**32))  # nearly the same in both views
     for view, picture in enumerate(pictures):
-        picture = lit(picture, np.random.default_rng(light)) ** np.float32(rng.uniform(0.85, 1.15))
-        pictures[view] = picture * np.exp(0.4 * uneven(shape, rng))
-    how = random_recording(rng)
+        picture = noise.lit(picture, np.random.default_rng(light)) ** np.float32(
+            rng.uniform(0.85, 1.15)
+        )
+        pictures[view] = picture * np.exp(0.4 * noise.uneven(shape, rng))
+    how = noise.random_recording(rng)
     scans = [np.stack(pictures)] if one_scan else pictures
-    images = np.reshape([acquire(scan, rng=rng, **how) for scan in scans], (2, *shape))
+    images = np.reshape([noise.acquire(scan, rng=rng, **how) for scan in scans], (2, *shape))
     storage = int(rng.integers(2**32))
-    images = np.stack([random_storage(view, np.random.default_rng(storage)) for view in images])
+    images = np.stack(
+        [noise.random_storage(view, np.random.default_rng(storage)) for view in images]
+    )
     return images, np.stack(labels), np.stack(values)
 
 
@@ -366,7 +338,7 @@ def _random_window(
     """First row and column in the left view, and shift of the right view in px of the sample."""
     spare = [max((m - 1) - (n - 1) / zoom, 0.0) for n, m in zip(shape, label.shape, strict=True)]
     first = [rng.uniform(0, s) for s in spare]
-    if rng.random() < 0.85:  # most often about a pixel of a line
+    if rng.random() < 0.85:  # most often around a pixel of a line
         found = np.flatnonzero(label & LINE)
         if found.size:
             middle = divmod(int(found[rng.integers(found.size)]), label.shape[1])

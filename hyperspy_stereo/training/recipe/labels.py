@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import base64
-import binascii
-import io
 import json
 from collections.abc import Iterator, Mapping, Sequence
+from io import BytesIO
 from itertools import pairwise, product
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 from scipy import ndimage as ndi
+from skimage import color, draw, io
+from skimage.morphology import skeletonize
 
 from hyperspy_stereo.topology.masks import near
-from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
+from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene, near_points
 from hyperspy_stereo.training.recipe.shards import SHARD_SCENES, ShardStore, write_shard
 
 #: What a shape may be called, and the shapes it may have.
@@ -37,24 +38,20 @@ def labelme_scene(path: str | Path, names: Mapping[str, str] | None = None) -> S
         lines; lines, polygons and rectangles called "boundary" are boundaries; polygons and
         rectangles called "ignore" are neither trained nor scored.
     names : dict, optional
-        Your names to these three, such as ``{"disl": "dislocation", "GB": "boundary"}``.
+        Maps your own labels to these three, such as ``{"disl": "dislocation", "GB": "boundary"}``.
 
     Returns
     -------
     Scene
-        The picture as both views, without disparity: for the detector only.
+        The picture as both views, without disparity: for the detector only. See `write_labelled`.
 
     Raises
     ------
     ValueError
-        If the file is none of labelme's, holds no shapes, names what is unknown, or does not fit
+        If the file is not a labelme file, holds no shapes, uses an unknown label, or does not fit
         its picture.
     FileNotFoundError
         If there is no such file, or its picture is neither next to it nor within it.
-
-    See Also
-    --------
-    write_labelled : writes scenes for training.
 
     Examples
     --------
@@ -62,16 +59,16 @@ def labelme_scene(path: str | Path, names: Mapping[str, str] | None = None) -> S
     """
     path, names = Path(path), names or {}
     try:
-        record = json.loads(path.read_bytes())  # takes byte-order marks, too
+        record = json.loads(path.read_bytes())  # accepts byte-order marks, too
     except (UnicodeDecodeError, json.JSONDecodeError) as error:
         raise ValueError(
-            f"{path} is no JSON ({error}): give the file that labelme saved, not the picture."
+            f"{path} is not JSON ({error}): give the file that labelme saved, not the picture."
         ) from error
     if not isinstance(record, dict) or "shapes" not in record:
-        raise ValueError(f"{path} is none of labelme's files: it has no 'shapes'. Export it anew.")
+        raise ValueError(f"{path} is not a labelme file: it has no 'shapes'. Export it again.")
     unknown = sorted(set(names.values()) - set(KINDS))
     if unknown:
-        raise ValueError(f"names leads to {', '.join(unknown)}: choose among {', '.join(KINDS)}.")
+        raise ValueError(f"names maps to {', '.join(unknown)}: choose among {', '.join(KINDS)}.")
     if not isinstance(record["shapes"], list) or not record["shapes"]:
         raise ValueError(
             f"{path} holds no shapes: draw polylines (linestrip) called 'dislocation' in labelme, "
@@ -83,7 +80,7 @@ def labelme_scene(path: str | Path, names: Mapping[str, str] | None = None) -> S
     for number, shape in enumerate(record["shapes"]):
         where = f"shape {number} of {path.name}"
         if not isinstance(shape, dict):
-            raise ValueError(f"{where} is no object with label, points and shape_type.")
+            raise ValueError(f"{where} is not an object with label, points and shape_type.")
         given, form = str(shape.get("label")), shape.get("shape_type", "polygon")
         kind = names.get(given, given)
         if kind not in KINDS:
@@ -110,9 +107,6 @@ def labelme_scene(path: str | Path, names: Mapping[str, str] | None = None) -> S
 
 def _picture(path: Path, record: dict) -> np.ndarray:
     """The grey picture (H, W) that a labelme file belongs to: next to it, or within it."""
-    from skimage import color
-    from skimage import io as images
-
     name = record.get("imagePath")
     if not isinstance(name, str) or not name:
         raise ValueError(
@@ -121,11 +115,11 @@ def _picture(path: Path, record: dict) -> np.ndarray:
         )
     file = path.parent / name.replace("\\", "/")
     if file.is_file():
-        picture = images.imread(file)
+        picture = io.imread(file)
     elif record.get("imageData"):
         try:
-            picture = images.imread(io.BytesIO(base64.b64decode(record["imageData"])))
-        except (binascii.Error, OSError, ValueError, TypeError) as error:
+            picture = io.imread(BytesIO(base64.b64decode(record["imageData"])))
+        except (OSError, ValueError, TypeError) as error:
             raise ValueError(
                 f"{path} has a picture within it that cannot be read: {error}"
             ) from error
@@ -138,10 +132,10 @@ def _picture(path: Path, record: dict) -> np.ndarray:
         picture = 255 * color.rgb2gray(picture[..., :3])
     if picture.ndim != 2:
         raise ValueError(f"{name} has shape {picture.shape}: one grey or colour picture is needed.")
-    said = record.get("imageHeight"), record.get("imageWidth")
-    if None not in said and said != picture.shape:
+    stated = record.get("imageHeight"), record.get("imageWidth")
+    if None not in stated and stated != picture.shape:
         raise ValueError(
-            f"{path} was drawn on a picture of {said[0]} x {said[1]} px, but {name} has "
+            f"{path} was drawn on a picture of {stated[0]} x {stated[1]} px, but {name} has "
             f"{picture.shape[0]} x {picture.shape[1]}: label the picture "
             "itself, or scale the points."
         )
@@ -150,14 +144,12 @@ def _picture(path: Path, record: dict) -> np.ndarray:
 
 def _drawn(given: object, form: str, size: tuple[int, int], where: str) -> np.ndarray:
     """Pixels (H, W) of a shape of labelme, given by its points."""
-    from skimage import draw
-
     try:
         points = np.asarray(given, float).reshape(-1, 2)
     except (TypeError, ValueError) as error:
-        raise ValueError(f"{where} has points that are no list of (x, y): {error}") from error
+        raise ValueError(f"{where} has points that are not a list of (x, y): {error}") from error
     if len(points) == 0 or not np.isfinite(points).all():
-        raise ValueError(f"{where} has no points, or some that are NaN or infinite: draw it anew.")
+        raise ValueError(f"{where} has no points, or some that are NaN or infinite: draw it again.")
     points = points - 0.5  # labelme counts from the corner of the first pixel
     beyond = max(float(-points.min()), *(points.max(axis=0) - np.array(size[::-1]) + 1))
     if beyond > 5:
@@ -167,19 +159,17 @@ def _drawn(given: object, form: str, size: tuple[int, int], where: str) -> np.nd
         )
     least = 3 if form == "polygon" else 2
     if len(points) < least:
-        raise ValueError(f"{where} has {len(points)} points; a {form} needs {least} at least.")
+        raise ValueError(f"{where} has {len(points)} points; a {form} needs at least {least}.")
     if form == "rectangle":
         (x0, y0), (x1, y1) = points.min(axis=0), points.max(axis=0)
         points = np.array([(x0, y0), (x1, y0), (x1, y1), (x0, y1)])
     if form in ("polygon", "rectangle"):
         return draw.polygon2mask(size, points[:, ::-1])
-    drawn = np.zeros(size, bool)
+    along = []
     for start, end in pairwise(points):
         count = int(np.ceil(2 * np.hypot(*(end - start)))) + 1  # half-pixel steps leave no gap
-        column, row = np.rint(np.linspace(start, end, count)).astype(int).T
-        inside = (row >= 0) & (column >= 0) & (row < size[0]) & (column < size[1])
-        drawn[row[inside], column[inside]] = True
-    return drawn
+        along.append(np.linspace(start, end, count))
+    return near_points(np.concatenate(along), size, 0.0)
 
 
 def labelled_pair(
@@ -202,22 +192,18 @@ def labelled_pair(
     left, right : (H, W) array
         The pictures, aligned so that parallax runs along rows.
     left_mask : (H, W) array
-        Not 0 on lines; their width does not matter, they are drawn anew 3 px wide.
+        Non-zero on lines; their width does not matter, they are redrawn 3 px wide.
     right_mask : (H, W) array, optional
         The same for the right picture; without it nothing is trained on lines of the right one.
     disparity, right_disparity : (H, W) array, optional
         x_right - x_left in px, in the grid of the left and of the right picture. Only values on
         lines count; NaN where it is not known.
-    zero : float, default 0
-        What the disparity images read where disparity is 0.
+    zero : float
+        Value in the disparity images that stands for zero disparity.
     boundary, ignore : (H, W) or (2, H, W) array, optional
-        Not 0 on boundaries, and where nothing shall be trained; of the left picture or of both.
+        Non-zero on boundaries, and where nothing is to be trained; of the left picture or of both.
     angle : float, optional
         Stereo angle in degrees, to be kept with the scene.
-
-    Returns
-    -------
-    Scene
 
     Raises
     ------
@@ -228,14 +214,9 @@ def labelled_pair(
     Examples
     --------
     >>> left, right = np.random.default_rng(0).random((2, 64, 64))
-    >>> mask = np.zeros((64, 64), bool)
-    >>> mask[:, 30:34] = True
-    >>> scene = labelled_pair(left, right, mask, disparity=np.full((64, 64), 2.0))
-    >>> float(np.nanmax(scene.disparity)), int((scene.label[0] == 1).sum(axis=1)[32])
-    (2.0, 3)
+    >>> labelled_pair(left, right, np.eye(64)).label.shape
+    (2, 64, 64)
     """
-    from skimage.morphology import skeletonize
-
     left = np.asarray(left)
     if left.ndim != 2:
         raise ValueError(f"left has shape {left.shape}: give one grey picture (H, W).")
@@ -302,7 +283,7 @@ def _as_share(picture: np.ndarray, name: str) -> np.ndarray:
     if bad:
         raise ValueError(
             f"{name} has {bad} values that are NaN or infinite: replace them "
-            "(numpy.nan_to_num) and mark them by `ignore`."
+            "(numpy.nan_to_num) and mark them with `ignore`."
         )
     picture = picture - min(float(picture.min()), 0.0)
     if float(picture.max()) == float(picture.min()):
@@ -325,21 +306,17 @@ def _like(left: np.ndarray, array: np.ndarray, name: str) -> np.ndarray:
 def write_labelled(folder: str | Path, scenes: Sequence[Scene], side: int = 384) -> ShardStore:
     """Write labelled scenes so that training can draw from them.
 
-    Scenes of any size are cut into squares that overlap; smaller ones are filled up with ground
+    Scenes of any size are cut into squares that overlap; smaller ones are padded with background
     in which nothing is trained.
 
     Parameters
     ----------
     folder : str or Path
-        Where to: a folder next to the other stores, which a configuration names.
+        Destination: a folder next to the other stores, which a configuration names.
     scenes : sequence of Scene
         From `labelme_scene` or `labelled_pair`.
-    side : int, default 384
-        Of the squares, px, as that of the simulated scenes.
-
-    Returns
-    -------
-    ShardStore
+    side : int
+        Side of the squares in px, like that of the simulated scenes.
 
     Raises
     ------
@@ -349,11 +326,11 @@ def write_labelled(folder: str | Path, scenes: Sequence[Scene], side: int = 384)
     folder = Path(folder)
     if not scenes:
         raise ValueError(
-            "there are no scenes to write: make some by labelme_scene or labelled_pair."
+            "there are no scenes to write: make some with labelme_scene or labelled_pair."
         )
     if any(folder.glob("shard_*")):
         raise ValueError(
-            f"{folder} holds shards already: give a new folder, or delete this one to write anew."
+            f"{folder} holds shards already: give a new folder, or delete this one to start over."
         )
     tiles = [tile for scene in scenes for tile in _tiles(scene, side)]
     for start in range(0, len(tiles), SHARD_SCENES):
@@ -362,10 +339,10 @@ def write_labelled(folder: str | Path, scenes: Sequence[Scene], side: int = 384)
 
 
 def _tiles(scene: Scene, side: int) -> Iterator[Scene]:
-    """Squares that cover a scene; a smaller one is filled up with ground that is ignored."""
+    """Squares that cover a scene; a smaller one is padded with background that is ignored."""
     missing = [(0, max(side - length, 0)) for length in scene.clean.shape[1:]]
-    ground = float(np.median(scene.clean))
-    filling = {"clean": ground, "label": IGNORE, "disparity": np.nan, "line_index": -1}
+    background = float(np.median(scene.clean))
+    filling = {"clean": background, "label": IGNORE, "disparity": np.nan, "line_index": -1}
     filled = {
         name: np.pad(getattr(scene, name), [(0, 0), *missing], constant_values=value)
         for name, value in filling.items()

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
+
+from hyperspy_stereo.training.recipe.noise import log_uniform
 
 
 @dataclass(frozen=True)
@@ -26,13 +29,12 @@ class Style:
     # Image shift against the geometric centre, standard deviations of the profile.
     shift: float
     # How much the views differ in contrast, 0 to 1.
-    unlike: float
-    # How much the lines differ among each other, 0 to 1.
+    mismatch: float
+    # How much the lines differ from each other, 0 to 1.
     variety: float
 
 
-@dataclass(frozen=True, eq=False)
-class LineLook:
+class LineAppearance(NamedTuple):
     """One line in both views: contrast, width and shift per point, and its profile."""
 
     strength: np.ndarray  # (2, n)
@@ -51,8 +53,8 @@ def _one_of(rng, none: float, low, share: float = 1.0, high=(0.0, 0.0)) -> float
 
 
 def random_style(rng: np.random.Generator, dark_field: bool) -> Style:
-    """Draw the common look of a scene's lines."""
-    contrast = float(np.exp(rng.uniform(np.log(0.08), np.log(0.75))))
+    """Draw the common appearance of a scene's lines."""
+    contrast = log_uniform(rng, 0.08, 0.75)
     if dark_field:
         contrast *= -rng.uniform(1, 4)
     elif rng.random() < 0.04:
@@ -66,23 +68,22 @@ def random_style(rng: np.random.Generator, dark_field: bool) -> Style:
         oscillation=_one_of(rng, 0.5, (0.1, 0.6), 0.3, (0.6, 1.3)),
         period=rng.uniform(0.2, 1.2),
         shift=_one_of(rng, 0.4, (0, 1.1)),
-        unlike=rng.uniform(0, 0.5) ** 1.3,
+        mismatch=rng.uniform(0, 0.5) ** 1.3,
         variety=rng.uniform(0, 1),
     )
 
 
-def _slow(n: int, rng: np.random.Generator, length: float = 40.0) -> np.ndarray:
+def _slow(n: int, rng: np.random.Generator) -> np.ndarray:
     """Smooth random values along a line, mean 0, spread about 1."""
-    knots = max(int(n / length) + 2, 2)
+    knots = max(int(n / 40) + 2, 2)
     return np.interp(np.linspace(0, knots - 1, n), np.arange(knots), rng.normal(0, 1, knots))
 
 
-def random_look(curve: np.ndarray, style: Style, rng: np.random.Generator) -> LineLook:
-    """Draw the look of one line."""
-    n, z = len(curve), curve[:, 2]
-    free = style.variety
-    fwhm = np.clip(style.fwhm * np.exp(rng.normal(0, 0.25 * free)), 2, 9)
-    base = style.contrast * np.exp(rng.normal(0, 0.5 * free))
+def random_appearance(curve: np.ndarray, style: Style, rng: np.random.Generator) -> LineAppearance:
+    """Draw the appearance of one line."""
+    n, z, variety = len(curve), curve[:, 2], style.variety
+    fwhm = np.clip(style.fwhm * np.exp(rng.normal(0, 0.25 * variety)), 2, 9)
+    base = style.contrast * np.exp(rng.normal(0, 0.5 * variety))
     ripple = np.exp(0.25 * rng.uniform(0, 1) * _slow(n, rng))
     fade = np.ones(n)
     if rng.random() < 0.25:  # loses its contrast over a part of its length
@@ -92,8 +93,8 @@ def random_look(curve: np.ndarray, style: Style, rng: np.random.Generator) -> Li
         fade *= np.linspace(1, rng.uniform(0, 0.5), n) ** rng.choice([1, 2])
     if rng.random() < 0.3:  # weaker near a face
         fade *= 1 - rng.uniform(0.3, 0.9) * np.exp(-(1 - z * rng.choice([-1, 1])) / 0.25)
-    black_white = style.black_white * rng.choice([-1, 1]) if free > 0.5 else style.black_white
-    phase, slip = rng.uniform(0, 2 * np.pi), rng.normal(0, 1.2) * style.unlike
+    black_white = style.black_white * rng.choice([-1, 1]) if variety > 0.5 else style.black_white
+    phase, slip = rng.uniform(0, 2 * np.pi), rng.normal(0, 1.2) * style.mismatch
     # half of the double images lie astride the line, the others next to it
     middle = 0.5 * style.separation * (style.double > 0) * (style.period > 0.7)
     strength, sigma, shift, shape = [], [], [], []
@@ -101,15 +102,14 @@ def random_look(curve: np.ndarray, style: Style, rng: np.random.Generator) -> Li
         turn = np.cos(np.pi * z / style.period + phase + view * slip)
         # the symmetric part loses contrast by half turns, so that pieces seldom reverse
         wave = 1 - style.oscillation * (0.5 - 0.5 * turn)
-        other = np.exp(view * rng.normal(0, 1.2) * style.unlike)
-        limit = (-4.0, 0.93)
-        strength.append(np.clip(base * ripple * fade * wave * other, *limit))
-        sigma.append(fwhm / 2.355 * np.exp(0.12 * free * _slow(n, rng)))
+        other = np.exp(view * rng.normal(0, 1.2) * style.mismatch)
+        strength.append(np.clip(base * ripple * fade * wave * other, -4.0, 0.93))
+        sigma.append(fwhm / 2.355 * np.exp(0.12 * variety * _slow(n, rng)))
         move = style.shift * (rng.uniform(0, 1) * _slow(n, rng) * 0.3 + view * rng.uniform(-1, 1))
         shift.append((np.clip(move, -1.1, 1.1) - middle) * fwhm / 2.355)
-        bw = black_white * (1 + view * rng.normal(0, 1) * style.unlike)
+        bw = black_white * (1 + view * rng.normal(0, 1) * style.mismatch)
         shape.append([1 - abs(np.clip(bw, -1, 1)), bw, style.double, style.separation])
     if rng.random() < 0.5:  # ends fade out over a few px instead of stopping
         taper = np.clip(np.minimum(np.arange(n), np.arange(n)[::-1]) / rng.uniform(1, 6), 0.15, 1)
         strength = [values * taper for values in strength]
-    return LineLook(*(np.array(values, float) for values in (strength, sigma, shift, shape)))
+    return LineAppearance(*(np.array(values, float) for values in (strength, sigma, shift, shape)))

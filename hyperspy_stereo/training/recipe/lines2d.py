@@ -9,11 +9,11 @@ from scipy.ndimage import gaussian_filter1d
 from scipy.spatial import Voronoi
 
 
-def resampled(curve: np.ndarray, spacing: float = 1.5) -> np.ndarray:
-    """Return the curve with points evenly spaced along its length in x and y."""
+def resampled(curve: np.ndarray) -> np.ndarray:
+    """Return the curve with points 1.5 px apart along its length in x and y."""
     steps = np.hypot(*np.diff(curve[:, :2], axis=0).T)
     arc = np.concatenate([[0.0], np.cumsum(steps + 1e-9)])
-    even = np.linspace(0, arc[-1], max(int(arc[-1] / spacing) + 1, 3))
+    even = np.linspace(0, arc[-1], max(int(arc[-1] / 1.5) + 1, 3))
     return np.column_stack([np.interp(even, arc, column) for column in curve.T])
 
 
@@ -109,13 +109,15 @@ def pile_up(side, angle, rng):
     bow = rng.normal(0, 0.1) * length
     z, row = _depth(60, rng), rng.uniform(0, 2 * np.pi)
     row = angle + np.pi / 2 + rng.uniform(-0.8, 0.8) if rng.random() < 0.8 else row
-    place = rng.uniform(0, side, 2)
+    position = rng.uniform(0, side, 2)
     group = []
     for _ in range(count):
         wobble = bow * rng.uniform(0.8, 1.2) * (1 - s**2) + rng.normal(0, 1.5) * np.sin(3 * s)
         size = length * rng.uniform(0.9, 1.1)
-        group.append(np.column_stack([_along(place, angle + rng.normal(0, 0.03), size, wobble), z]))
-        place = place + gap * np.array([np.cos(row), np.sin(row)])
+        group.append(
+            np.column_stack([_along(position, angle + rng.normal(0, 0.03), size, wobble), z])
+        )
+        position = position + gap * np.array([np.cos(row), np.sin(row)])
         gap *= growth * rng.uniform(0.7, 1.3)
     return group
 
@@ -147,12 +149,12 @@ def array(side, angle, rng):
     s = np.linspace(-1, 1, 40)
     row = angle + np.pi / 2 + rng.normal(0, 0.4)
     step = gap * np.array([np.cos(row), np.sin(row)])
-    place = rng.uniform(0.2, 0.8, 2) * side - 0.5 * count * step
+    position = rng.uniform(0.2, 0.8, 2) * side - 0.5 * count * step
     z = s * rng.choice([-1, 1]) if rng.random() < 0.6 else _depth(40, rng)
     group = []
     for k in range(count):
         sideways = rng.normal(0, 0.02) * length * (1 - s**2) + rng.normal(0, 0.08 * gap)
-        curve = _along(place + k * step, angle + rng.normal(0, 0.015), length, sideways)
+        curve = _along(position + k * step, angle + rng.normal(0, 0.015), length, sideways)
         group.append(np.column_stack([curve, z]))
     return group
 
@@ -284,30 +286,26 @@ def network(side, angle, rng):
     return group
 
 
-KINDS: dict[str, tuple[float, Callable]] = {
-    "straight": (1.6, straight),
-    "curved": (2.0, curved),
-    "wavy": (0.7, wavy),
-    "threading": (1.2, threading),
-    "pile-up": (1.6, pile_up),
-    "bundle": (1.2, bundle),
-    "array": (0.8, array),
-    "dipole": (0.6, dipole),
-    "loops": (0.7, loops),
-    "half-loops": (0.6, half_loops),
-    "helix": (0.35, helix),
-    "tangle": (0.5, tangle),
-    "network": (0.5, network),
-}
+#: how often each kind of line is drawn
+KINDS: tuple[tuple[float, Callable], ...] = (
+    (1.6, straight),
+    (2.0, curved),
+    (0.7, wavy),
+    (1.2, threading),
+    (1.6, pile_up),
+    (1.2, bundle),
+    (0.8, array),
+    (0.6, dipole),
+    (0.7, loops),
+    (0.6, half_loops),
+    (0.35, helix),
+    (0.5, tangle),
+    (0.5, network),
+)
 
 
-def line_group(
-    side: int, angle: float, rng: np.random.Generator, kind: str | None = None
-) -> list[np.ndarray]:
-    """Draw a group of lines of one kind."""
-    if kind is None:
-        weights = np.array([weight for weight, _ in KINDS.values()])
-        kind = str(rng.choice(list(KINDS), p=weights / weights.sum()))
-    if kind not in KINDS:
-        raise ValueError(f"kind is {kind!r}: choose one of {sorted(KINDS)}.")
-    return [resampled(curve) for curve in KINDS[kind][1](side, angle, rng)]
+def line_group(side: int, angle: float, rng: np.random.Generator) -> list[np.ndarray]:
+    """Draw a group of lines of one random kind."""
+    weights, kinds = zip(*KINDS, strict=True)
+    kind = kinds[rng.choice(len(kinds), p=np.divide(weights, np.sum(weights)))]
+    return [resampled(curve) for curve in kind(side, angle, rng)]

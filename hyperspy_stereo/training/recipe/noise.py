@@ -12,8 +12,8 @@ from hyperspy_stereo.training.recipe.warp import shifted_rows, smooth_field
 def counted(expected: np.ndarray, rng: np.random.Generator) -> np.ndarray:
     """Counts at given expectations: Poisson, above 30 counts by its normal limit."""
     expected = np.maximum(np.asarray(expected, np.float32), 0)
-    chance = rng.standard_normal(expected.shape, dtype=np.float32)
-    counts = np.rint(expected + np.sqrt(expected) * chance)
+    normal = rng.standard_normal(expected.shape, dtype=np.float32)
+    counts = np.rint(expected + np.sqrt(expected) * normal)
     few = expected < 30
     if few.any():
         counts[few] = rng.poisson(expected[few])
@@ -49,28 +49,19 @@ def flicker(shape: tuple[int, int], length: float, rng: np.random.Generator) -> 
 
 def acquire(
     clean: np.ndarray,
-    dose: float,
-    row_gain: float,
-    row_jitter: float,
+    dose: float,  # counts per pixel of the background
+    row_gain: float,  # relative rms, as is `flickering`
+    row_jitter: float,  # px
     rng: np.random.Generator,
     *,
     flickering: float = 0.0,
-    flicker_length: float = 150.0,
-    glitches: float = 0.0,
-    read_noise: float = 0.0,
-    hot_pixels: float = 0.0,
+    flicker_length: float = 150.0,  # px
+    glitches: float = 0.0,  # per 100 rows
+    read_noise: float = 0.0,  # counts
+    hot_pixels: float = 0.0,  # share of the pixels
 ) -> np.ndarray:
-    """Record a clean view (H, W), or several (V, H, W) of one scan, each counted for itself.
-
-    `dose` is in counts per pixel of the ground, `read_noise` in counts, `row_jitter` and
-    `flicker_length` in px, `glitches` per 100 rows; the others are shares.
-    """
+    """Record a clean view (H, W), or several (V, H, W) of one scan, each with its own counts."""
     clean = np.ascontiguousarray(clean, np.float32)
-    if clean.ndim not in (2, 3):
-        raise ValueError(
-            f"clean has shape {clean.shape}; a view (H, W) or views of one scan (V, H, W) are "
-            "needed."
-        )
     if not dose > 0:
         raise ValueError(f"dose is {dose}; counts per pixel above 0 are needed, such as 1000.")
     shape = clean.shape[-2:]
@@ -93,9 +84,9 @@ def acquire(
         if read_noise > 0:
             counts += np.float32(read_noise) * rng.standard_normal(shape, dtype=np.float32)
         if hot_pixels > 0:
-            places = rng.integers(counts.size, size=rng.poisson(hot_pixels * counts.size))
-            bright = np.float32(counts.max()) * rng.uniform(1.0, 3.0, places.size)
-            counts.flat[places] = np.where(rng.random(places.size) < 0.7, bright, 0)
+            positions = rng.integers(counts.size, size=rng.poisson(hot_pixels * counts.size))
+            bright = np.float32(counts.max()) * rng.uniform(1.0, 3.0, positions.size)
+            counts.flat[positions] = np.where(rng.random(positions.size) < 0.7, bright, 0)
         out[:] = counts / scale
     return recorded
 
@@ -116,19 +107,19 @@ def _add_glitch(current, rng):
 
 
 def log_uniform(rng: np.random.Generator, low: float, high: float) -> float:
-    """A number between two, evenly distributed in its logarithm."""
+    """A number between two, uniformly distributed in its logarithm."""
     return float(np.exp(rng.uniform(np.log(low), np.log(high))))
 
 
 def softened(image: np.ndarray, sigma: float) -> np.ndarray:
-    """Image blurred by a Gaussian of `sigma` px, as it is below a quarter of a pixel."""
+    """Image blurred by a Gaussian of `sigma` px, unchanged below a quarter of a pixel."""
     return ndi.gaussian_filter(image, sigma, truncate=2.5) if sigma > 0.25 else image
 
 
 def lit(picture: np.ndarray, rng: np.random.Generator) -> np.ndarray:
-    """A clean picture (H, W) in another light: contrast, inversion, uneven ground, blur."""
-    ground = max(float(np.median(picture[::2, ::2])), 1e-3)
-    picture = np.maximum(picture / np.float32(ground), 1e-3)
+    """A clean picture (H, W) in another light: contrast, inversion, uneven background, blur."""
+    background = max(float(np.median(picture[::2, ::2])), 1e-3)
+    picture = np.maximum(picture / np.float32(background), 1e-3)
     picture = picture ** np.float32(log_uniform(rng, 0.35, 1.4))
     if rng.random() < 0.1:
         picture = np.maximum(np.float32(rng.uniform(1.6, 2.4)) - picture, np.float32(0.02))
@@ -152,11 +143,8 @@ def uneven(shape: tuple[int, int], rng: np.random.Generator) -> np.ndarray:
     return np.clip(field - np.float32(field.mean()), -2, 1.5)
 
 
-def random_recording(rng: np.random.Generator, ground: float = 1.0) -> dict[str, float]:
-    """Random arguments of `acquire`: dose, and how unsteady beam, scan and detector are.
-
-    `ground` is the share of the beam that arrives there: dark grounds are sometimes noisier.
-    """
+def random_recording(rng: np.random.Generator, background: float = 1.0) -> dict[str, float]:
+    """Random arguments of `acquire`: dose, and how unsteady beam, scan and detector are."""
     how = {
         "dose": log_uniform(rng, 60.0, 10_000.0),
         "row_gain": float(rng.uniform(0, 0.025)) if rng.random() < 0.6 else 0.0,
@@ -172,8 +160,8 @@ def random_recording(rng: np.random.Generator, ground: float = 1.0) -> dict[str,
         how["read_noise"] = 0.5 * float(np.sqrt(how["dose"])) * float(rng.uniform(0, 1))
     if rng.random() < 0.05:
         how["hot_pixels"] = log_uniform(rng, 1e-5, 3e-4)
-    if of_beam:
-        how["dose"] *= ground
+    if of_beam:  # `background` is the share of the beam that arrives: dark ones are noisier
+        how["dose"] *= background
     return how
 
 

@@ -8,21 +8,15 @@ from dataclasses import replace
 import numpy as np
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.training.recipe import surroundings
 from hyperspy_stereo.training.recipe.along_lines import cover_with_particles, paint_trails
 from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.line_appearance import random_look, random_style
+from hyperspy_stereo.training.recipe.line_appearance import random_appearance, random_style
 from hyperspy_stereo.training.recipe.lines2d import along_trace, line_group
+from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.real_grounds import Ground, paint_picture
 from hyperspy_stereo.training.recipe.scene import IGNORE, LINE, Scene
-from hyperspy_stereo.training.recipe.surroundings import (
-    Wall,
-    paint_boundaries,
-    paint_distractors,
-    paint_ground,
-    paint_hole,
-    paint_light,
-    paint_slip_traces,
-)
+from hyperspy_stereo.training.recipe.surroundings import Wall
 
 
 def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) -> Scene:
@@ -30,20 +24,16 @@ def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) ->
 
     Nothing here solves a diffraction problem: lines are curves in space with a profile, and
     everything else is brightness and edges at the depth where it would be. What matters is
-    variety: each ingredient is there or not, with its own strength.
+    variety: each ingredient may be present or not, with its own strength.
 
     Parameters
     ----------
     seed : int
-        Of the scene; the same seed paints the same scene.
-    side : int, default 384
+        The same seed paints the same scene.
+    side : int
         Height and width of the views, px; room for crops of 256 px after rotation.
     grounds : sequence of Ground, optional
         Real pictures to paint on, from `real_grounds.emptied`, instead of painted ones.
-
-    Returns
-    -------
-    Scene
 
     Raises
     ------
@@ -52,8 +42,7 @@ def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) ->
 
     Examples
     --------
-    >>> scene = painted_scene(5_000_000, side=128)
-    >>> scene.clean.shape
+    >>> painted_scene(5_000_000, side=128).clean.shape
     (2, 128, 128)
     """
     if seed < 0 or side < 64:
@@ -63,7 +52,7 @@ def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) ->
         )
     rng = np.random.default_rng(seed)
     angle, thickness = rng.uniform(2, 12), rng.uniform(60, 400)
-    half_range = float(np.exp(rng.uniform(np.log(2), np.log(28)))) * side / 384
+    half_range = log_uniform(rng, 2, 28) * side / 384
     canvas = Canvas(side, rng, half_range, float(rng.normal(0, 1.5)))
     dark_field = bool(rng.random() < 0.12)
     groups, walls = 0, []
@@ -71,34 +60,34 @@ def painted_scene(seed: int, side: int = 384, grounds: Sequence[Ground] = ()) ->
         dark_field = False
         paint_picture(canvas, grounds)
     else:
-        paint_ground(canvas)
+        surroundings.paint_background(canvas)
         canvas.faint = max(canvas.faint, 0.5 * _roughness(canvas.image))  # below it is buried
         groups = int(rng.choice([0, 1, 2, 3], p=[0.35, 0.35, 0.2, 0.1]))
-        walls = paint_boundaries(canvas, groups)
+        walls = surroundings.paint_boundaries(canvas, groups)
         if rng.random() < 0.2:
-            paint_slip_traces(canvas)
+            surroundings.paint_slip_traces(canvas)
     if dark_field:
         canvas.image *= np.float32(rng.uniform(0.15, 0.5))
     brightest = float(np.percentile(canvas.image[:, ::4, ::4], 99.5))
     if brightest > 0.9:  # next to nothing is brighter than the beam
         canvas.image *= np.float32(rng.uniform(0.6, 0.95) / brightest)
-    hole = paint_hole(canvas) if not grounds and rng.random() < 0.06 else None
+    hole = surroundings.paint_hole(canvas) if not grounds and rng.random() < 0.06 else None
     curves = _cut(_curves(side, walls, rng), walls, hole, canvas)
     style, covered = random_style(rng, dark_field), not dark_field and rng.random() < 0.15
     if covered:  # thick dark lines under precipitates
         dark = float(rng.uniform(0.4, 0.9))
         style = replace(style, fwhm=float(rng.uniform(4, 9)), contrast=dark, black_white=0.0)
-    seen = max(0.045, 1.1 * _roughness(canvas.image))  # contrast of the faintest visible line
+    faintest = max(0.045, 1.1 * _roughness(canvas.image))  # contrast of the faintest visible line
     for number, curve in enumerate(curves):
-        canvas.line(curve, random_look(curve, style, rng), number, seen)
+        canvas.line(curve, random_appearance(curve, style, rng), number, faintest)
     if covered:
         cover_with_particles(canvas, curves, style.fwhm)
     elif rng.random() < 0.15:
         paint_trails(canvas, curves)
     # a line stays a line where another one next to it cannot be seen
     canvas.label[(canvas.label & LINE) > 0] &= np.uint8(255 - IGNORE)
-    paint_distractors(canvas)
-    paint_light(canvas)
+    surroundings.paint_distractors(canvas)
+    surroundings.paint_light(canvas)
     clean = np.clip(canvas.image, 0.002, 1.2)
     if rng.random() < 0.4:
         clean = ndi.gaussian_filter(clean, (0, *(2 * [rng.uniform(0.3, 0.9)])))
@@ -143,11 +132,11 @@ def _curves(side: int, walls: list[Wall], rng: np.random.Generator) -> list[np.n
         return line_group(side, angle, rng)[: rng.integers(1, 3)]
     curves: list[np.ndarray] = []
     spread = rng.choice([0.05, 0.3, 2.0])
-    for _ in range(int(np.exp(rng.uniform(np.log(2), np.log(16))))):
+    for _ in range(int(log_uniform(rng, 2, 16))):
         curves += line_group(side, angle + rng.normal(0, spread), rng)
     if walls and rng.random() < 0.35:
-        angle, place, _ = walls[int(rng.integers(len(walls)))]
-        curves = along_trace(side, (angle, place), rng) + curves
+        angle, position, _ = walls[int(rng.integers(len(walls)))]
+        curves = along_trace(side, (angle, position), rng) + curves
     return curves[:70]
 
 
@@ -160,9 +149,9 @@ def _cut(
     pieces: list[np.ndarray] = []
     for curve in curves:
         keep = np.ones(len(curve), bool)
-        for angle, place, slant in stops:
+        for angle, position, slant in stops:
             x, y, z = curve.T
-            gap = np.cos(angle) * (x - middle) + np.sin(angle) * (y - middle) - place - slant * z
+            gap = np.cos(angle) * (x - middle) + np.sin(angle) * (y - middle) - position - slant * z
             if rng.random() < 0.7:  # else the line crosses
                 keep &= gap * np.sign(gap[len(gap) // 2] + 1e-9) > 0
         if hole is not None:

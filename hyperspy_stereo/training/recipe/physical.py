@@ -1,12 +1,16 @@
-"""Scenes by two-beam diffraction contrast: random specimens seen by random microscopes."""
+"""Scenes with two-beam diffraction contrast: random specimens in random microscopes."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.simulation.imaging.microscope import Microscope
+from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
 from hyperspy_stereo.simulation.imaging.truth_maps import drawn_lines
+from hyperspy_stereo.simulation.specimens.random import random_specimen
+from hyperspy_stereo.simulation.truth import Truth
 from hyperspy_stereo.training.recipe.apparent import apparent_lines
 from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.scene import (
@@ -19,9 +23,6 @@ from hyperspy_stereo.training.recipe.scene import (
     near_points,
 )
 
-if TYPE_CHECKING:
-    from hyperspy_stereo.simulation.truth import Truth
-
 
 def scene_of(truth: Truth, info: dict) -> Scene:
     """The scene of two simulated views: their clean pictures with labels."""
@@ -31,13 +32,10 @@ def scene_of(truth: Truth, info: dict) -> Scene:
         maps = drawn_lines(**vars(lines), shape=truth.clean.shape[1:])
     drawn = maps["line_index"] >= 0
     label = np.zeros(drawn.shape, np.uint8)
-    for bit, where in (
-        (LINE, drawn),
-        (BOUNDARY, truth.boundary_mask),
-        (DISTRACTOR, truth.distractor_mask),
-        (AMBIGUOUS, maps["ambiguous"]),
-    ):
-        label[where] |= bit
+    label[drawn] |= LINE
+    label[truth.boundary_mask] |= BOUNDARY
+    label[truth.distractor_mask] |= DISTRACTOR
+    label[maps["ambiguous"]] |= AMBIGUOUS
     if lines is not None:
         for view, bits in enumerate(label):
             hidden = near_points(lines.placed[view][~lines.seen[view]], bits.shape, 3.0)
@@ -56,12 +54,8 @@ def physical_scene(seed: int, side: int = 384) -> Scene:
     ----------
     seed : int
         Seed, 0 or more.
-    side : int, default 384
+    side : int
         Height and width, px.
-
-    Returns
-    -------
-    Scene
 
     See Also
     --------
@@ -69,23 +63,15 @@ def physical_scene(seed: int, side: int = 384) -> Scene:
 
     Examples
     --------
-    >>> scene = physical_scene(1_000_003, side=64)
-    >>> scene.clean.shape, scene.info["renderer"]
-    ((2, 64, 64), 'physical')
+    >>> physical_scene(1_000_003, side=64).clean.shape
+    (2, 64, 64)
     """
-    from hyperspy_stereo.simulation.imaging.microscope import Microscope
-    from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
-    from hyperspy_stereo.simulation.specimens.random import random_specimen
-
     rng = np.random.default_rng([seed, 1])
     pixel = log_uniform(rng, 0.7, 4.0)
     angle = float(rng.uniform(2.0, 12.0))
     specimen = random_specimen(seed, size=(side * pixel, side * pixel))
-    microscope = Microscope.noiseless(
-        pixel_size=pixel,
-        convergence_angle=125.0,
-        source_size=pixel * float(rng.uniform(0.5, 2.0)),
-    )
+    source = pixel * float(rng.uniform(0.5, 2.0))
+    microscope = Microscope.noiseless(pixel_size=pixel, convergence_angle=125.0, source_size=source)
     tilt = rng.random() < 0.25  # the others are of one exposure
     how: dict[str, Any] = {
         "signal": "dark field" if rng.random() < 0.1 else "bright field",
@@ -93,7 +79,7 @@ def physical_scene(seed: int, side: int = 384) -> Scene:
         "slice_thickness": 4.0,
         "poisson_ratio": specimen.poisson_ratio,
     }
-    # no detector is a point, but weak beams look so
+    # no detector is a point, but weak-beam images look as if it were
     point = rng.random() < 0.15
     radius = log_uniform(rng, 2.0, 20.0)  # mrad
     # incidences for a detector; in tilted pairs each costs more

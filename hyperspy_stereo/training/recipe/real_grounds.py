@@ -1,4 +1,4 @@
-"""Real pictures without their lines, to paint others on: what no simulation thinks of is there."""
+"""Real pictures with their lines removed: backgrounds with what no simulation anticipates."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from scipy import ndimage as ndi
 
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.canvas import Canvas
+from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.scene import BOUNDARY
 
 ENDINGS = (".png", ".tif", ".tiff", ".jpg")
@@ -24,35 +25,21 @@ class Ground:
     boundary: np.ndarray  # (H, W) bool, as detected
 
 
-def without_lines(picture: np.ndarray, line: np.ndarray, seed: int = 0) -> np.ndarray:
-    """Fill the lines of a picture with brightness and grain from around them.
-
-    Parameters
-    ----------
-    picture : (H, W) ndarray
-        Any scale.
-    line : (H, W) bool ndarray
-        Where lines are; 5 px more on each side are filled.
-    seed : int
-        Of where the grain comes from.
-
-    Returns
-    -------
-    (H, W) float32 ndarray
-    """
+def without_lines(picture: np.ndarray, line: np.ndarray) -> np.ndarray:
+    """Fill the lines of a picture, and 5 px around them, with nearby brightness and grain."""
     picture, gone = picture.astype(np.float32), near(line, 5.0)
     known = (~gone).astype(np.float32)
     filled = np.where(gone, 0, picture)
     smooth, weight = np.zeros_like(picture), np.zeros_like(picture)
-    for sigma in (3.0, 8.0, 20.0, 60.0):  # the nearest ground counts most
+    for sigma in (3.0, 8.0, 20.0, 60.0):  # the nearest background counts most
         share = ndi.gaussian_filter(known, sigma)
         part = ndi.gaussian_filter(filled, sigma) / np.maximum(share, 1e-6)
-        trust = share**2 / sigma
-        smooth, weight = smooth + trust * part, weight + trust
+        reliance = share**2 / sigma
+        smooth, weight = smooth + reliance * part, weight + reliance
     smooth /= np.maximum(weight, 1e-12)
     slow = ndi.gaussian_filter(np.where(gone, smooth, picture), 4.0)
     grain = np.where(gone, np.nan, picture - slow)
-    rng, out = np.random.default_rng(seed), np.where(gone, np.nan, picture)
+    rng, out = np.random.default_rng(0), np.where(gone, np.nan, picture)
     for _ in range(40):  # until all of it is filled
         missing = np.isnan(out)
         if not missing.any():
@@ -62,25 +49,8 @@ def without_lines(picture: np.ndarray, line: np.ndarray, seed: int = 0) -> np.nd
     return np.where(np.isnan(out), smooth, out).astype(np.float32)
 
 
-def emptied(folder: str | Path, kept: str | Path) -> list[Ground]:
-    """The pictures of a folder without the lines that the shipped detector finds.
-
-    Parameters
-    ----------
-    folder : str or Path
-        Grey pictures: .png, .tif or .jpg.
-    kept : str or Path
-        Folder where they are kept and read from the next time.
-
-    Returns
-    -------
-    list of Ground
-
-    Raises
-    ------
-    ValueError
-        If the folder holds no pictures.
-    """
+def emptied(folder: str | Path, cache: str | Path) -> list[Ground]:
+    """The pictures of a folder without the lines that the shipped detector finds, cached."""
     from skimage import io
 
     from hyperspy_stereo.lines.network_detector import unet_probability
@@ -88,10 +58,10 @@ def emptied(folder: str | Path, kept: str | Path) -> list[Ground]:
     paths = sorted(p for p in Path(folder).iterdir() if p.suffix.lower() in ENDINGS)
     if not paths:
         raise ValueError(f"{folder} holds no pictures: give a folder of {', '.join(ENDINGS)}.")
-    Path(kept).mkdir(parents=True, exist_ok=True)
+    Path(cache).mkdir(parents=True, exist_ok=True)
     grounds = []
     for path in paths:
-        file = Path(kept) / f"{path.stem}.npz"
+        file = Path(cache) / f"{path.stem}.npz"
         if not file.exists():
             picture = io.imread(path, as_gray=True).astype(np.float32)
             line, boundary = unet_probability(picture)
@@ -104,16 +74,18 @@ def emptied(folder: str | Path, kept: str | Path) -> list[Ground]:
 
 
 def paint_picture(canvas: Canvas, grounds: Sequence[Ground]) -> None:
-    """Fill both views with a part of a real picture, turned, mirrored, enlarged or reduced."""
+    """Fill both views with a part of a real picture, rotated, mirrored, enlarged or reduced."""
     rng, side = canvas.rng, canvas.side
     ground = grounds[int(rng.integers(len(grounds)))]
-    zoom = float(np.exp(rng.uniform(np.log(0.7), np.log(1.6))))
+    zoom = log_uniform(rng, 0.7, 1.6)
     size = int(np.ceil(side / zoom))
     row, column = (int(rng.integers(max(n - size, 0) + 1)) for n in ground.picture.shape)
     at = np.arange(side) / zoom
-    places = np.meshgrid(row + at, column + at, indexing="ij")
-    picture = ndi.map_coordinates(ground.picture, places, order=1, mode="mirror")
-    boundary = ndi.map_coordinates(ground.boundary.astype(np.uint8), places, order=0, mode="mirror")
+    positions = np.meshgrid(row + at, column + at, indexing="ij")
+    picture = ndi.map_coordinates(ground.picture, positions, order=1, mode="mirror")
+    boundary = ndi.map_coordinates(
+        ground.boundary.astype(np.uint8), positions, order=0, mode="mirror"
+    )
     turns, flip = int(rng.integers(4)), int(rng.choice([-1, 1]))
     picture, boundary = (np.rot90(a, turns)[:, ::flip] for a in (picture, boundary))
     canvas.multiply(np.maximum(picture, 0.01))

@@ -14,13 +14,13 @@ import numpy as np
 from hyperspy_stereo.topology.masks import near
 
 LINE = 1  #: a visible line, 3 px wide
-BOUNDARY = 2  #: boundaries, fault fringes, lamellae, steps: extended things that are no line
+BOUNDARY = 2  #: boundaries, fault fringes, lamellae, steps: extended features that are not lines
 IGNORE = 4  #: invisible parts of lines; neither trained nor scored
 DISTRACTOR = 8  #: dirt and blobs
 AMBIGUOUS = 16  #: lines of different depth overlap
 
-#: Of pictures and labels; part of the names of kept scenes. Raise it when a renderer or a rule of
-#: labels changes, so that none of an older edition is scored by mistake.
+#: Part of the file names of cached scenes. Raise it when a renderer or a labelling rule changes,
+#: so that no scene of an older edition is scored by mistake.
 EDITION = 5
 ARRAYS = ("clean", "label", "disparity", "line_index")  #: of a scene
 

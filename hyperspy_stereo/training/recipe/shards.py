@@ -1,4 +1,4 @@
-"""Scenes on disk, rendered once, and the detector's batches of samples from them."""
+"""Scenes on disk, rendered once, and pools that draw from them."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Protocol
 
+import numba
 import numpy as np
 from tqdm.auto import tqdm
 
-from hyperspy_stereo.lines.network_detector import normalised
 from hyperspy_stereo.training.config import training_seed
-from hyperspy_stereo.training.recipe.augment import detector_sample
+from hyperspy_stereo.training.recipe.painted import painted_scene
+from hyperspy_stereo.training.recipe.physical import physical_scene
 from hyperspy_stereo.training.recipe.real_grounds import Ground, emptied
 from hyperspy_stereo.training.recipe.scene import Scene
 
@@ -27,13 +27,9 @@ TYPES = {"clean": np.float16, "label": np.uint8, "disparity": np.float16, "line_
 def renderer_of(name: str, grounds: Sequence[Ground] = ()) -> Callable[[int, int], Scene]:
     """The function that draws a scene from a seed, by the renderer's name."""
     if name == "physical":
-        from hyperspy_stereo.training.recipe.physical import physical_scene
-
         return physical_scene
     if name == "painted":
-        from hyperspy_stereo.training.recipe.painted import painted_scene
-
-        return partial(painted_scene, grounds=grounds) if grounds else painted_scene
+        return partial(painted_scene, grounds=grounds)
     raise ValueError(f"renderer is {name!r}: choose 'physical' or 'painted'.")
 
 
@@ -46,18 +42,15 @@ def write_shard(shard: Path, scenes: Sequence[Scene]) -> None:
     (shard / "info.json").write_text(json.dumps([scene.info for scene in scenes]))
 
 
-def render_shard(
-    folder: Path, renderer: str, first: int, count: int, side: int, grounds: str | None = None
-) -> None:
+def render_shard(folder: Path, renderer: str, first: int, side: int, grounds: str | None) -> None:
     """Draw scenes and write them as one shard; a shard that is complete is left as it is."""
-    import numba
-
     numba.set_num_threads(1)
     shard = Path(folder) / f"shard_{first:07d}"
     if not (shard / "info.json").exists():
         real = emptied(grounds, Path(folder) / "grounds") if grounds else ()
         draw = renderer_of(renderer, real)
-        write_shard(shard, [draw(training_seed(s), side) for s in range(first, first + count)])
+        seeds = range(first, first + SHARD_SCENES)
+        write_shard(shard, [draw(training_seed(seed), side) for seed in seeds])
 
 
 def write_shards(
@@ -70,29 +63,25 @@ def write_shards(
     show_progressbar: bool = True,
     grounds: str | None = None,
 ) -> ShardStore:
-    """Draw training scenes into a store, or go on where drawing stopped.
+    """Draw training scenes into a store, or continue where drawing stopped.
 
     Parameters
     ----------
     folder : str or Path
-        Where to.
+        Folder of the store.
     renderer : {"physical", "painted"}
         What draws the scenes.
     first, count : int
         Seeds ``first`` to ``first + count - 1``; `count` is rounded up to whole shards.
-    side : int, default 384
+    side : int
         Height and width, px.
-    workers : int, default 2
+    workers : int
         Processes.
-    show_progressbar : bool, default True
+    show_progressbar : bool
         Show how many shards are done.
     grounds : str, optional
         Folder of real pictures. The lines that the shipped detector finds are taken out of them,
         and the "painted" renderer paints its own on what is left.
-
-    Returns
-    -------
-    ShardStore
 
     Raises
     ------
@@ -112,9 +101,7 @@ def write_shards(
     Path(folder).mkdir(parents=True, exist_ok=True)  # fails before minutes of drawing, not after
     if grounds:
         emptied(grounds, Path(folder) / "grounds")  # once, not in each process
-    work = partial(
-        render_shard, Path(folder), renderer, count=SHARD_SCENES, side=side, grounds=grounds
-    )
+    work = partial(render_shard, Path(folder), renderer, side=side, grounds=grounds)
     with ProcessPoolExecutor(workers) as pool:
         done = pool.map(work, starts)
         for _ in tqdm(done, total=len(starts), unit="shard", disable=not show_progressbar):
@@ -123,12 +110,7 @@ def write_shards(
 
 
 class ShardStore:
-    """Scenes of a folder of shards, read through memory maps.
-
-    Parameters
-    ----------
-    folder : str or Path
-        Written by `write_shards`.
+    """Scenes of a folder that `write_shards` wrote, read through memory maps.
 
     Raises
     ------
@@ -141,8 +123,8 @@ class ShardStore:
         self._shards = sorted(p.parent for p in self.folder.glob("shard_*/info.json"))
         if not self._shards:
             raise ValueError(
-                f"{self.folder} holds no shards: draw some by `python -m hyperspy_stereo.training "
-                "shards --help`."
+                f"{self.folder} holds no shards: draw some with "
+                "`python -m hyperspy_stereo.training shards --help`."
             )
         self.infos = [json.loads((shard / "info.json").read_text()) for shard in self._shards]
         self._starts = np.cumsum([0, *(len(info) for info in self.infos)])
@@ -175,52 +157,38 @@ class ShardStore:
         clean, label, disparity, line_index = (
             np.array(np.load(shard / f"{name}.npy", mmap_mode="r")[window]) for name in TYPES
         )
-        return Scene(
-            clean.astype(np.float32),
-            label,
-            disparity.astype(np.float32),
-            line_index,
-            self.infos[number][k],
-        )
-
-
-class SceneStore(Protocol):
-    """What holds numbered scenes, such as a `ShardStore`."""
-
-    def __len__(self) -> int: ...
-
-    def scene(self, index: int) -> Scene:
-        """Scene number `index`."""
+        clean, disparity = clean.astype(np.float32), disparity.astype(np.float32)
+        return Scene(clean, label, disparity, line_index, self.infos[number][k])
 
 
 class SeedRanges:
     """The scenes of a store whose seeds lie in some ranges, whatever else was drawn into it."""
 
     def __init__(self, store: ShardStore, ranges: Sequence[Sequence[int]]) -> None:
-        places = {seed: place for place, seed in enumerate(store.seeds)}
+        positions = {seed: position for position, seed in enumerate(store.seeds)}
         wanted = [seed for first, last in ranges for seed in range(first, last + 1)]
-        missing = [seed for seed in wanted if seed not in places]
+        missing = [seed for seed in wanted if seed not in positions]
         if missing:
             raise ValueError(
                 f"{store.folder} lacks {len(missing)} of the {len(wanted)} scenes of this run: "
-                "draw them by `python -m hyperspy_stereo.training shards --first "
+                "draw them with `python -m hyperspy_stereo.training shards --first "
                 f"{missing[0]} --count {missing[-1] + 1 - missing[0]} ...`, or start a new run."
             )
-        self.store, self.places = store, [places[seed] for seed in wanted]
+        self.store, self.positions = store, [positions[seed] for seed in wanted]
 
     def __len__(self) -> int:
-        return len(self.places)
+        return len(self.positions)
 
     def scene(self, index: int) -> Scene:
         """Scene number `index` of the ranges."""
-        return self.store.scene(self.places[index])
+        return self.store.scene(self.positions[index])
 
 
 @dataclass(frozen=True)
 class ScenePool:
     """Several stores of scenes that are drawn from with given shares."""
 
-    stores: Sequence[SceneStore]  #: such as physical, painted and a user's own scenes
+    stores: Sequence[ShardStore | SeedRanges]  #: such as physical, painted and labelled scenes
     shares: Sequence[float]  #: how often each is drawn from; they need not add up to 1
     held: int = 0  #: last scenes of each store that only the validation sees
 
@@ -228,7 +196,7 @@ class ScenePool:
         if len(self.stores) != len(self.shares) or not self.stores:
             raise ValueError(
                 f"there are {len(self.stores)} stores and {len(self.shares)} shares: give one "
-                "share for each store, and one store at least."
+                "share for each store, and at least one store."
             )
         shares = np.asarray(self.shares, float)
         if not np.isfinite(shares).all() or (shares < 0).any() or not shares.any():
@@ -248,17 +216,3 @@ class ScenePool:
         if valid:
             index = len(store) - 1 - int(rng.integers(max(held, 1)))
         return store.scene(index)
-
-
-def detector_batch(
-    step: int, pool: ScenePool, seed: int, batch: int = 8, size: int = 256
-) -> dict[str, np.ndarray]:
-    """The detector's batch of one step."""
-    names = ("image", "line", "boundary", "weight")
-    found: dict[str, list] = {name: [] for name in names}
-    for number in range(batch):
-        rng = np.random.default_rng([seed, step, number])
-        image, *labels = detector_sample(pool.draw(rng), rng, size)
-        for name, array in zip(names, (normalised(image), *labels), strict=True):
-            found[name].append(array)
-    return {name: np.stack(arrays) for name, arrays in found.items()}

@@ -1,4 +1,4 @@
-"""What the lines lie on: uneven grounds, dirt, precipitates, boundaries, slip traces.
+"""What the lines lie on: uneven backgrounds, dirt, precipitates, boundaries, slip traces.
 
 Distances and brightness are arrays (2, H, W), of both views at once.
 """
@@ -13,7 +13,7 @@ from scipy import ndimage as ndi
 from hyperspy_stereo.training.recipe.canvas import Canvas
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, DISTRACTOR, IGNORE, LINE
 
-#: a plane through the foil: direction of its normal (rad), place at mid depth (px from the
+#: a plane through the foil: direction of its normal (rad), position at mid depth (px from the
 #: middle of the frame), and how far it moves along the normal from z = 0 to z = 1 (px)
 Wall = tuple[float, float, float]
 VIEWS = np.arange(2.0)[:, None, None]  #: numbers of the views, for what differs between them
@@ -39,7 +39,7 @@ def _dip(gap: np.ndarray, width: float) -> np.ndarray:
     return np.exp(-0.5 * (gap / width) ** 2)
 
 
-def paint_ground(canvas: Canvas) -> None:
+def paint_background(canvas: Canvas) -> None:
     """Paint the brightness of the foil without lines."""
     rng, side = canvas.rng, canvas.side
     log = np.zeros((2, side, side), np.float32)
@@ -80,7 +80,7 @@ def _add_bend_contours(canvas: Canvas, log: np.ndarray) -> None:
     angle = rng.uniform(0, np.pi)
     for _ in range(rng.integers(1, 4)):
         direction = angle + rng.normal(0, 0.4)
-        place = rng.uniform(-0.5, 0.5) * side
+        position = rng.uniform(-0.5, 0.5) * side
         warp = rng.uniform(2, 35) * smooth_field(side, int(rng.integers(1, 4)), rng)
         width = np.exp(rng.uniform(np.log(3.5), np.log(70)))
         depth = np.exp(rng.uniform(np.log(0.1), np.log(1.4))) * rng.choice([1, 1, 1, -0.5])
@@ -92,7 +92,7 @@ def _add_bend_contours(canvas: Canvas, log: np.ndarray) -> None:
             gap = (level - rng.uniform(-1, 1)) / (slope + 0.5 * slope.mean())
             gap = gap + np.float32(move * VIEWS)
         else:
-            gap = canvas.distance(direction, place + move * VIEWS, 0) + warp
+            gap = canvas.distance(direction, position + move * VIEWS, 0) + warp
         band = np.exp(-0.5 * (gap / width) ** 2)
         if pair:
             band += np.exp(-0.5 * ((gap - pair) / width) ** 2)
@@ -132,11 +132,11 @@ def paint_light(canvas: Canvas) -> None:
         radius = np.hypot(canvas.x - column, canvas.y - row) / side
         canvas.multiply(np.exp(-rng.uniform(0, 1.8) * radius ** rng.uniform(1.5, 4)))
     if rng.random() < 0.2:  # a thick or strongly diffracting area, near black
-        angle, place = rng.uniform(0, 2 * np.pi), rng.uniform(0.05, 0.5) * side
+        angle, position = rng.uniform(0, 2 * np.pi), rng.uniform(0.05, 0.5) * side
         warp = rng.uniform(0, 40) * smooth_field(side, int(rng.integers(1, 5)), rng)
         width, darkest = np.exp(rng.uniform(0.3, 4)), rng.uniform(0.04, 0.5)
         z, move = rng.uniform(-1, 1), rng.normal(0, 4)
-        gap = canvas.distance(angle, place + VIEWS * move, z) + warp
+        gap = canvas.distance(angle, position + VIEWS * move, z) + warp
         canvas.multiply(1 - (1 - darkest) * _soft(gap, width))
         if width < 6:
             canvas.mark(np.abs(gap) < np.clip(1.5 * width, 2, 6), BOUNDARY)
@@ -149,12 +149,12 @@ def paint_light(canvas: Canvas) -> None:
 def paint_hole(canvas: Canvas) -> np.ndarray:
     """Paint the edge of the foil and the vacuum beyond it; where there is no foil, (H, W)."""
     rng, side = canvas.rng, canvas.side
-    angle, place = rng.uniform(0, 2 * np.pi), rng.uniform(0.2, 0.5) * side
+    angle, position = rng.uniform(0, 2 * np.pi), rng.uniform(0.2, 0.5) * side
     warp = rng.uniform(0, 20) * smooth_field(side, int(rng.integers(2, 8)), rng)
     count, depth = rng.uniform(0.01, 0.06), rng.uniform(0, 0.5)
     bright = rng.choice([0.95, 0.02], p=[0.8, 0.2])  # bright field or dark field
     fresnel = rng.uniform(0, 0.4)
-    gap = canvas.distance(angle, place, 0) + warp
+    gap = canvas.distance(angle, position, 0) + warp
     inside = np.clip(-gap, 0, None)
     wave = np.cos(2 * np.pi * count * inside) * np.exp(-0.02 * inside)
     canvas.multiply(1 + depth * wave * (gap < 0))
@@ -163,26 +163,26 @@ def paint_hole(canvas: Canvas) -> np.ndarray:
     canvas.multiply(1 - fresnel * np.exp(-0.5 * ((gap + 2) / 1.3) ** 2))
     canvas.label[gap > 0] = 0
     canvas.mark(np.abs(gap) < 3, BOUNDARY)
-    return canvas.distance(angle, place, -canvas.offset / canvas.half_range)[0] + warp > -2
+    return canvas.distance(angle, position, -canvas.offset / canvas.half_range)[0] + warp > -2
 
 
 def paint_distractors(canvas: Canvas) -> None:
-    """Paint dirt, precipitates, dots and streaks, each there or not."""
+    """Paint dirt, precipitates, dots and streaks, each present or not."""
     for share, painter in ((0.3, _blobs), (0.2, _precipitates), (0.35, _dots), (0.1, _streaks)):
         if canvas.rng.random() < share:
             painter(canvas)
 
 
-def windows(canvas: Canvas, place: np.ndarray, z: float, reach: float) -> Iterator[tuple]:
-    """View, window, and offsets x, y (px) in it from a place at depth z, where that is in view."""
+def windows(canvas: Canvas, position: np.ndarray, z: float, reach: float) -> Iterator[tuple]:
+    """View, window, and offsets x, y (px) from a position at depth z, in each view that has it."""
     size = int(reach) + 2
     for view in (0, 1):
-        column = place[0] - (0.5 - view) * (canvas.offset + canvas.half_range * z)
-        rows = slice(max(int(place[1]) - size, 0), min(int(place[1]) + size, canvas.side))
+        column = position[0] - (0.5 - view) * (canvas.offset + canvas.half_range * z)
+        rows = slice(max(int(position[1]) - size, 0), min(int(position[1]) + size, canvas.side))
         columns = slice(max(int(column) - size, 0), min(int(column) + size, canvas.side))
         if rows.start < rows.stop and columns.start < columns.stop:
             x, y = canvas.x[rows, columns], canvas.y[rows, columns]
-            yield view, (rows, columns), x - np.float32(column), y - np.float32(place[1])
+            yield view, (rows, columns), x - np.float32(column), y - np.float32(position[1])
 
 
 def _stamp(canvas: Canvas, view: int, window, factor, covered) -> None:
@@ -201,9 +201,9 @@ def _blobs(canvas: Canvas) -> None:
     for _ in range(rng.integers(1, 7)):
         radius = np.exp(rng.uniform(np.log(3), np.log(35)))
         depth, soft = rng.uniform(0.1, 0.97), rng.uniform(0.08, 0.6)
-        z, place = float(rng.choice([-1, 1])), rng.uniform(0, canvas.side, 2)
+        z, position = float(rng.choice([-1, 1])), rng.uniform(0, canvas.side, 2)
         squash, rag = rng.uniform(0.5, 1), rng.uniform(0, 0.35)
-        for view, window, dx, dy in windows(canvas, place, z, 2.2 * radius):
+        for view, window, dx, dy in windows(canvas, position, z, 2.2 * radius):
             shape = ragged[: dx.shape[0], : dx.shape[1]]
             r = np.hypot(dx, dy / squash) / radius * (1 + rag * shape)
             inner = 1 / (1 + np.exp(np.clip((r - 1) / soft * 4, -30, 30)))
@@ -218,10 +218,10 @@ def _precipitates(canvas: Canvas) -> None:
     squash = rng.uniform(0.3, 1)
     for _ in range(rng.integers(2, 25)):
         radius = size * np.exp(rng.normal(0, 0.25))
-        place, z = rng.uniform(0, canvas.side, 2), rng.uniform(-1, 1)
+        position, z = rng.uniform(0, canvas.side, 2), rng.uniform(-1, 1)
         turn = direction + rng.choice([0, np.pi / 2])
         c, s = np.cos(turn), np.sin(turn)
-        for view, window, dx, dy in windows(canvas, place, z, 4 * radius):
+        for view, window, dx, dy in windows(canvas, position, z, 4 * radius):
             u, v = (c * dx + s * dy) / radius, (c * dy - s * dx) / radius
             disc = np.exp(-0.5 * (u * u + (v / squash) ** 2) ** 2)
             lobe = u * u * np.exp(1 - u * u / 1.5 - v * v) * lobes
@@ -239,9 +239,9 @@ def _dots(canvas: Canvas) -> None:
     crowd = rng.random() < 0.4
     centre, spread = rng.uniform(0, canvas.side, 2), rng.uniform(15, 90)
     for _ in range(int(np.exp(rng.uniform(np.log(3), np.log(150))))):
-        place = rng.normal(centre, spread) if crowd else rng.uniform(0, canvas.side, 2)
+        position = rng.normal(centre, spread) if crowd else rng.uniform(0, canvas.side, 2)
         own, z = depth * rng.uniform(0.3, 1.2), rng.uniform(-1, 1)
-        for view, window, dx, dy in windows(canvas, place, z, 5 * size):
+        for view, window, dx, dy in windows(canvas, position, z, 5 * size):
             u, v = (c * dx + s * dy) / size, (c * dy - s * dx) / size / stretch
             profile = np.exp(-0.5 * (u * u + v * v))
             if kind < 0.2:
@@ -255,7 +255,7 @@ def _dots(canvas: Canvas) -> None:
 
 
 def _streaks(canvas: Canvas) -> None:
-    """Charging and curtaining: broad faint bands along one direction, others in each view."""
+    """Charging and curtaining: broad faint bands along one direction, different in each view."""
     rng, side = canvas.rng, canvas.side
     angle = rng.choice([0.0, np.pi / 2, rng.uniform(0, np.pi)])
     for view in (0, 1):
@@ -282,11 +282,9 @@ def paint_boundaries(canvas: Canvas, count: int) -> list[Wall]:
 
 def _gaps(canvas: Canvas, wall: Wall) -> tuple[np.ndarray, np.ndarray]:
     """Signed distances from the traces of a plane on both faces."""
-    angle, place, slant = wall
-    return (
-        canvas.distance(angle, place - slant, -1.0),
-        canvas.distance(angle, place + slant, 1.0),
-    )
+    angle, position, slant = wall
+    lower = canvas.distance(angle, position - slant, -1.0)
+    return lower, canvas.distance(angle, position + slant, 1.0)
 
 
 def _trace(gap: np.ndarray, kind: str, width: float, depth: np.ndarray) -> np.ndarray:
@@ -324,8 +322,8 @@ def thin_boundary(canvas: Canvas, angle: float) -> list[Wall]:
         gap = canvas.distance(*wall[:2], z) + rough
         canvas.multiply(_trace(gap, kind, width, depth * np.clip(mottle, 0.1, 1.2)))
         canvas.multiply(np.exp(step * _soft(gap, 1.0)))
-        seen = (depth * mottle > canvas.faint) | (abs(step) > canvas.faint)
-        canvas.mark(seen & (np.abs(gap) < max(2.0, 1.6 * width)), BOUNDARY)
+        visible = (depth * mottle > canvas.faint) | (abs(step) > canvas.faint)
+        canvas.mark(visible & (np.abs(gap) < max(2.0, 1.6 * width)), BOUNDARY)
         walls.append(wall)
     return walls
 
@@ -361,7 +359,7 @@ def halves(canvas: Canvas, angle: float) -> list[Wall]:
 def lamellae(canvas: Canvas, angle: float) -> list[Wall]:
     """Parallel bands of different brightness with sharp edges."""
     rng, side = canvas.rng, canvas.side
-    place = rng.uniform(-0.7, 0.2) * side
+    position = rng.uniform(-0.7, 0.2) * side
     walls = []
     strength, sharp = rng.uniform(0.05, 0.7), rng.uniform(0.5, 2.5)
     edge_depth = rng.uniform(0, 0.6) * rng.integers(0, 2)
@@ -375,15 +373,15 @@ def lamellae(canvas: Canvas, angle: float) -> list[Wall]:
         new = rng.normal(0, strength)
         width = np.exp(rng.normal(0, 0.7)) * np.exp(wide)
         bright = rng.random() < 0.15
-        gap = canvas.distance(tilt, place, z) + rough
+        gap = canvas.distance(tilt, position, z) + rough
         log += (new - level) * _soft(gap, sharp)
         dip = (-0.5 if bright else 1) * edge_depth * _dip(gap, sharp + 0.5)
         canvas.multiply(np.clip(1 - dip, 0.1, None))
         if max(abs(new - level), edge_depth) > canvas.faint:
             canvas.mark(np.abs(gap) < max(2.0, 2 * sharp), BOUNDARY)
-        walls.append((tilt, place, 0.0))
-        level, place = new, place + max(width, 4)
-        if place > 0.75 * side:
+        walls.append((tilt, position, 0.0))
+        level, position = new, position + max(width, 4)
+        if position > 0.75 * side:
             break
     canvas.multiply(np.exp(log))
     return walls
@@ -456,19 +454,19 @@ def twins(canvas: Canvas, angle: float) -> list[Wall]:
     """Narrow twin bands: dark or bright, parallel, between two edges."""
     rng = canvas.rng
     walls = []
-    place = rng.uniform(-0.5, 0.4) * canvas.side
+    position = rng.uniform(-0.5, 0.4) * canvas.side
     step = rng.uniform(0.08, 1.2) * rng.choice([-1, -1, 0.5])
     z, sharp, rim = rng.uniform(-1, 1), rng.uniform(0.5, 1.6), rng.uniform(0, 0.5)
     for _ in range(rng.integers(1, 6)):
         width = np.exp(rng.uniform(np.log(2.5), np.log(35)))
-        gap = canvas.distance(angle, place, z)
+        gap = canvas.distance(angle, position, z)
         canvas.multiply(np.exp(step * (_soft(gap, sharp) * _soft(width - gap, sharp))))
         rims = _dip(gap, sharp + 0.3) + _dip(gap - width, sharp + 0.3)
         canvas.multiply(np.clip(1 - rim * rims, 0.1, None))
         near = np.minimum(np.abs(gap), np.abs(gap - width)) < 2
         canvas.mark(near | ((gap > 0) & (gap < width) & (width < 20)), BOUNDARY)
-        walls += [(angle, place, 0.0), (angle, place + width, 0.0)]
-        place += width + rng.uniform(5, 90)
+        walls += [(angle, position, 0.0), (angle, position + width, 0.0)]
+        position += width + rng.uniform(5, 90)
     return walls
 
 
@@ -492,14 +490,14 @@ def paint_slip_traces(canvas: Canvas) -> None:
         width = np.exp(rng.uniform(np.log(0.7), np.log(2.5)))
         depth = np.exp(rng.uniform(np.log(0.05), np.log(0.5)))
         for _ in range(rng.integers(1, 9)):
-            place, z = rng.uniform(-0.6, 0.6) * side, float(rng.choice([-1, 1]))
+            position, z = rng.uniform(-0.6, 0.6) * side, float(rng.choice([-1, 1]))
             start, end = -1e4, 1e4
             if rng.random() < 0.35:  # a scratch, or a trace that ends
                 start, end = np.sort(rng.uniform(-0.7, 0.7, 2)) * side
             own = depth * rng.uniform(0.4, 1.3)
             tilt = angle + rng.normal(0, 0.01)
             along = ndi.gaussian_filter1d(rng.standard_normal(2 * side), 15) * 4
-            gap = canvas.distance(tilt, place, z)
+            gap = canvas.distance(tilt, position, z)
             length = canvas.distance(tilt + np.pi / 2, 0, z)
             patchy = along[np.clip(length + side, 0, 2 * side - 1).astype(int)]
             within = _soft(length - start, 2) * _soft(end - length, 2)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+from scipy import ndimage as ndi
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, LINE
@@ -13,7 +14,7 @@ _fast = {"nogil": True, "fastmath": True, "error_model": "numpy"}
 
 @compiled(inline="always")
 def _mirror(i, n):
-    """Index inside 0 ... n - 1 of a place beyond the edge, mirrored there."""
+    """Index inside 0 ... n - 1 of a position beyond the edge, mirrored there."""
     if n == 1:
         return 0
     period = 2 * n - 2
@@ -34,7 +35,7 @@ def _cubic(f):
 
 @compiled(**_fast)
 def sampled(image, rows, columns):
-    """Image at places (H, W) given by their rows and columns, cubic, mirrored at its edges."""
+    """Image at positions (H, W) given by their rows and columns, cubic, mirrored at its edges."""
     height, width = image.shape
     out = np.empty(rows.shape, np.float32)
     for r in range(rows.shape[0]):
@@ -62,7 +63,7 @@ def sampled(image, rows, columns):
 
 @compiled(**_fast)
 def sampled_linear(image, rows, columns):
-    """Image at places (H, W), bilinear, mirrored at its edges."""
+    """Image at positions (H, W), bilinear, mirrored at its edges."""
     height, width = image.shape
     out = np.empty(rows.shape, np.float32)
     for r in range(rows.shape[0]):
@@ -80,18 +81,10 @@ def sampled_linear(image, rows, columns):
     return out
 
 
-@compiled(**_fast)
-def nearest(image, rows, columns):
-    """Nearest pixel of an image of integers at places (H, W), mirrored at its edges."""
-    height, width = image.shape
-    out = np.empty(rows.shape, image.dtype)
-    for r in range(rows.shape[0]):
-        for c in range(rows.shape[1]):
-            y, x = int(np.floor(rows[r, c] + 0.5)), int(np.floor(columns[r, c] + 0.5))
-            if y < 0 or x < 0 or y >= height or x >= width:
-                y, x = _mirror(y, height), _mirror(x, width)
-            out[r, c] = image[y, x]
-    return out
+def nearest(image: np.ndarray, rows: np.ndarray, columns: np.ndarray) -> np.ndarray:
+    """Nearest pixel of an image of integers at positions (H, W), mirrored at its edges."""
+    pixels = np.floor(np.array([rows, columns], float) + 0.5)
+    return ndi.map_coordinates(image, pixels, order=0, mode="mirror")
 
 
 @compiled(**_fast)
@@ -111,7 +104,7 @@ def edge_distance(label):
             for j in range(-2, 3):
                 for i in range(-2, 3):
                     y, x = r + j, c + i
-                    # beyond the frame a line goes on as it lies: no edge there
+                    # beyond the frame a line continues: no edge there
                     if y < 0 or x < 0 or y >= height or x >= width or label[y, x] & LINE:
                         continue
                     inside = min(inside, far[abs(j), abs(i)])
@@ -127,7 +120,7 @@ def edge_distance(label):
 
 
 def line_edge(label: np.ndarray, rows: np.ndarray, columns: np.ndarray) -> np.ndarray:
-    """Signed distance (H, W) from the edges of lines, px of the label, at places of it."""
+    """Signed distance (H, W) from the edges of lines, px of the label, at positions of it."""
     return sampled_linear(edge_distance(label), rows, columns)
 
 
@@ -194,9 +187,9 @@ def _blended(down, knots, across):
     return out
 
 
-def _spline_basis(places: np.ndarray, count: int) -> np.ndarray:
-    """Cubic B-splines (n, count) at places between 0 and 1."""
+def _spline_basis(positions: np.ndarray, count: int) -> np.ndarray:
+    """Cubic B-splines (n, count) at positions between 0 and 1."""
     middle = np.arange(count, dtype=np.float32)
-    far = np.abs(places[:, None].astype(np.float32) * (count - 3) + 1 - middle)
+    far = np.abs(positions[:, None].astype(np.float32) * (count - 3) + 1 - middle)
     near = 2 / 3 - far**2 * (1 - far / 2)
     return np.where(far < 1, near, np.where(far < 2, (2 - far) ** 3 / 6, 0)).astype(np.float32)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 import numpy as np
@@ -14,17 +15,12 @@ from torch.nn import functional
 
 from hyperspy_stereo.lines.network_detector import normalised
 from hyperspy_stereo.lines.published_network import SCMNet, moments
-from hyperspy_stereo.training.config import (
-    EngineSettings,
-    load_config,
-    save_config,
-    training_seed,
-)
-from hyperspy_stereo.training.engine import TrainingResult, check_folder, load_state, train
+from hyperspy_stereo.training.config import EngineSettings, load_config, save_config, training_seed
+from hyperspy_stereo.training.engine import TrainingResult, check_folder, train
 from hyperspy_stereo.training.matcher.train import VALID_STEP
 from hyperspy_stereo.training.recipe.augment import pair_sample
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE
-from hyperspy_stereo.training.recipe.shards import ScenePool, SceneStore, SeedRanges, ShardStore
+from hyperspy_stereo.training.recipe.shards import ScenePool, SeedRanges, ShardStore
 
 
 @dataclass(frozen=True)
@@ -48,7 +44,7 @@ class LossWeights:
     # Of the smooth L1 distance to the true disparity, px.
     disparity: float = 1.0
     # Of the variance of the distribution, px^2. Small: while nothing is known yet it is hundreds,
-    # and would have the network guess surely before it guesses rightly.
+    # and would make the network confident before it is accurate.
     variance: float = 0.01
     # Of the difference between the left and the warped right view, in normalised units.
     warp: float = 0.3
@@ -64,31 +60,20 @@ class LossWeights:
 
 @dataclass(frozen=True)
 class SCMConfig:
-    """Settings of a training.
+    """Settings for training the published stereo network.
 
     Attributes
     ----------
-    engine : EngineSettings
-        Length and rates.
-    shards : tuple of str
-        Folders of rendered scenes to draw from; one may be named more than once.
+    engine, shards, shares, size, held, valid_batches
+        As in `training.matcher.train.MatcherConfig`. A folder may be named more than once; `held`
+        applies to each range of seeds.
     seeds : tuple of (int, int)
-        First seed and the one after the last of the scenes used of each folder, so that a run is
-        the same whatever else was rendered into it.
-    shares : tuple of float
-        Share of each in the pairs.
-    network : NetworkSettings
-        Size of the network.
-    loss : LossWeights
-        Of the three losses.
+        Start and stop of the seeds used from each folder, so that a run is the same whatever else
+        was rendered into it.
+    network, loss : NetworkSettings, LossWeights
+        Size of the network, and weights of the three losses.
     batch : int
         Pairs in a batch.
-    size : tuple of int
-        Height and width of the windows in px. Wide, so that counterparts lie inside.
-    held : int
-        Last scenes of every range of seeds, which only the validation sees.
-    valid_batches : int
-        Batches of the validation, always the same.
     """
 
     engine: EngineSettings
@@ -114,52 +99,22 @@ class SCMConfig:
 
 
 def run(config_path: str | Path, out: str | Path, resume: bool = False) -> TrainingResult:
-    """Train the published stereo network as a configuration says.
+    """Train the published stereo network; arguments and errors as in `detector.train.run`.
 
-    Parameters
-    ----------
-    config_path : str or Path
-        A JSON file, or the name of a committed configuration: "scm_full" is the published size,
-        "scm" the reduced one that two processor cores can train.
-    out : str or Path
-        Folder of the run; see `training.engine.train`.
-    resume : bool, default False
-        Go on from the checkpoint there.
-
-    Returns
-    -------
-    TrainingResult
-
-    Raises
-    ------
-    ValueError
-        If the configuration does not fit, a scene that it names was not drawn or is not one to
-        train on, or `out` holds another run.
+    The configuration "scm_full" is the published size, "scm" a reduced one that two processor cores
+    can train. Scenes that it names must have been rendered, and be ones to train on.
     """
     config = load_config(config_path, SCMConfig)
     stores = []
     for folder, (first, stop) in zip(config.shards, config.seeds, strict=True):
         ranges = [(training_seed(first), training_seed(stop - 1))]
         stores.append(SeedRanges(ShardStore(folder), ranges))
-    return trained(config, stores, out, resume)
-
-
-def trained(
-    config: SCMConfig, stores: Sequence[SceneStore], out: str | Path, resume: bool = False
-) -> TrainingResult:
-    """Train on any stores of scenes; see `run`."""
     check_folder(config, out, resume)
     save_config(config, Path(out) / "config.json")
-    held = PairBatches(config, stores, valid=True)
-    return train(
-        build(config),
-        PairBatches(config, stores),
-        lambda network, batch: pair_loss(network, batch, config.loss),
-        config.engine,
-        out,
-        validate=lambda network: validation_scores(network, held, config.valid_batches),
-        resume=resume,
-    )
+    batches, held = PairBatches(config, stores), PairBatches(config, stores, valid=True)
+    loss = partial(pair_loss, weights=config.loss)
+    validate = partial(validation_scores, batches=held, count=config.valid_batches)
+    return train(build(config), batches, loss, config.engine, out, validate=validate, resume=resume)
 
 
 def build(config: SCMConfig) -> SCMNet:
@@ -167,24 +122,15 @@ def build(config: SCMConfig) -> SCMNet:
     torch.manual_seed(config.engine.seed)
     network = SCMNet(**dataclasses.asdict(config.network))
     for parameter in network.parameters():
-        if parameter.ndim == 5:  # half the time of a step on processors
+        if parameter.ndim == 5:  # half the time of a step on CPUs
             parameter.data = parameter.data.contiguous(memory_format=torch.channels_last_3d)
     return network
-
-
-def snapshot_network(folder: str | Path) -> SCMNet:
-    """The network of a run's best snapshot, ready for inference."""
-    network = build(load_config(Path(folder) / "config.json", SCMConfig))
-    network.load_state_dict(load_state(Path(folder) / "best.safetensors")[0])
-    return network.eval()
 
 
 class PairBatches:
     """Batches by the number of the step."""
 
-    def __init__(
-        self, config: SCMConfig, stores: Sequence[SceneStore], valid: bool = False
-    ) -> None:
+    def __init__(self, config: SCMConfig, stores: list[SeedRanges], valid: bool = False) -> None:
         self.config, self.valid = config, valid
         self.pool = ScenePool(stores, config.shares, config.held)
 
@@ -196,7 +142,7 @@ class PairBatches:
         samples = []
         for _ in range(config.batch):
             scene = self.pool.draw(rng, self.valid)
-            images, label, disparity = turned(*pair_sample(scene, rng, *config.size), rng)
+            images, label, disparity = flipped(*pair_sample(scene, rng, *config.size), rng)
             known = np.abs(np.nan_to_num(disparity[0], nan=np.inf)) < reach
             known &= (label[0] & (LINE | IGNORE | AMBIGUOUS)) == LINE
             truth = np.where(known, disparity[0], 0).astype(np.float32)
@@ -205,7 +151,7 @@ class PairBatches:
         return dict(zip(names, map(np.stack, zip(*samples, strict=True)), strict=True))
 
 
-def turned(
+def flipped(
     images: np.ndarray, label: np.ndarray, disparity: np.ndarray, rng: np.random.Generator
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     """The same pair with views exchanged, mirrored, or both, at random."""
@@ -237,12 +183,8 @@ def pair_loss(
         warp = warp_loss(left, right, found, pixels)
         loss = weights.disparity * distance + weights.variance * variance + weights.warp * warp
         total = total + share * loss
-    return {
-        "loss": total,
-        "epe": (found - truth).abs().mean(),
-        "variance": variance,
-        "warp": warp,
-    }
+    error = (found - truth).abs().mean()
+    return {"loss": total, "epe": error, "variance": variance, "warp": warp}
 
 
 def warp_loss(left: Tensor, right: Tensor, disparity: Tensor, pixels: tuple[Tensor, ...]) -> Tensor:
@@ -259,11 +201,11 @@ def warp_loss(left: Tensor, right: Tensor, disparity: Tensor, pixels: tuple[Tens
 
 
 def validation_scores(network: SCMNet, batches: PairBatches, count: int) -> dict[str, float]:
-    """Errors over all line pixels of some batches that are held back."""
-    where = network.disparities.device
+    """Errors over all line pixels of some batches that are held out."""
+    device = network.disparities.device
     errors = []
     for number in range(count):
-        batch = {k: torch.as_tensor(v).to(where) for k, v in batches(number).items()}
+        batch = {k: torch.as_tensor(v).to(device) for k, v in batches(number).items()}
         pixels = batch["mask"].nonzero(as_tuple=True)
         score = network.coarse(batch["left"], batch["right"])[-1]
         found, _ = moments(network.scores_at(score, pixels), network.disparities)

@@ -1,4 +1,4 @@
-"""A few labelled pictures improve a detector, and a kept one says by how much."""
+"""A few labelled pictures improve a detector, and a held-out one says by how much."""
 
 import json
 
@@ -9,6 +9,7 @@ from skimage.io import imsave
 from hyperspy_stereo import StereoPair
 from hyperspy_stereo.training.detector import adapting
 from hyperspy_stereo.training.recipe.labels import labelled_pair
+from hyperspy_stereo.training.recipe.painted import painted_scene
 
 
 def picture(seed):
@@ -23,10 +24,22 @@ def picture(seed):
 @pytest.fixture
 def quick(monkeypatch):
     monkeypatch.setattr(adapting, "PAINTED", 2)
+    monkeypatch.setattr(adapting.os, "cpu_count", lambda: 1)  # threads slow a tiny network down
+    monkeypatch.setattr(adapting, "painted_scene", lambda seed: painted_scene(seed, side=96))
     monkeypatch.setattr(adapting, "DataSettings", lambda shares: DATA(shares, batch=2, size=64))
 
 
 DATA = adapting.DataSettings
+
+
+def test_wide_lines_are_learned_at_the_size_at_which_they_are_detected():
+    image, mask = picture(0)
+    narrow = labelled_pair(image, image, mask)
+    assert adapting._at_detection_scale(narrow) is narrow
+    image, mask = (np.kron(each, np.ones((4, 4))) for each in (image, mask))
+    reduced = adapting._at_detection_scale(labelled_pair(image, image, mask))
+    assert reduced.clean.shape[1] == pytest.approx(512 * 5 / 12, rel=0.2)
+    assert reduced.clean[0][reduced.label[0] == 1].mean() < 0.85 * reduced.clean[0].mean()
 
 
 def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
@@ -52,13 +65,3 @@ def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
     assert "second picture" in repr(alone)
     with pytest.raises(ValueError, match="no labels"):
         adapting.adapt([], tmp_path / "none.safetensors")
-
-
-def test_wide_lines_are_learned_at_the_size_at_which_they_are_detected():
-    image, mask = picture(0)
-    narrow = labelled_pair(image, image, mask)
-    assert adapting._as_seen(narrow) is narrow
-    image, mask = (np.kron(each, np.ones((4, 4))) for each in (image, mask))
-    seen = adapting._as_seen(labelled_pair(image, image, mask))
-    assert seen.clean.shape[1] == pytest.approx(512 * 5 / 12, rel=0.2)
-    assert seen.clean[0][seen.label[0] == 1].mean() < 0.85 * seen.clean[0].mean()

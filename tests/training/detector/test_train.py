@@ -1,6 +1,7 @@
 import csv
 import dataclasses
 import json
+import pickle
 
 import numpy as np
 import pytest
@@ -22,7 +23,7 @@ ARRAYS = {
 
 
 def shard(folder, first, count=2, side=96):
-    """Straight dark lines on an even ground, written as a shard of scenes."""
+    """Straight dark lines on an even background, written as a shard of scenes."""
     rng = np.random.default_rng(first)
     y, x = np.mgrid[:side, :side]
     arrays = {name: np.zeros((count, 2, side, side), kind) for name, kind in ARRAYS.items()}
@@ -61,6 +62,14 @@ def log(out):
         return list(csv.DictReader(file))
 
 
+def test_scenes_that_are_gone_are_named(data):
+    settings = load_config("detector_small", DetectorConfig).data
+    scenes = inventory(data, settings)
+    scenes["physical"]["seeds"] = [[1_000_000, 1_000_002]]
+    with pytest.raises(ValueError, match=r"lacks 1 of the 3 scenes.*--first 1000002 --count 1"):
+        batches_of(data, settings, 0, scenes)
+
+
 def test_a_tiny_training_lowers_the_loss(tmp_path, data):
     settings = {"steps": 40, "learning_rate": 0.02, "validate_every": 40, "log_every": 5}
     run(small(tmp_path, **settings), tmp_path / "run", data=data)
@@ -92,18 +101,17 @@ def test_the_command_validates_with_the_crude_scenes_and_refuses_a_used_folder(
 
 def test_a_resumed_run_keeps_the_scenes_it_began_with(tmp_path, data):
     whole, parts = tmp_path / "whole", tmp_path / "parts"
-    run(small(tmp_path, steps=6, workers=0), whole, data=data)
+    run(small(tmp_path, steps=6), whole, data=data)
     result = run(small(tmp_path, steps=6, minutes=1e-9), parts, data=data)
     assert result.reason == "time"
     shard(data / "physical", 1_000_100)
-    # by another process: its batches are the same
-    assert run(small(tmp_path, steps=6, workers=1), parts, resume=True, data=data).step == 6
+    assert run(small(tmp_path, steps=6), parts, resume=True, data=data).step == 6
     name = "snapshots/step_000006.safetensors"
     one, other = load_state(whole / name)[0], load_state(parts / name)[0]
     assert all(torch.equal(one[key], other[key]) for key in one)
 
 
-def test_a_run_goes_on_by_its_own_configuration_and_no_other(tmp_path, data, capsys):
+def test_a_run_resumes_with_its_own_configuration_and_no_other(tmp_path, data, capsys):
     out = tmp_path / "run"
     run(small(tmp_path, steps=2, minutes=1e-9, log_every=1), out, data=data)
     command = ["detector", "--data", str(data), "--out", str(out), "--resume"]
@@ -135,19 +143,13 @@ def test_labelled_pictures_are_scenes_to_draw_from(tmp_path, data):
     scenes = inventory(data, settings)
     assert scenes["mine"]["count"] == 8  # two pictures, cut into two rows of two squares
     assert scenes["mine"]["seeds"] == [[0, 7]]
-    batch = batches_of(data, settings, 1, scenes)(0)
-    assert batch["line"].any()
+    batches = batches_of(data, settings, 1, scenes)
+    assert batches(0)["line"].any()
+    in_worker = pickle.loads(pickle.dumps(batches))
+    np.testing.assert_array_equal(in_worker(0)["image"], batches(0)["image"])
     scenes["mine"]["seeds"] = [[0, 9]]
     with pytest.raises(ValueError, match="mine lacks 2 of the 10 scenes"):
         batches_of(data, settings, 1, scenes)
-
-
-def test_scenes_that_are_gone_are_named(data):
-    settings = load_config("detector_small", DetectorConfig).data
-    scenes = inventory(data, settings)
-    scenes["physical"]["seeds"] = [[1_000_000, 1_000_002]]
-    with pytest.raises(ValueError, match=r"lacks 1 of the 3 scenes.*--first 1000002 --count 1"):
-        batches_of(data, settings, 0, scenes)
 
 
 def test_missing_data_say_how_to_draw_some(tmp_path, capsys):
@@ -157,7 +159,7 @@ def test_missing_data_say_how_to_draw_some(tmp_path, capsys):
     assert not (tmp_path / "run").exists()
 
 
-def test_a_file_where_a_folder_is_needed_is_said(tmp_path, data, capsys):
+def test_a_file_where_a_folder_is_needed_is_reported(tmp_path, data, capsys):
     file = small(tmp_path, steps=1)
     assert main(["detector", "--config", str(file), "--data", str(data), "--out", str(file)]) == 2
     assert "small.json is a file" in capsys.readouterr().err
@@ -166,7 +168,7 @@ def test_a_file_where_a_folder_is_needed_is_said(tmp_path, data, capsys):
     assert "small.json" in capsys.readouterr().err
     with pytest.raises(SystemExit):
         main([*shards, "--count", "-1"])
-    assert "no whole number above 0" in capsys.readouterr().err
+    assert "not a whole number above 0" in capsys.readouterr().err
 
 
 def test_an_annotated_picture_is_only_watched(tmp_path, data):
@@ -203,7 +205,7 @@ def test_a_run_can_begin_with_the_weights_of_another(tmp_path, data):
     ("start", "message"),
     [("detector-lines-1", r"do not fit model\.widths"), ("nothing.safetensors", "nothing")],
 )
-def test_weights_that_cannot_be_begun_with_are_refused(tmp_path, data, start, message):
+def test_weights_that_cannot_start_a_run_are_refused(tmp_path, data, start, message):
     with pytest.raises(ValueError, match=message):
         run(starting_with(tmp_path, start, steps=1), tmp_path / "run", data=data)
     assert not (tmp_path / "run" / "config.json").exists()

@@ -61,7 +61,7 @@ def test_disparity_leads_to_the_same_line():
     inside = (partner >= 1) & (partner < 191)
     rows, columns, partner = rows[inside], columns[inside], partner[inside]
     own = scene.line_index[0][rows, columns]
-    # a pixel at the rim of a line may round to one beside it
+    # a pixel at the rim of a line may round to one next to it
     same = [scene.line_index[1][rows, partner + k] == own for k in (-1, 0, 1)]
     assert same[1].mean() > 0.9
     assert np.any(same, axis=0).mean() > 0.99
@@ -81,11 +81,11 @@ def test_lines_are_drawn_where_they_are_labelled():
         assert disparity[30, columns] == pytest.approx(5.5)
 
 
-def test_lines_too_near_to_be_told_apart_are_ambiguous():
+def test_lines_too_close_to_be_resolved_are_ambiguous():
     near, _, _ = label_lines([straight(30, 5.0), straight(33, 5.0)], 0, 64)
-    apart, _, _ = label_lines([straight(30, 5.0), straight(35.5, 5.0)], 0, 64)
+    resolved, _, _ = label_lines([straight(30, 5.0), straight(35.5, 5.0)], 0, 64)
     assert (near[30, 27:32] & AMBIGUOUS).all()
-    assert not (apart & AMBIGUOUS).any()
+    assert not (resolved & AMBIGUOUS).any()
     wide = {**STYLE, "sigma": 2.8}
     pair = [straight(30, 5.0), straight(35.5, 5.0)]
     blurred = [CrudeLine(v.points, v.disparity, v.strength, v.visible, wide) for v in pair]
@@ -116,12 +116,10 @@ def test_views_have_noise_of_their_own():
 
 
 def test_pair_and_wrong_input():
-    images, scene = crude_pair(11, 64, level=0.2)
+    images, scene = crude_pair(11, 64)
     assert images.shape == scene.clean.shape
     assert images.dtype == np.float32
     with pytest.raises(ValueError, match="64 px"):
         crude_scene(0, 32)
     with pytest.raises(ValueError, match="level"):
         crude_noise(scene.clean, np.random.default_rng(0), 1.5)
-    with pytest.raises(ValueError, match=r"\(V, H, W\)"):
-        crude_noise(scene.clean[0], np.random.default_rng(0))

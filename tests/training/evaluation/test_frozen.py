@@ -2,9 +2,9 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.training.config import FROZEN, training_seed
+from hyperspy_stereo.training.evaluation import frozen
 from hyperspy_stereo.training.evaluation.frozen import (
     FROZEN_PAIRS,
-    POINT_PAIRS,
     PairRecipe,
     make_pairs,
     merged_pixels,
@@ -15,8 +15,8 @@ from hyperspy_stereo.training.recipe.scene import LINE
 
 
 def small(**changes):
-    return PairRecipe(**{"seed": FROZEN.start + 501, "angle": 6.0, "noise": 1, "pixel_size": 2.0,
-                         "side": 80, **changes})  # fmt: skip
+    usual = {"seed": FROZEN.start + 501, "angle": 6.0, "noise": 1, "pixel_size": 2.0, "side": 80}
+    return PairRecipe(**(usual | changes))
 
 
 def test_training_can_never_draw_its_seeds():
@@ -38,8 +38,6 @@ def test_it_covers_what_it_says():
     still, tilted = ([r.detector for r in FROZEN_PAIRS if r.tilt == t] for t in (False, True))
     assert (min(still), max(still)) == (5, 18)
     assert 2 <= min(tilted) <= max(tilted) <= 7.2
-    assert [recipe.seed for recipe in POINT_PAIRS] == [recipe.seed for recipe in FROZEN_PAIRS]
-    assert not any(recipe.detector for recipe in POINT_PAIRS)
     # neither noise nor boundaries follow the angle
     angle, noise = np.array([(recipe.angle, recipe.noise) for recipe in FROZEN_PAIRS]).T
     assert abs(np.corrcoef(angle, noise)[0, 1]) < 0.4
@@ -52,23 +50,30 @@ def test_wrong_recipes():
         small(noise=4)
 
 
-def test_pairs_are_made_once_and_read_back(tmp_path):
-    recipe = small()
-    (made,) = make_pairs([recipe], tmp_path, workers=1)
-    (path,) = tmp_path.glob("*.npz")
+@pytest.fixture(scope="module")
+def cached(tmp_path_factory):
+    """A pair with the least noise, and its file."""
+    folder = tmp_path_factory.mktemp("frozen")
+    (pair,) = make_pairs([small(noise=0)], folder, workers=1)
+    (path,) = folder.glob("*.npz")
+    return pair, path
+
+
+def test_pairs_are_made_once_and_read_back(cached):
+    recipe, (made, path) = small(noise=0), cached
     before = path.stat().st_mtime_ns
-    (again,) = make_pairs([recipe], tmp_path, workers=1)
+    (again,) = make_pairs([recipe], path.parent, workers=1)
     assert path.stat().st_mtime_ns == before
     np.testing.assert_array_equal(made.images, again.images)
     assert again.images.shape == again.scene.label.shape == (2, 80, 80)
     assert again.images.dtype == np.float32
-    assert (again.angle, again.noise, again.scene.info["seed"]) == (6.0, 1, recipe.seed)
+    assert (again.angle, again.noise, again.scene.info["seed"]) == (6.0, 0, recipe.seed)
     assert ((again.scene.label & LINE) > 0).any()
     assert again.scene.info["renderer"] == "physical"
 
 
-def test_noise_level_is_that_of_the_microscope(tmp_path):
-    quiet, noisy = make_pairs([small(noise=0), small(noise=3)], tmp_path, workers=1)
+def test_noise_level_is_that_of_the_microscope(cached):
+    quiet, noisy = cached[0], frozen.make_pair(small(noise=3))
 
     def noise(pair):
         return float(np.std(pair.images - pair.scene.clean))
@@ -81,7 +86,8 @@ def test_tilted_pairs(tmp_path):
     assert pair.scene.info["geometry"] == "tilt"
 
 
-def test_pairs_of_an_older_edition_are_not_read(tmp_path, monkeypatch):
+def test_pairs_of_an_older_edition_are_not_read(cached, tmp_path, monkeypatch):
+    monkeypatch.setattr(frozen, "make_pair", lambda recipe: cached[0])
     recipe = small(side=64)
     make_pairs([recipe], tmp_path, workers=1)
     monkeypatch.setattr(scene, "EDITION", scene.EDITION + 1)

@@ -116,7 +116,7 @@ def test_boundary_called_line():
     assert scores["boundary_pixels"] == 3 * 80
 
 
-def test_boundary_beside_a_line_is_not_counted():
+def test_boundary_next_to_a_line_is_not_counted():
     label = bar(34, bit=BOUNDARY, out=bar(30))  # the line ends at 31: only column 35 is farther
     assert line_scores(bar(34) > 0, label)["boundary_pixels"] == 80
     assert np.isnan(line_scores(bar(30) > 0, bar(30))["boundary_as_line"])

@@ -1,12 +1,10 @@
-"""Places that the descriptor is trained to tell apart, and its loss."""
+"""Positions that the descriptor is trained to distinguish, and its loss."""
 
 import numpy as np
-import pytest
+import torch
 
-from hyperspy_stereo.training.matcher.train import NEAREST, compare_points
+from hyperspy_stereo.training.matcher.train import NEAREST, compare_points, contrast_loss
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, LINE
-
-torch = pytest.importorskip("torch")
 
 
 def _pair():
@@ -18,42 +16,40 @@ def _pair():
     return label, disparity
 
 
-def test_the_first_place_is_the_counterpart_in_both_directions():
+def test_the_first_position_is_the_counterpart_in_both_directions():
     label, disparity = _pair()
     for view, sign in ((0, 1), (1, -1)):
-        points, places = compare_points(
+        points, positions = compare_points(
             label, disparity, view, np.random.default_rng(1), 64, 12, 40.0
         )
         x, y = points.astype(int).T
-        np.testing.assert_allclose(places[:, 0, 0], x + sign * disparity[view][y, x])
-        np.testing.assert_array_equal(places[:, 0, 1], y)
+        np.testing.assert_allclose(positions[:, 0, 0], x + sign * disparity[view][y, x])
+        np.testing.assert_array_equal(positions[:, 0, 1], y)
 
 
-def test_wrong_places_are_wrong_and_some_lie_on_the_other_line():
+def test_wrong_positions_are_wrong_and_some_lie_on_the_other_line():
     label, disparity = _pair()
-    _, places = compare_points(label, disparity, 0, np.random.default_rng(2), 64, 12, 40.0)
-    away = np.abs(places[:, 1:, 0] - places[:, :1, 0])
+    _, positions = compare_points(label, disparity, 0, np.random.default_rng(2), 64, 12, 40.0)
+    away = np.abs(positions[:, 1:, 0] - positions[:, :1, 0])
     assert away.min() >= NEAREST - 1e-3 and away.max() <= 40.5
-    nearest = np.abs(places[:, 1:, 0, None] - np.array([36, 57])).min(-1)
+    nearest = np.abs(positions[:, 1:, 0, None] - np.array([36, 57])).min(-1)
     assert np.mean(nearest[:, :6] <= 0.5) > 0.5
 
 
 def test_ambiguous_pixels_are_not_drawn():
     label, disparity = _pair()
     label[0, :, 30] |= AMBIGUOUS
-    points, _ = compare_points(label, disparity, 0, np.random.default_rng(3), 32, 4)
+    points, _ = compare_points(label, disparity, 0, np.random.default_rng(3), 32, 4, 60.0)
     assert set(points[:, 0]) == {60.0}
 
 
 def test_nothing_to_compare_gives_nothing():
     empty = np.zeros((2, 16, 16), np.uint8)
-    points, _ = compare_points(empty, np.full((2, 16, 16), np.nan), 0, np.random.default_rng(0))
+    points, _ = compare_points(empty, empty * np.nan, 0, np.random.default_rng(0), 32, 4, 60.0)
     assert points.shape == (0, 2)
 
 
-def test_the_loss_falls_where_the_true_place_is_alike():
-    from hyperspy_stereo.training.matcher.train import contrast_loss
-
+def test_the_loss_falls_where_the_true_position_is_alike():
     torch.manual_seed(0)
     left = torch.randn(1, 8, 12, 30)
     right = torch.roll(left, 5, dims=3)
@@ -61,9 +57,9 @@ def test_the_loss_falls_where_the_true_place_is_alike():
     shift = torch.tensor([5.0, 0.0])
     true = torch.stack([points[0] + shift, points[1] - shift])
     wrong = true + torch.tensor([3.0, 0.0])
-    field = torch.cat([left, right])
-    good, right_share = contrast_loss(
-        field, points, torch.stack([true, wrong], dim=2), torch.ones(2)
+    batch = {"images": torch.cat([left, right]), "points": points, "weight": torch.ones(2)}
+    good, bad = (
+        contrast_loss(torch.nn.Identity(), batch | {"positions": torch.stack(order, dim=2)}, 0.1)
+        for order in ([true, wrong], [wrong, true])
     )
-    bad, _ = contrast_loss(field, points, torch.stack([wrong, true], dim=2), torch.ones(2))
-    assert float(right_share) == 1.0 and float(good) < 0.1 < float(bad)
+    assert float(good["right"]) == 1.0 and float(good["loss"]) < 0.1 < float(bad["loss"])

@@ -1,4 +1,4 @@
-"""Where the images of lines are said to run."""
+"""Where the images of lines are found to run."""
 
 from dataclasses import replace
 
@@ -13,14 +13,14 @@ SHAPE = (64, 80)
 TILT = 50.0  # mrad of each view
 
 
-def truth_of(lines, beside, depth=0.4, reference=True):
-    """Views with a dark trough `beside` px to the right of each projected line."""
+def truth_of(lines, offset, depth=0.4, reference=True):
+    """Views with a dark trough `offset` px to the right of each projected line."""
     incidence = np.array([[TILT, 0.0], [-TILT, 0.0]])
     y, x = np.mgrid[: SHAPE[0], : SHAPE[1]].astype(float)
     clean = np.ones((2, *SHAPE))
     for line in lines:
         for view, (theta, _) in enumerate(incidence):
-            at = line[:, 0] - np.tan(theta / 1000) * line[:, 2] + beside
+            at = line[:, 0] - np.tan(theta / 1000) * line[:, 2] + offset
             middle = np.interp(y[:, 0], line[:, 1], at)
             clean[view] -= depth * np.exp(-((x - middle[:, None]) ** 2) / 8)
     blank = np.zeros((2, *SHAPE))
@@ -49,27 +49,27 @@ def upright(x, z0=-40.0, z1=40.0):
     return np.column_stack([np.full(64, float(x)), y, np.linspace(z0, z1, 64)])
 
 
-@pytest.mark.parametrize("beside", [-4.0, 0.0, 3.0])
-def test_the_image_is_found_beside_the_line(beside):
+@pytest.mark.parametrize("offset", [-4.0, 0.0, 3.0])
+def test_the_image_is_found_next_to_the_line(offset):
     line = upright(40)
-    found = apparent_lines(truth_of([line], beside))
+    found = apparent_lines(truth_of([line], offset))
     for view, sign in enumerate((-1, 1)):
-        expected = line[:, 0] + sign * np.tan(TILT / 1000) * line[:, 2] + beside
+        expected = line[:, 0] + sign * np.tan(TILT / 1000) * line[:, 2] + offset
         # drawn a little to the line itself, on whose side it stays in doubt
         assert found.placed[view, 8:-8, 0] == pytest.approx(expected[8:-8], abs=0.7)
 
 
-@pytest.mark.parametrize("beside", [0.0, 3.0])
-def test_the_disparity_stays_that_of_the_line(beside):
+@pytest.mark.parametrize("offset", [0.0, 3.0])
+def test_the_disparity_stays_that_of_the_line(offset):
     line = upright(40)
-    found = apparent_lines(truth_of([line], beside))
+    found = apparent_lines(truth_of([line], offset))
     moved = found.placed[1] - found.placed[0]
     assert moved[:, 0] == pytest.approx(2 * np.tan(TILT / 1000) * line[:, 2], abs=1e-9)
     assert moved[:, 1] == pytest.approx(0.0, abs=1e-9)
     assert found.disparity == pytest.approx(moved[:, 0])
 
 
-def test_a_bright_line_on_dark_ground_is_found_as_exactly():
+def test_a_bright_line_on_a_dark_background_is_found_as_exactly():
     truth = truth_of([upright(40)], 3.0)
     scale = 0.02
     bright = replace(truth, clean=scale + (1 - truth.clean), reference=scale * truth.reference)

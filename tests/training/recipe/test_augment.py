@@ -1,16 +1,18 @@
 from dataclasses import replace
+from functools import cache
 
 import numpy as np
 import pytest
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.training.recipe import augment
+from hyperspy_stereo.training.recipe import augment, noise
 from hyperspy_stereo.training.recipe.augment import detector_sample, drowned, pair_sample
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE, Scene
 
 SIDE = 160
 
 
+@cache
 def inclined_lines(boundary=False):
     """Two straight lines, dark, whose disparity changes along them by 10 px; 3 px wide."""
     row, column = np.mgrid[:SIDE, :SIDE].astype(np.float32)
@@ -36,12 +38,17 @@ def inclined_lines(boundary=False):
 
 def quiet(monkeypatch):
     """No noise and no change of light, so that pictures show where lines are."""
-    monkeypatch.setattr(augment, "lit", lambda picture, rng: picture)
-    monkeypatch.setattr(augment, "random_storage", lambda picture, rng: picture)
+    monkeypatch.setattr(noise, "lit", lambda picture, rng: picture)
+    monkeypatch.setattr(noise, "random_storage", lambda picture, rng: picture)
     steady = {"dose": 1e7, "row_gain": 0.0, "row_jitter": 0.0}
-    monkeypatch.setattr(augment, "random_recording", lambda *arguments: steady)
-    monkeypatch.setattr(augment, "uneven", lambda shape, rng: np.zeros(shape, np.float32))
+    monkeypatch.setattr(noise, "random_recording", lambda *arguments: steady)
+    monkeypatch.setattr(noise, "uneven", lambda shape, rng: np.zeros(shape, np.float32))
     monkeypatch.setattr(augment, "_blank_margin", lambda *arrays: None)
+
+
+def test_a_scene_that_is_too_small_is_refused():
+    with pytest.raises(ValueError, match="too large for a scene of 160 x 160"):
+        pair_sample(inclined_lines(), np.random.default_rng(0), 256, 256)
 
 
 def test_detector_samples_are_well_formed_and_repeat():
@@ -67,10 +74,10 @@ def test_lines_stay_where_their_label_is(monkeypatch):
         if line.sum() < 100:
             continue
         seen += 1
-        ground = np.median(image)
+        background = np.median(image)
         on, off = image[line > 0].mean(), image[line == 0].mean()
-        assert on < 0.75 * ground
-        assert off > 0.9 * ground
+        assert on < 0.75 * background
+        assert off > 0.9 * background
     assert seen > 8
 
 
@@ -114,10 +121,10 @@ def test_most_samples_hold_a_line():
 def line_centres(image, row):
     """Columns of the dark lines in a row, by parabolas."""
     profile = image[row]
-    ground = np.median(image)
+    background = np.median(image)
     inner = np.arange(2, profile.size - 2)
     low = inner[(profile[inner] < profile[inner - 1]) & (profile[inner] <= profile[inner + 1])]
-    low = low[profile[low] < 0.7 * ground]
+    low = low[profile[low] < 0.7 * background]
     a, b, c = profile[low - 1], profile[low], profile[low + 1]
     return low + 0.5 * (a - c) / (a - 2 * b + c)
 
@@ -140,7 +147,7 @@ def test_disparity_is_exact_after_everything(monkeypatch, seed):
     assert np.percentile(errors, 90) < 0.3
 
 
-def test_both_views_tell_the_same_disparity():
+def test_both_views_have_the_same_disparity():
     _, _, disparity = pair_sample(
         inclined_lines(), np.random.default_rng(3), 128, 128, misalignment=0.0
     )
@@ -188,11 +195,6 @@ def test_right_view_can_be_misaligned(monkeypatch):
     assert shifted[0] == 0 < shifted[1] < 12
 
 
-def test_a_scene_that_is_too_small_is_refused():
-    with pytest.raises(ValueError, match="too large for a scene of 160 x 160"):
-        pair_sample(inclined_lines(), np.random.default_rng(0), 256, 256)
-
-
 def two_lines(contrast=0.1):
     """A faint line at the left, a strong one at the right."""
     line = np.zeros((120, 120), np.uint8)
@@ -222,7 +224,7 @@ def test_more_dose_shows_and_read_noise_hides():
     assert drowned(picture, line, dose=60.0, read_noise=60.0)[line > 0].all()
 
 
-def test_a_slope_of_the_ground_is_no_contrast():
+def test_a_slope_of_the_background_is_no_contrast():
     line = two_lines()[1]
     slope = np.tile(np.linspace(0.8, 1.2, 120, dtype=np.float32), (120, 1))
     assert drowned(slope, line, dose=500.0)[line > 0].all()

@@ -1,8 +1,9 @@
 import numpy as np
 import pytest
 
+from hyperspy_stereo.training.detector.train import detector_batch
 from hyperspy_stereo.training.recipe.scene import LINE, Scene
-from hyperspy_stereo.training.recipe.shards import ScenePool, detector_batch
+from hyperspy_stereo.training.recipe.shards import ScenePool
 
 
 class Few:
@@ -24,6 +25,12 @@ class Few:
 
 
 POOL = ScenePool([Few(3, 0.2), Few(5, 0.8)], (1.0, 3.0))
+
+
+def test_shares_are_kept():
+    rng = np.random.default_rng(0)
+    bright = [POOL.draw(rng).info["level"] == 0.8 for _ in range(400)]
+    assert 0.68 < np.mean(bright) < 0.82
 
 
 def test_batches_have_their_shapes_and_types():
@@ -48,17 +55,11 @@ def test_the_last_scenes_are_for_validation_only():
         assert (min(levels), max(levels)) == pytest.approx((first, last))
 
 
-def test_shares_are_kept():
-    rng = np.random.default_rng(0)
-    bright = [POOL.draw(rng).info["level"] == 0.8 for _ in range(400)]
-    assert 0.68 < np.mean(bright) < 0.82
-
-
 @pytest.mark.parametrize(
     ("stores", "shares", "says"),
     [
         ([Few(1, 1)], (1.0, 2.0), "one share for each store"),
-        ([], (), "one store at least"),
+        ([], (), "at least one store"),
         ([Few(1, 1)], (0.0,), "one of them above 0"),
         ([Few(1, 1)], (float("nan"),), "one of them above 0"),
         ([Few(0, 1)], (1.0,), "holds no scenes"),

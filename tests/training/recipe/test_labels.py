@@ -68,13 +68,13 @@ def test_names_translate_labels(tmp_path):
     [
         ({"imagePath": None}, "names no picture"),
         ({"shapes": []}, "holds no shapes"),
-        ({"shapes": None}, "none of labelme's files"),
+        ({"shapes": None}, "not a labelme file"),
         ({"shapes": [shape("cat")]}, "known are dislocation, boundary, ignore"),
         ({"shapes": [shape(form="polygon")]}, "must be one of linestrip, line"),
-        ({"shapes": [shape(points=((1, 1),))]}, "needs 2 at least"),
+        ({"shapes": [shape(points=((1, 1),))]}, "needs at least 2"),
         ({"shapes": [shape(points=((1, float("nan")), (2, 2)))]}, "NaN or infinite"),
         ({"shapes": [shape(points=((1, 2), (3, 900)))]}, "beyond the picture"),
-        ({"shapes": [{"label": "dislocation", "points": "x", "shape_type": "line"}]}, "no list"),
+        ({"shapes": [{"label": "dislocation", "points": "x", "shape_type": "line"}]}, "not a list"),
         ({"imageHeight": 61}, "drawn on a picture of 61 x 80"),
     ],
 )
@@ -85,7 +85,7 @@ def test_malformed_files_are_explained(tmp_path, record, says):
 
 def test_other_files_are_explained(tmp_path):
     path = labelme_file(tmp_path)
-    with pytest.raises(ValueError, match="is no JSON"):
+    with pytest.raises(ValueError, match="is not JSON"):
         labelme_scene(tmp_path / "a.png")
     (tmp_path / "a.png").unlink()
     with pytest.raises(FileNotFoundError, match="correct 'imagePath'"):

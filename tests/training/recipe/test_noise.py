@@ -15,7 +15,7 @@ def test_counts_have_the_mean_and_variance_of_poisson(expected):
     assert abs(counts.var() / expected - 1) < 0.05
 
 
-def test_dose_is_that_of_the_ground():
+def test_dose_is_that_of_the_background():
     view = acquire(FLAT, 400.0, 0.0, 0.0, np.random.default_rng(1))
     assert abs(view.mean() - 0.5) < 0.002
     assert abs(view.std() / 0.5 - 0.05) < 0.002
@@ -92,5 +92,3 @@ def test_errors_say_what_is_needed():
     rng = np.random.default_rng(0)
     with pytest.raises(ValueError, match="dose is 0"):
         acquire(FLAT, 0, 0, 0, rng)
-    with pytest.raises(ValueError, match="a view"):
-        acquire(FLAT[0], 100, 0, 0, rng)

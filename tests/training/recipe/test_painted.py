@@ -6,8 +6,8 @@ from scipy import ndimage as ndi
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.line_appearance import LineLook
-from hyperspy_stereo.training.recipe.lines2d import KINDS, along_trace, line_group
+from hyperspy_stereo.training.recipe.line_appearance import LineAppearance
+from hyperspy_stereo.training.recipe.lines2d import KINDS, along_trace, bundle, resampled
 from hyperspy_stereo.training.recipe.painted import painted_scene
 from hyperspy_stereo.training.recipe.scene import (
     AMBIGUOUS,
@@ -26,14 +26,24 @@ def scenes():
     return [painted_scene(seed, side=SIDE) for seed in range(24)]
 
 
+def drawn(kind, side, seed):
+    return [resampled(curve) for curve in kind(side, 0.4, np.random.default_rng(seed))]
+
+
 def _plain_canvas(half_range=12.0):
     return Canvas(96, np.random.default_rng(0), half_range, offset=1.5)
 
 
-def _plain_look(n, strength, shift=0.0):
+def _plain_appearance(n, strength, shift=0.0):
     full = np.ones((2, n))
     shape = np.tile([1.0, 0.0, 0.0, 0.0], (2, 1))
-    return LineLook(strength * full, 1.6 * full, shift * full, shape)
+    return LineAppearance(strength * full, 1.6 * full, shift * full, shape)
+
+
+def test_lines_along_a_trace_touch_it():
+    group = along_trace(128, (0.0, 10.0), np.random.default_rng(0))
+    gaps = [np.abs(curve[:, 0] - 73.5).min() for curve in group]
+    assert np.median(gaps) < 6
 
 
 def test_same_seed_paints_the_same_scene():
@@ -78,7 +88,7 @@ def test_disparity_is_that_of_the_depth():
     canvas = _plain_canvas()
     y = np.linspace(-5, 100, 80)
     curve = np.column_stack([48 + 0.2 * y, y, np.linspace(-1, 1, 80)])
-    canvas.line(curve, _plain_look(80, 0.4), 3, seen=0.05)
+    canvas.line(curve, _plain_appearance(80, 0.4), 3, faintest=0.05)
     for view in (0, 1):
         line = (canvas.label[view] & LINE) > 0
         expected = 1.5 + 12 * np.interp(np.nonzero(line)[0], y, curve[:, 2])
@@ -93,8 +103,8 @@ def test_shift_of_the_image_does_not_enter_the_truth():
     y = np.linspace(-5, 100, 80)
     curve = np.column_stack([np.full(80, 48.0), y, np.zeros(80)])
     plain, moved = _plain_canvas(), _plain_canvas()
-    plain.line(curve, _plain_look(80, 0.4), 0, seen=0.05)
-    moved.line(curve, _plain_look(80, 0.4, shift=2.0), 0, seen=0.05)
+    plain.line(curve, _plain_appearance(80, 0.4), 0, faintest=0.05)
+    moved.line(curve, _plain_appearance(80, 0.4, shift=2.0), 0, faintest=0.05)
     np.testing.assert_array_equal(plain.label, moved.label)
     np.testing.assert_array_equal(plain.disparity, moved.disparity)
     columns = [canvas.image[0, 48].argmin() for canvas in (plain, moved)]
@@ -105,9 +115,9 @@ def test_invisible_pieces_are_ignored():
     canvas = _plain_canvas()
     y = np.linspace(-5, 100, 80)
     curve = np.column_stack([np.full(80, 48.0), y, np.zeros(80)])
-    look = _plain_look(80, 0.4)
-    look.strength[:, y > 48] = 0.01
-    canvas.line(curve, look, 0, seen=0.05)
+    appearance = _plain_appearance(80, 0.4)
+    appearance.strength[:, y > 48] = 0.01
+    canvas.line(curve, appearance, 0, faintest=0.05)
     lower = canvas.label[:, 55:90]
     assert not (lower & LINE).any() and (lower & IGNORE).any(axis=2).all()
     assert (canvas.label[:, 5:40] & LINE).any(axis=2).all()
@@ -118,7 +128,7 @@ def test_lines_of_different_depth_are_ambiguous_where_they_cross():
     y = np.linspace(-5, 100, 80)
     for number, z in enumerate((-0.5, 0.5)):
         curve = np.column_stack([y if number else 95 - y, y, np.full(80, z)])
-        canvas.line(curve, _plain_look(80, 0.4), number, seen=0.05)
+        canvas.line(curve, _plain_appearance(80, 0.4), number, faintest=0.05)
     assert all(0 < ((canvas.label[view] & AMBIGUOUS) > 0).sum() < 60 for view in (0, 1))
 
 
@@ -148,30 +158,24 @@ def test_few_scenes_are_empty_and_all_contents_occur(scenes):
     assert min(contrasts) < 0 < max(contrasts)
 
 
-@pytest.mark.parametrize("kind", sorted(KINDS))
+@pytest.mark.parametrize("kind", [kind for _, kind in KINDS])
 def test_every_kind_of_line(kind):
     for seed in range(3):
-        group = line_group(128, 0.4, np.random.default_rng(seed), kind)
+        group = drawn(kind, 128, seed)
         for curve in group:
             assert np.isfinite(curve).all() and np.abs(curve[:, 2]).max() <= 1 + 1e-9
             assert np.hypot(*np.diff(curve[:, :2], axis=0).T).max() < 3
-    assert any(len(line_group(128, 0.4, np.random.default_rng(s), kind)) for s in range(3))
+    assert any(len(drawn(kind, 128, s)) for s in range(3))
 
 
 def test_lines_of_a_bundle_have_one_shape_side_by_side():
     for seed in range(8):
-        group = line_group(384, 0.4, np.random.default_rng(seed), "bundle")
+        group = drawn(bundle, 384, seed)
         assert 3 <= len(group) <= 10
         reach = [cdist(a[:, :2], b[:, :2]).min(axis=1) for a, b in pairwise(group)]
         nearest = np.array([np.median(gap) for gap in reach])
         assert nearest.max() < 2.5 * nearest.min()  # even, but for fans and ragged ends
         assert nearest.min() > 1.5 and nearest.max() < 36
-
-
-def test_lines_along_a_trace_touch_it():
-    group = along_trace(128, (0.0, 10.0), np.random.default_rng(0))
-    gaps = [np.abs(curve[:, 0] - 73.5).min() for curve in group]
-    assert np.median(gaps) < 6
 
 
 @pytest.mark.parametrize("painter", [painter for _, painter in PAINTERS])
@@ -190,8 +194,3 @@ def test_every_boundary_paints_and_labels(painter):
 def test_wrong_arguments_are_named(seed, side):
     with pytest.raises(ValueError, match=f"seed={seed}"):
         painted_scene(seed, side=side)
-
-
-def test_an_unknown_kind_is_named():
-    with pytest.raises(ValueError, match="'spiral'"):
-        line_group(128, 0.0, np.random.default_rng(0), "spiral")

@@ -26,11 +26,17 @@ def scene():
     return physical_scene(2_000_001, side=160)
 
 
-def test_a_seed_gives_one_scene(scene):
-    again = physical_scene(2_000_001, side=160)
-    assert np.array_equal(scene.clean, again.clean)
-    assert np.array_equal(scene.label, again.label)
-    assert not np.array_equal(scene.clean, physical_scene(2_000_003, side=160).clean)
+def test_arrays_of_a_scene_have_one_shape():
+    blank = np.zeros((2, 8, 8))
+    with pytest.raises(ValueError, match="label has shape"):
+        Scene(blank, blank[:, :4], blank, blank)
+
+
+def test_a_seed_gives_one_scene():
+    one, again, other = (physical_scene(seed, 48) for seed in (2_000_001, 2_000_001, 2_000_003))
+    assert np.array_equal(one.clean, again.clean)
+    assert np.array_equal(one.label, again.label)
+    assert not np.array_equal(one.clean, other.clean)
 
 
 def test_disparity_leads_from_a_line_to_the_same_line(scene):
@@ -68,7 +74,7 @@ def written(folder, monkeypatch, first=1_000_000, count=4):
     monkeypatch.setattr(shards, "renderer_of", lambda *_: plain)
     monkeypatch.setattr(shards, "SHARD_SCENES", 2)
     for start in range(first, first + count, 2):
-        shards.render_shard(folder, "physical", start, 2, 32)
+        shards.render_shard(folder, "physical", start, 32, None)
     return ShardStore(folder)
 
 
@@ -88,7 +94,7 @@ def test_scenes_come_back_from_their_shards(tmp_path, monkeypatch):
 def test_a_whole_shard_is_not_drawn_again(tmp_path, monkeypatch):
     written(tmp_path, monkeypatch)
     monkeypatch.setattr(shards, "renderer_of", lambda *_: pytest.fail("drawn again"))
-    shards.render_shard(tmp_path, "physical", 1_000_000, 2, 32)
+    shards.render_shard(tmp_path, "physical", 1_000_000, 32, None)
     assert len(ShardStore(tmp_path)) == 4
 
 
@@ -108,9 +114,3 @@ def test_an_empty_folder_and_an_unknown_renderer_are_explained(tmp_path):
         ShardStore(tmp_path)
     with pytest.raises(ValueError, match="physical"):
         shards.renderer_of("drawn")
-
-
-def test_arrays_of_a_scene_have_one_shape():
-    blank = np.zeros((2, 8, 8))
-    with pytest.raises(ValueError, match="label has shape"):
-        Scene(blank, blank[:, :4], blank, blank)

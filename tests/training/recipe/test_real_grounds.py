@@ -56,7 +56,7 @@ def test_shards_on_the_pictures_of_a_folder(tmp_path, mottle):
 
 
 @pytest.mark.parametrize(("contrast", "lost"), [(0.0, True), (8.0, False)])
-def test_a_line_in_mottle_is_seen_or_not(contrast, lost):
+def test_a_line_in_mottle_is_visible_or_buried(contrast, lost):
     line = np.zeros((96, 96), np.uint8)
     line[:, 47:50] = 1
     mottle = np.random.default_rng(1).standard_normal(line.shape)

@@ -7,21 +7,20 @@ import pytest
 import torch
 
 from hyperspy_stereo.lines import raw_disparity
-from hyperspy_stereo.training.config import CONFIGS, EngineSettings, load_config
+from hyperspy_stereo.training.config import CONFIGS, EngineSettings, load_config, save_config
+from hyperspy_stereo.training.engine import load_state
 from hyperspy_stereo.training.export import export_scm
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, IGNORE, LINE, Scene
-from hyperspy_stereo.training.recipe.shards import SeedRanges
+from hyperspy_stereo.training.recipe.shards import SeedRanges, write_shard
 from hyperspy_stereo.training.scm.train import (
     LossWeights,
     NetworkSettings,
     PairBatches,
     SCMConfig,
     build,
+    flipped,
     pair_loss,
     run,
-    snapshot_network,
-    trained,
-    turned,
     warp_loss,
 )
 
@@ -139,12 +138,12 @@ def test_disparity_beyond_the_reach_is_masked(config):
     assert not PairBatches(narrow, [scenes])(0)["mask"].any()
 
 
-def test_turned_pairs_keep_what_disparity_means():
+def test_flipped_pairs_keep_what_disparity_means():
     x = np.arange(24)
     images = np.stack([np.tile(x, (4, 1)), np.tile(x - 3, (4, 1))]).astype(float)
     disparity = np.full(images.shape, 3.0)  # the value v of the left view at x is at x + 3
     for seed in range(16):
-        views, _, d = turned(images, images, disparity, np.random.default_rng(seed))
+        views, _, d = flipped(images, images, disparity, np.random.default_rng(seed))
         shift = int(d[0, 0, 0])
         assert np.array_equal(views[0][:, 8:12], views[1][:, 8 + shift : 12 + shift])
 
@@ -175,15 +174,22 @@ def test_tiny_training_lowers_the_loss(config, scenes):
 
 
 def test_a_run_is_read_back(config, scenes, tmp_path):
-    short = replace(config, engine=replace(config.engine, steps=3, validate_every=3))
-    assert trained(short, [scenes], tmp_path).reason == "finished"
-    network = snapshot_network(tmp_path)
-    assert not network.training
+    def trained(config, resume=False):
+        save_config(config, tmp_path / "mine.json")
+        return run(tmp_path / "mine.json", tmp_path, resume)
+
+    seeded = [replace(s, info={"seed": 1_000_000 + n}) for n, s in enumerate(scenes.scenes)]
+    write_shard(tmp_path / "scenes" / "shard_0", seeded)
+    engine = replace(config.engine, steps=3, validate_every=3)
+    short = replace(config, engine=engine, shards=(str(tmp_path / "scenes"),))
+    assert trained(short).reason == "finished"
+    network = build(short).eval()
+    network.load_state_dict(load_state(tmp_path / "best.safetensors")[0])
     assert not torch.equal(network.cost.heads[0][2].weight, build(short).cost.heads[0][2].weight)
     assert "valid_epe" in (tmp_path / "log.csv").read_text()
     for resume in (True, False):
         with pytest.raises(ValueError, match=r"batch is 3, but|holds a run"):
-            trained(replace(short, batch=3), [scenes], tmp_path, resume)
+            trained(replace(short, batch=3), resume)
         assert load_config(tmp_path / "config.json", SCMConfig) == short
     path = export_scm(tmp_path, "tiny", tmp_path / "weights")
     images = np.stack([scenes.scene(0).clean[0], scenes.scene(1).clean[1]])
@@ -232,8 +238,6 @@ def test_seeds_choose_the_scenes():
 
 
 def test_missing_shards_are_explained(config, tmp_path):
-    from hyperspy_stereo.training.config import save_config
-
     save_config(replace(config, shards=(str(tmp_path / "none"),)), tmp_path / "c.json")
     with pytest.raises(ValueError, match="no shards"):
         run(tmp_path / "c.json", tmp_path / "out")
