@@ -5,9 +5,9 @@ from __future__ import annotations
 import numpy as np
 from scipy.sparse.csgraph import connected_components
 from scipy.spatial import cKDTree
-from scipy.special import softmax
+from scipy.special import logsumexp, softmax
 
-#: What cross-sections scatter by beside counting: probe, vibration, neighbours (share of one atom).
+#: Spread of cross-sections from probe, vibration and neighbours, as a share of one atom.
 SCATTER = (0.25, 0.3, 0.4)
 #: How unlikely a step of 0, 1, 2 or more atoms is (-log), to a nearest neighbour, which stands half
 #: an atom higher anyway, and to a second one; chosen on simulated particles.
@@ -33,35 +33,28 @@ def count_by_cross_section(
 
     Examples
     --------
-    >>> import numpy as np
     >>> count_by_cross_section([0.021], [0.001], np.arange(5) / 100).argmax(axis=1)
     array([2])
     """
     measured, sigma = np.asarray(cross_section, float), np.asarray(sigma, float)
     step = np.gradient(curve)
-    best, chosen = -np.inf, None
+    logs = []
     for share in SCATTER:
         spread = np.hypot(sigma[:, None], share * step)
         log = -(((measured[:, None] - curve) / spread) ** 2) / 2 - np.log(spread)
         log[:, 0] = -np.inf
-        top = log.max(axis=1, keepdims=True)
-        chance = np.exp(log - top)
-        total = float((top[:, 0] + np.log(chance.sum(axis=1))).sum())
-        if total > best:
-            best, chosen = total, chance / chance.sum(axis=1, keepdims=True)
-    assert chosen is not None
-    return chosen
+        logs.append(log)
+    # the spread that explains all columns best
+    return softmax(max(logs, key=lambda log: logsumexp(log, axis=1).sum()), axis=1)
 
 
 def with_neighbours(probability: np.ndarray, noise: np.ndarray, places: np.ndarray) -> np.ndarray:
-    """Let the terraces of a particle decide what counting noise, (N,) in atoms, leaves open.
-
-    In a clear image each column speaks for itself, so that no vacancy is smoothed away.
-    """
+    """Let the terraces of a particle decide what counting noise, (N,) in atoms, leaves open."""
     options = np.arange(probability.shape[1])
     terraces = np.array(STEPS)[:, np.minimum(np.abs(options[:, None] - options), 3)]
-    heard = np.log(probability @ np.exp(-terraces))
-    log = np.array([heard[shell, near].sum(axis=0) for near, shell in _shells(places)])
+    support = np.log(probability @ np.exp(-terraces))
+    log = np.array([support[shell, near].sum(axis=0) for near, shell in _shells(places)])
+    # in a clear image each column speaks for itself, so that no vacancy is smoothed away
     weight = noise**2 / (noise**2 + SCATTER[0] ** 2)
     chance = probability * np.exp(weight[:, None] * log)
     return chance / chance.sum(axis=1, keepdims=True)
@@ -76,17 +69,14 @@ def _shells(places: np.ndarray) -> list[tuple[np.ndarray, np.ndarray]]:
 def whole_counts(
     lengths: np.ndarray, measured: np.ndarray, assumed: np.ndarray, places: np.ndarray, most: int
 ) -> tuple[np.ndarray, float]:
-    """(N, most + 1) probabilities of whole counts, and the standard deviation of their sum.
-
-    `lengths` were fitted with the inverse covariance `measured` + `assumed`, each (N, N). What was
-    assumed gives way to the terraces of a crystal, and many Gibbs samplers draw counts at once.
-    """
+    """(N, most + 1) probabilities of whole counts, and the standard deviation of their sum."""
+    # `lengths` were fitted with the inverse covariance `measured` + `assumed`, each (N, N). The
+    # assumed part is replaced by the terraces of a crystal; many Gibbs samplers run at once.
     chains, sweeps, rng = 96, 24, np.random.default_rng(0)
     options = np.arange(1, most + 1)
     pull = (measured + assumed) @ lengths
-    drawn = rng.multivariate_normal(
-        lengths, np.linalg.inv(measured + assumed), chains, method="cholesky"
-    )
+    covariance = np.linalg.inv(measured + assumed)
+    drawn = rng.multivariate_normal(lengths, covariance, chains, method="cholesky")
     counts = np.clip(drawn.round(), 1, most).astype(int)
     steps = np.minimum(np.abs(np.arange(most + 1)[:, None] - options), 3)
     terraces = np.array(STEPS)[:, steps]
@@ -112,13 +102,10 @@ def whole_counts(
     return probability / probability.sum(axis=1, keepdims=True), float(counts.sum(axis=1).std())
 
 
-def likely_range(probability: np.ndarray, share: float = 0.9) -> tuple[np.ndarray, np.ndarray]:
-    """Lowest and highest count that lie within a share of the probability, each (N,)."""
+def likely_range(probability: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Lowest and highest count of the central 90 % of the probability, each (N,)."""
     below = np.cumsum(probability, axis=1)
-    tail = (1 - share) / 2
-    low = (below > tail + 1e-9).argmax(axis=1)
-    high = (below >= 1 - tail - 1e-9).argmax(axis=1)
-    return low, high
+    return (below > 0.05 + 1e-9).argmax(axis=1), (below >= 0.95 - 1e-9).argmax(axis=1)
 
 
 def total_atoms(probability: np.ndarray) -> tuple[float, float]:
@@ -159,14 +146,14 @@ def missing_atoms(
     places : (N, 2) array
         x and y.
     probability : (N, M + 1) array
-        Of each number of atoms.
+        Probability of each number of atoms.
     false_alarms : float
-        Columns that may be named wrongly, on average in one image.
+        Columns that may be reported wrongly, on average in one image.
 
     Returns
     -------
     numbers, missing, chance : (K,) array
-        Of the columns, how many atoms they lack, and the probability that they lack none.
+        Indices of the columns, how many atoms they lack, and the probability that they lack none.
     """
     counts = probability.argmax(axis=1)
     found, lack, chances = [], [], []

@@ -1,34 +1,23 @@
-"""Columns of one image, wherever they were found."""
+"""Columns of one image, by whichever method they were found."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 import numpy as np
+from scipy import fft
 
 
 @dataclass(frozen=True, eq=False)
 class FoundColumns:
-    """Columns of an image, in Angstrom from the outer corner of the first pixel.
+    """Columns of an image, in Angstrom from the outer corner of the first pixel."""
 
-    Attributes
-    ----------
-    places, sigma : (N, 2) array
-        x and y, and their standard deviations.
-    confidence : (N,) array
-        Probability that a column is there.
-    cross_section, cross_section_sigma : (N,) array
-        Integral over each column times the area of a pixel; NaN in images of transmitted waves.
-    atoms : (N,) array of int
-        First guess of the number of atoms; 0 where there is none.
-    """
-
-    places: np.ndarray
-    sigma: np.ndarray
-    confidence: np.ndarray
-    cross_section: np.ndarray
+    places: np.ndarray  # (N, 2) x and y
+    sigma: np.ndarray  # (N, 2) their standard deviations
+    confidence: np.ndarray  # (N,) probability that a column is there
+    cross_section: np.ndarray  # (N,) integral over the column times pixel area; NaN in HRTEM
     cross_section_sigma: np.ndarray
-    atoms: np.ndarray
+    atoms: np.ndarray  # (N,) first guess of the number of atoms; 0 where there is none
 
     def __len__(self) -> int:
         return len(self.places)
@@ -36,8 +25,6 @@ class FoundColumns:
 
 def signal_to_noise(image: np.ndarray) -> float:
     """Mean over the standard deviation that counting leaves in a pixel, from its finest detail."""
-    from scipy import fft
-
     image = np.asarray(image, float)
     rows, columns = (np.abs(fft.fftfreq(n)) for n in image.shape)
     # neither lattice nor particle has detail as fine as this, which is that of single pixels

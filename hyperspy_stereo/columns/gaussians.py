@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 from scipy import fft, sparse
@@ -17,26 +17,14 @@ from hyperspy_stereo.columns.found import FoundColumns
 
 @dataclass(frozen=True, eq=False)
 class FittedColumns:
-    """Columns of an image; lengths in px, the centre of the first pixel is at 0.
+    """Columns of an image; lengths in px, the centre of the first pixel is at 0."""
 
-    Attributes
-    ----------
-    places, sigma : (N, 2) array
-        x and y, and their standard deviations.
-    height, height_sigma : (N,) array
-        Of the Gaussians, above the ground.
-    width : float
-        Standard deviation of all Gaussians.
-    ground : float
-        What the image shows between columns.
-    """
-
-    places: np.ndarray
-    sigma: np.ndarray
-    height: np.ndarray
+    places: np.ndarray  # (N, 2) x and y
+    sigma: np.ndarray  # (N, 2) their standard deviations
+    height: np.ndarray  # (N,) of the Gaussians, above the background
     height_sigma: np.ndarray
-    width: float
-    ground: float
+    width: float  # standard deviation of all Gaussians
+    ground: float  # the background: what the image shows between columns
 
     @property
     def volume(self) -> np.ndarray:
@@ -49,7 +37,7 @@ class FitSettings:
     """How columns are searched and fitted; lengths as shares of the lattice's spacing."""
 
     blur: float = 0.16  # before peaks are searched
-    apart: float = 0.6  # least distance of two columns
+    separation: float = 0.6  # least distance of two columns
     first_width: float = 0.2  # of the Gaussians, before they are fitted
     reach: float = 3.5  # widths at which a Gaussian ends
     clear: float = 2.5  # standard deviations that a column's height needs
@@ -62,11 +50,8 @@ class FitSettings:
 SETTINGS = FitSettings()
 
 
-def lattice_spacing(image: np.ndarray, largest: float | None = None) -> float | None:
-    """Distance of the strongest lattice planes in px, or None where no lattice is seen.
-
-    `largest` is the longest one to look for, by default a sixth of the image.
-    """
+def lattice_spacing(image: np.ndarray, largest: float) -> float | None:
+    """Spacing (px) of the strongest lattice planes up to `largest`; None without a lattice."""
     shape = image.shape
     window = np.outer(np.hanning(shape[0]), np.hanning(shape[1]))
     level = (image * window).sum() / window.sum()
@@ -78,11 +63,9 @@ def lattice_spacing(image: np.ndarray, largest: float | None = None) -> float | 
     # against the usual power at this distance from the middle
     typical = ndi.median(power, ring, np.arange(ring.max() + 1))
     contrast = power / np.maximum(ndi.median_filter(typical, 5)[ring], 1e-30)
-    looked = (frequency > 1 / (largest or min(shape) / 6)) & (frequency < 0.45)
-    if not looked.any():
-        return None
-    best = np.argmax(np.where(looked, power * (contrast > 12), 0))
-    if contrast.ravel()[best] <= 12 or not looked.ravel()[best]:
+    searched = (frequency > 1 / largest) & (frequency < 0.45)
+    best = np.argmax(np.where(searched, power * (contrast > 12), 0))
+    if contrast.ravel()[best] <= 12 or not searched.ravel()[best]:
         return None
     return float(1 / frequency.ravel()[best])
 
@@ -101,17 +84,12 @@ def fit_columns(
     settings : FitSettings, optional
         How to search.
 
-    Returns
-    -------
-    FittedColumns
-
     Notes
     -----
-    One width for all columns, and one ground: A. De Backer et al., Ultramicroscopy 171 (2016) 104.
+    All columns share width and background: A. De Backer et al., Ultramicroscopy 171 (2016) 104.
 
     Examples
     --------
-    >>> import numpy as np
     >>> y, x = np.mgrid[:40, :40]
     >>> image = np.exp(-((x - 12.3) ** 2 + (y - 20) ** 2) / 18)
     >>> fit_columns(image + 0.1, spacing=12).places.round(2)
@@ -119,13 +97,11 @@ def fit_columns(
     """
     image = np.asarray(image, float)
     noise = _noise(image)
-    apart = max(int(settings.apart * spacing), 1)
+    separation = max(int(settings.separation * spacing), 1)
     smooth = ndi.gaussian_filter(image, settings.blur * spacing)
     ground = float(np.percentile(smooth, 5))
     least = settings.faint * (np.percentile(smooth, 99) - ground)
-    peaks = peak_local_max(
-        smooth, min_distance=apart, threshold_abs=ground + least, exclude_border=False
-    )
+    peaks = peak_local_max(smooth, separation, threshold_abs=ground + least, exclude_border=False)
     places, width = peaks[:, ::-1].astype(float), settings.first_width * spacing
     height = smooth[peaks[:, 0], peaks[:, 1]] - ground
     fitted = _fit(image, places, height, width, ground, noise, settings)
@@ -136,15 +112,11 @@ def fit_columns(
         usual = float(np.median(fitted.height)) if len(fitted.height) else least
         # what noise leaves after this blur
         quiet = np.sqrt(noise[0]) / (np.sqrt(np.pi) * fitted.width)
-        found = peak_local_max(
-            rest,
-            min_distance=apart,
-            threshold_abs=max(settings.faint * usual, 2 * quiet),
-            exclude_border=False,
-        )
+        level = max(settings.faint * usual, 2 * quiet)
+        found = peak_local_max(rest, separation, threshold_abs=level, exclude_border=False)
         if len(fitted.places) and len(found):
             gap = np.linalg.norm(found[:, None, ::-1] - fitted.places, axis=-1).min(axis=1)
-            found = found[gap > settings.apart * spacing]
+            found = found[gap > settings.separation * spacing]
         if not len(found):
             break
         places = np.vstack([fitted.places, found[:, ::-1]])
@@ -153,20 +125,19 @@ def fit_columns(
     return _trusted(fitted, spacing, settings, image.shape)
 
 
-def painted(columns: FittedColumns, shape: tuple[int, int], reach: float = 3.5) -> np.ndarray:
-    """The image that the fitted Gaussians and their ground make."""
+def painted(columns: FittedColumns, shape: tuple[int, int], reach: float) -> np.ndarray:
+    """The image that the fitted Gaussians and their background make."""
     image = np.full(shape, columns.ground)
     for (x, y), height in zip(columns.places, columns.height, strict=True):
         rows, across = _window(x, y, columns.width * reach, shape)
         down = np.exp(-((rows - y) ** 2) / (2 * columns.width**2))
-        image[rows[0] : rows[-1] + 1, across[0] : across[-1] + 1] += height * np.outer(
-            down, np.exp(-((across - x) ** 2) / (2 * columns.width**2))
-        )
+        along = np.exp(-((across - x) ** 2) / (2 * columns.width**2))
+        image[np.ix_(rows, across)] += height * np.outer(down, along)
     return image
 
 
 def _window(x: float, y: float, reach: float, shape: tuple[int, int]) -> list[np.ndarray]:
-    """Rows and columns around a place, at least one of each."""
+    """Rows and columns around a position, at least one of each."""
     found = []
     for place, size in ((y, shape[0]), (x, shape[1])):
         first = int(np.clip(np.floor(place - reach), 0, size - 1))
@@ -183,7 +154,7 @@ def _fit(
     noise: tuple[float, float],
     settings: FitSettings,
 ) -> FittedColumns:
-    """Gauss-Newton steps for places, heights, the common width and the ground."""
+    """Gauss-Newton steps for positions, heights, the common width and the background."""
     values = np.concatenate([places[:, 0], places[:, 1], height, [width, ground]])
     number, size, damping = len(places), image.size, 1e-3
     last, gradient = np.inf, np.zeros(len(values))
@@ -202,15 +173,14 @@ def _fit(
             model[part] += a[k] * shape
             by_width[part] += a[k] * shape * (dx**2 + dy**2) / s
             at.append((rows[:, None] * image.shape[1] + across).ravel())
-            slopes.append(
-                np.reshape([a[k] * shape * dx / s, a[k] * shape * dy / s, shape], (3, -1))
-            )
+            by_position = a[k] * shape * dx / s, a[k] * shape * dy / s
+            slopes.append(np.reshape([*by_position, shape], (3, -1)))
         weight = 1 / (noise[0] + noise[1] * np.maximum(model, 0)).ravel()
         rest = (image - model).ravel()
         cost = float(weight @ rest**2)
         if cost > last:
             damping *= 10
-            values = best + _solved(normal, gradient, damping)
+            values = best + _damped_step(normal, gradient, damping)
             continue
         done = last - cost < 1e-4 * cost
         last, best, damping = cost, values, damping / 5
@@ -224,7 +194,7 @@ def _fit(
         gradient = weighted.T @ (root * rest)
         if done:
             break
-        values = best + _solved(normal, gradient, damping)
+        values = best + _damped_step(normal, gradient, damping)
     # where columns are: the noise of what is dark is only bounded from above
     bright = (model - level > settings.least_counted * np.ptp(model)).ravel()
     scale = float((weight * rest**2)[bright].mean()) if bright.any() else 1.0
@@ -236,16 +206,16 @@ def _fit(
     )
 
 
-def _solved(normal: sparse.csc_matrix, gradient: np.ndarray, damping: float) -> np.ndarray:
+def _damped_step(normal: sparse.csc_matrix, gradient: np.ndarray, damping: float) -> np.ndarray:
     diagonal = sparse.diags(normal.diagonal() * damping + 1e-12)
     return splu((normal + diagonal).tocsc()).solve(gradient)
 
 
-def _inverse_diagonal(normal: sparse.csc_matrix, probes: int = 60) -> np.ndarray:
+def _inverse_diagonal(normal: sparse.csc_matrix) -> np.ndarray:
     """Variances; the whole inverse would take long, and they all grow alike by what overlaps."""
     size = normal.shape[0]
     alone = 1 / np.maximum(normal.diagonal(), 1e-30)
-    tried = np.linspace(0, size - 3, min(probes, size - 2)).astype(int)
+    tried = np.linspace(0, size - 3, min(60, size - 2)).astype(int)
     units = np.zeros((size, len(tried)))
     units[tried, np.arange(len(tried))] = 1
     together = splu(normal + sparse.diags(1e-9 * normal.diagonal() + 1e-12, format="csc"))
@@ -256,27 +226,19 @@ def _inverse_diagonal(normal: sparse.csc_matrix, probes: int = 60) -> np.ndarray
 def _trusted(
     fitted: FittedColumns, spacing: float, settings: FitSettings, shape: tuple[int, int]
 ) -> FittedColumns:
-    """Without columns that are too faint, outside the image, or a second one at a place."""
+    """Without columns that are too faint, outside the image, or duplicates."""
     x, y = fitted.places.T
     usual = np.median(fitted.height) if len(fitted.height) else 0.0
-    keep = (fitted.height > settings.clear * fitted.height_sigma) & (
-        fitted.height > settings.faint * usual
-    )
+    keep = fitted.height > np.maximum(settings.clear * fitted.height_sigma, settings.faint * usual)
     keep &= (x > -0.5) & (y > -0.5) & (x < shape[1] - 0.5) & (y < shape[0] - 0.5)
     order = np.argsort(-fitted.height)
     for position, k in enumerate(order):
         stronger = order[:position][keep[order[:position]]]
         gap = np.linalg.norm(fitted.places[stronger] - fitted.places[k], axis=1)
-        if keep[k] and gap.min(initial=np.inf) < settings.apart * spacing:
+        if keep[k] and gap.min(initial=np.inf) < settings.separation * spacing:
             keep[k] = False
-    return FittedColumns(
-        fitted.places[keep],
-        fitted.sigma[keep],
-        fitted.height[keep],
-        fitted.height_sigma[keep],
-        fitted.width,
-        fitted.ground,
-    )
+    per_column = ("places", "sigma", "height", "height_sigma")
+    return replace(fitted, **{name: getattr(fitted, name)[keep] for name in per_column})
 
 
 def _noise(image: np.ndarray) -> tuple[float, float]:
@@ -295,26 +257,19 @@ def _noise(image: np.ndarray) -> tuple[float, float]:
 
 
 def find_by_fit(image: np.ndarray, pixel: float) -> FoundColumns:
-    """Columns of an annular dark-field image, in Angstrom; `pixel` is in Angstrom.
-
-    Raises
-    ------
-    ValueError
-        If the image shows no lattice.
-    """
+    """Columns of an annular dark-field image, in Angstrom; `pixel` is in Angstrom."""
     spacing = lattice_spacing(image, largest=10 / pixel)
     if spacing is None:
         raise ValueError(
-            "no lattice is seen in this image: it takes several columns in a row, and calibrated "
-            "pixels of half an Angstrom or less. An average of several frames may show one."
+            "no lattice is visible in this image: it takes several columns in a row, and "
+            "calibrated pixels of half an Angstrom or less. An average of frames may show one."
         )
     # a dozen pixels from plane to plane show all that more of them would
     binning = max(int(spacing / 11), 1)
     rows, columns = (n // binning * binning for n in image.shape)
     fitted = fit_columns(downscale_local_mean(image[:rows, :columns], binning), spacing / binning)
     pixel *= binning
-    area = pixel**2
-    part = 2 * np.pi * fitted.width**2 * area
+    part = 2 * np.pi * fitted.width**2 * pixel**2
     clear = fitted.height / np.maximum(fitted.height_sigma, 1e-30)
     return FoundColumns(
         (fitted.places + 0.5) * pixel,

@@ -41,18 +41,13 @@ class Imaging(NamedTuple):
 
 
 class ImageModel:
-    """Columns of a crystal at their sites in an image.
-
-    `sites` (N, 2) are in Angstrom from the outer corner of the first pixel, and `kinds` names the
-    atoms in one period of each. Methods take `columns` (4, N): the length of each, in atoms of a
-    counted column and not necessarily whole, and its offsets along x, y and the beam in Angstrom.
-    """
+    """Columns of a crystal at their sites in an image."""
 
     def __init__(
         self,
         crystal: ProjectedCrystal,
-        sites: np.ndarray,
-        kinds: list[tuple[str, ...]],
+        sites: np.ndarray,  # (N, 2) Angstrom from the outer corner of the first pixel
+        kinds: list[tuple[str, ...]],  # the atoms in one period of each column
         shape: tuple[int, int],
         pixel: float,
         optics: Optics,
@@ -87,6 +82,8 @@ class ImageModel:
         self.core = inside & (np.hypot(self.offsets, self.offsets[:, None]) < 0.3 * side)
         self.pixels = np.where(inside, y * shape[1] + x, 0)
 
+    # `columns` is (4, N): the length of each, in atoms of a counted column and not necessarily
+    # whole, and its offsets along x, y and the beam in Angstrom.
     def image(self, columns: np.ndarray, imaging: Imaging) -> np.ndarray:
         """The pixels of the image in one row."""
         spectra = self._spectra(columns[0], imaging) * self._moved(columns)
@@ -161,11 +158,10 @@ class ImageModel:
         return np.tensordot(self.kind[:, :, None] * shares[:, None], table, 2)
 
     def _moved(self, columns: np.ndarray) -> np.ndarray:
-        """Factors of the spectra that put each column at its place and height."""
+        """Factors of the spectra that put each column at its position and height."""
         height = self.wavelength * columns[3, :, None] * self.frequency**2
-        x, y = turned(
-            -np.pi * (2 * (self.subpixel + columns[1:3])[..., None] * self.frequency + height)
-        )
+        shift = (self.subpixel + columns[1:3])[..., None]
+        x, y = turned(-np.pi * (2 * shift * self.frequency + height))
         return y[:, :, None] * x[:, None]
 
     def _wave(self, spectra: np.ndarray) -> np.ndarray:

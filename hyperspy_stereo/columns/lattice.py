@@ -1,4 +1,4 @@
-"""The lattice that columns stand on, and how far each of them is strained."""
+"""The lattice that columns stand on, and the strain around each."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Lattice:
     cell : (2, 2) array
         Two shortest lattice vectors in the rows.
     basis : (M, 2) array
-        Places of the columns in the cell, as shares of its vectors.
+        Positions of the columns in the cell, as shares of its vectors.
     """
 
     origin: np.ndarray
@@ -29,7 +29,7 @@ class Lattice:
     basis: np.ndarray
 
     def nearest(self, places: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-        """The site next to each place: (N, 3) whole numbers (cell and column), and (N, 2)."""
+        """The site next to each position: (N, 3) whole numbers (cell and column), and (N, 2)."""
         shares = (places - self.origin) @ np.linalg.inv(self.cell)
         away = shares[:, None] - self.basis
         cells = np.round(away)
@@ -40,11 +40,11 @@ class Lattice:
         return index, self.at(index)
 
     def at(self, index: np.ndarray) -> np.ndarray:
-        """(N, 2) places of sites: cell along both vectors, and number of the column in it."""
+        """(N, 2) positions of sites: cell along both vectors, and number of the column in it."""
         return self.origin + (index[:, :2] + self.basis[index[:, 2]]) @ self.cell
 
     def around(self, places: np.ndarray, reach: float) -> np.ndarray:
-        """(N, 3) sites no further than `reach` from any of the places."""
+        """(N, 3) sites no further than `reach` from any of the positions."""
         index = np.unique(self.nearest(places)[0], axis=0)
         span = int(np.ceil(reach / np.linalg.norm(self.cell, axis=1).min())) + 1
         steps = np.stack(np.meshgrid(*[np.arange(-span, span + 1)] * 2), -1).reshape(-1, 2)
@@ -61,27 +61,26 @@ def find_lattice(
     tolerance: float = 0.5,
     least: float = 0.5,
 ) -> Lattice | None:
-    """Find the lattice that most of the places stand on.
+    """Find the lattice that most of the positions stand on.
 
     Parameters
     ----------
     places : (N, 2) array
         x and y in Angstrom.
     weights : (N,) array, optional
-        How sure each of them is.
-    tolerance : float, default 0.5
+        Confidence in each of them.
+    tolerance : float
         Largest distance of a column from its site, Angstrom.
-    least : float, default 0.5
-        Share of the places that must stand on the lattice, and more than chance would explain.
+    least : float
+        Share of the positions that must stand on the lattice, and more than chance would explain.
 
     Returns
     -------
     Lattice or None
-        None where fewer places, or fewer than six, share one.
+        None where fewer positions, or fewer than six, share one.
 
     Examples
     --------
-    >>> import numpy as np
     >>> grid = np.stack(np.meshgrid(np.arange(8) * 3.0, np.arange(8) * 4.0), -1).reshape(-1, 2)
     >>> np.abs(find_lattice(grid).cell).round(3).tolist()
     [[3.0, 0.0], [0.0, 4.0]]
@@ -106,16 +105,16 @@ def find_lattice(
             return None
         lattice = Lattice(fit[2], fit[:2], lattice.basis)
     on = np.linalg.norm(places - lattice.nearest(places)[1], axis=1) < tolerance
-    # places all over the plane hit a site by chance
+    # positions all over the plane hit a site by chance
     chance = len(lattice.basis) * np.pi * tolerance**2 / abs(np.linalg.det(lattice.cell))
     share = weights[on].sum() / weights.sum()
     clear = chance + 6 * np.sqrt(max(chance * (1 - chance), 0) / len(places))
     return lattice if share > max(least, clear) else None
 
 
-def _vectors(places: np.ndarray, weights: np.ndarray, reach: float = 14.0) -> np.ndarray | None:
-    """The two shortest vectors by which the places repeat, from the differences of all pairs."""
-    step = 0.1
+def _vectors(places: np.ndarray, weights: np.ndarray) -> np.ndarray | None:
+    """The two shortest vectors by which the positions repeat, from the differences of all pairs."""
+    step, reach = 0.1, 14.0  # Angstrom
     pairs = cKDTree(places).query_pairs(reach, output_type="ndarray")
     if not len(pairs):
         return None
@@ -129,8 +128,8 @@ def _vectors(places: np.ndarray, weights: np.ndarray, reach: float = 14.0) -> np
     vectors = (peaks - (len(edges) - 2) / 2) * step
     strength = counts[peaks[:, 0], peaks[:, 1]]
     length = np.linalg.norm(vectors, axis=1)
-    seen = (length > 1.2) & (length < reach - 1)
-    vectors, strength, length = vectors[seen], strength[seen], length[seen]
+    in_range = (length > 1.2) & (length < reach - 1)
+    vectors, strength, length = vectors[in_range], strength[in_range], length[in_range]
     if len(vectors) < 2:
         return None
     # far neighbours are fewer, since the particle ends
@@ -149,7 +148,7 @@ def _vectors(places: np.ndarray, weights: np.ndarray, reach: float = 14.0) -> np
 
 
 def _folded(places: np.ndarray, weights: np.ndarray, cell: np.ndarray, tolerance: float) -> Lattice:
-    """The columns of a cell: where the places gather when all cells are laid over one."""
+    """The columns of a cell: where the positions gather when all cells are folded into one."""
     shares = (places @ np.linalg.inv(cell)) % 1
     basis: list[np.ndarray] = []
     left, full = weights.copy(), 0.0
@@ -173,15 +172,12 @@ def _folded(places: np.ndarray, weights: np.ndarray, cell: np.ndarray, tolerance
     return Lattice(origin, cell, (np.array(basis) - basis[0]) % 1)
 
 
-def strain(lattice: Lattice, places: np.ndarray, reach: float = 1.6) -> np.ndarray:
-    """(N, 3) strain of each column's surroundings against the lattice: e_xx, e_yy, e_xy.
-
-    From the columns within `reach` cells; NaN where fewer than four are there.
-    """
+def strain(lattice: Lattice, places: np.ndarray) -> np.ndarray:
+    """(N, 3) strain e_xx, e_yy, e_xy around each column; NaN where it has too few neighbours."""
     sites = lattice.nearest(places)[1]
     moved = places - sites
     found = np.full((len(places), 3), np.nan)
-    radius = reach * np.linalg.norm(lattice.cell, axis=1).max()
+    radius = 1.6 * np.linalg.norm(lattice.cell, axis=1).max()
     tree = cKDTree(sites)
     for k, near in enumerate(tree.query_ball_point(sites, radius)):
         shifts = sites[near] - sites[k]

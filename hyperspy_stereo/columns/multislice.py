@@ -7,6 +7,7 @@ from functools import lru_cache
 
 import numpy as np
 from scipy import fft
+from scipy.constants import c, e, h, m_e
 
 #: Grid on which waves are computed, Angstrom: at 0.25 thick heavy columns come out wrong.
 GRID = 0.125
@@ -20,13 +21,13 @@ class Optics:
 
     Attributes
     ----------
-    defocus : float, default 50
+    defocus : float
         Angstrom; above zero is overfocus.
-    cs, c5 : float, default -9e4 and 5e7
+    cs, c5 : float
         Spherical aberration of the third and fifth order, Angstrom.
-    focal_spread : float, default 30
+    focal_spread : float
         Standard deviation, Angstrom.
-    beam_energy : float, default 300
+    beam_energy : float
         keV.
     """
 
@@ -38,9 +39,7 @@ class Optics:
 
 
 def wavelength(beam_energy: float) -> float:
-    """Of electrons in Angstrom, for an energy in keV."""
-    from scipy.constants import c, e, h, m_e
-
+    """Electron wavelength in Angstrom, for an energy in keV."""
     energy = 1e3 * beam_energy * e
     return float(1e10 * h * c / np.sqrt(energy * (energy + 2 * m_e * c**2)))
 
@@ -57,7 +56,7 @@ def exit_wave(
     tilt: tuple[float, float] = (0.0, 0.0),
     occupancy: np.ndarray | None = None,
 ) -> np.ndarray:
-    """Wave behind atoms that a plane wave falls on.
+    """Exit wave of atoms that are illuminated by a plane wave.
 
     Parameters
     ----------
@@ -67,16 +66,16 @@ def exit_wave(
         Chemical symbols.
     shape : (int, int)
         Rows and columns of the grid. It repeats: leave some Angstrom of vacuum around.
-    beam_energy : float, default 300
+    beam_energy : float
         keV.
     debye_waller : dict of str to float
         Debye-Waller factor B of each element, square Angstrom.
-    spacing : float, default 2
+    spacing : float
         Thickness of a slice, Angstrom: the distance of the atom planes is best.
-    grid : float, default 0.125
+    grid : float
         Pixel in Angstrom.
-    tilt : (float, float), default (0, 0)
-        Of the specimen about its middle, rad: atoms further down are shifted along x and y.
+    tilt : (float, float)
+        Specimen tilt about its centre, rad: atoms further down are shifted along x and y.
     occupancy : (N,) array, optional
         Weight of each atom.
 
@@ -111,14 +110,13 @@ def exit_wave(
     factors = [phase_shift(kind, debye_waller[kind], shape, grid, beam_energy) for kind in kinds]
     for number in range(numbers.max() + 1):
         here = numbers == number
-        total: np.ndarray | None = None
+        spectra = []
         for kind, factor in zip(kinds, factors, strict=True):
             own = here & (elements == kind)
             if own.any():
-                part = factor * fft.rfft2(spread(places[own] / grid, weights[own], shape))
-                total = part if total is None else total + part
-        if total is not None:
-            wave *= turned(fft.irfft2(total, shape))
+                spectra.append(factor * fft.rfft2(spread(places[own] / grid, weights[own], shape)))
+        if spectra:
+            wave *= turned(fft.irfft2(sum(spectra), shape))
         wave = fft.ifft2(fft.fft2(wave, overwrite_x=True) * propagator, overwrite_x=True)
     return wave
 
@@ -126,8 +124,8 @@ def exit_wave(
 def image_of(wave: np.ndarray, optics: Optics, grid: float = GRID, foci: int = 1) -> np.ndarray:
     """Intensity of a wave's image, 1 in vacuum.
 
-    With one focus the focal spread damps the wave, as most programs have it. With more it is the
-    mean over images of as many foci, as it happens in the microscope; some ten are needed.
+    With one focus the focal spread damps the wave, as in most programs. With more it is the
+    mean over images of as many foci, as it happens in the microscope; about ten are needed.
     """
     phase, spread = aberrations(optics, frequencies_squared(wave.shape, grid))
     spectrum = fft.fft2(wave) * turned(-phase)
@@ -152,7 +150,7 @@ def aberrations(optics: Optics, squared: np.ndarray) -> tuple[np.ndarray, np.nda
 
 
 def turned(phase: np.ndarray) -> np.ndarray:
-    """exp(i phase), many times faster than of complex numbers."""
+    """exp(i phase), many times faster than the complex exponential."""
     wave = np.empty(phase.shape, np.complex64)
     wave.real, wave.imag = np.cos(phase), np.sin(phase)
     return wave
@@ -164,7 +162,7 @@ def _intensity(spectrum: np.ndarray) -> np.ndarray:
 
 
 def spread(places: np.ndarray, weights: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
-    """Atoms as cubic B-splines on the grid; places in px from the outer corner."""
+    """Atoms as cubic B-splines on the grid; positions in px from the outer corner."""
     x, y = (places - 0.5).T
     rows, columns = np.floor(y).astype(int), np.floor(x).astype(int)
     around = np.arange(-1, 3)[:, None]
@@ -175,17 +173,12 @@ def spread(places: np.ndarray, weights: np.ndarray, shape: tuple[int, int]) -> n
 
 
 def _spline(t: np.ndarray) -> np.ndarray:
-    """(4, N) weights of the pixels around places, t beyond the second of them."""
-    parts = (
-        (1 - t) ** 3 / 6,
-        2 / 3 - t**2 + t**3 / 2,
-        2 / 3 - (1 - t) ** 2 + (1 - t) ** 3 / 2,
-        t**3 / 6,
-    )
-    return np.array(parts)
+    """(4, N) weights of the pixels around positions, t beyond the second of them."""
+    inner = [2 / 3 - distance**2 + distance**3 / 2 for distance in (t, 1 - t)]
+    return np.array([(1 - t) ** 3 / 6, *inner, t**3 / 6])
 
 
-def steps(grid: Grid) -> tuple[float, float]:
+def _steps(grid: Grid) -> tuple[float, float]:
     """Pixel along the rows' and the columns' axis."""
     return grid if isinstance(grid, tuple) else (grid, grid)
 
@@ -193,7 +186,7 @@ def steps(grid: Grid) -> tuple[float, float]:
 @lru_cache(maxsize=64)
 def frequencies_squared(shape: tuple[int, int], grid: Grid) -> np.ndarray:
     """Squared spatial frequencies, 1/Angstrom^2."""
-    rows, columns = (fft.fftfreq(n, step) for n, step in zip(shape, steps(grid), strict=True))
+    rows, columns = (fft.fftfreq(n, step) for n, step in zip(shape, _steps(grid), strict=True))
     return (rows[:, None] ** 2 + columns**2).astype(np.float32)
 
 
@@ -201,9 +194,9 @@ def frequencies_squared(shape: tuple[int, int], grid: Grid) -> np.ndarray:
 def propagation(
     shape: tuple[int, int], grid: Grid, beam_energy: float, distance: float
 ) -> np.ndarray:
-    """Factor of a wave's spectrum for a way through vacuum, Angstrom."""
+    """Factor of a wave's spectrum for a distance in vacuum, Angstrom."""
     squared = frequencies_squared(shape, grid)
-    inside = squared < (2 / 3 * 0.5 / max(steps(grid))) ** 2  # beyond it products would fold back
+    inside = squared < (2 / 3 * 0.5 / max(_steps(grid))) ** 2  # beyond it products would fold back
     phase = np.pi * wavelength(beam_energy) * distance * squared
     return turned(-phase) * inside
 
@@ -212,9 +205,7 @@ def propagation(
 def phase_shift(
     element: str, debye_waller: float, shape: tuple[int, int], grid: Grid, beam_energy: float
 ) -> np.ndarray:
-    """Phase shift that an atom causes, as the factor of the spectrum of its place."""
-    from scipy.constants import c, e, m_e
-
+    """Phase shift that an atom causes, as the factor of the spectrum of its position."""
     from hyperspy_stereo.crystal.extinction import form_factor
 
     squared = frequencies_squared(shape, grid)[:, : shape[1] // 2 + 1].astype(float)
@@ -222,6 +213,6 @@ def phase_shift(
     factor = 10 * form_factor(element, 100 * squared) * np.exp(-debye_waller * squared / 4)
     rows, columns = np.sinc(fft.fftfreq(shape[0])), np.sinc(fft.rfftfreq(shape[1]))
     spline = (rows[:, None] * columns) ** 4
-    inside = squared < (2 / 3 * 0.5 / max(steps(grid))) ** 2
-    phase = gamma * wavelength(beam_energy) * factor * inside / spline / np.prod(steps(grid))
+    inside = squared < (2 / 3 * 0.5 / max(_steps(grid))) ** 2
+    phase = gamma * wavelength(beam_energy) * factor * inside / spline / np.prod(_steps(grid))
     return phase.astype(np.float32)

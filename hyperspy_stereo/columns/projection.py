@@ -12,9 +12,6 @@ import numpy as np
 
 from hyperspy_stereo.crystal.structure import Crystal
 
-#: The zone axis that is taken where none is given.
-USUAL_AXIS = (1, 1, 0)
-
 
 @dataclass(frozen=True, eq=False)
 class ProjectedCrystal:
@@ -27,7 +24,7 @@ class ProjectedCrystal:
     repeat : float
         Period along the beam.
     elements : tuple of str
-        Of each atom.
+        Element of each atom.
     atoms : (N, 3) array
         Their x, y and z.
     debye_waller : dict of str to float
@@ -54,7 +51,7 @@ class ProjectedCrystal:
         return self.repeat / float(same)
 
     def columns(self, element: str | None = None) -> np.ndarray:
-        """(N, 2) places of the columns with an element, by default the one that is counted."""
+        """(N, 2) positions of the columns with an element, by default the one that is counted."""
         element = element or self.heavy
         found: list[np.ndarray] = []
         for own, (x, y, _) in zip(self.elements, self.atoms, strict=True):
@@ -91,24 +88,20 @@ def atomic_number(element: str) -> int:
 
 
 @lru_cache(maxsize=32)
-def projected(crystal: Crystal, zone_axis: tuple[int, ...] = USUAL_AXIS) -> ProjectedCrystal:
-    """Look along a zone axis of a crystal.
+def projected(crystal: Crystal, zone_axis: tuple[int, ...] = (1, 1, 0)) -> ProjectedCrystal:
+    """Project a crystal along a zone axis.
 
     Parameters
     ----------
     crystal : Crystal
         From `hyperspy_stereo.crystal.crystal`.
-    zone_axis : tuple of int, default (1, 1, 0)
+    zone_axis : tuple of int
         Direction of the beam, three indices or four of a hexagonal crystal.
-
-    Returns
-    -------
-    ProjectedCrystal
 
     Raises
     ------
     ValueError
-        If the indices are no direction, or the atoms of the crystal are not known.
+        If the indices are not a direction, or the atoms of the crystal are not known.
 
     Examples
     --------
@@ -149,10 +142,6 @@ def projected(crystal: Crystal, zone_axis: tuple[int, ...] = USUAL_AXIS) -> Proj
     shares = atoms[:, :2] @ np.linalg.inv(cell)
     inside = ((shares > -1e-4) & (shares < 1 - 1e-4)).all(axis=1)
     inside &= (atoms[:, 2] > -1e-4) & (atoms[:, 2] < repeat - 1e-4)
-    return ProjectedCrystal(
-        cell,
-        repeat,
-        tuple(crystal.sites[k].element for k in site[inside]),
-        atoms[inside],
-        {element: 100 * factor for element, factor in crystal.debye_waller},
-    )
+    elements = tuple(crystal.sites[k].element for k in site[inside])
+    debye_waller = {element: 100 * factor for element, factor in crystal.debye_waller}
+    return ProjectedCrystal(cell, repeat, elements, atoms[inside], debye_waller)

@@ -18,29 +18,23 @@ LARGEST_STRAIN = 0.06
 
 @dataclass(frozen=True, eq=False)
 class Placement:
-    """The crystal's frame in the image: a place of the crystal is at ``origin + place @ matrix``.
-
-    `strain` is the largest relative difference of lengths between the two lattices.
-    """
+    """The crystal's frame in the image: its point p is at ``origin + p @ matrix``."""
 
     matrix: np.ndarray
     origin: np.ndarray
-    strain: float
+    strain: float  # largest relative difference of lengths between the two lattices
 
     def to_image(self, places: np.ndarray) -> np.ndarray:
-        """(N, 2) places of the crystal, in Angstrom of the image."""
+        """(N, 2) positions of the crystal, in Angstrom of the image."""
         return self.origin + places @ self.matrix
 
     def to_crystal(self, places: np.ndarray) -> np.ndarray:
-        """(N, 2) places of the image, in the crystal's frame."""
+        """(N, 2) positions of the image, in the crystal's frame."""
         return (places - self.origin) @ np.linalg.inv(self.matrix)
 
 
 def placed(crystal: ProjectedCrystal, lattice: Lattice) -> Placement:
-    """Lay a crystal over the lattice of an image, as little strained as possible.
-
-    Of several ways that strain it equally, any one is taken.
-    """
+    """Lay a crystal over the lattice of an image with the least strain; ties are arbitrary."""
     own = _own_lattice(crystal)
     best: Placement | None = None
     changes = np.array(list(product((-2, -1, 0, 1, 2), repeat=4))).reshape(-1, 2, 2)
@@ -84,13 +78,13 @@ def mismatch(lattice: Lattice, placement: Placement) -> str:
 def columns_around(
     crystal: ProjectedCrystal, placement: Placement, places: np.ndarray
 ) -> tuple[np.ndarray, list[tuple[str, ...]]]:
-    """The places and then all other columns near them, with the atoms in a period of each."""
+    """The positions and then all other columns near them, with the atoms in a period of each."""
     reach = 1.1 * np.linalg.norm(crystal.cell, axis=1).min()
     around = placement.to_crystal(places)
     atom, atoms = crystal.filled(around.min(axis=0) - reach, around.max(axis=0) + reach)
-    seen, elements = placement.to_image(atoms[:, :2]), np.array(crystal.elements)[atom]
-    groups = sorted({tuple(same) for same in cKDTree(seen).query_ball_point(seen, 0.1)})
-    sites = seen[[group[0] for group in groups]]
+    in_image, elements = placement.to_image(atoms[:, :2]), np.array(crystal.elements)[atom]
+    groups = sorted({tuple(same) for same in cKDTree(in_image).query_ball_point(in_image, 0.1)})
+    sites = in_image[[group[0] for group in groups]]
     kinds = [tuple(sorted(elements[list(group)].tolist())) for group in groups]
     heavy = np.flatnonzero([crystal.heavy in kind for kind in kinds])
     own = heavy[cKDTree(sites[heavy]).query(places)[1]]

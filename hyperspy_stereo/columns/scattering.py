@@ -1,4 +1,4 @@
-"""How much of the beam a column of so many atoms scatters onto an annular detector."""
+"""How much of the beam a column of a given length scatters onto an annular detector."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ class ScanSettings:
 
     Attributes
     ----------
-    beam_energy : float, default 300
+    beam_energy : float
         keV.
-    convergence_angle : float, default 21
+    convergence_angle : float
         Half the opening angle of the probe, mrad.
-    detector_angles : (float, float), default (60, 160)
+    detector_angles : (float, float)
         Inner and outer half-angle of the detector, mrad.
     """
 
@@ -57,15 +57,15 @@ def cross_sections(
         From `hyperspy_stereo.columns.projected`.
     settings : ScanSettings, optional
         Energy, convergence angle and detector.
-    most : int, default 20
+    most : int
         Largest number of atoms.
-    waves : int, default 32
-        Directions within the probe, each with atoms displaced by heat in another way. The error
+    waves : int
+        Directions within the probe, each with its own thermal displacements. The error
         falls with the square root of it, and is about 1 % for 32.
-    side : float, default 11
+    side : float
         Smallest side of the simulated slab, Angstrom.
-    seed : int, default 0
-        Of directions and displacements.
+    seed : int
+        Seed of the directions and displacements.
 
     Returns
     -------
@@ -80,9 +80,9 @@ def cross_sections(
 
     Notes
     -----
-    Averaged over all places of the probe, what a convergent probe scatters is the sum of what its
-    plane waves scatter one by one. So a few plane waves through a slab do for a scan of it. Why to
-    count by cross-sections: A. De Backer et al., doi.org/10.1016/j.ultramic.2014.10.015.
+    Averaged over all its positions, what a convergent probe scatters is the sum of what its plane
+    waves scatter one by one. So a few plane waves through a slab stand in for a scan of it. On
+    counting by cross-sections: A. De Backer et al., doi.org/10.1016/j.ultramic.2014.10.015.
 
     Examples
     --------
@@ -143,7 +143,7 @@ def cross_sections(
                 total[number // 2 + 1] += scattered.sum(dtype=float) / wave.size**2
             wave = fft.ifft2(spectrum, overwrite_x=True)
     total *= np.prod(box) / (waves * columns)
-    total.flags.writeable = False  # it is kept
+    total.flags.writeable = False  # it is cached
     return total
 
 

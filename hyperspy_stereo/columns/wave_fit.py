@@ -20,7 +20,7 @@ from hyperspy_stereo.columns.registration import Placement, columns_around
 
 @dataclass(frozen=True)
 class WaveFitSettings:
-    """What is known before the image is seen; chosen on simulated ceria. Lengths in Angstrom."""
+    """Prior knowledge for the fit; chosen on simulated ceria. Lengths in Angstrom."""
 
     most: int = 16  # atoms in a column
     rounds: int = 6  # Gauss-Newton steps
@@ -48,33 +48,15 @@ SETTINGS = WaveFitSettings()
 
 @dataclass(frozen=True, eq=False)
 class CountedColumns:
-    """Result of `count_by_wave`.
+    """Result of `count_by_wave`."""
 
-    Attributes
-    ----------
-    probability : (N, most + 1) array
-        Of each number of atoms in a column; 1 for none where the fit finds a place empty.
-    places : (N, 2) array
-        Fitted x and y, Angstrom.
-    optics : Optics
-        With the fitted defocus.
-    tilt : (float, float)
-        Of the crystal, rad.
-    contrast : float
-        Of the image, as a share of the simulated one.
-    total_sigma : float
-        Standard deviation of the sum of all counts, whose errors are not independent.
-    unexplained : float
-        Share of the image's contrast that neither the fit nor noise accounts for.
-    """
-
-    probability: np.ndarray
-    places: np.ndarray
-    optics: Optics
-    tilt: tuple[float, float]
-    contrast: float
-    total_sigma: float
-    unexplained: float
+    probability: np.ndarray  # (N, most + 1) of each number of atoms; 1 for 0 where a site is empty
+    places: np.ndarray  # (N, 2) fitted x and y, Angstrom
+    optics: Optics  # with the fitted defocus
+    tilt: tuple[float, float]  # of the crystal, rad
+    contrast: float  # of the image, as a share of the simulated one
+    total_sigma: float  # standard deviation of the sum of all counts, whose errors are correlated
+    unexplained: float  # share of the image's contrast that neither the fit nor noise accounts for
 
 
 def count_by_wave(
@@ -88,7 +70,7 @@ def count_by_wave(
     settings: WaveFitSettings = SETTINGS,
     progress: Callable[[float], None] | None = None,
 ) -> CountedColumns:
-    """Fit the number of atoms in each column, with focus, tilt, contrast and places.
+    """Fit the number of atoms in each column, with focus, tilt, contrast and positions.
 
     Parameters
     ----------
@@ -109,30 +91,26 @@ def count_by_wave(
     progress : callable, optional
         Called with the share that is done.
 
-    Returns
-    -------
-    CountedColumns
-
     Notes
     -----
     Thicker columns at another focus look much the same, so all is fitted at once, with lengths that
     need not be whole. Whole counts are then drawn from what the fit leaves open.
     """
     optics, report = optics or Optics(), progress or (lambda _: None)
-    # the part of the image that shows columns, in pixels no smaller than they need be
+    # the part of the image that shows columns, in pixels no smaller than necessary
     binning = max(int(0.27 / pixel), 1)
     pixel, noise = pixel * binning, noise / binning
     low = np.maximum((places.min(axis=0) - 5) // pixel, 0).astype(int)
     high = np.minimum((places.max(axis=0) + 5) // pixel, np.array(image.shape[::-1]) // binning)
     (left, top), (right, bottom) = low * binning, high.astype(int) * binning
-    seen = downscale_local_mean(np.asarray(image[top:bottom, left:right], float), binning)
+    observed = downscale_local_mean(np.asarray(image[top:bottom, left:right], float), binning)
 
     sites, kinds = columns_around(crystal, placement, places)
     model = ImageModel(
-        crystal, sites - low * pixel, kinds, seen.shape, pixel, optics, settings.most
+        crystal, sites - low * pixel, kinds, observed.shape, pixel, optics, settings.most
     )
     heavy = np.array([crystal.heavy in kind for kind in kinds])
-    fit = _Fit(model, seen.ravel(), noise, sites, heavy, len(places), settings)
+    fit = _Fit(model, observed.ravel(), noise, sites, heavy, len(places), settings)
     starts = [
         min((fit.slab(atoms, focus) for focus in settings.foci), key=fit.cost)
         for atoms in settings.slabs
@@ -163,24 +141,22 @@ def count_by_wave(
     )
 
 
+# The values of a fit are the lengths of all columns; x, y and height of the counted ones, which
+# come first; and the imaging, in standard deviations from what is expected.
 class _Fit:
-    """The misfit of an image model, and the steps that lessen it.
-
-    Its values are the lengths of all columns; x, y and height of those that are counted, which come
-    first; and the imaging, in standard deviations from what is expected.
-    """
+    """The misfit of an image model, and the steps that reduce it."""
 
     def __init__(
         self,
         model: ImageModel,
-        seen: np.ndarray,
+        observed: np.ndarray,
         noise: float,
         sites: np.ndarray,
         heavy: np.ndarray,
         counted: int,
         settings: WaveFitSettings,
     ) -> None:
-        self.model, self.seen, self.noise, self.settings = model, seen, noise, settings
+        self.model, self.observed, self.noise, self.settings = model, observed, noise, settings
         self.counted, self.all = counted, len(sites)
         self.excess, self.unexplained = 1.0, 0.0
         lens = model.optics
@@ -188,12 +164,12 @@ class _Fit:
             lens.defocus,
             lens.focal_spread,
             lens.cs,
-            0,
-            0,
-            settings.absorption,
-            settings.contrast,
-            1 / 24,
-            1,
+            tilt_x=0,
+            tilt_y=0,
+            absorption=settings.absorption,
+            contrast=settings.contrast,
+            blur=1 / 24,
+            vacuum=1,
         )
 
         # Other columns move with the counted ones next to them.
@@ -244,8 +220,8 @@ class _Fit:
     def cost(self, values: np.ndarray) -> float:
         """Negative logarithm of the probability of the values, for counted electrons."""
         image = self.image(values)
-        image *= self.seen.mean() / image.mean()
-        misfit = (image - self.seen * np.log(image)).sum() / (self.excess * self.noise**2)
+        image *= self.observed.mean() / image.mean()
+        misfit = (image - self.observed * np.log(image)).sum() / (self.excess * self.noise**2)
         return float(misfit + values @ self.prior @ values / 2 + self.penalty @ values)
 
     def weigh(self, values: np.ndarray) -> None:
@@ -254,18 +230,20 @@ class _Fit:
         point[0, 0] = 1
         left, whole, white = (
             (ndi.gaussian_filter(each.reshape(point.shape), 1.2, mode="wrap") ** 2).sum()
-            for each in ((self.seen - image) / np.sqrt(image), self.seen - self.seen.mean(), point)
+            for each in (
+                (self.observed - image) / np.sqrt(image),
+                self.observed - self.observed.mean(),
+                point,
+            )
         )
         white *= point.size * self.noise**2
         self.excess = max(left / white, 1.0)
         self.unexplained = float(np.sqrt(max(left - white, 0) / max(whole - white, white)))
 
     def allow_for_overfitting(self, values: np.ndarray) -> None:
-        """Penalise the freedom to fit noise, which grows with contrast and makes counts too low.
-
-        The penalty is the slope of Occam's factor, half the log-determinant of the columns' normal
-        matrix, estimated from one random draw of their errors.
-        """
+        """Penalise the freedom to fit noise, which grows with contrast and makes counts too low."""
+        # The penalty is the slope of Occam's factor, half the log-determinant of the columns'
+        # normal matrix, estimated from one random draw of their errors.
         own = len(values) - len(self.expected)
         root = linalg.cholesky(self._equations(values)[0][:own, :own])
         error = np.zeros(len(values))
@@ -277,11 +255,14 @@ class _Fit:
             return float((change**2 / image).sum() / (2 * self.excess * self.noise**2))
 
         # along each value of the imaging, and towards a thicker particle
-        ways = np.eye(len(self.expected) + 1, len(values), own)
-        ways[-1, : self.all] = self.filled
+        directions = np.eye(len(self.expected) + 1, len(values), own)
+        directions[-1, : self.all] = self.filled
         now = freedom(values)
-        slopes = [20 * (freedom(values + way / 20) - now) / (way @ way) for way in ways]
-        self.penalty = self.settings.occam * np.array(slopes) @ ways
+        slopes = [
+            20 * (freedom(values + direction / 20) - now) / (direction @ direction)
+            for direction in directions
+        ]
+        self.penalty = self.settings.occam * np.array(slopes) @ directions
 
     def step(self, values: np.ndarray) -> np.ndarray:
         """Better values, by a Gauss-Newton step that is shortened until it helps."""
@@ -310,7 +291,7 @@ class _Fit:
         )
         weight = 1 / (self.noise * np.sqrt(self.excess * image))
         own = sparse.diags_array(weight) @ (own @ self.to_columns)
-        shared, rest = weight[:, None] * shared * doubt, weight * (self.seen - image)
+        shared, rest = weight[:, None] * shared * doubt, weight * (self.observed - image)
         mixed = own.T @ shared
         normal = np.block([[(own.T @ own).toarray(), mixed], [mixed.T, shared.T @ shared]])
         gradient = np.r_[own.T @ rest, rest @ shared] - self.prior @ values - self.penalty

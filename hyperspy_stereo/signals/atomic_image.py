@@ -1,21 +1,23 @@
-"""Images in which every column of atoms is a spot, and the step to their places."""
+"""Images in which every column of atoms is a spot, and the step to their positions."""
 
 from __future__ import annotations
 
 import warnings
-from typing import Any
 
 import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
 from scipy import ndimage as ndi
 from tqdm.auto import tqdm
 
+from hyperspy_stereo.columns.counting import particles_among
 from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
+from hyperspy_stereo.columns.gaussians import find_by_fit
+from hyperspy_stereo.columns.network_finder import find_by_network
 from hyperspy_stereo.columns.network_input import CLEAREST
 from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom
+from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
 
-#: What `detect_columns` can be told an image is.
+#: Kinds of image that `detect_columns` accepts.
 MODES = ("auto", "HAADF", "HRTEM")
 #: Largest pixel in which single columns can be seen, Angstrom.
 COARSEST = 1.0
@@ -26,18 +28,13 @@ FAINTEST = 0.9
 class AtomicImage(Signal2D):
     """One high-resolution image, or a series of them over time (navigation axis).
 
-    Frames of a series must show the particle at one place: align them first, for example by
+    Frames of a series must show the particle at one position: align them first, for example by
     HyperSpy's ``align2D()``.
-
-    See Also
-    --------
-    ColumnMap : what `detect_columns` returns.
 
     Examples
     --------
     >>> from hyperspy_stereo.datasets import example_atoms
-    >>> image, truth = example_atoms("HAADF")
-    >>> image.detect_columns().count_atoms("Pt")
+    >>> example_atoms("HAADF")[0].detect_columns()
     <ColumnMap, title: platinum, dimensions: (|88, 88)>
     """
 
@@ -59,13 +56,13 @@ class AtomicImage(Signal2D):
         Parameters
         ----------
         mode : {"auto", "HAADF", "HRTEM"}
-            What the image is; by default seen from it, or from
+            What the image is; by default inferred from its contrast, or from
             ``metadata.Acquisition_instrument.TEM.acquisition_mode``.
         add : int, optional
             Frames of a series that are summed before they are read. By default as many as a
-            signal-to-noise ratio of 3 takes.
+            signal-to-noise ratio of 3 needs.
         show_progressbar : bool, optional
-            By default as HyperSpy's preference says.
+            By default as in HyperSpy's preferences.
 
         Returns
         -------
@@ -75,7 +72,7 @@ class AtomicImage(Signal2D):
         Raises
         ------
         ValueError
-            If the pixels are not calibrated or too large, or no lattice is seen.
+            If the pixels are not calibrated or too large, or no lattice is visible.
 
         Notes
         -----
@@ -103,7 +100,7 @@ class AtomicImage(Signal2D):
                 "a series of images has one navigation axis, time; this signal has "
                 f"{self.axes_manager.navigation_dimension}: take one by inav[...]."
             )
-        first = self._frame(0)
+        first = frame_of(self, 0)
         _checks.finite_image(_checks.image_array(first, "the image"), "the image")
         mode = self._mode(first, pixel) if mode == "auto" else mode
         summed = self._summed(self._frames_to_add(first, pixel, mode) if add is None else add)
@@ -115,19 +112,16 @@ class AtomicImage(Signal2D):
         result.original_metadata.add_dictionary(self.original_metadata.as_dictionary())
         frames = range(max(result.axes_manager.navigation_size, 1))
         found: list[FoundColumns] = []
-        show = _checks.wanted(show_progressbar)
-        for number in tqdm(
-            frames, desc="Frames read", delay=2.0, disable=not show or len(frames) < 2
-        ):
-            found.append(_read(result._frame(number), pixel, mode))
+        show = _checks.wanted(show_progressbar) and len(frames) > 1
+        for number in tqdm(frames, desc="Frames read", delay=2.0, disable=not show):
+            image = frame_of(result, number)
+            if mode == "HAADF":
+                found.append(find_by_fit(image, pixel))
+            else:
+                found.append(find_by_network(image, pixel)[0])
         result._keep_columns(found, mode)
-        _tell(result, found, mode, pixel)
+        _warn(result, found, mode, pixel)
         return result
-
-    def _frame(self, number: int) -> np.ndarray:
-        """One image of the series; of a lazy signal only this one is computed."""
-        data = self.data.reshape(-1, *self.data.shape[-2:])
-        return np.asarray(data[number])
 
     def _mode(self, image: np.ndarray, pixel: float) -> str:
         """What kind of image this is, from its metadata or its contrast."""
@@ -175,17 +169,7 @@ class LazyAtomicImage(LazySignal2D, AtomicImage):
     """Lazy twin of :class:`AtomicImage`."""
 
 
-def _read(image: np.ndarray, pixel: float, mode: str) -> FoundColumns:
-    if mode == "HAADF":
-        from hyperspy_stereo.columns.gaussians import find_by_fit
-
-        return find_by_fit(image, pixel)
-    from hyperspy_stereo.columns.network_finder import find_by_network
-
-    return find_by_network(image, pixel)[0]
-
-
-def _tell(result: Any, found: list[FoundColumns], mode: str, pixel: float) -> None:
+def _warn(result: ColumnMap, found: list[FoundColumns], mode: str, pixel: float) -> None:
     """Warn of what makes columns or their counts wrong."""
     if not any(len(each) for each in found):
         warnings.warn(
@@ -193,8 +177,6 @@ def _tell(result: Any, found: list[FoundColumns], mode: str, pixel: float) -> No
             f"detect_columns({'HRTEM' if mode == 'HAADF' else 'HAADF'!r}).",
             stacklevel=3,
         )
-    from hyperspy_stereo.columns.counting import particles_among
-
     if (number := particles_among(found[0].places)) > 1:
         warnings.warn(
             f"the columns form {number} separate particles, whose atoms would be counted as those "
@@ -202,7 +184,7 @@ def _tell(result: Any, found: list[FoundColumns], mode: str, pixel: float) -> No
             stacklevel=3,
         )
     if mode == "HRTEM":
-        ratio = signal_to_noise(result._frame(0)) * 0.25 / pixel
+        ratio = signal_to_noise(frame_of(result, 0)) * 0.25 / pixel
         if ratio < FAINTEST:
             warnings.warn(
                 f"the signal-to-noise ratio is {ratio:.2g} in a pixel of 0.25 Angstrom "

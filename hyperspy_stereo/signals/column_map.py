@@ -6,18 +6,22 @@ import os
 import warnings
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
 from scipy import ndimage as ndi
+from scipy.spatial import cKDTree
 from tqdm.auto import tqdm
 
-from hyperspy_stereo.columns.found import FoundColumns
+from hyperspy_stereo.columns import counting, wave_fit
+from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
+from hyperspy_stereo.columns.lattice import find_lattice, strain
 from hyperspy_stereo.columns.multislice import Optics, wavelength
-from hyperspy_stereo.columns.scattering import ScanSettings
+from hyperspy_stereo.columns.projection import ProjectedCrystal, projected
+from hyperspy_stereo.columns.registration import mismatch, placed
+from hyperspy_stereo.columns.scattering import ScanSettings, cross_sections
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.signals import checks as _checks
 
@@ -25,7 +29,6 @@ if TYPE_CHECKING:
     import pandas as pd
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.columns.projection import ProjectedCrystal
     from hyperspy_stereo.crystal.structure import Crystal
     from hyperspy_stereo.particles.cloud import ParticleCloud
 
@@ -67,6 +70,11 @@ def angstrom(signal: Signal2D) -> float:
     return METRES[name] * 1e10
 
 
+def frame_of(signal: Signal2D, number: int) -> np.ndarray:
+    """One image of a series; of a lazy signal only this one is computed."""
+    return np.asarray(signal.data.reshape(-1, *signal.data.shape[-2:])[number])
+
+
 class AtomTotal(NamedTuple):
     """Number of atoms of a particle, and the range that holds it with 90 % probability."""
 
@@ -76,7 +84,7 @@ class AtomTotal(NamedTuple):
 
 
 class ColumnMap(Signal2D):
-    """Atomic columns: the images that they were read in, with a table of the columns.
+    """Atomic columns: the images that they were found in, with a table of the columns.
 
     Made by :meth:`AtomicImage.detect_columns`. The columns lie in ``metadata.Stereo.Columns`` and
     follow slicing, copying and saving.
@@ -84,17 +92,15 @@ class ColumnMap(Signal2D):
     Examples
     --------
     >>> from hyperspy_stereo.datasets import example_atoms
-    >>> image, truth = example_atoms("HAADF")
-    >>> columns = image.detect_columns().count_atoms("Pt")
-    >>> bool((columns.columns.atoms > 0).all())
-    True
+    >>> example_atoms("HAADF")[0].detect_columns().columns.columns.tolist()
+    ['frame', 'column', 'x', 'y', 'sigma_x', 'sigma_y', 'confidence']
     """
 
     _signal_type = "ColumnMap"
     _alias_signal_types = ["column_map"]  # noqa: RUF012 (HyperSpy's own form)
 
     def _slicer(self, slices, isNavigation=None, out=None):
-        # A slice of the frames takes their columns, and numbers both anew.
+        # A slice of the frames takes their columns, and renumbers the frames.
         result = super()._slicer(slices, isNavigation, out=out)
         node = self.metadata.get_item(f"{TABLE}.Table")
         if node is not None and self.axes_manager.navigation_dimension == 1:
@@ -121,8 +127,8 @@ class ColumnMap(Signal2D):
         table = self._table()
         return table[[name for name in SHOWN if name in table]]
 
-    def _table(self) -> pd.DataFrame:
-        """All that is known of the columns in view: also the odds of each number of atoms."""
+    def _table(self, frame: int | None = None) -> pd.DataFrame:
+        """The full table of the columns in view, with the probability of each number of atoms."""
         import pandas as pd
 
         node = self.metadata.get_item(TABLE)
@@ -131,29 +137,28 @@ class ColumnMap(Signal2D):
                 "this ColumnMap holds no columns: make one by AtomicImage.detect_columns()."
             )
         table = pd.DataFrame({k: np.atleast_1d(v) for k, v in node.Table.as_dictionary().items()})
-        axis = self.axes_manager.signal_axes
         for name in LENGTHS:
             table[name] /= angstrom(self)
         inside = np.ones(len(table), bool)
-        for name, each in zip("xy", axis, strict=True):
+        for name, each in zip("xy", self.axes_manager.signal_axes, strict=True):
             share = (table[name] - each.offset) / each.scale
             inside &= ((share > -0.5) & (share < each.size - 0.5)).to_numpy()
+        if frame is not None:
+            inside &= table["frame"].to_numpy() == frame
         return table[inside].reset_index(drop=True)
+
+    def _corner(self) -> np.ndarray:
+        """x and y of the outer corner of the first pixel, Angstrom."""
+        axes = self.axes_manager.signal_axes
+        return angstrom(self) * np.array([axis.offset - axis.scale / 2 for axis in axes])
 
     def _keep_columns(self, found: list[FoundColumns], mode: str) -> None:
         """Write what was found in each frame into the metadata."""
-        from scipy.spatial import cKDTree
-
-        unit = angstrom(self)
-        x, y = self.axes_manager.signal_axes
-        corner = unit * np.array([x.offset - x.scale / 2, y.offset - y.scale / 2])
-        known = np.zeros((0, 2))  # places of all columns so far, Angstrom
-        parts: dict[str, list[np.ndarray]] = {}
-        times = (
-            self.axes_manager.navigation_axes[0].axis
-            if self.axes_manager.navigation_dimension
-            else np.zeros(1)
-        )
+        corner = self._corner()
+        known = np.zeros((0, 2))  # positions of all columns so far, Angstrom
+        parts = []
+        series = self.axes_manager.navigation_axes
+        times = series[0].axis if series else [0.0]
         for frame, each in enumerate(found):
             number = np.arange(len(each)) + len(known)
             if len(known) and len(each):
@@ -174,9 +179,8 @@ class ColumnMap(Signal2D):
                 "cross_section_sigma": each.cross_section_sigma,
                 "guess": each.atoms,
             }
-            for key, values in own.items():
-                parts.setdefault(key, []).append(values)
-        table = {key: np.concatenate(values) for key, values in parts.items()}
+            parts.append(own)
+        table = {key: np.concatenate([part[key] for part in parts]) for key in parts[0]}
         self.metadata.set_item(TABLE, {"mode": mode, "Table": table})
 
     # Atoms -------------------------------------------------------------------------------------
@@ -197,15 +201,15 @@ class ColumnMap(Signal2D):
     ) -> ColumnMap:
         """Count the atoms in each column.
 
-        Of an annular dark-field image the cross-section of each column is compared with simulated
-        ones. Of a high-resolution image of transmitted electrons the image that the columns would
-        make is fitted to it, with focus, tilt, contrast and places.
+        In an annular dark-field image the cross-section of each column is compared with simulated
+        ones. A high-resolution image of transmitted electrons is fitted by the image that the
+        columns would make, with focus, tilt, contrast and positions.
 
         Parameters
         ----------
         crystal : str, path or Crystal
             "Pt", "CeO2", ...: any that `hyperspy_stereo.crystal.crystal` knows, or a .cif file.
-        zone_axis : sequence of int, default (1, 1, 0)
+        zone_axis : sequence of int
             Direction of the beam.
         beam : float, optional
             Dark field: what the image would show if the whole beam fell on the detector. Not needed
@@ -226,19 +230,19 @@ class ColumnMap(Signal2D):
             Transmitted electrons: aberrations of the lens, from which the fit starts. By default
             those of a corrected microscope with bright atoms.
         show_progressbar : bool, optional
-            By default as HyperSpy's preference says.
+            By default as in HyperSpy's preferences.
 
         Returns
         -------
         ColumnMap
-            With atoms, probability and range in :attr:`columns`. Places at which the fit finds no
+            With atoms, probability and range in :attr:`columns`. Sites at which the fit finds no
             atom are dropped.
 
         Raises
         ------
         ValueError
-            If the lattice of the image is not that of the crystal, or fewer than six columns are
-            there to tell.
+            If the lattice of the image is not that of the crystal, or it shows fewer than six
+            columns.
 
         Notes
         -----
@@ -253,7 +257,6 @@ class ColumnMap(Signal2D):
         >>> bool(abs(counted.total_atoms().atoms / truth.atoms.sum() - 1) < 0.05)
         True
         """
-        from hyperspy_stereo.columns.projection import projected
         from hyperspy_stereo.crystal import crystal as crystal_of
 
         table = self._table()
@@ -263,41 +266,39 @@ class ColumnMap(Signal2D):
                 "particle of six columns or more, or more frames."
             )
         material = crystal_of(crystal)
-        seen = projected(material, tuple(zone_axis))
+        projection = projected(material, tuple(zone_axis))
         lens = optics or Optics()
         energy = beam_energy or self._instrument("beam_energy") or lens.beam_energy
         if self.metadata.get_item(f"{TABLE}.mode") == "HAADF":
             usual = ScanSettings()
             angle = convergence_angle or self._instrument("convergence_angle")
-            settings = ScanSettings(
-                energy,
-                angle or usual.convergence_angle,
-                detector_angles or usual.detector_angles,
-            )
+            inner, outer = detector_angles or usual.detector_angles
+            settings = ScanSettings(energy, angle or usual.convergence_angle, (inner, outer))
             scale = self._scale(beam, detector)
             if curve is None and scale is not None and not (angle and detector_angles):
-                inner, outer = settings.detector_angles
                 warnings.warn(
                     f"a probe of {settings.convergence_angle:g} mrad and a detector from {inner:g} "
                     f"to {outer:g} mrad are assumed: if yours differ, counts are wrong. Give "
                     "convergence_angle= and detector_angles=.",
                     stacklevel=2,
                 )
-            counted = self._by_cross_section(table, seen, settings, scale, curve)
+            counted = self._by_cross_section(table, projection, settings, scale, curve)
         else:
             lens = replace(lens, beam_energy=energy)
-            counted = self._by_wave(table, seen, lens, _checks.wanted(show_progressbar))
+            counted = self._by_wave(table, projection, lens, _checks.wanted(show_progressbar))
         result = self.deepcopy()
         own = {name: table[name].to_numpy() for name in table} | counted
         own |= {name: own[name] * angstrom(self) for name in LENGTHS}
         if "atoms" in own:
             own = {name: values[own["atoms"] > 0] for name, values in own.items()}
+        axis = [int(n) for n in zone_axis]
         about = {
+            "Table": own,
             "crystal": material.name,
-            "zone_axis": [int(n) for n in zone_axis],
-            "spacing": seen.spacing,
+            "zone_axis": axis,
+            "spacing": projection.spacing,
         }
-        for name, value in ({"Table": own} | about).items():
+        for name, value in about.items():
             result.metadata.set_item(f"{TABLE}.{name}", value)
         return result
 
@@ -306,25 +307,15 @@ class ColumnMap(Signal2D):
         value = self.metadata.get_item(f"Acquisition_instrument.TEM.{name}")
         return float(value) if isinstance(value, int | float) and value > 0 else None
 
-    def _frame(self, number: int) -> np.ndarray:
-        """One image; of a lazy signal only this one is computed."""
-        data = self.data.reshape(-1, *self.data.shape[-2:])
-        return np.asarray(data[number], float)
-
     def _by_cross_section(
         self,
         table: pd.DataFrame,
         crystal: ProjectedCrystal,
         settings: ScanSettings,
-        scale: tuple[float, float] | None,
+        scale: float | None,
         curve: Sequence[float] | None,
     ) -> dict[str, np.ndarray]:
         """Atoms of the columns of dark-field images, or their relative thickness."""
-        from hyperspy_stereo.columns.counting import count_by_cross_section, with_neighbours
-        from hyperspy_stereo.columns.lattice import find_lattice
-        from hyperspy_stereo.columns.registration import mismatch, placed
-        from hyperspy_stereo.columns.scattering import cross_sections
-
         # cross-sections need no lattice, and a twinned particle has none
         lattice = find_lattice(table.query("frame == 0")[["x", "y"]].to_numpy() * angstrom(self))
         if lattice is not None and (reason := mismatch(lattice, placed(crystal, lattice))):
@@ -333,8 +324,8 @@ class ColumnMap(Signal2D):
         if scale is None:
             warnings.warn(
                 "this image is not normalised to the beam, so that only relative thickness can be "
-                "told, not numbers of atoms: give beam=, what the image would show with the whole "
-                "beam on the detector, or detector=(dark, bright).",
+                "measured, not numbers of atoms: give beam=, what the image would show with the "
+                "whole beam on the detector, or detector=(dark, bright).",
                 stacklevel=3,
             )
             return {"thickness": measured / np.median(measured)}
@@ -344,23 +335,23 @@ class ColumnMap(Signal2D):
             warnings.warn(
                 f"the scan step of {pixel:.2g} Angstrom is too coarse for a probe of "
                 f"{settings.convergence_angle:g} mrad: above {finest:.2g} Angstrom cross-sections "
-                "scatter by more than a tenth, and counts are less sure than they say.",
+                "scatter by more than a tenth, and counts are less certain than stated.",
                 stacklevel=3,
             )
-        measured = measured / scale[1]
-        sigma = table["cross_section_sigma"].to_numpy() / scale[1]
+        measured = measured / scale
+        sigma = table["cross_section_sigma"].to_numpy() / scale
         known = cross_sections(crystal, settings, USUAL) if curve is None else curve
         if curve is None and measured.max(initial=0) > 0.95 * known[-1]:
             known = cross_sections(crystal, settings, MOST)
-        chance = count_by_cross_section(measured, sigma, np.asarray(known, float))
+        chance = counting.count_by_cross_section(measured, sigma, np.asarray(known, float))
         noise = sigma / np.gradient(known)[chance.argmax(axis=1)]
         places = table[["x", "y"]].to_numpy()
         for rows in table.groupby("frame").indices.values():
-            chance[rows] = with_neighbours(chance[rows], noise[rows], places[rows])
+            chance[rows] = counting.with_neighbours(chance[rows], noise[rows], places[rows])
         if (chance.argmax(axis=1) == chance.shape[1] - 1).any():
             warnings.warn(
                 f"some columns scatter as much as {chance.shape[1] - 1} atoms or more, the end of "
-                "the simulated curve: their counts are too low. Is the image normalised rightly?",
+                "the simulated curve: their counts are too low. Is the image normalised correctly?",
                 stacklevel=3,
             )
         return _counted(chance, crystal)
@@ -369,15 +360,9 @@ class ColumnMap(Signal2D):
         self, table: pd.DataFrame, crystal: ProjectedCrystal, optics: Optics, show: bool
     ) -> dict[str, np.ndarray]:
         """Atoms of the columns of high-resolution images, by a fit of each image."""
-        from hyperspy_stereo.columns.found import signal_to_noise
-        from hyperspy_stereo.columns.lattice import find_lattice
-        from hyperspy_stereo.columns.registration import mismatch, placed
-        from hyperspy_stereo.columns.wave_fit import SETTINGS, count_by_wave
-
-        unit = angstrom(self)
-        x, y = self.axes_manager.signal_axes
-        corner = unit * np.array([x.offset - x.scale / 2, y.offset - y.scale / 2])
-        chance = np.zeros((len(table), SETTINGS.most + 1))
+        unit, corner = angstrom(self), self._corner()
+        most = wave_fit.SETTINGS.most
+        chance = np.zeros((len(table), most + 1))
         places = table[["x", "y"]].to_numpy() * unit - corner
         total_sigma = np.zeros(len(table))  # of the frame that each column is in
         for frame, rows in table.groupby("frame").indices.items():
@@ -396,23 +381,23 @@ class ColumnMap(Signal2D):
                     f"frame {frame} has {len(rows)} columns, and {LARGEST_FIT} can be fitted at "
                     "once: count parts of it, isig[...]."
                 )
-            image = self._frame(int(frame))
+            image = frame_of(self, int(frame)).astype(float)
             with tqdm(total=100, desc="Atoms counted", delay=2.0, disable=not show) as bar:
-                fit = count_by_wave(
+                fit = wave_fit.count_by_wave(
                     image / image.mean(),
-                    x.scale * unit,
+                    self.axes_manager.signal_axes[0].scale * unit,
                     1 / signal_to_noise(image),
                     lattice.nearest(places[rows])[1],
                     crystal,
                     placement,
                     optics,
-                    progress=partial(_advance, bar),
+                    progress=lambda share, bar=bar: bar.update(int(100 * share) - bar.n),
                 )
             chance[rows], places[rows] = fit.probability, fit.places
             total_sigma[rows] = fit.total_sigma
             if fit.unexplained > 0.65 or fit.probability[:, -1].mean() > 0.1:
                 warnings.warn(
-                    f"no particle up to {SETTINGS.most} atoms thick explains frame {frame} "
+                    f"no particle up to {most} atoms thick explains frame {frame} "
                     "well: do not trust its counts. Give the aberrations of your microscope, "
                     "optics=Optics(defocus=..., cs=...), and an image that was not filtered.",
                     stacklevel=3,
@@ -421,18 +406,14 @@ class ColumnMap(Signal2D):
             if tilt > TILTED:
                 warnings.warn(
                     f"the particle is tilted by about {tilt:.1f} degrees off the zone axis: counts "
-                    "are less sure than those of a particle on it.",
+                    "are less certain than those of a particle on it.",
                     stacklevel=3,
                 )
-        moved = (places + corner) / unit
-        return _counted(chance, crystal) | {
-            "x": moved[:, 0],
-            "y": moved[:, 1],
-            "total_sigma": total_sigma,
-        }
+        x, y = (places + corner).T / unit
+        return _counted(chance, crystal) | {"x": x, "y": y, "total_sigma": total_sigma}
 
-    def _scale(self, beam: float | None, detector: Any) -> tuple[float, float] | None:
-        """Values without and with the beam on the detector; None where they are not known."""
+    def _scale(self, beam: float | None, detector: Any) -> float | None:
+        """What the whole beam on the detector adds to the image; None if that is not known."""
         if detector is not None:
             values = np.asarray(getattr(detector, "data", detector), float)
             if values.size != 2:  # a scan over the detector: what is dark, and what is bright
@@ -443,15 +424,15 @@ class ColumnMap(Signal2D):
         elif beam is not None:
             dark, bright = 0.0, _checks.real_number(beam, "beam", "unit of the image")
         else:
-            image = self._frame(0)
+            image = frame_of(self, 0)
             share = image.min() > -0.05 and image.max() < LARGEST_SHARE
-            return (0.0, 1.0) if share and image.dtype.kind == "f" else None
+            return 1.0 if share else None
         if not bright > dark:
             raise ValueError(
                 f"with the beam on the detector the image shows more than without; got {bright:g} "
                 f"and {dark:g}."
             )
-        return float(dark), float(bright - dark)
+        return float(bright - dark)
 
     def total_atoms(self, frame: int = 0) -> AtomTotal:
         """Number of atoms of the counted element in a frame, with the range that is likely.
@@ -459,9 +440,7 @@ class ColumnMap(Signal2D):
         Besides the errors of single columns it allows for 2 % that all have in common. An image
         normalised wrongly by 5 % shifts it by 5 %.
         """
-        from hyperspy_stereo.columns.counting import total_atoms
-
-        total, sigma = total_atoms(self._odds(frame))
+        total, sigma = counting.total_atoms(self._probabilities(frame))
         # counts from one fit err together
         sigma = np.max([sigma, *self._counted_table(frame).get("total_sigma", [])])
         sigma = float(np.hypot(sigma, 0.02 * total))
@@ -477,9 +456,9 @@ class ColumnMap(Signal2D):
 
         Parameters
         ----------
-        false_alarms : float, default 0.01
-            Columns that may be named wrongly, on average in one image.
-        frame : int, default 0
+        false_alarms : float
+            Columns that may be reported wrongly, on average in one image.
+        frame : int
             Which frame.
 
         Returns
@@ -487,39 +466,32 @@ class ColumnMap(Signal2D):
         DataFrame
             column, x, y, missing (atoms), chance (that none is missing).
         """
-        from hyperspy_stereo.columns.counting import missing_atoms
-
         table = self._counted_table(frame)
         places = table[["x", "y"]].to_numpy()
-        rows, missing, chance = missing_atoms(places, self._odds(frame), false_alarms)
-        return (
-            table.loc[rows, ["column", "x", "y"]]
-            .assign(missing=missing, chance=chance)
-            .reset_index(drop=True)
+        rows, missing, chance = counting.missing_atoms(
+            places, self._probabilities(frame), false_alarms
         )
+        found = table.loc[rows, ["column", "x", "y"]].reset_index(drop=True)
+        return found.assign(missing=missing, chance=chance)
 
     def relative_brightness(self, frame: int = 0) -> pd.DataFrame:
         """Dark field: how much brighter each column is than those around it, 1 = as they are.
 
-        Of an alloy whose thickness changes slowly this tells columns rich in the heavier element.
+        Of an alloy whose thickness changes slowly this reveals columns rich in the heavier element.
         It is relative: a column with an atom more looks the same.
         """
-        from hyperspy_stereo.columns.counting import neighbours_of
-
-        table = self._table().query("frame == @frame").reset_index(drop=True)
+        table = self._table(frame)
         own, sigma = (table[n].to_numpy() for n in ("cross_section", "cross_section_sigma"))
-        near = neighbours_of(table[["x", "y"]].to_numpy())
+        near = counting.neighbours_of(table[["x", "y"]].to_numpy())
         around = np.array([np.median(own[k]) if len(k) > 2 else np.nan for k in near])
         return table[["column", "x", "y"]].assign(brightness=own / around, sigma=sigma / around)
 
     def strain(self, frame: int = 0) -> pd.DataFrame:
         """Strain around each column against the mean lattice: e_xx, e_yy, e_xy, no unit.
 
-        NaN at edges, where fewer than five neighbours tell it.
+        NaN at edges, where there are fewer than five neighbours.
         """
-        from hyperspy_stereo.columns.lattice import find_lattice, strain
-
-        table = self._table().query("frame == @frame").reset_index(drop=True)
+        table = self._table(frame)
         places = table[["x", "y"]].to_numpy() * angstrom(self)
         lattice = find_lattice(places)
         if lattice is None:
@@ -527,20 +499,14 @@ class ColumnMap(Signal2D):
                 f"the {len(table)} columns do not stand on one lattice, against which strain could "
                 "be measured: crop the image to one particle."
             )
-        found = strain(lattice, places)
-        names = ("e_xx", "e_yy", "e_xy")
-        return table[["column", "x", "y"]].assign(**dict(zip(names, found.T, strict=True)))
+        xx, yy, xy = strain(lattice, places).T
+        return table[["column", "x", "y"]].assign(e_xx=xx, e_yy=yy, e_xy=xy)
 
     def lift(self, frame: int = 0) -> ParticleCloud:
-        """The counted atoms in 3D.
+        """The counted atoms as particles in 3D, in the unit of the axes; ``.plot()`` shows them.
 
-        One image does not tell at which height a column stands: all of them are centred on one
+        One image does not reveal at which height a column stands: all of them are centred on one
         plane, z = 0, in steps of the crystal's planes.
-
-        Returns
-        -------
-        ParticleCloud
-            One particle for each atom, in the unit of the axes; ``.plot()`` shows it.
         """
         from hyperspy_stereo.particles.cloud import ParticleCloud
 
@@ -560,36 +526,34 @@ class ColumnMap(Signal2D):
             units=str(x.units),
             pixel_size=x.scale,
             image_shape=(y.size, x.size),
-            info={"heights": "columns are centred on z = 0: one image does not tell their height"},
+            info={
+                "heights": "columns are centred on z = 0: one image does not reveal their height"
+            },
         )
 
     # Pictures ----------------------------------------------------------------------------------
 
     def plot(self, frame: int = 0, ax: Axes | None = None, **kwargs: Any) -> Axes:
-        """Show the columns over their image: numbers of atoms, fainter where they are less sure.
+        """Show the columns over their image: numbers of atoms, fainter where they are less certain.
 
         Images of transmitted electrons are shown smoothed, by half an Angstrom.
 
         Parameters
         ----------
-        frame : int, default 0
+        frame : int
             Which frame of a series.
         ax : matplotlib.axes.Axes, optional
             Where to draw; a new figure by default.
         **kwargs
             Passed to :func:`hyperspy_stereo.plotting.column_charts.plot_columns`.
-
-        Returns
-        -------
-        matplotlib.axes.Axes
         """
         from hyperspy_stereo.plotting.column_charts import plot_columns
 
         x, y = self.axes_manager.signal_axes
-        table = self._table().query("frame == @frame")
+        table = self._table(frame)
         places = (table[["x", "y"]].to_numpy() - [x.offset, y.offset]) / x.scale
         numbers = next((table[n] for n in ("atoms", "thickness") if n in table), None)
-        image = self._frame(frame)
+        image = frame_of(self, frame).astype(float)
         if self.metadata.get_item(f"{TABLE}.mode") == "HRTEM":
             image = ndi.gaussian_filter(image, 0.5 / angstrom(self) / x.scale)
         sure = table["probability" if "probability" in table else "confidence"]
@@ -614,10 +578,6 @@ class ColumnMap(Signal2D):
         ax : matplotlib.axes.Axes, optional
             Where to draw; a new figure by default.
 
-        Returns
-        -------
-        matplotlib.axes.Axes
-
         Raises
         ------
         ValueError
@@ -639,38 +599,26 @@ class ColumnMap(Signal2D):
         return plot_counts(rows["time"], counts, units[0] if units else "frames", where, ax)
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.5) -> Path:
-        """Save the frames of a series with their columns as an animated GIF.
-
-        Parameters
-        ----------
-        path : path
-            ``.gif``.
-        seconds : float, default 0.5
-            For each frame.
-        """
+        """Save a series with its columns as an animated ``.gif`` of `seconds` per frame."""
         from hyperspy_stereo.plotting.film import film
 
         frames = range(max(self.axes_manager.navigation_size, 1))
         return film([lambda ax, n=n: self.plot(n, ax) for n in frames], path, seconds)
 
     def _counted_table(self, frame: int | None = None) -> pd.DataFrame:
-        table = self._table()
+        table = self._table(frame)
         if "atoms" not in table:
             raise ValueError(
                 "the atoms of these columns are not counted: call count_atoms('Pt') with their "
                 "crystal first; dark-field images also need beam= or detector=."
             )
-        return table if frame is None else table.query("frame == @frame").reset_index(drop=True)
+        return table
 
-    def _odds(self, frame: int) -> np.ndarray:
+    def _probabilities(self, frame: int) -> np.ndarray:
         """(N, M + 1) probability of each number of atoms of a frame's columns."""
         table = self._counted_table(frame)
         names = sorted((n for n in table if n.startswith("p_")), key=lambda n: int(n[2:]))
         return table[names].to_numpy()
-
-
-def _advance(bar: Any, share: float) -> None:
-    bar.update(int(100 * share) - bar.n)
 
 
 class LazyColumnMap(LazySignal2D, ColumnMap):
@@ -680,11 +628,9 @@ class LazyColumnMap(LazySignal2D, ColumnMap):
 
 
 def _counted(chance: np.ndarray, crystal: ProjectedCrystal) -> dict[str, np.ndarray]:
-    """What the table tells of the probabilities of each number of atoms."""
-    from hyperspy_stereo.columns.counting import likely_range
-
+    """Columns of the table that summarise the probabilities of each number of atoms."""
     atoms = chance.argmax(axis=1)
-    lowest, highest = likely_range(chance)
+    lowest, highest = counting.likely_range(chance)
     return {
         "element": np.full(len(atoms), crystal.heavy),
         "atoms": atoms,

@@ -36,7 +36,7 @@ class MaskTopology:
     Attributes
     ----------
     names : tuple of str
-        Filtrations.
+        The F filtrations.
     diagrams : list of list of ndarray of shape (n, 2)
         Pruned and shortened diagram for each filtration and each of `DIMENSIONS`.
     content : ndarray of shape (F, 2)
@@ -59,15 +59,13 @@ class Comparison:
     ----------
     names : tuple of str
         The F filtrations.
-    distance : ndarray of shape (F, 2)
-        Sliced Wasserstein distance, in the unit of the filtration.
-    content : ndarray of shape (F, 2)
-        Sum of the contents of both masks, in the unit of the filtration.
+    distance, content : ndarray of shape (F, 2)
+        Sliced Wasserstein distance, and the sum of both contents, in the unit of the filtration.
     error : ndarray of shape (F, 2)
         Greatest change of `distance` that the pruning can have made: the distance of what was
         removed, since projected classes add up.
     removed : ndarray of shape (F, 2)
-        What `content` lacks by the pruning.
+        What pruning took from `content`.
     """
 
     names: tuple[str, ...]
@@ -119,9 +117,8 @@ class Comparison:
             return np.divide(2 * own, both, out=np.zeros(own.shape), where=both > 0)
 
         now = share(distance, distance, content)
-        return np.maximum(
-            np.abs(share(high, low, whole) - now), np.abs(now - share(low, high, whole))
-        )
+        greatest, least = share(high, low, whole), share(low, high, whole)
+        return np.maximum(np.abs(greatest - now), np.abs(now - least))
 
     @property
     def _kinds(self) -> np.ndarray:
@@ -138,20 +135,9 @@ def mask_topology(mask: ArrayLike, pixel_size: ArrayLike = 1.0) -> MaskTopology:
 
     Parameters
     ----------
-    mask : array_like of bool, shape (H, W) or (D, H, W)
-        True on lines. Empty and full masks have a defined topology: no class at all, and one
-        piece that fills the frame.
-    pixel_size : float or sequence of float, default 1.0
-        Size of a pixel along each axis, rows first.
-
-    Returns
-    -------
-    MaskTopology
-
-    Raises
-    ------
-    TypeError, ValueError
-        If the mask or the pixel size is not valid.
+    mask, pixel_size
+        As in :func:`dilation_filtration`, with its errors. Empty and full masks have a defined
+        topology: no class at all, and one piece that fills the frame.
 
     Examples
     --------
@@ -174,16 +160,7 @@ def mask_topology(mask: ArrayLike, pixel_size: ArrayLike = 1.0) -> MaskTopology:
 
 
 def compare(first: MaskTopology, second: MaskTopology) -> Comparison:
-    """Compare two masks, symmetrically.
-
-    Parameters
-    ----------
-    first, second : MaskTopology
-        Of masks of the same frame.
-
-    Returns
-    -------
-    Comparison
+    """Compare the topologies of two masks of the same frame, symmetrically.
 
     Raises
     ------
@@ -192,9 +169,9 @@ def compare(first: MaskTopology, second: MaskTopology) -> Comparison:
 
     Examples
     --------
-    >>> a, b = mask_topology(np.eye(32)), mask_topology(np.zeros((32, 32)))
-    >>> compare(a, a).families.sum(), compare(a, b).families.sum(axis=1).round(9).tolist()
-    (np.float64(0.0), [1.0, 1.0, 1.0, 1.0])
+    >>> line, empty = mask_topology(np.eye(32)), mask_topology(np.zeros((32, 32)))
+    >>> compare(line, empty).families.sum(axis=1).round(9).tolist()
+    [1.0, 1.0, 1.0, 1.0]
     """
     if first.names != second.names:
         raise ValueError("a picture cannot be compared with a volume: give two of one kind.")
@@ -211,9 +188,5 @@ def compare(first: MaskTopology, second: MaskTopology) -> Comparison:
 
 def _distances(first: list, second: list) -> np.ndarray:
     """Sliced distances of diagrams, filtration by filtration, (F, 2)."""
-    return np.array(
-        [
-            [sliced_wasserstein(a, b) for a, b in zip(row, other, strict=True)]
-            for row, other in zip(first, second, strict=True)
-        ]
-    )
+    rows = zip(first, second, strict=True)
+    return np.array([list(map(sliced_wasserstein, row, other)) for row, other in rows])

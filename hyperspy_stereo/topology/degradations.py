@@ -1,9 +1,6 @@
-"""Truths made worse by a known amount, in the ways in which segmentations fail.
+"""True masks degraded by a known amount, in the ways in which segmentations fail.
 
-Every kind has a severity from 0 (nothing is changed) to 1 (the strongest). The same seed gives
-nested degradations: what is wrong at a low severity is wrong at a higher one too, at the same
-places. How much severity 1 is, is relative to the lines that there are, or in px; it stands in the
-function of each kind.
+The function of each kind says what severity 1 means, relative to the lines present or in px.
 """
 
 from __future__ import annotations
@@ -18,7 +15,7 @@ from hyperspy_stereo.topology.masks import as_mask, centre_line, near
 
 
 def degrade(mask: ArrayLike, kind: str, severity: float, seed: int = 0) -> np.ndarray:
-    """Make a true mask worse by a known amount.
+    """Degrade a true mask by a known amount, and return a bool mask of the same shape.
 
     Parameters
     ----------
@@ -29,12 +26,8 @@ def degrade(mask: ArrayLike, kind: str, severity: float, seed: int = 0) -> np.nd
         all thickened, until near lines merge; whole lines (from junction to junction) left out.
     severity : float
         0 (unchanged) to 1.
-    seed : int, default 0
-        Of the places. The same seed with a higher severity keeps what is wrong at a lower one.
-
-    Returns
-    -------
-    ndarray of bool, shape (H, W)
+    seed : int
+        With the same seed, a higher severity keeps all the faults of a lower one.
 
     Raises
     ------
@@ -43,12 +36,9 @@ def degrade(mask: ArrayLike, kind: str, severity: float, seed: int = 0) -> np.nd
 
     Examples
     --------
-    >>> line = np.zeros((64, 64), bool)
-    >>> line[30:33] = True
-    >>> int(degrade(line, "gaps", 1.0).sum()) < int(line.sum())
-    True
-    >>> bool((degrade(line, "gaps", 0.0) == line).all())
-    True
+    >>> line = np.eye(64)
+    >>> [int(degrade(line, "gaps", severity).sum()) < 64 for severity in (0, 1)]
+    [False, True]
     """
     mask = as_mask(mask)
     if mask.ndim != 2:
@@ -62,23 +52,23 @@ def degrade(mask: ArrayLike, kind: str, severity: float, seed: int = 0) -> np.nd
 
 def _gaps(mask: np.ndarray, severity: float, rng: np.random.Generator) -> np.ndarray:
     """Up to a gap of 5 to 10 px for every 40 px of line."""
-    places = np.argwhere(centre_line(mask))
-    places = places[rng.permutation(len(places))]
-    radii = rng.uniform(2.5, 5.0, len(places))
-    number = round(severity * len(places) / 40)
-    return mask & ~_discs(mask.shape, places[:number], radii[:number])
+    positions = np.argwhere(centre_line(mask))
+    positions = positions[rng.permutation(len(positions))]
+    radii = rng.uniform(2.5, 5.0, len(positions))
+    number = round(severity * len(positions) / 40)
+    return mask & ~_discs(mask.shape, positions[:number], radii[:number])
 
 
 def _spurs(mask: np.ndarray, severity: float, rng: np.random.Generator) -> np.ndarray:
     """Up to a branch of 8 to 25 px for every 60 px of line."""
-    places = np.argwhere(centre_line(mask))
-    places = places[rng.permutation(len(places))]
-    lengths = rng.uniform(8.0, 25.0, len(places))
-    angles = rng.uniform(0, 2 * np.pi, len(places))
+    positions = np.argwhere(centre_line(mask))
+    positions = positions[rng.permutation(len(positions))]
+    lengths = rng.uniform(8.0, 25.0, len(positions))
+    angles = rng.uniform(0, 2 * np.pi, len(positions))
     worse = mask.copy()
-    for i in range(round(severity * len(places) / 60)):
+    for i in range(round(severity * len(positions) / 60)):
         along = np.arange(0, lengths[i], 0.5)[:, None]
-        points = places[i] + along * [np.sin(angles[i]), np.cos(angles[i])]
+        points = positions[i] + along * [np.sin(angles[i]), np.cos(angles[i])]
         worse |= _discs(mask.shape, points, np.full(len(points), 1.5))
     return worse
 
@@ -86,11 +76,9 @@ def _spurs(mask: np.ndarray, severity: float, rng: np.random.Generator) -> np.nd
 def _blobs(mask: np.ndarray, severity: float, rng: np.random.Generator) -> np.ndarray:
     """Spots 5 to 16 px across, up to 0.6 of the area of the lines."""
     area = severity * 0.6 * mask.sum()
-    # Drawn one by one, so that more of them begin with the same ones.
+    # Drawn spot by spot, so that a larger number begins with the same spots.
     number = int(np.ceil(area / (np.pi * 2.5**2)))
-    drawn = np.array([(*rng.random(2), rng.uniform(2.5, 8.0)) for _ in range(number)]).reshape(
-        -1, 3
-    )
+    drawn = rng.uniform([0, 0, 2.5], [1, 1, 8.0], (number, 3))  # row, column, radius
     drawn = drawn[np.cumsum(np.pi * drawn[:, 2] ** 2) <= area]
     return mask | _discs(mask.shape, drawn[:, :2] * mask.shape, drawn[:, 2])
 
@@ -128,10 +116,10 @@ def _missing_lines(mask: np.ndarray, severity: float, rng: np.random.Generator) 
     return mask & ~np.isin(branches[tuple(nearest)], gone)
 
 
-def _discs(shape: tuple[int, int], places: np.ndarray, radii: np.ndarray) -> np.ndarray:
-    """Discs at places (rows, columns) in px."""
+def _discs(shape: tuple[int, int], positions: np.ndarray, radii: np.ndarray) -> np.ndarray:
+    """Discs at positions (rows, columns) in px."""
     drawn = np.zeros(shape, bool)
-    for (y, x), radius in zip(places, radii, strict=True):
+    for (y, x), radius in zip(positions, radii, strict=True):
         rows = slice(max(int(np.ceil(y - radius)), 0), max(int(y + radius) + 1, 0))
         columns = slice(max(int(np.ceil(x - radius)), 0), max(int(x + radius) + 1, 0))
         part = drawn[rows, columns]

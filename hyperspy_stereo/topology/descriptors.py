@@ -19,10 +19,8 @@ def describe_mask(
 
     Parameters
     ----------
-    mask : array_like of bool, shape (H, W) or (D, H, W)
-        True on lines.
-    pixel_size : float or sequence of float, default 1.0
-        Size of a pixel along each axis, rows first.
+    mask, pixel_size
+        As in :func:`dilation_filtration`.
     least : float, optional
         Shortest life of a class that counts, in the unit of `pixel_size`: half the size of the
         smallest gap or hole that matters. By default one pixel (its shortest side).
@@ -36,7 +34,7 @@ def describe_mask(
         lines : connected pieces;
         rings : regions that lines enclose wholly;
         gulfs : bays that close when the lines are thickened before they are filled: regions that
-        are enclosed but for a gap;
+        are enclosed except for a gap;
         mouth : mean width of the gaps of the gulfs, NaN if there is none;
         spacing : mean diameter of the largest circle in rings and gulfs, NaN if there is none;
         share : of the frame that is line.
@@ -57,12 +55,9 @@ def describe_mask(
 
     Examples
     --------
-    >>> ring = np.zeros((32, 32))
-    >>> ring[8:24, 8:24] = 1
-    >>> ring[11:21, 11:21] = 0
-    >>> numbers = describe_mask(ring)
-    >>> numbers["lines"], numbers["rings"], numbers["gulfs"]
-    (1, 1, 0)
+    >>> ring = np.pad(np.pad(np.zeros((10, 10)), 3, constant_values=1), 8)
+    >>> [describe_mask(ring)[name] for name in ("lines", "rings", "gulfs")]
+    [1, 1, 0]
     """
     mask = as_mask(mask)
     size = as_pixel_size(pixel_size, mask.ndim)
@@ -99,12 +94,12 @@ def persistence_images(
     ----------
     masks : sequence of N array_like of bool
         True on lines; their frames may differ in size.
-    pixel_size : float or sequence of float, default 1.0
+    pixel_size : float or sequence of float
         Size of a pixel along each axis, rows first.
     extent : float, optional
         Largest distance shown, in the unit of `pixel_size`. By default the largest death of all
         masks; give one to add micrographs later.
-    resolution : int, default 20
+    resolution : int
         Pixels along birth and along life.
 
     Returns
@@ -118,7 +113,7 @@ def persistence_images(
     Raises
     ------
     TypeError, ValueError
-        If one is no mask, or the extent or resolution is not above 0.
+        If one of them is not a mask, or the extent or resolution is not above 0.
 
     Notes
     -----

@@ -8,8 +8,8 @@ from functools import cache
 
 import numpy as np
 from numpy.typing import ArrayLike
-
-from hyperspy_stereo.topology.masks import as_diagram
+from scipy.sparse import csr_matrix
+from scipy.sparse.csgraph import maximum_bipartite_matching
 
 
 @dataclass(frozen=True)
@@ -41,7 +41,7 @@ def diagrams(images: Sequence[ArrayLike], dimensions: Sequence[int] = (0, 1)) ->
     ----------
     images : sequence of array_like, each (H, W) or (D, H, W)
         Filtrations, finite.
-    dimensions : sequence of int, default (0, 1)
+    dimensions : sequence of int
         0 counts pieces, 1 rings, 2 (volumes) cavities.
 
     Returns
@@ -64,10 +64,7 @@ def diagrams(images: Sequence[ArrayLike], dimensions: Sequence[int] = (0, 1)) ->
 
     Examples
     --------
-    >>> ring = np.ones((5, 5))
-    >>> ring[1:4, 1:4] = 0
-    >>> ring[2, 2] = 3
-    >>> [d.tolist() for d in diagrams([ring])[0]]
+    >>> [d.tolist() for d in diagrams([np.pad([[3]], 1)])[0]]
     [[[0.0, 3.0]], [[0.0, 3.0]]]
     """
     from gudhi.sklearn.cubical_persistence import CubicalPersistence
@@ -78,6 +75,27 @@ def diagrams(images: Sequence[ArrayLike], dimensions: Sequence[int] = (0, 1)) ->
         [_finite(d, float(array.max())) for d in pair]
         for pair, array in zip(model.transform(arrays), arrays, strict=True)
     ]
+
+
+def as_diagram(diagram: ArrayLike, name: str = "diagram") -> np.ndarray:
+    """Return a persistence diagram as a float array, or refuse it."""
+    array = np.asarray(diagram, dtype=float)
+    if array.size == 0:
+        return np.empty((0, 2))
+    if array.ndim != 2 or array.shape[1] != 2:
+        raise ValueError(
+            f"{name} must have one row (birth, death) for each class, got the shape {array.shape}."
+        )
+    if not np.isfinite(array).all():
+        raise ValueError(
+            f"{name} holds classes that never die: give them a death first, as "
+            "topology.diagrams() does (the maximum of the image)."
+        )
+    if (array[:, 1] < array[:, 0]).any():
+        raise ValueError(
+            f"{name} holds a class that dies before it is born; rows are (birth, death)."
+        )
+    return array
 
 
 def lives(diagram: np.ndarray) -> np.ndarray:
@@ -119,19 +137,16 @@ def prune(diagram: ArrayLike, least: float) -> Pruned:
 
 
 def shorten(diagram: ArrayLike, longest: float) -> np.ndarray:
-    """Let no class live longer than a limit, so that no place of birth counts more than others.
+    """Limit the life of all classes, so that no place of birth counts more than others.
+
+    No bottleneck distance grows by it.
 
     Parameters
     ----------
     diagram : array_like of shape (n, 2)
         Births and deaths, finite.
     longest : float
-        Longest life, in the unit of the filtration; infinite changes nothing.
-
-    Returns
-    -------
-    ndarray of shape (n, 2)
-        Deaths at most `longest` after births. No bottleneck distance grows by it.
+        Longest life, in the unit of the filtration; infinity changes nothing.
 
     Raises
     ------
@@ -159,7 +174,7 @@ def _image(image: ArrayLike) -> np.ndarray:
         )
     if array.dtype.kind == "f" and not np.isfinite(array).all():
         raise ValueError(
-            "an image holds NaN or infinite values, which have no place in an order of pixels: "
+            "an image holds NaN or infinite values, which cannot be ordered: "
             "replace them first, for example by its maximum."
         )
     return np.ascontiguousarray(array, dtype=float)
@@ -174,19 +189,14 @@ def _finite(diagram: ArrayLike, last: float) -> np.ndarray:
 
 
 def wasserstein(first: ArrayLike, second: ArrayLike, order: float = 1.0) -> float:
-    """Exact p-Wasserstein distance of two diagrams, with Euclidean ground distance.
+    """Exact p-Wasserstein distance of two diagrams, Euclidean, in the unit of the filtration.
 
     Parameters
     ----------
     first, second : array_like of shape (n, 2), (m, 2)
         Births and deaths, finite.
-    order : float, default 1.0
+    order : float
         p, at least 1; with 1 all classes count by their life, with more the longest ones.
-
-    Returns
-    -------
-    float
-        In the unit of the filtration.
 
     Raises
     ------
@@ -213,28 +223,16 @@ def wasserstein(first: ArrayLike, second: ArrayLike, order: float = 1.0) -> floa
 def bottleneck(first: ArrayLike, second: ArrayLike) -> float:
     """Bottleneck distance of two diagrams: the farthest any class has to move.
 
-    Parameters
-    ----------
-    first, second : array_like of shape (n, 2), (m, 2)
-        Births and deaths, finite.
-
-    Returns
-    -------
-    float
-        In the unit of the filtration; at most the greatest difference of the two images.
-
-    Raises
-    ------
-    ValueError
-        If a diagram is not valid, or there are more than 6000 classes.
+    Diagrams, unit and errors are as in :func:`wasserstein`. The distance is at most the greatest
+    difference of the two images.
 
     Notes
     -----
     Exact: the smallest r for which each class that lives longer than 2 r has a partner within r, by
-    bisection over all distances and maximum matchings of SciPy. Both sides can be asked one after
+    bisection over all distances and maximum matchings of SciPy. Both sides can be checked one after
     the other, because two matchings that cover some classes of either side can be joined into one
     (N. Mendelsohn and A. Dulmage, Canad. J. Math. 10 (1958) 517). ``gudhi.bottleneck_distance``
-    (3.13) gives too much for some diagrams with classes of equal birth.
+    (3.13) overestimates it for some diagrams with classes of equal birth.
 
     Stability: D. Cohen-Steiner, H. Edelsbrunner and J. Harer, Discrete Comput. Geom. 37 (2007)
     103, main theorem. It holds with the death that `diagrams` gives to the whole.
@@ -245,7 +243,7 @@ def bottleneck(first: ArrayLike, second: ArrayLike) -> float:
     1.0
     """
     first, second = _pair(first, second)
-    to_diagonal = [np.diff(diagram, axis=1).ravel() / 2 for diagram in (first, second)]
+    to_diagonal = [lives(first) / 2, lives(second) / 2]
     distance = np.abs(first[:, None] - second[None]).max(axis=2)
     values = np.unique(np.concatenate([[0.0], distance.ravel(), *to_diagonal]))
     low, high = 0, len(values) - 1
@@ -262,9 +260,6 @@ def bottleneck(first: ArrayLike, second: ArrayLike) -> float:
 
 def _all_matched(near: np.ndarray) -> bool:
     """Whether each row can have a column of its own that is near."""
-    from scipy.sparse import csr_matrix
-    from scipy.sparse.csgraph import maximum_bipartite_matching
-
     if near.shape[0] > near.shape[1]:
         return False
     if not near.size:
@@ -273,7 +268,7 @@ def _all_matched(near: np.ndarray) -> bool:
 
 
 def _pair(first: ArrayLike, second: ArrayLike) -> tuple[np.ndarray, np.ndarray]:
-    """Two diagrams that an exact distance does not take gigabytes and minutes for."""
+    """Two checked diagrams, small enough that an exact distance takes no gigabytes."""
     first, second = as_diagram(first, "first"), as_diagram(second, "second")
     if len(first) + len(second) > 6000:
         raise ValueError(
@@ -288,17 +283,16 @@ def sliced_wasserstein(first: ArrayLike, second: ArrayLike, directions: int = 16
 
     Parameters
     ----------
-    first, second : array_like of shape (n, 2), (m, 2)
-        Births and deaths, finite.
-    directions : int, default 16
+    first, second
+        As in :func:`wasserstein`, with any number of classes.
+    directions : int
         Number of lines that the classes are projected on, at least 3.
 
     Returns
     -------
     float
-        In the unit of the filtration. At most twice the exact distance (`wasserstein`, order 1):
-        no projection is longer than what it is of, but with each pair of classes their places on
-        the diagonal are paired too.
+        In the unit of the filtration. At most twice the exact distance of order 1: projection
+        lengthens nothing, but each pair of classes also pairs their projections on the diagonal.
 
     Raises
     ------
@@ -327,16 +321,14 @@ def sliced_wasserstein(first: ArrayLike, second: ArrayLike, directions: int = 16
     return float(SlicedWassersteinDistance(num_directions=int(directions))(first, second))
 
 
-def content(diagram: ArrayLike, directions: int = 16) -> float:
+def content(diagram: ArrayLike) -> float:
     """Sliced distance of a diagram from the empty one: the sum of all lives, times a constant."""
-    diagram = as_diagram(diagram)
-    life = float((diagram[:, 1] - diagram[:, 0]).sum())
-    return life * _content_per_life(int(directions))
+    return float(lives(as_diagram(diagram)).sum()) * _content_per_life()
 
 
 @cache
-def _content_per_life(directions: int) -> float:
-    return sliced_wasserstein([[0.0, 1.0]], np.empty((0, 2)), directions)
+def _content_per_life() -> float:
+    return sliced_wasserstein([[0.0, 1.0]], np.empty((0, 2)))
 
 
 def relative(distance: ArrayLike, first: ArrayLike, second: ArrayLike) -> np.ndarray:
@@ -371,18 +363,10 @@ def relative(distance: ArrayLike, first: ArrayLike, second: ArrayLike) -> np.nda
 
 
 def betti_difference(first: ArrayLike, second: ArrayLike) -> float:
-    """Area between two Betti curves, as a share of the area under both.
+    """Area between the Betti curves of two diagrams (n, 2), as a share of the area under both.
 
-    Parameters
-    ----------
-    first, second : array_like of shape (n, 2), (m, 2)
-        Births and deaths, finite.
-
-    Returns
-    -------
-    float
-        0 (equal curves) to 1 (no overlap); 0 where both diagrams are empty. It counts how many
-        classes there are at each value, not which.
+    From 0 (equal curves, or both diagrams empty) to 1 (no overlap). It counts how many classes
+    there are at each value, not which.
 
     Examples
     --------

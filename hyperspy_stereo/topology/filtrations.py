@@ -1,4 +1,4 @@
-"""Filtrations of a mask: float images whose sublevel sets tell where its lines are and how."""
+"""Filtrations of a mask: float images whose sublevel sets show how its lines lie."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from scipy.signal import oaconvolve
 
 from hyperspy_stereo.topology.masks import as_mask, as_pixel_size
 
-#: px that the background comes after the last line pixel: so long all pieces of line can live.
+#: px by which the background follows the last line pixel: the longest life of a piece of line.
 REACH = 32.0
 
 
@@ -22,7 +22,7 @@ def dilation_filtration(mask: ArrayLike, pixel_size: ArrayLike = 1.0) -> np.ndar
     ----------
     mask : array_like of bool, shape (H, W) or (D, H, W)
         True on lines.
-    pixel_size : float or sequence of float, default 1.0
+    pixel_size : float or sequence of float
         Size of a pixel along each axis, rows first.
 
     Returns
@@ -53,34 +53,29 @@ def dilation_filtration(mask: ArrayLike, pixel_size: ArrayLike = 1.0) -> np.ndar
         diagonal = float(np.linalg.norm(size * mask.shape))
         return np.full(mask.shape, -diagonal if mask.flat[0] else diagonal)
     outside = ndi.distance_transform_edt(~mask, sampling=size)
-    return (
-        outside
-        - ndi.distance_transform_edt(mask, sampling=size)
-        + np.where(mask, 0.5, -0.5) * (size.min())
-    )
+    inside = ndi.distance_transform_edt(mask, sampling=size)
+    return outside - inside + np.where(mask, 0.5, -0.5) * size.min()
 
 
 def density_filtration(
     mask: ArrayLike, radius: float | None = None, pixel_size: ArrayLike = 1.0
 ) -> np.ndarray:
-    """Minus the share of line pixels within a radius: crowded places appear first.
+    """Minus the share of line pixels within a radius: crowded regions appear first.
 
     Parameters
     ----------
-    mask : array_like of bool, shape (H, W) or (D, H, W)
-        True on lines.
+    mask, pixel_size
+        As in :func:`dilation_filtration`.
     radius : float, optional
         Of the neighbourhood, in the unit of `pixel_size`. By default eight times the shortest side
         of a pixel: a few widths of a line, less than their usual spacing.
-    pixel_size : float or sequence of float, default 1.0
-        Size of a pixel along each axis, rows first.
 
     Returns
     -------
     ndarray of float
         From -1 (all pixels within the radius, the pixel itself among them, are line) to 0 (none
-        is). Beyond the frame there are no lines. Counted exactly, so that turns and flips change
-        nothing.
+        is). Beyond the frame there are no lines. Counted exactly, so that rotations and flips
+        change nothing.
 
     Raises
     ------
@@ -105,7 +100,7 @@ def density_filtration(
 
 
 def _squares(axes: list[np.ndarray]) -> np.ndarray:
-    """Squared distances from the origin of all places of a grid, given along each axis."""
+    """Squared distances from the origin of all positions of a grid, given along each axis."""
     return np.asarray(sum(a**2 for a in np.meshgrid(*axes, indexing="ij", sparse=True)))
 
 
@@ -114,18 +109,16 @@ def height_filtration(
 ) -> np.ndarray:
     """Height of line pixels along a direction; all else comes last.
 
-    Each piece of a line that is a lowest place of its own is born at its height and lives until
+    Each piece of a line with a local minimum of its own is born at its height and lives until
     it meets another, or until the background appears, at least `REACH` px later: a line that is
     broken m times has m more long-lived classes.
 
     Parameters
     ----------
-    mask : array_like of bool, shape (H, W) or (D, H, W)
-        True on lines.
+    mask, pixel_size
+        As in :func:`dilation_filtration`.
     direction : array_like of shape (ndim,)
         Unit vector in the order of the array's axes: (rows, columns).
-    pixel_size : float or sequence of float, default 1.0
-        Size of a pixel along each axis, rows first.
 
     Returns
     -------
@@ -163,12 +156,10 @@ def radial_filtration(
 
     Parameters
     ----------
-    mask : array_like of bool, shape (H, W) or (D, H, W)
-        True on lines.
+    mask, pixel_size
+        As in :func:`dilation_filtration`.
     centre : array_like of shape (ndim,)
-        Place in px, rows first; it may lie between pixels or outside.
-    pixel_size : float or sequence of float, default 1.0
-        Size of a pixel along each axis, rows first.
+        Position in px, rows first; it may lie between pixels or outside.
 
     Returns
     -------
@@ -193,29 +184,15 @@ def radial_filtration(
         raise ValueError(
             f"centre must be {mask.ndim} finite numbers in px (rows first), got {centre!r}."
         )
-    axes = [
-        step * (np.arange(n) - at) for n, step, at in zip(mask.shape, size, middle, strict=True)
-    ]
+    axes = [size[k] * (np.arange(n) - middle[k]) for k, n in enumerate(mask.shape)]
     distance = np.sqrt(_squares(axes))
     return np.where(mask, distance, distance.max() + REACH * size.min())
 
 
 def default_directions(ndim: int) -> np.ndarray:
-    """Unit vectors both ways along each axis: closed under quarter turns and flips.
+    """Unit vectors (2 * ndim, ndim) both ways along each axis, for `ndim` 2 or 3.
 
-    Parameters
-    ----------
-    ndim : int
-        2 or 3.
-
-    Returns
-    -------
-    ndarray of shape (2 * ndim, ndim)
-
-    Notes
-    -----
-    A line has its beginning at one end for one direction and at the other end for the opposite
-    one: together they see both.
+    It is closed under quarter turns and flips, and opposite directions see both ends of a line.
 
     Examples
     --------
@@ -226,16 +203,7 @@ def default_directions(ndim: int) -> np.ndarray:
 
 
 def default_centres(shape: tuple[int, ...]) -> np.ndarray:
-    """Middles of the 3 x 3 (x 3) equal parts of a frame, in px.
-
-    Parameters
-    ----------
-    shape : tuple of int
-        (H, W) or (D, H, W).
-
-    Returns
-    -------
-    ndarray of shape (3**ndim, ndim)
+    """Centres (3**ndim, ndim) of the 3 x 3 (x 3) equal parts of a frame of some shape, in px.
 
     Examples
     --------
@@ -252,17 +220,7 @@ FAMILIES = ("dilation", "density", "height", "radial")
 
 
 def filtration_names(ndim: int = 2) -> tuple[str, ...]:
-    """Names of the filtrations of a mask: 15 of a picture, 35 of a volume.
-
-    Parameters
-    ----------
-    ndim : int, default 2
-        2 or 3.
-
-    Returns
-    -------
-    tuple of str
-        Such as "height +y": each begins with its family.
+    """Names of the 15 filtrations of a picture or the 35 of a volume, family first.
 
     Examples
     --------

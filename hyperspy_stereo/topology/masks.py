@@ -54,27 +54,6 @@ def as_pixel_size(pixel_size: ArrayLike, ndim: int) -> np.ndarray:
     return size
 
 
-def as_diagram(diagram: ArrayLike, name: str = "diagram") -> np.ndarray:
-    """Return a persistence diagram as a float array, or refuse it."""
-    array = np.asarray(diagram, dtype=float)
-    if array.size == 0:
-        return np.empty((0, 2))
-    if array.ndim != 2 or array.shape[1] != 2:
-        raise ValueError(
-            f"{name} must have one row (birth, death) for each class, got the shape {array.shape}."
-        )
-    if not np.isfinite(array).all():
-        raise ValueError(
-            f"{name} holds classes that never die: give them a death first, as "
-            "topology.diagrams() does (the maximum of the image)."
-        )
-    if (array[:, 1] < array[:, 0]).any():
-        raise ValueError(
-            f"{name} holds a class that dies before it is born; rows are (birth, death)."
-        )
-    return array
-
-
 def same_shape(mask: np.ndarray, truth: np.ndarray) -> None:
     """Refuse a mask and a truth of different shapes."""
     if mask.shape != truth.shape:
@@ -84,28 +63,16 @@ def same_shape(mask: np.ndarray, truth: np.ndarray) -> None:
         )
 
 
-TOLERANCE = 2.0  #: px; a hand-drawn line is not drawn better.
+TOLERANCE = 2.0  #: px; a hand-drawn line is no more accurate.
 
 
 def centre_line(mask: ArrayLike) -> np.ndarray:
-    """Skeleton of a mask, one pixel wide.
-
-    Parameters
-    ----------
-    mask : array_like of bool, shape (H, W) or (D, H, W)
-        True on lines.
-
-    Returns
-    -------
-    ndarray of bool
-        Of the same shape.
+    """Skeleton of a mask (H, W) or (D, H, W): a bool array of lines one pixel wide.
 
     Examples
     --------
-    >>> bar = np.zeros((7, 20))
-    >>> bar[2:5, 2:18] = 1
-    >>> centre_line(bar).sum(axis=0).max()
-    np.int64(1)
+    >>> int(centre_line(np.pad(np.ones((3, 16)), 2)).sum(axis=0).max())
+    1
     """
     mask = as_mask(mask)
     line = skeletonize(mask).astype(bool)
@@ -126,8 +93,8 @@ def centre_line_scores(
         True on lines.
     left_out : array_like of bool, optional
         Pixels of the centre lines that are not scored, on both sides. Default: none.
-    tolerance : float, default 2.0
-        px.
+    tolerance : float
+        In px.
 
     Returns
     -------
@@ -143,7 +110,7 @@ def centre_line_scores(
     Raises
     ------
     TypeError, ValueError
-        If one is no mask, or they have different shapes.
+        If one of them is not a mask, or they have different shapes.
 
     Notes
     -----
@@ -151,11 +118,8 @@ def centre_line_scores(
 
     Examples
     --------
-    >>> line = np.zeros((32, 32))
-    >>> line[15:18, 2:30] = 1
-    >>> scores = centre_line_scores(line, line)
-    >>> scores["f1"], scores["cldice"]
-    (1.0, 1.0)
+    >>> centre_line_scores(np.eye(32), np.eye(32))
+    {'f1': 1.0, 'precision': 1.0, 'recall': 1.0, 'cldice': 1.0}
     """
     mask, truth = as_mask(mask), as_mask(truth, "truth")
     same_shape(mask, truth)
@@ -215,7 +179,7 @@ def harmonic_mean(precision: float, recall: float) -> float:
 
 
 def _even_lines(mask: np.ndarray, line: np.ndarray) -> np.ndarray:
-    """Centre lines of pieces of a volume that thinning has left nothing of."""
+    """Centre lines of those pieces of a volume that thinning erases (their width is even)."""
     pieces, count = ndi.label(mask, np.ones((3,) * mask.ndim))
     gone = np.setdiff1d(np.arange(1, count + 1), pieces[line])
     if not len(gone):
@@ -231,7 +195,7 @@ def _moved(step: tuple[int, ...], shape: tuple[int, ...]) -> tuple[slice, ...]:
     return tuple(slice(1 + s, 1 + s + n) for s, n in zip(step, shape, strict=True))
 
 
-LEAST_PIXELS = 3  #: px of a centre line from which on one line counts as covered by another.
+LEAST_PIXELS = 3  #: px of centre line that one line must share with another to cover it.
 
 
 def connectivity(
@@ -273,8 +237,8 @@ def _found(lines: np.ndarray, mask: np.ndarray, tolerance: float) -> tuple[np.nd
     on = (branches > 0) & (distance <= tolerance)
     pairs = np.unique(np.stack([branches[on], pieces[tuple(nearest)][on]]), axis=1)
     number = np.where(long, np.bincount(pairs[0], minlength=count + 1), 0)
-    seen = (number > 0)[branches] & (branches > 0)
-    true, linked = (_groups(seen, around, m, tolerance) for m in (lines, corridor))
+    shown = (number > 0)[branches] & (branches > 0)
+    true, linked = (_groups(shown, around, m, tolerance) for m in (lines, corridor))
     lost = len(np.unique([true, linked], axis=1).T) - len(np.unique(true))
     return number[1:][long[1:]], lost
 
@@ -288,10 +252,10 @@ def _junctions(
     networks, count = ndi.label(lines, everywhere)
     rings = np.setdiff1d(np.arange(1, count + 1), networks[lines & (neighbours != 3)])
     if len(rings):
-        # Cut where the mask is whole: a gap that lay in the cut would not be seen.
+        # Cut where the mask is whole: a gap that lay in the cut would be missed.
         whole = ndi.uniform_filter(mask.astype(float), 2 * int(tolerance + 1) + 1)
-        places = ndi.maximum_position(whole, networks, rings)
-        junctions[tuple(np.transpose(places))] = True
+        positions = ndi.maximum_position(whole, networks, rings)
+        junctions[tuple(np.transpose(positions))] = True
     return junctions
 
 

@@ -27,7 +27,7 @@ class TopologyScore:
     Parameters
     ----------
     scores : MaskScores
-        Of V masks (conditions).
+        Scores of V masks (conditions).
     masks, truths : sequence of array-like of bool
         The V masks, and one truth or V, for :meth:`plot`.
     labels : sequence of V str, optional
@@ -35,9 +35,9 @@ class TopologyScore:
     images : sequence of V array-like, optional
         What the masks were detected in, for :meth:`plot`. Kept as ``images``, likewise.
     single : bool
-        Whether there is one mask that is no stack, so that :attr:`final` is one number.
+        Whether there is one mask and not a stack, so that :attr:`final` is one number.
     pixel_size, units : float, str
-        Of the images.
+        Calibration of the images.
 
     Raises
     ------
@@ -46,13 +46,9 @@ class TopologyScore:
 
     Examples
     --------
-    >>> from hyperspy_stereo.topology import ScoreSettings, score_masks
-    >>> truth = np.zeros((64, 64), bool)
-    >>> truth[20:23, 4:60] = True
-    >>> worse = truth.copy()
-    >>> worse[:, 20:40] = False
-    >>> scores = score_masks([worse, truth], [truth], settings=ScoreSettings(parts=1))
-    >>> score = TopologyScore(scores, [worse, truth], [truth], labels=["-1", "0.5"])
+    >>> from hyperspy_stereo.topology import score_masks
+    >>> masks, truths = [np.tri(32), np.eye(32)], [np.eye(32)]
+    >>> score = TopologyScore(score_masks(masks, truths), masks, truths, labels=["-1", "0.5"])
     >>> score.best, score.ranking.tolist()
     ('0.5', [1, 0])
     """
@@ -70,7 +66,7 @@ class TopologyScore:
         units: str = "px",
     ) -> None:
         count = len(scores.final)
-        names = [str(n) for n in range(count)] if labels is None else [str(n) for n in labels]
+        names = [str(n) for n in (range(count) if labels is None else labels)]
         for name, values in (("labels", names), ("masks", masks), ("images", images)):
             if values is not None and len(values) != count:
                 raise ValueError(f"{len(values)} {name} for {count} scores: give one for each.")
@@ -154,12 +150,7 @@ class TopologyScore:
         return pd.DataFrame(columns, index=pd.Index(self.labels, name="condition"))
 
     def weights_table(self) -> pd.DataFrame:
-        """Weight and error of each family (rows) in H0 and H1.
-
-        Returns
-        -------
-        pandas.DataFrame
-        """
+        """Weight and error of each family (rows) in H0 and H1."""
         import pandas as pd
 
         values = np.stack([self.weights.values, self.weights.errors], axis=-1).reshape(-1, 4)
@@ -167,13 +158,7 @@ class TopologyScore:
         return pd.DataFrame(values, index=pd.Index(FAMILIES, name="family"), columns=columns)
 
     def plot(self) -> Figure:
-        """Draw conditions in a row: images, segmentations over the truth, distances, scores.
-
-        Returns
-        -------
-        matplotlib.figure.Figure
-            The best condition is marked.
-        """
+        """Draw images, segmentations over the truth, distances and scores; the best is marked."""
         from hyperspy_stereo.plotting.topology_charts import plot_topology_score
 
         return plot_topology_score(self)
@@ -182,9 +167,8 @@ class TopologyScore:
         return len(self.labels)
 
     def __repr__(self) -> str:
-        values = ", ".join(
-            f"{n}: {s:.3g}" for n, s in zip(self.labels, self.scores.final, strict=True)
-        )
+        pairs = zip(self.labels, self.scores.final, strict=True)
+        values = ", ".join(f"{label}: {score:.3g}" for label, score in pairs)
         best = "" if len(self) == 1 else f"; best: {self.best}"
         return f"<TopologyScore, {values}{best}>"
 

@@ -16,7 +16,6 @@ from hyperspy_stereo.topology.diagrams import betti_difference
 from hyperspy_stereo.topology.masks import (
     TOLERANCE,
     as_mask,
-    as_pixel_size,
     centre_line_scores,
     connectivity,
     same_shape,
@@ -26,8 +25,6 @@ from hyperspy_stereo.topology.weights import ScoreWeights, shipped_weights
 
 def sub_images(shape: tuple[int, ...], parts: int) -> list[tuple[slice, ...]]:
     """Cut a frame into equal sub-images, of several line spacings (32 px) a side at least."""
-    if parts < 1:
-        raise ValueError(f"parts must be 1 or more along each axis; got {parts!r}.")
     edges = [np.linspace(0, n, max(min(parts, n // 32), 1) + 1).astype(int) for n in shape]
     return list(product(*([slice(int(a), int(b)) for a, b in pairwise(e)] for e in edges)))
 
@@ -62,14 +59,12 @@ class ScoreSettings:
     parts : int
         Sub-images along each axis for the confidence interval; 1 gives none. Three make nine of
         them, enough to draw from and large enough to hold several lines.
-    resamples : int
-        Drawings of the sub-images.
+    resamples, seed : int
+        Number of bootstrap samples of the sub-images, and their seed.
     confidence : float
-        Of the interval, between 0 and 1.
+        Level of the interval, between 0 and 1.
     tolerance : float
-        px that a line may lie off the true one, for F1, connectivity and spurious signal.
-    seed : int
-        Of the drawings.
+        How far (px) a line may miss the true one, for F1, connectivity and spurious signal.
     n_jobs : int
         Threads; -1 takes one for each core.
 
@@ -124,10 +119,8 @@ class MaskScores:
     numbers : tuple of dict
         For each mask the plain numbers of `connectivity` and `centre_line_scores`, and
         ``betti0``, ``betti1``: difference of the Betti curves of the dilation filtration.
-    weights : ScoreWeights
-        Used.
-    settings : ScoreSettings
-        Used.
+    weights, settings : ScoreWeights, ScoreSettings
+        Those that were used.
     """
 
     names: tuple[str, ...]
@@ -158,27 +151,21 @@ def score_masks(
         What was detected, for example under V imaging conditions.
     truths : sequence of 1 or V array_like of bool
         The truth of all of them, or of each.
-    pixel_size : float or sequence of float, default 1.0
+    pixel_size : float or sequence of float
         Size of a pixel along each axis, rows first. The score depends on ratios only.
-    weights : ScoreWeights, optional
-        By default those shipped.
-    settings : ScoreSettings, optional
-        By default as documented there.
-
-    Returns
-    -------
-    MaskScores
+    weights, settings : ScoreWeights, ScoreSettings, optional
+        By default the shipped weights and ``ScoreSettings()``.
 
     Raises
     ------
     TypeError, ValueError
-        If one is no mask, shapes differ, or there is neither one truth nor one for each mask.
+        If one is not a mask, shapes differ, or there is neither one truth nor one for each mask.
 
     Notes
     -----
     In each family of filtrations (dilation, density, height, radial) the sliced Wasserstein
     distances of the diagrams, added up, are divided by what both masks hold
-    (`distances.relative`): neither the size of the picture nor the number of its lines decides.
+    (`relative`): neither the size of the picture nor the number of its lines decides.
     Classes of heights and radii live at most `filtrations.REACH` px, so that it does not matter how
     far from the edge of the frame a line lies.
     The weighted sum over families and dimensions is the score. With fixed weights it is symmetric
@@ -188,11 +175,8 @@ def score_masks(
 
     Examples
     --------
-    >>> truth = np.zeros((64, 64), bool)
-    >>> truth[20:23, 4:60] = truth[40:43, 4:60] = True
-    >>> broken = truth.copy()
-    >>> broken[20:23, 28:34] = False
-    >>> scores = score_masks([truth, broken], [truth], settings=ScoreSettings(parts=1))
+    >>> truth, broken = np.eye(32), np.diag(np.arange(32) != 16)
+    >>> scores = score_masks([truth, broken], [truth])
     >>> float(scores.final[0]), bool(scores.final[1] > 0), scores.numbers[1]["breaks"]
     (0.0, True, 1)
     """
@@ -215,7 +199,6 @@ def score_masks(
         )
     for mask in [*found, *true]:
         same_shape(mask, true[0])
-    as_pixel_size(pixel_size, true[0].ndim)
     frames = sub_images(true[0].shape, settings.parts)
     whole = (slice(None),) * true[0].ndim
     frames = [whole, *frames] if len(frames) > 1 else [whole]
@@ -223,26 +206,21 @@ def score_masks(
     def topologies(mask: np.ndarray) -> list[MaskTopology]:
         return [mask_topology(mask[frame], pixel_size) for frame in frames]
 
-    def numbers(mask: np.ndarray, truth: np.ndarray, own: list, other: list) -> dict[str, float]:
-        rows = zip(own[0].diagrams[0], other[0].diagrams[0], strict=True)
-        return {
+    def against_truth(k: int) -> tuple[list[Comparison], dict[str, float]]:
+        mask, truth = found[k], true[k % len(true)]
+        own, other = known[k], known[len(found) + k % len(true)]
+        dilation = zip(own[0].diagrams[0], other[0].diagrams[0], strict=True)
+        return list(map(compare, own, other)), {
             **connectivity(mask, truth, pixel_size, settings.tolerance),
             **centre_line_scores(mask, truth, tolerance=settings.tolerance),
-            **{f"betti{k}": betti_difference(a, b) for k, (a, b) in enumerate(rows)},
+            **{f"betti{n}": betti_difference(a, b) for n, (a, b) in enumerate(dilation)},
         }
 
     # gudhi and the distance transform let other threads run meanwhile.
     threads = Parallel(n_jobs=settings.n_jobs, prefer="threads")
     known = threads(delayed(topologies)(mask) for mask in [*found, *true])
-    copies = len(found) // len(true)
-    pairs = list(zip(known[: len(found)], known[len(found) :] * copies, strict=True))
-    plain = threads(
-        delayed(numbers)(mask, truth, *pair)
-        for mask, truth, pair in zip(found, true * copies, pairs, strict=True)
-    )
-    compared = threads(
-        delayed(lambda own, other: list(map(compare, own, other)))(*pair) for pair in pairs
-    )
+    results = threads(delayed(against_truth)(k) for k in range(len(found)))
+    compared, numbers = zip(*results, strict=True)
     comparisons = [parts[0] for parts in compared]
     families = np.stack([c.families for c in comparisons])
     final = weights.score(families)
@@ -256,7 +234,7 @@ def score_masks(
         high=high,
         best_share=best,
         error=weights.score(np.stack([c.family_errors for c in comparisons])),
-        numbers=tuple(plain),
+        numbers=numbers,
         weights=weights,
         settings=settings,
     )

@@ -19,32 +19,28 @@ def voxelise(
     origin: ArrayLike | None = None,
     width: float = 3.0,
 ) -> np.ndarray:
-    """Draw polylines into a volume.
+    """Draw polylines into a bool volume.
 
     Parameters
     ----------
     lines : sequence of array_like of shape (n, 3)
         x, y, z of the points of each, in any unit, such as ``DislocationNetwork.lines``.
     shape : (D, H, W)
-        Of the volume: z, y, x. What lies outside is left out; `volume_around` gives shape and
+        Size along z, y, x. What lies outside is left out; `volume_around` gives the shape and
         origin of a volume that holds all.
-    voxel_size : float, default 1.0
+    voxel_size : float
         Side of a voxel, in the unit of the lines. Take the error of the depths, if it is larger
         than a pixel: what is finer than that cannot be the same in two networks.
     origin : array_like of shape (3,), optional
         x, y, z of the middle of the first voxel, in the unit of the lines. By default (0, 0, 0), or
         for lines on both sides of the focus plane, z = 0, a volume with that plane in its middle.
-    width : float, default 3.0
-        Of the lines drawn, voxels.
-
-    Returns
-    -------
-    ndarray of bool, shape (D, H, W)
+    width : float
+        Width of the drawn lines in voxels.
 
     Raises
     ------
     ValueError
-        If a line is not (n, 3) or not finite, or the shape, the voxel size or the width cannot be.
+        If a line is not (n, 3) or not finite, or the shape, voxel size or width is not valid.
 
     Warns
     -----
@@ -75,10 +71,10 @@ def voxelise(
     volume = np.zeros(shape, bool)
     count = outside = 0
     for points in known:
-        places = np.rint(_dense((points - start) / voxel_size)).astype(int)[:, ::-1]
-        inside = ((places >= 0) & (places < shape)).all(axis=1)
-        volume[tuple(places[inside].T)] = True
-        count, outside = count + len(places), outside + int((~inside).sum())
+        positions = np.rint(_dense((points - start) / voxel_size)).astype(int)[:, ::-1]
+        inside = ((positions >= 0) & (positions < shape)).all(axis=1)
+        volume[tuple(positions[inside].T)] = True
+        count, outside = count + len(positions), outside + int((~inside).sum())
     if outside:
         low, whole = _extent(known, voxel_size)
         x, y, z = (f"{value:.4g}" for value in low)
@@ -93,19 +89,9 @@ def voxelise(
 
 
 def volume_around(lines: Sequence[ArrayLike], voxel_size: float = 1.0) -> dict[str, Any]:
-    """Shape and origin of a volume that holds all of some lines.
+    """The ``shape``, ``voxel_size`` and ``origin`` for :func:`voxelise` that hold all the lines.
 
-    Parameters
-    ----------
-    lines : sequence of array_like of shape (n, 3)
-        x, y, z of the points of each. For networks that are to be compared, those of all.
-    voxel_size : float, default 1.0
-        Side of a voxel, in the unit of the lines.
-
-    Returns
-    -------
-    dict
-        ``shape``, ``voxel_size`` and ``origin`` for `voxelise`.
+    Arguments are as there. For networks that are to be compared, give the lines of all of them.
 
     Raises
     ------
@@ -114,18 +100,14 @@ def volume_around(lines: Sequence[ArrayLike], voxel_size: float = 1.0) -> dict[s
 
     Examples
     --------
-    >>> line = [[0, 0, -20], [50, 0, 20]]
-    >>> volume = volume_around([line], voxel_size=10)
-    >>> volume["shape"], volume["origin"]
-    ((9, 5, 10), (-20.0, -20.0, -40.0))
-    >>> bool(voxelise([line], **volume).any())
-    True
+    >>> volume_around([[[0, 0, -20], [50, 0, 20]]], voxel_size=10)
+    {'shape': (9, 5, 10), 'voxel_size': 10, 'origin': (-20.0, -20.0, -40.0)}
     """
     if not (np.isfinite(voxel_size) and voxel_size > 0):
         raise ValueError(f"voxel_size must be above 0, got {voxel_size!r}.")
     known = _checked(lines)
     if not sum(map(len, known)):
-        raise ValueError("there are no lines to lay a volume around.")
+        raise ValueError("there are no lines to fit a volume around.")
     low, shape = _extent(known, voxel_size)
     return {"shape": shape, "voxel_size": voxel_size, "origin": tuple(low.tolist())}
 

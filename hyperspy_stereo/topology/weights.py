@@ -67,10 +67,8 @@ class DegradationTable:
         As ``Comparison.families``.
     severity : ndarray of shape (N,)
         0 to 1.
-    scene : ndarray of int, shape (N,)
-        Which truth.
-    kind : ndarray of str, shape (N,)
-        Which kind of degradation.
+    scene, kind : ndarray of shape (N,)
+        Number of the truth, and name of the degradation.
     """
 
     families: np.ndarray
@@ -92,20 +90,16 @@ def degradation_table(
     truths : sequence of array_like of bool, each (H, W)
         True lines, for example masks of simulated views.
     kinds : sequence of str
-        Of `degrade`. Default: all.
+        See `degrade`; all by default.
     severities : sequence of float, default six equal steps up to 1
         0 to 1.
-    seed : int, default 0
-        Of the first truth; the others follow.
-
-    Returns
-    -------
-    DegradationTable
+    seed : int
+        Seed of the first truth; the others count up from it.
 
     Raises
     ------
     TypeError, ValueError
-        If a truth is no mask, or a kind or severity does not exist.
+        If a truth is not a mask, or a kind or severity does not exist.
 
     Examples
     --------
@@ -140,12 +134,10 @@ def fit_weights(
     Parameters
     ----------
     table : DegradationTable
-        Of `degradation_table`, or made by the user: relative distances (``Comparison.families``),
+        From `degradation_table`, or made by the user: relative distances (``Comparison.families``),
         severities on any scale, and which truth and which kind each row belongs to.
-    resamples : int, default 200
-        Of the truths, for the errors; 200 give them to 5 %.
-    seed : int, default 0
-        Of the resampling.
+    resamples, seed : int
+        Bootstrap samples of the truths, for the errors (200 give them to 5 %), and their seed.
     provenance : mapping, optional
         What is known about the masks, kept with the weights.
 
@@ -222,19 +214,7 @@ def fit_weights(
 
 
 def save_weights(weights: ScoreWeights, path: str | Path) -> Path:
-    """Write weights with their errors and provenance as JSON.
-
-    Parameters
-    ----------
-    weights : ScoreWeights
-        To save.
-    path : str or Path
-        Such as "weights.json".
-
-    Returns
-    -------
-    Path
-    """
+    """Write weights with their errors and provenance to a JSON file, and return its path."""
     path = Path(path)
     content = {
         "families": list(FAMILIES),
@@ -248,16 +228,7 @@ def save_weights(weights: ScoreWeights, path: str | Path) -> Path:
 
 
 def load_weights(path: str | Path) -> ScoreWeights:
-    """Read weights that `save_weights` wrote.
-
-    Parameters
-    ----------
-    path : str or Path
-        Of the JSON.
-
-    Returns
-    -------
-    ScoreWeights
+    """Read the weights in a JSON file that `save_weights` wrote.
 
     Raises
     ------
@@ -274,12 +245,12 @@ def load_weights(path: str | Path) -> ScoreWeights:
         errors = np.array(content["errors"], dtype=float)
     except (KeyError, TypeError, json.JSONDecodeError) as error:
         raise ValueError(
-            f"{path} holds no weights of a score: write it by topology.save_weights()."
+            f"{path} holds no weights of a score: write it with topology.save_weights()."
         ) from error
     if known != FAMILIES:
         raise ValueError(
-            f"{path} holds weights of {known}, but the filtrations are {FAMILIES}: fit them anew "
-            "by topology.fit_weights()."
+            f"{path} holds weights of {known}, but the filtrations are {FAMILIES}: fit new ones "
+            "with topology.fit_weights()."
         )
     return ScoreWeights(values, errors, content.get("provenance", {}))
 
@@ -287,10 +258,6 @@ def load_weights(path: str | Path) -> ScoreWeights:
 @cache
 def shipped_weights() -> ScoreWeights:
     """Weights fitted to simulated degradations, as shipped.
-
-    Returns
-    -------
-    ScoreWeights
 
     Examples
     --------

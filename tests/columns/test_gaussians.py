@@ -7,48 +7,48 @@ from hyperspy_stereo.columns.gaussians import find_by_fit, fit_columns, lattice_
 
 
 def drawn(spacing=9.0, width=1.9, seed=0, noise=0.02):
-    """Columns of several heights on a square lattice, and their places and heights."""
+    """Columns of several heights on a square lattice, and their positions and heights."""
     rng = np.random.default_rng(seed)
-    places = np.stack(np.meshgrid(*[np.arange(1, 10) * spacing] * 2), -1).reshape(-1, 2)
-    places = places + rng.normal(0, 0.2, places.shape)
-    height = rng.integers(1, 6, len(places)) / 5
+    positions = np.stack(np.meshgrid(*[np.arange(1, 10) * spacing] * 2), -1).reshape(-1, 2)
+    positions = positions + rng.normal(0, 0.2, positions.shape)
+    height = rng.integers(1, 6, len(positions)) / 5
     y, x = np.mgrid[:90, :90]
     image = np.full(x.shape, 0.05)
-    for (u, v), h in zip(places, height, strict=True):
+    for (u, v), h in zip(positions, height, strict=True):
         image += h * np.exp(-((x - u) ** 2 + (y - v) ** 2) / (2 * width**2))
-    return image + rng.normal(0, noise, image.shape), places, height
+    return image + rng.normal(0, noise, image.shape), positions, height
 
 
-def matched(found, places):
-    gap = np.linalg.norm(found[:, None] - places, axis=-1)
+def matched(found, positions):
+    gap = np.linalg.norm(found[:, None] - positions, axis=-1)
     return gap.argmin(axis=0), gap.min(axis=0)
 
 
 def test_all_columns_are_found_and_measured():
-    image, places, height = drawn()
-    spacing = lattice_spacing(image)
+    image, positions, height = drawn()
+    spacing = lattice_spacing(image, 15)
     assert spacing == pytest.approx(9, abs=0.4)
     fitted = fit_columns(image, spacing)
-    order, gap = matched(fitted.places, places)
-    assert len(fitted.places) == len(places) and gap.max() < 0.25
+    order, gap = matched(fitted.places, positions)
+    assert len(fitted.places) == len(positions) and gap.max() < 0.25
     assert fitted.width == pytest.approx(1.9, abs=0.03)
     np.testing.assert_allclose(fitted.height[order], height, atol=0.06)
-    assert np.abs(image - painted(fitted, image.shape)).std() < 0.025
+    assert np.abs(image - painted(fitted, image.shape, 3.5)).std() < 0.025
 
 
 def test_errors_are_as_large_as_stated():
     off = []
     for seed in range(6):
-        image, places, _ = drawn(seed=seed, noise=0.05)
+        image, positions, _ = drawn(seed=seed, noise=0.05)
         fitted = fit_columns(image, 9.0)
-        order, gap = matched(fitted.places, places)
+        order, gap = matched(fitted.places, positions)
         own = gap < 1
-        off.append((fitted.places[order] - places)[own] / fitted.sigma[order][own])
+        off.append((fitted.places[order] - positions)[own] / fitted.sigma[order][own])
     assert 0.8 < np.concatenate(off).std() < 1.3
 
 
-def test_no_lattice_is_seen_in_noise():
+def test_no_lattice_is_visible_in_noise():
     noise = np.random.default_rng(0).normal(1, 0.1, (96, 96))
-    assert lattice_spacing(noise) is None
-    with pytest.raises(ValueError, match="no lattice is seen"):
+    assert lattice_spacing(noise, 16) is None
+    with pytest.raises(ValueError, match="no lattice is visible"):
         find_by_fit(noise, 0.25)

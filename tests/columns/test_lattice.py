@@ -9,46 +9,46 @@ from hyperspy_stereo.columns.registration import placed
 from hyperspy_stereo.crystal import crystal
 
 
-def columns(name, axis=(1, 1, 0), side=35.0, turn=0.7):
-    """Places of the heavy columns of a turned crystal."""
+def columns(name, axis=(1, 1, 0), side=35.0, angle=0.7):
+    """Positions of the heavy columns of a rotated crystal."""
     seen = projected(crystal(name), axis)
-    atom, places = seen.filled((0, 0), (side, side))
+    atom, positions = seen.filled((0, 0), (side, side))
     heavy = [seen.elements[k] == seen.heavy for k in atom]
-    places = np.unique(places[heavy, :2].round(2), axis=0)
-    rotation = np.array([[np.cos(turn), np.sin(turn)], [-np.sin(turn), np.cos(turn)]])
-    return seen, places @ rotation + 5
+    positions = np.unique(positions[heavy, :2].round(2), axis=0)
+    rotation = np.array([[np.cos(angle), np.sin(angle)], [-np.sin(angle), np.cos(angle)]])
+    return seen, positions @ rotation + 5
 
 
 @pytest.mark.parametrize(("name", "basis"), [("CeO2", 1), ("Pt", 1), ("Si", 2), ("GaN", 2)])
 def test_it_is_found_among_false_and_missing_columns(name, basis):
     rng = np.random.default_rng(0)
-    _, places = columns(name, (1, 1, -2, 0) if name == "GaN" else (1, 1, 0))
-    seen = places[rng.random(len(places)) > 0.4]
-    false = rng.uniform(places.min(0), places.max(0), (len(seen) // 3, 2))
+    _, positions = columns(name, (1, 1, -2, 0) if name == "GaN" else (1, 1, 0))
+    seen = positions[rng.random(len(positions)) > 0.4]
+    false = rng.uniform(positions.min(0), positions.max(0), (len(seen) // 3, 2))
     lattice = find_lattice(np.vstack([seen + rng.normal(0, 0.12, seen.shape), false]))
     assert len(lattice.basis) == basis
-    assert np.median(np.linalg.norm(places - lattice.nearest(places)[1], axis=1)) < 0.08
+    assert np.median(np.linalg.norm(positions - lattice.nearest(positions)[1], axis=1)) < 0.08
 
 
-def test_places_at_random_have_none():
-    places = np.random.default_rng(0).uniform(0, 40, (150, 2))
-    assert find_lattice(places) is None and find_lattice(places[:4]) is None
+def test_positions_at_random_have_none():
+    positions = np.random.default_rng(0).uniform(0, 40, (150, 2))
+    assert find_lattice(positions) is None and find_lattice(positions[:4]) is None
 
 
 def test_a_crystal_is_laid_over_its_columns_and_another_does_not_fit():
-    seen, places = columns("CeO2")
-    placement = placed(seen, find_lattice(places))
+    seen, positions = columns("CeO2")
+    placement = placed(seen, find_lattice(positions))
     assert placement.strain < 0.01
-    own = placement.to_crystal(places)
+    own = placement.to_crystal(positions)
     gap = seen._nearest(own[:, None] - seen.columns())
     assert np.linalg.norm(gap, axis=-1).min(axis=1).max() < 0.1
-    assert placed(projected(crystal("Pt")), find_lattice(places)).strain > 0.1
+    assert placed(projected(crystal("Pt")), find_lattice(positions)).strain > 0.1
 
 
 def test_strain_is_measured():
-    _, places = columns("Pt", turn=0.0)
-    lattice = find_lattice(places)
-    middle = places.mean(axis=0)
-    stretched = middle + (places - middle) * [1.01, 1.0]
+    _, positions = columns("Pt", angle=0.0)
+    lattice = find_lattice(positions)
+    middle = positions.mean(axis=0)
+    stretched = middle + (positions - middle) * [1.01, 1.0]
     found = strain(lattice, stretched)
     assert np.nanmedian(found, axis=0) == pytest.approx([0.01, 0, 0], abs=1e-3)

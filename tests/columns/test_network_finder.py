@@ -10,6 +10,13 @@ from hyperspy_stereo.datasets.atoms import _ceria
 from hyperspy_stereo.training.columns.images import ImageSettings, draw
 
 
+def test_training_images_repeat_and_show_their_columns():
+    first, columns = draw(3, ImageSettings(foci=1))
+    again, _ = draw(3, ImageSettings(foci=1))
+    np.testing.assert_array_equal(first, again)
+    assert first.shape == (1, 128, 128) and columns[:, 2].min() >= 1
+
+
 @pytest.mark.parametrize(
     ("ratio", "least", "false"), [(1, 0.55, 0.25), (2, 0.85, 0.1), (4, 0.95, 0.05)]
 )
@@ -41,10 +48,3 @@ def test_an_empty_image_has_hardly_any():
     empty = np.random.default_rng(1).poisson(4.0, (160, 160)) / 4
     found, lattice = find_by_network(empty, 0.25)
     assert len(found) < 4 and lattice is None
-
-
-def test_training_images_repeat_and_show_their_columns():
-    first, columns = draw(3, ImageSettings(foci=1))
-    again, _ = draw(3, ImageSettings(foci=1))
-    np.testing.assert_array_equal(first, again)
-    assert first.shape == (1, 128, 128) and columns[:, 2].min() >= 1

@@ -25,6 +25,24 @@ def errors(table, truth, near=0.08):
     return counts - truth.atoms.to_numpy()[nearest[own]], own.sum() / len(truth), (~own).sum()
 
 
+def test_what_cannot_be_read_is_reported():
+    image = AtomicImage(np.random.default_rng(0).random((64, 64)))
+    with pytest.raises(ValueError, match="not calibrated"):
+        image.detect_columns()
+    for axis in image.axes_manager.signal_axes:
+        axis.scale, axis.units = 0.5, "nm"
+    with pytest.raises(ValueError, match="too large to see"):
+        image.detect_columns()
+    for axis in image.axes_manager.signal_axes:
+        axis.scale = 0.025
+    with pytest.raises(ValueError, match="no lattice is visible"):
+        image.detect_columns("HAADF")
+    with pytest.raises(ValueError, match="mode is one of"):
+        image.detect_columns("SEM")
+    with pytest.raises(ValueError, match="holds no columns"):
+        _ = ColumnMap(np.zeros((8, 8))).columns
+
+
 def test_platinum_is_counted(platinum):
     _, counted, truth = platinum
     error, found, false = errors(counted.columns, truth)
@@ -50,7 +68,7 @@ def test_they_survive_slicing_saving_and_other_units(platinum, tmp_path):
     np.testing.assert_allclose(again.columns.x, 1000 * counted.columns.x)
 
 
-def test_an_image_that_is_not_normalised_tells_relative_thickness(platinum):
+def test_an_image_that_is_not_normalised_gives_relative_thickness(platinum):
     image, counted, _ = platinum
     raw = image * 5000.0
     columns = raw.detect_columns()
@@ -139,34 +157,16 @@ def test_ceria_is_found_in_few_electrons():
         columns.count_atoms("Pt")
 
 
-def test_what_cannot_be_read_is_told():
-    image = AtomicImage(np.random.default_rng(0).random((64, 64)))
-    with pytest.raises(ValueError, match="not calibrated"):
-        image.detect_columns()
-    for axis in image.axes_manager.signal_axes:
-        axis.scale, axis.units = 0.5, "nm"
-    with pytest.raises(ValueError, match="too large to see"):
-        image.detect_columns()
-    for axis in image.axes_manager.signal_axes:
-        axis.scale = 0.025
-    with pytest.raises(ValueError, match="no lattice is seen"):
-        image.detect_columns("HAADF")
-    with pytest.raises(ValueError, match="mode is one of"):
-        image.detect_columns("SEM")
-    with pytest.raises(ValueError, match="holds no columns"):
-        _ = ColumnMap(np.zeros((8, 8))).columns
-
-
-def test_settings_that_are_not_known_are_told(platinum):
+def test_settings_that_are_not_known_are_warned_of(platinum):
     with pytest.warns(UserWarning, match="a detector from 60 to 160 mrad are assumed"):
-        platinum[0].detect_columns().count_atoms("Pt")
+        platinum[1].count_atoms("Pt")
 
 
 def test_a_crystal_of_ones_own_is_lifted(platinum):
     from hyperspy_stereo.crystal.structure import face_centred_cubic
 
     own = face_centred_cubic("mine", 0.3924, {"Pt": 1.0}, {"Pt": 0.0037})
-    counted = platinum[0].detect_columns().count_atoms(own, **SCAN)
+    counted = platinum[1].count_atoms(own, curve=np.arange(20) / 50)
     assert len(counted.lift()) == counted.columns.atoms.sum()
 
 
@@ -183,7 +183,7 @@ def bare(data):
 
 
 @pytest.mark.parametrize(("mode", "offset"), [("HAADF", 0.2), ("HRTEM", 0)])
-def test_the_kind_of_image_is_seen_also_above_a_dark_level(mode, offset):
+def test_the_kind_of_image_is_recognised_even_above_a_dark_level(mode, offset):
     found = bare(example_atoms(mode)[0].data + offset).detect_columns()
     assert found.metadata.Stereo.Columns.mode == mode
 

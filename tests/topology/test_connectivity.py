@@ -35,7 +35,7 @@ def test_breaks_are_counted_from_one_pixel_on(two_lines, gap, breaks):
     assert (found["broken"], found["breaks"], found["joined"]) == (1, breaks, 0)
 
 
-def test_a_way_around_does_not_mend_a_broken_line():
+def test_a_way_around_does_not_repair_a_broken_line():
     truth = np.zeros((60, 60), bool)
     truth[10:50, 10:50] = True
     truth[13:47, 13:47] = False

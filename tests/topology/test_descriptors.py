@@ -63,15 +63,15 @@ def test_a_volume():
     assert numbers["width"] == pytest.approx(6, rel=0.15)
 
 
-def test_persistence_images_tell_micrographs_apart(shapes):
+def test_persistence_images_distinguish_micrographs(shapes):
     from sklearn.decomposition import PCA
 
     lines = [shapes.random_lines(seed, count=4) for seed in range(4)]
     spots = []
     for seed in range(4):
         mask = np.zeros((96, 96), bool)
-        for place in np.random.default_rng(seed).uniform(8, 88, (12, 2)):
-            mask |= shapes.disc(mask.shape, place, 3)
+        for centre in np.random.default_rng(seed).uniform(8, 88, (12, 2)):
+            mask |= shapes.disc(mask.shape, centre, 3)
         spots.append(mask)
     images = persistence_images(lines + spots, extent=40)
     assert images.shape == (8, 2, 20, 20)

@@ -36,7 +36,8 @@ def test_values_by_hand():
     assert bottleneck([[0, 4]], EMPTY) == pytest.approx(2)
     assert content([[0, 4]]) == pytest.approx(sliced_wasserstein([[0, 4]], EMPTY))
     # Averaged over all directions, a length of life / sqrt(2) is seen at 2 / pi of it.
-    assert content([[0, 4]], 2000) == pytest.approx(4 / np.sqrt(2) * 2 / np.pi, rel=2e-3)
+    many = sliced_wasserstein([[0, 4]], EMPTY, 2000)
+    assert many == pytest.approx(4 / np.sqrt(2) * 2 / np.pi, rel=2e-3)
 
 
 @pytest.mark.parametrize("distance", DISTANCES)

@@ -1,4 +1,4 @@
-"""Filtrations: values that can be checked by hand, frames turned, pixels that are not square."""
+"""Filtrations: values that can be checked by hand, frames rotated, pixels that are not square."""
 
 import numpy as np
 import pytest
@@ -46,10 +46,10 @@ def test_density_counts_exactly(shape):
     image = density_filtration(mask, radius=2.4, pixel_size=size)
     grid = np.stack(np.meshgrid(*[np.arange(-4, 5)] * len(shape), indexing="ij"), axis=-1)
     ball = (np.sum((grid * size) ** 2, axis=-1) <= 2.4**2).sum()
-    places = np.stack(np.indices(shape), axis=-1)
-    for place in rng.integers(0, shape, (40, len(shape))):
-        near = np.sum(((places - place) * size) ** 2, axis=-1) <= 2.4**2
-        assert image[tuple(place)] == pytest.approx(-(mask & near).sum() / ball)
+    positions = np.stack(np.indices(shape), axis=-1)
+    for position in rng.integers(0, shape, (40, len(shape))):
+        near = np.sum(((positions - position) * size) ** 2, axis=-1) <= 2.4**2
+        assert image[tuple(position)] == pytest.approx(-(mask & near).sum() / ball)
 
 
 def test_height_and_radius_of_lines_and_of_the_background():
@@ -76,9 +76,9 @@ def test_the_set_of_filtrations_maps_to_itself(turn):
     mask = np.random.default_rng(2).random((24, 33)) < 0.1
     direct = [turn(image) for image in filtrations(mask, (1.0, 1.3))]
     size = (1.3, 1.0) if turn in (np.rot90, np.transpose) else (1.0, 1.3)
-    turned = list(filtrations(turn(mask), size))
+    rotated = list(filtrations(turn(mask), size))
     left = list(range(len(direct)))
-    for image in turned:
+    for image in rotated:
         same = [n for n in left if np.allclose(direct[n], image, atol=1e-9)]
         assert same
         left.remove(same[0])

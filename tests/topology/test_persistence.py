@@ -157,7 +157,7 @@ def test_pruning_changes_no_distance_by_more_than_it_says(first, second, least):
 
 @settings(max_examples=30, deadline=None)
 @given(IMAGES, IMAGES, st.floats(0.5, 15))
-def test_shortened_diagrams_are_no_farther_apart(first, second, longest):
+def test_shortened_diagrams_are_no_more_distant(first, second, longest):
     for a, b in zip(*diagrams([first, second]), strict=True):
         p, q = shorten(a, longest), shorten(b, longest)
         assert bottleneck(p, q) <= bottleneck(a, b) + 1e-9

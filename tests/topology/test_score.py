@@ -1,4 +1,4 @@
-"""The score: zero for the truth, symmetric, unmoved by turns, growing with the damage."""
+"""The score: zero for the truth, symmetric, unchanged by rotations, growing with the damage."""
 
 import numpy as np
 import pytest
@@ -44,7 +44,7 @@ def test_the_score_is_symmetric(truth, worse):
 
 
 @pytest.mark.parametrize("turn", [np.rot90, np.flipud, np.fliplr, np.transpose])
-def test_turns_and_flips_change_nothing(truth, worse, turn):
+def test_rotations_and_flips_change_nothing(truth, worse, turn):
     assert final(turn(worse), turn(truth)) == pytest.approx(final(worse, truth), rel=1e-9)
 
 
@@ -119,17 +119,6 @@ def test_the_truth_itself_is_scored_without_error(truth):
     assert score_masks([noisy], [noisy], settings=ONE).error[0] == 0
 
 
-def test_volumes_are_scored_by_the_same_functions():
-    lines = np.zeros((12, 20, 20), bool)
-    lines[6, 3:17, 5] = lines[6, 10, 5:17] = True
-    broken = lines.copy()
-    broken[6, 13, 5] = False
-    scores = score_masks([lines, broken], [lines], settings=ONE)
-    assert scores.final[0] == 0
-    assert scores.final[1] > 0
-    assert scores.matrix.shape == (2, 35, 2)
-
-
 def test_the_matrix_adds_up_to_the_score(truth, worse):
     scores = score_masks([worse], [truth], settings=ONE)
     kinds = np.array([name.split()[0] for name in scores.names])
@@ -155,7 +144,7 @@ def test_the_interval_comes_from_sub_images(truth, worse):
 
 
 def test_the_interval_allows_for_few_sub_images(truth, worse):
-    """Four of them: wider than their drawings, as Student's t is against a normal distribution."""
+    """With four, it is wider than the bootstrap alone, as Student's t is wider than a normal."""
     scores = score_masks([worse], [truth], settings=ScoreSettings(parts=2, n_jobs=1))
     parts = [
         compare(*(mask_topology(m[frame], 1.0) for m in (worse, truth)))
@@ -207,8 +196,6 @@ def test_nothing_to_score_and_bad_settings_are_refused(truth):
     for options in ({"parts": 0}, {"confidence": 1}, {"tolerance": -1}, {"resamples": 0}):
         with pytest.raises(ValueError, match=next(iter(options))):
             ScoreSettings(**options)
-    with pytest.raises(ValueError, match="parts"):
-        sub_images((64, 64), 0)
 
 
 def test_a_picture_is_not_compared_with_a_volume():

@@ -39,6 +39,7 @@ def test_a_broken_network_is_farther_than_the_true_one():
     assert scores.final[0] == 0
     assert scores.final[1] > 0.05
     assert scores.numbers[1]["breaks"] == 1
+    assert scores.matrix.shape == (2, 35, 2)
 
 
 def test_no_lines_and_lines_outside_give_an_empty_volume():
@@ -58,12 +59,12 @@ def test_lines_on_both_sides_of_the_focus_plane_are_whole_or_warned_of():
     volume = volume_around([deep, other], 2.0)
     with warnings.catch_warnings():
         warnings.simplefilter("error")
-        whole, beside = (voxelise([line], **volume) for line in (deep, other))
+        whole, shifted = (voxelise([line], **volume) for line in (deep, other))
         usual = voxelise([deep], (62, 128, 128), 2.0)
-    assert whole.shape == beside.shape == (65, 25, 95)
+    assert whole.shape == shifted.shape == (65, 25, 95)
     assert whole.sum() == pytest.approx(usual.sum(), rel=0.02)
     assert whole.sum() == pytest.approx(2 * half.sum(), rel=0.02)
-    assert (np.roll(whole, 20, axis=1) == beside).all()
+    assert (np.roll(whole, 20, axis=1) == shifted).all()
     with pytest.raises(ValueError, match="no lines"):
         volume_around([])
 

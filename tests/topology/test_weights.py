@@ -117,7 +117,7 @@ def test_weights_are_saved_and_loaded(tmp_path):
         load_weights(tmp_path / "other.json")
     text = (tmp_path / "weights.json").read_text().replace("radial", "spiral")
     (tmp_path / "weights.json").write_text(text)
-    with pytest.raises(ValueError, match="fit them anew"):
+    with pytest.raises(ValueError, match="fit new ones"):
         load_weights(tmp_path / "weights.json")
 
 
