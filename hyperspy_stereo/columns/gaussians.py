@@ -140,8 +140,9 @@ def _window(x: float, y: float, reach: float, shape: tuple[int, int]) -> list[np
     """Rows and columns around a position, at least one of each."""
     found = []
     for place, size in ((y, shape[0]), (x, shape[1])):
-        first = int(np.clip(np.floor(place - reach), 0, size - 1))
-        found.append(np.arange(first, max(int(np.clip(place + reach, 0, size - 1)), first) + 1))
+        first = min(max(int(place - reach), 0), size - 1)
+        last = max(min(int(place + reach), size - 1), first)
+        found.append(np.arange(first, last + 1))
     return found
 
 

@@ -7,6 +7,7 @@ particle is the product of such waves.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
@@ -68,6 +69,7 @@ class ImageModel:
         slices = [self._transmission(crystal, kind) for kind in different]
         self.lossless, self.lossy = np.array(slices, np.complex64).swapaxes(0, 1)
         self.between = CubicSpline(np.arange(most + 1), np.eye(most + 1))
+        self.table = lru_cache(maxsize=8)(self._table)  # most steps of a fit ask for the same one
 
         centre = np.floor(sites / pixel).astype(int)
         self.subpixel = (sites - (centre + 0.5) * pixel).T
@@ -139,12 +141,18 @@ class ImageModel:
 
     def _spectra(self, lengths: np.ndarray, imaging: Imaging, derivative: int = 0) -> np.ndarray:
         """(N, side, side) spectra of the waves that the columns scatter, at their middle."""
+        table = self.table(imaging.tilt_x, imaging.tilt_y, imaging.absorption)
+        shares = self.between(lengths, derivative).astype(np.float32)
+        return np.tensordot(self.kind[:, :, None] * shares[:, None], table, 2)
+
+    def _table(self, tilt_x: float, tilt_y: float, absorption: float) -> np.ndarray:
+        """Spectra for each kind of column and each whole number of atoms, by multislice."""
         frequency = fft.fftfreq(self.fine[0], self.grid)
         squared = frequencies_squared(self.fine, self.grid)
-        slant = imaging.tilt_x * frequency + imaging.tilt_y * frequency[:, None]
+        slant = tilt_x * frequency + tilt_y * frequency[:, None]
         way = np.pi * self.spacing * (2 * slant - self.wavelength * squared)
         onward = turned(way) * (squared < (3 * self.grid) ** -2)
-        through = self.lossless + np.float32(imaging.absorption) * (self.lossy - self.lossless)
+        through = self.lossless + np.float32(absorption) * (self.lossy - self.lossless)
         rows, across = np.ix_(self.offsets, self.offsets)
         table = np.zeros((len(through), self.most + 1, *self.squared.shape), np.complex64)
         scattered = np.zeros_like(through)
@@ -153,9 +161,7 @@ class ImageModel:
             to_middle = turned(-way[rows, across] * (atoms - 1) / 2)
             table[:, atoms] = spectrum[:, rows, across] * to_middle
             scattered = fft.ifft2(spectrum * onward)
-        table *= self.squared.size / squared.size
-        shares = self.between(lengths, derivative).astype(np.float32)
-        return np.tensordot(self.kind[:, :, None] * shares[:, None], table, 2)
+        return table * (self.squared.size / squared.size)
 
     def _moved(self, columns: np.ndarray) -> np.ndarray:
         """Factors of the spectra that put each column at its position and height."""

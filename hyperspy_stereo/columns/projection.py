@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fractions import Fraction
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from itertools import product
 
 import numpy as np
@@ -37,7 +37,7 @@ class ProjectedCrystal:
     atoms: np.ndarray
     debye_waller: dict[str, float]
 
-    @property
+    @cached_property
     def heavy(self) -> str:
         """Element of the columns that are counted: the heaviest one."""
         return max(self.elements, key=atomic_number)

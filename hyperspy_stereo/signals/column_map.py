@@ -291,11 +291,10 @@ class ColumnMap(Signal2D):
         own |= {name: own[name] * angstrom(self) for name in LENGTHS}
         if "atoms" in own:
             own = {name: values[own["atoms"] > 0] for name, values in own.items()}
-        axis = [int(n) for n in zone_axis]
         about = {
             "Table": own,
             "crystal": material.name,
-            "zone_axis": axis,
+            "zone_axis": [int(n) for n in zone_axis],
             "spacing": projection.spacing,
         }
         for name, value in about.items():
@@ -391,7 +390,7 @@ class ColumnMap(Signal2D):
                     crystal,
                     placement,
                     optics,
-                    progress=lambda share, bar=bar: bar.update(int(100 * share) - bar.n),
+                    progress=lambda share: bar.update(int(100 * share) - bar.n),  # noqa: B023
                 )
             chance[rows], places[rows] = fit.probability, fit.places
             total_sigma[rows] = fit.total_sigma
@@ -477,7 +476,7 @@ class ColumnMap(Signal2D):
     def relative_brightness(self, frame: int = 0) -> pd.DataFrame:
         """Dark field: how much brighter each column is than those around it, 1 = as they are.
 
-        Of an alloy whose thickness changes slowly this reveals columns rich in the heavier element.
+        In an alloy whose thickness changes slowly this reveals columns rich in the heavier element.
         It is relative: a column with an atom more looks the same.
         """
         table = self._table(frame)
@@ -526,9 +525,7 @@ class ColumnMap(Signal2D):
             units=str(x.units),
             pixel_size=x.scale,
             image_shape=(y.size, x.size),
-            info={
-                "heights": "columns are centred on z = 0: one image does not reveal their height"
-            },
+            info={"heights": "columns are centred on z = 0: one image does not give their height"},
         )
 
     # Pictures ----------------------------------------------------------------------------------

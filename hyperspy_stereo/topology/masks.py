@@ -159,8 +159,8 @@ def length_per_pixel(line: ArrayLike, pixel_size: ArrayLike = 1.0) -> np.ndarray
 
 def near(mask: np.ndarray, distance: float) -> np.ndarray:
     """Pixels within a distance of a mask."""
-    if not mask.any():
-        return np.zeros(mask.shape, bool)
+    if 0 <= distance < 1 or not mask.any():
+        return mask.astype(bool)
     return ndi.distance_transform_edt(~mask) <= distance
 
 

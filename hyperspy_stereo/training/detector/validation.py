@@ -121,7 +121,8 @@ def calibration_of(
             views, scene = crude_pair(seed, side)
             found = unet_probability(views[0], weights=weights, straight_boundaries=False)
             crude.append((found[0], scene.label[0]))
-    tables, errors, curves = {}, {}, {}
+    tables, errors = {}, {}
+    curves: dict[str, Any] = {}
     for number, (kind, bit) in enumerate((("line", LINE), ("boundary", BOUNDARY))):
         fitted, (stated, truth) = (
             scored_pixels([(view[number], view[2]) for view in half], bit) for half in halves
