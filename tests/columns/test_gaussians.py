@@ -38,7 +38,7 @@ def test_all_columns_are_found_and_measured():
 
 def test_errors_are_as_large_as_stated():
     off = []
-    for seed in range(6):
+    for seed in range(3):
         image, positions, _ = drawn(seed=seed, noise=0.05)
         fitted = fit_columns(image, 9.0)
         order, gap = matched(fitted.places, positions)

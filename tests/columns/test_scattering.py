@@ -7,6 +7,11 @@ from hyperspy_stereo.columns import ScanSettings, cross_sections, projected
 from hyperspy_stereo.crystal import crystal
 
 
+def test_a_detector_within_the_probe_is_refused():
+    with pytest.raises(ValueError, match="lies outside the probe"):
+        cross_sections(projected(crystal("Pt")), ScanSettings(detector_angles=(10, 100)))
+
+
 def test_they_are_those_of_a_scanned_slab(shared_data):
     with np.load(shared_data.parent / "reference/columns/cross_sections_pt110.npz") as file:
         slow = file["smoothed"]
@@ -21,8 +26,3 @@ def test_a_heavier_column_scatters_more():
     )
     assert platinum[0] == 0 and (np.diff(platinum) > 0).all()
     assert platinum[1] > 1.2 * ceria[1]
-
-
-def test_a_detector_within_the_probe_is_refused():
-    with pytest.raises(ValueError, match="lies outside the probe"):
-        cross_sections(projected(crystal("Pt")), ScanSettings(detector_angles=(10, 100)))

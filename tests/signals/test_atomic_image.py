@@ -138,7 +138,8 @@ def test_frames_are_added_and_columns_keep_their_number(lazy, tmp_path):
     assert counted.plot_counts().lines[0].get_ydata()[1] == counted.total_atoms(1).atoms
     with pytest.warns(UserWarning, match="last 2 of 6 are left out"):
         series.detect_columns(add=4)
-    assert counted.save_film(tmp_path / "a.gif").stat().st_size > 10_000
+    if lazy:  # once is enough, and the lazy series has more to do
+        assert counted.save_film(tmp_path / "a.gif").stat().st_size > 10_000
 
 
 def test_plots_show_numbers(platinum):

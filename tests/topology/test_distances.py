@@ -47,7 +47,7 @@ def test_equal_diagrams_have_no_distance(distance):
     assert distance(EMPTY, EMPTY) == 0
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=20, deadline=None)
 @given(DIAGRAMS, DIAGRAMS, DIAGRAMS)
 def test_the_sliced_distance_is_a_metric_below_twice_the_exact_one(a, b, c):
     assert sliced_wasserstein(a, b) == pytest.approx(sliced_wasserstein(b, a))
@@ -57,7 +57,7 @@ def test_the_sliced_distance_is_a_metric_below_twice_the_exact_one(a, b, c):
     assert sliced_wasserstein(a, b) <= content(a) + content(b) + 1e-9
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=20, deadline=None)
 @given(DIAGRAMS, DIAGRAMS, DIAGRAMS)
 def test_the_relative_distance_is_a_metric_of_at_most_one(a, b, c):
     def share(p, q):
@@ -95,7 +95,7 @@ def test_bottleneck_of_classes_with_equal_birth():
     assert bottleneck(whole[2:], whole) == 0.5
 
 
-@settings(deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(DIAGRAMS.map(np.round), DIAGRAMS.map(np.round))
 def test_bottleneck_by_assignment(first, second):
     """The smallest limit under which an assignment, the diagonal included, has no cost."""

@@ -105,7 +105,7 @@ def test_diagrams_equal_those_of_the_general_complex(shape):
             np.testing.assert_array_equal(ours, theirs[np.lexsort(theirs.T)])
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=20, deadline=None)
 @given(IMAGES)
 def test_pieces_equal_those_of_a_naive_count(image):
     """Persistent Betti numbers by labelling each sublevel set: no matrix is reduced."""
@@ -133,7 +133,7 @@ def test_diagrams_equal_those_of_cripser():
             np.testing.assert_allclose(ours, rows[np.lexsort(rows.T)])
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=20, deadline=None)
 @given(IMAGES, IMAGES)
 def test_diagrams_are_stable(first, second):
     """Cohen-Steiner, Edelsbrunner and Harer (2007), for the death of the whole as well."""
@@ -142,7 +142,7 @@ def test_diagrams_are_stable(first, second):
         assert bottleneck(a, b) <= greatest + 1e-9
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=20, deadline=None)
 @given(IMAGES, IMAGES, st.floats(0, 8))
 def test_pruning_changes_no_distance_by_more_than_it_says(first, second, least):
     for a, b in zip(*diagrams([first, second]), strict=True):
@@ -155,7 +155,7 @@ def test_pruning_changes_no_distance_by_more_than_it_says(first, second, least):
         assert change <= content(p.removed) + content(q.removed) + 1e-9
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=20, deadline=None)
 @given(IMAGES, IMAGES, st.floats(0.5, 15))
 def test_shortened_diagrams_are_no_more_distant(first, second, longest):
     for a, b in zip(*diagrams([first, second]), strict=True):

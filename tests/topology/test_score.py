@@ -34,6 +34,13 @@ def worse(truth):
     return degrade(degrade(truth, "gaps", 1, seed=1), "blobs", 0.5, seed=2)
 
 
+def test_sub_images_cover_the_frame_once():
+    count = np.zeros((100, 130), int)
+    for frame in sub_images(count.shape, 3):
+        count[frame] += 1
+    assert (count == 1).all()
+
+
 def test_the_truth_scores_exactly_zero(truth):
     assert final(truth, truth) == 0.0
 
@@ -153,13 +160,6 @@ def test_the_interval_allows_for_few_sub_images(truth, worse):
     drawn = resampled_scores([parts], shipped_weights())[:, 0]
     spread = np.percentile(drawn[1:] / drawn[0], 97.5) - 1
     assert scores.high[0] / scores.final[0] - 1 > 1.5 * spread > 0
-
-
-def test_sub_images_cover_the_frame_once():
-    count = np.zeros((100, 130), int)
-    for frame in sub_images(count.shape, 3):
-        count[frame] += 1
-    assert (count == 1).all()
 
 
 def test_sub_images_that_are_all_alike_leave_no_doubt(truth, worse):

@@ -16,7 +16,7 @@ from hyperspy_stereo.training.recipe.scene import LINE
 
 def small(**changes):
     usual = {"seed": FROZEN.start + 501, "angle": 6.0, "noise": 1, "pixel_size": 2.0, "side": 80}
-    return PairRecipe(**(usual | changes))
+    return PairRecipe(**(usual | changes), kind="line", n_lines=3)
 
 
 def test_training_can_never_draw_its_seeds():

@@ -49,6 +49,10 @@ def upright(x, z0=-40.0, z1=40.0):
     return np.column_stack([np.full(64, float(x)), y, np.linspace(z0, z1, 64)])
 
 
+def test_without_lines_there_is_nothing_to_find():
+    assert apparent_lines(truth_of([], 0.0)) is None
+
+
 @pytest.mark.parametrize("offset", [-4.0, 0.0, 3.0])
 def test_the_image_is_found_next_to_the_line(offset):
     line = upright(40)
@@ -102,10 +106,6 @@ def test_maps_hold_the_moved_line_and_its_disparity():
     assert columns[rows == 32].mean() == pytest.approx(42.5, abs=0.7)
     assert maps["disparity"][0][32][maps["line_index"][0][32] == 0] == pytest.approx(0, abs=0.3)
     assert not maps["ambiguous"].any()
-
-
-def test_without_lines_there_is_nothing_to_find():
-    assert apparent_lines(truth_of([], 0.0)) is None
 
 
 def test_a_truth_without_reference_is_refused():
