@@ -390,7 +390,7 @@ class ColumnMap(Signal2D):
                     crystal,
                     placement,
                     optics,
-                    progress=lambda share: bar.update(int(100 * share) - bar.n),  # noqa: B023
+                    progress=lambda share: bar.update(int(100 * share) - bar.n),
                 )
             chance[rows], places[rows] = fit.probability, fit.places
             total_sigma[rows] = fit.total_sigma
