@@ -1,4 +1,4 @@
-"""Pictures: a scene that knows no renderer, its renderers, overlays and charts."""
+"""Figures: a renderer-independent 3D scene, its renderers, image overlays and charts."""
 
 import lazy_loader
 

@@ -16,15 +16,15 @@ if TYPE_CHECKING:
 def plot_k3d(scene: Scene, size: tuple[int, int] = (640, 480)) -> k3d.plot.Plot:
     """Draw a scene with k3d.
 
-    Its own menu hides and shows the parts by their names, cuts the scene, and saves pictures and
-    pages. Measuring, the section slider and the reprojection check are those of the ipyvolume view.
+    Its own menu hides and shows the parts by name, clips the scene, and saves pictures and pages.
+    Measuring, the section slider and the reprojection check exist only in the ipyvolume view.
 
     Parameters
     ----------
     scene : Scene
         May hold nothing but its box.
     size : (int, int)
-        Width (for the first direction; a notebook's cell sets it) and height, px.
+        Width and height, px. The width only frames the first view; the cell sets the actual one.
 
     Returns
     -------
@@ -54,72 +54,59 @@ def plot_k3d(scene: Scene, size: tuple[int, int] = (640, 480)) -> k3d.plot.Plot:
         menu_visibility=True,
     )
 
-    def seen(points: np.ndarray) -> np.ndarray:
+    def placed(points: np.ndarray) -> np.ndarray:
         return to_y_up(points).astype(np.float32)
 
-    def mesh_of(vertices: np.ndarray, triangles: np.ndarray, name: str, **look: Any) -> Any:
-        """A surface; the menu hides and shows it by its name."""
-        triangles = np.asarray(triangles, np.uint32)
-        return k3d.mesh(seen(vertices), triangles, side="double", name=name, **look)
+    def packed(colour: str) -> int:
+        return int(colour[1:], 16)
 
-    faces = {"color": 0x5A6B8C, "opacity": 0.08, "flat_shading": True}
-    plot += mesh_of(foil.vertices, halves(foil.faces), "foil", **faces)
+    def surface(vertices: np.ndarray, triangles: np.ndarray, name: str, **style: Any) -> Any:
+        triangles = np.asarray(triangles, np.uint32)
+        return k3d.mesh(placed(vertices), triangles, side="double", name=name, **style)
+
+    def solid(name: str, vertices: np.ndarray, triangles: np.ndarray, source: np.ndarray) -> Any:
+        colours = (np.rint(255 * scene.scalar.rgb()) @ [1 << 16, 1 << 8, 1]).astype(np.uint32)
+        return surface(vertices, triangles, name, colors=colours[source], flat_shading=False)
+
+    plot += surface(foil.vertices, halves(foil.faces), "foil", color=0x5A6B8C, opacity=0.08)
+    thin = {"shader": "simple", "color": 0x3C4658, "width": 1.0, "group": "edges of the foil"}
     for number, edge in enumerate(foil.edges):
-        plot += k3d.line(
-            seen(foil.vertices[edge]),
-            shader="simple",
-            color=0x3C4658,
-            width=1.0,
-            name=f"edge {number}",
-            group="edges of the foil",
-        )
-    tubes = []
+        plot += k3d.line(placed(foil.vertices[edge]), name=f"edge {number}", **thin)
     if lines is not None and len(lines.points):
-        tubes.append(("lines", tube_mesh(lines.points, lines.line_index, lines.radius)))
+        plot += solid("lines", *tube_mesh(lines.points, lines.line_index, lines.radius))
     if balls is not None and len(balls.centres):
-        tubes.append(("particles", ball_mesh(balls.centres, balls.radius)))
-    for name, (vertices, triangles, source) in tubes:
-        colours = np.rint(255 * scene.scalar.rgb()).astype(np.uint32) @ [1 << 16, 1 << 8, 1]
-        colours = colours.astype(np.uint32)[source]
-        plot += mesh_of(vertices, triangles, name, colors=colours, flat_shading=False)
+        plot += solid("particles", *ball_mesh(balls.centres, balls.radius))
     for number, mesh in enumerate(scene.meshes):
-        colour = int(mesh.colour[1:], 16)
-        name = f"surface {number}"
-        plot += mesh_of(mesh.vertices, mesh.triangles, name, color=colour, opacity=mesh.opacity)
+        name, colour = f"surface {number}", packed(mesh.colour)
+        plot += surface(mesh.vertices, mesh.triangles, name, color=colour, opacity=mesh.opacity)
     for picture in scene.pictures:
         outline = picture.outline
-        shown = mesh_of(
-            picture.place(outline),
+        shown = surface(
+            picture.in_space(outline),
             fan(len(outline)),
             f"{picture.name}, {picture.side}",
             texture=picture.png(),
             texture_file_format="png",
             uvs=outline.astype(np.float32),
-            flat_shading=True,
         )
         shown.visible = scene.faces in ("both", picture.side)
         plot += shown
     for number, bar in enumerate(scene.bars):
-        plot += k3d.line(
-            seen(np.stack([bar.start, bar.end])),
-            shader="mesh",
-            color=int(bar.colour[1:], 16),
-            width=0.0014 * bar.width * foil.size,
-            name=f"bar {number}",
-        )
+        ends, colour = placed(np.stack([bar.start, bar.end])), packed(bar.colour)
+        width = 0.0014 * bar.width * foil.size
+        plot += k3d.line(ends, shader="mesh", color=colour, width=width, name=f"bar {number}")
     for label in scene.labels:
         plot += k3d.texture_text(
             label.text,
-            position=seen(label.position),
-            color=int(label.colour[1:], 16),
+            position=placed(label.position),
+            color=packed(label.colour),
             font_weight=700,
             font_size=60,
             size=0.07 * foil.size,
             name=label.text,
         )
     target, distance = scene.camera.fit(scene.extent, size[0] / size[1])
-    axes = scene.camera.axes()
-    # The margin is that of the other renderers.
-    place = target + 1.06 * distance * axes[2]
-    plot.camera = [*place.tolist(), *target.tolist(), *axes[1].tolist()]
+    _, up, towards = scene.camera.axes()
+    position = target + 1.06 * distance * towards  # the same margin as in the other renderers
+    plot.camera = np.concatenate([position, target, up]).tolist()
     return plot

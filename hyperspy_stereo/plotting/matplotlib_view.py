@@ -2,49 +2,41 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from functools import partial
 
 import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.cm import ScalarMappable
+from matplotlib.collections import LineCollection, PolyCollection
+from matplotlib.colors import Normalize
+from matplotlib.figure import Figure
+from matplotlib.lines import Line2D
+from matplotlib.patheffects import withStroke
 from scipy import ndimage
+from skimage.transform import estimate_transform, warp
 
-from hyperspy_stereo.plotting.scene import Scene, from_y_up
+from hyperspy_stereo.plotting.scene import Scene, from_y_up, pixels_of
 from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
 
-if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
+
+def sweep(points: np.ndarray, line_index: np.ndarray) -> np.ndarray:
+    """Interpolate rows (column, row, ...) of polylines so densely that balls merge into tubes."""
+    gap = np.linalg.norm(np.diff(points[:, :2], axis=0), axis=1)
+    pieces = np.maximum(np.ceil(gap / 0.7), 1)  # of at most 0.7 px
+    pieces[np.diff(line_index) != 0] = 1
+    known = np.append(0, np.cumsum(pieces))
+    return np.column_stack([np.interp(np.arange(known[-1] + 1), known, c) for c in points.T])
 
 
-def sweep(
-    screen: np.ndarray, colours: np.ndarray, line: np.ndarray, step: float = 0.7
-) -> tuple[np.ndarray, np.ndarray]:
-    """Balls along polylines, closely enough to look like tubes; step in px."""
-    if len(screen) < 2:
-        return screen, colours
-    gap = np.linalg.norm(np.diff(screen[:, :2], axis=0), axis=1)
-    pieces = np.maximum(np.ceil(gap / step), 1).astype(np.int64)
-    pieces[line[1:] != line[:-1]] = 1
-    start = np.repeat(np.arange(len(gap)), pieces)
-    first = np.cumsum(pieces) - pieces
-    t = ((np.arange(len(start)) - first[start]) / pieces[start])[:, None]
-    balls = screen[start] + t * (screen[start + 1] - screen[start])
-    shades = colours[start] + t * (colours[start + 1] - colours[start])
-    return np.vstack([balls, screen[-1:]]), np.vstack([shades, colours[-1:]])
-
-
-def render_balls(
-    balls: np.ndarray, colours: np.ndarray, shape: tuple[int, int]
-) -> tuple[np.ndarray, np.ndarray]:
-    """Draw shaded balls (column, row, depth, radius), px: RGBA (H, W, 4) and depth (H, W)."""
+def render_balls(balls: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+    """Draw shaded balls (column, row, depth, radius in px; red, green, blue) as RGBA (H, W, 4)."""
     depth, owner = np.full(shape, -np.inf), np.full(shape, -1)
-    rgba = np.zeros((*shape, 4))
-    if len(balls) == 0:
-        return rgba, depth
+    rgba = np.zeros((*shape, 4), np.float32)
     column, row, middle = balls[:, :3].T
     radius = np.maximum(balls[:, 3], 0.5)
-    reach = int(np.ceil(radius.max())) + 1
+    reach = int(np.ceil(radius.max(initial=0))) + 1
     dy, dx = (grid.ravel() for grid in np.mgrid[-reach : reach + 1, -reach : reach + 1])
-    # So many at once that the memory stays at some tens of megabytes.
+    # In batches that need some tens of megabytes.
     for part in np.split(np.arange(len(balls)), range(0, len(balls), 400_000 // len(dx) + 1)[1:]):
         x = np.rint(column[part, None]).astype(np.int64) + dx
         y = np.rint(row[part, None]).astype(np.int64) + dy
@@ -62,7 +54,7 @@ def render_balls(
 
     drawn = np.nonzero(owner >= 0)
     if len(drawn[0]) == 0:
-        return rgba, depth
+        return rgba
     ball = owner[drawn]
     across = np.stack([drawn[1] - column[ball], drawn[0] - row[ball]], axis=-1)
     across /= radius[ball, None]
@@ -72,44 +64,36 @@ def render_balls(
     half = light + np.array([0, 0, 1])
     highlight = np.clip(normal @ (half / np.linalg.norm(half)), 0, 1) ** 40
     shade = (0.62 + 0.62 * np.clip(normal @ light, 0, 1)) * (0.62 + 0.38 * normal[:, 2])
-    rgba[drawn] = 1
-    rgba[drawn[0], drawn[1], :3] = np.clip(
-        colours[ball] * shade[:, None] + 0.25 * highlight[:, None], 0, 1
-    )
+    lit = np.clip(balls[ball, 4:] * shade[:, None] + 0.25 * highlight[:, None], 0, 1)
 
-    # What lies just behind something nearer is darker, so that crossings are read. The shadow is
-    # soft: every third pixel of the neighbourhood is enough, a ninth of the work.
-    filled = np.where(owner >= 0, depth, depth[drawn].min()).astype(np.float32)
-    rows, columns = shape
-    even = np.pad(filled, ((0, -rows % 3), (0, -columns % 3)), mode="edge")
-    coarse = even.reshape(even.shape[0] // 3, 3, -1, 3).max(axis=(1, 3))
-    disc = np.hypot(*np.mgrid[-3:4, -3:4]) <= 3
-    nearer = ndimage.maximum_filter(coarse, footprint=disc)
-    nearer = nearer.repeat(3, axis=0).repeat(3, axis=1)[:rows, :columns]
-    step = np.clip((nearer - filled) / 27 - 0.4, 0, 1)
-    rgba[..., :3] *= 1 - 0.38 * ndimage.gaussian_filter(step, 3)[..., None]
-    return rgba, depth
+    # What lies just behind something nearer is darker, which makes crossings readable. The shadow
+    # is soft, so every third pixel of the neighbourhood is enough: a ninth of the work.
+    filled = np.maximum(depth, depth[drawn].min()).astype(np.float32)
+    coarse = ndimage.maximum_filter(filled, 3, mode="nearest", origin=-1)[::3, ::3]
+    nearer = ndimage.maximum_filter(coarse, footprint=np.hypot(*np.mgrid[-3:4, -3:4]) <= 3)
+    nearer = nearer.repeat(3, axis=0).repeat(3, axis=1)[: shape[0], : shape[1]]
+    shadow = ndimage.gaussian_filter(np.clip((nearer - filled) / 27 - 0.4, 0, 1), 3)
+    rgba[drawn] = np.column_stack([lit * (1 - 0.38 * shadow[drawn][:, None]), np.ones(len(lit))])
+    return rgba
 
 
 def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
     """Draw a scene into axes of (H, W) px."""
-    from matplotlib.collections import LineCollection, PolyCollection
-    from matplotlib.patheffects import withStroke
-    from skimage.transform import estimate_transform, warp
 
     foil, lines, balls = scene.foil, scene.lines, scene.spheres
     target, distance = scene.camera.fit(scene.extent, shape[1] / shape[0])
     distance *= 1.06  # a margin, for the text at the border
 
-    def see(points: np.ndarray, finer: int = 1) -> np.ndarray:
+    def project(points: np.ndarray, finer: int = 1) -> np.ndarray:
         size = (finer * shape[0], finer * shape[1])
         return scene.camera.project(points, target, distance, size)
 
     ax.set(xlim=(0, shape[1]), ylim=(shape[0], 0), aspect="equal")
     ax.axis("off")
+    add = partial(ax.add_collection, autolim=False)
 
     # The box: its far faces and edges behind the tubes, the near ones over them.
-    corners, screen = foil.vertices[foil.faces], see(foil.vertices)[:, :2]
+    corners, screen = foil.vertices[foil.faces], project(foil.vertices)[:, :2]
     normal = np.cross(corners[:, 1] - corners[:, 0], corners[:, 2] - corners[:, 1])
     outwards = corners.mean(axis=1) - foil.vertices.mean(axis=0)
     towards = from_y_up(scene.camera.axes()[2])
@@ -118,98 +102,68 @@ def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
         [any(set(edge) <= set(face) for face in foil.faces[near_face]) for edge in foil.edges]
     )
     # Front faces veil what is behind them; a little shows that the box is closed.
-    for near, opacity, width, edge_opacity, order in (
-        (False, 0.12, 0.6, 0.6, 1),
-        (True, 0.035, 0.9, 0.9, 4),
-    ):
-        faces = PolyCollection(
-            screen[foil.faces[near_face == near]],
-            facecolor="#5a6b8c",
-            alpha=opacity,
-            edgecolor="none",
-            zorder=order,
-        )
-        edges = LineCollection(
-            screen[foil.edges[near_edge == near]],
-            color="#3c4658",
-            lw=width,
-            alpha=edge_opacity,
-            zorder=order + 1,
-        )
-        ax.add_collection(faces, autolim=False)
-        ax.add_collection(edges, autolim=False)
+    for near, opacity, weight, order in ((False, 0.12, 0.6, 1), (True, 0.035, 0.9, 4)):
+        faces = list(screen[foil.faces[near_face == near]])
+        edges = list(screen[foil.edges[near_edge == near]])
+        add(PolyCollection(faces, fc="#5a6b8c", ec="none", alpha=opacity, zorder=order))
+        add(LineCollection(edges, color="#3c4658", lw=weight, alpha=weight, zorder=order + 1))
 
     shown = [p for p in scene.pictures if scene.faces in ("both", p.side)]
     for picture in shown:
-        rows, columns = picture.image.shape
-        own = np.array([[0, 0], [columns, 0], [columns, rows], [0, rows]]) - 0.5
-        from_screen = estimate_transform("projective", see(picture.corners)[:, :2], own)
-        rgba = np.empty((*shape, 4))
-        rgba[..., :3] = warp(picture.image, from_screen, output_shape=shape, mode="edge")[..., None]
-        # Behind the tubes, or a veil before them.
-        near = near_face[0 if picture.side == "low" else 1]
-        rgba[..., 3] = (0.22 if near else 0.85) * warp(
-            picture.alpha, from_screen, output_shape=shape
+        corners = project(picture.corners)[:, :2]
+        from_screen = estimate_transform("projective", corners, pixels_of(picture.image.shape))
+        grey = warp(picture.image, from_screen, output_shape=shape, mode="edge")
+        alpha = warp(picture.alpha, from_screen, output_shape=shape)
+        # Behind the tubes, or a veil in front of them.
+        opacity, zorder = (
+            (0.22, 3.5) if near_face[0 if picture.side == "low" else 1] else (0.85, 1.5)
         )
+        rgba = np.clip(np.dstack([grey, grey, grey, opacity * alpha]), 0, 1)
         sides = (-0.5, shape[1] - 0.5, shape[0] - 0.5, -0.5)
-        ax.imshow(np.clip(rgba, 0, 1), extent=sides, zorder=3.5 if near else 1.5, origin="upper")
+        ax.imshow(rgba, extent=sides, zorder=zorder, origin="upper")
 
     for mesh in scene.meshes:
-        seen = see(mesh.vertices)[mesh.triangles]
-        far_first = np.argsort(seen[..., 2].mean(axis=1))
-        look: dict[str, Any] = {
-            "facecolor": mesh.colour,
-            "alpha": mesh.opacity,
-            "edgecolor": "none",
-        }
-        triangles = PolyCollection(seen[far_first, :, :2], **look, zorder=2.5)
-        ax.add_collection(triangles, autolim=False)
+        triangles = project(mesh.vertices)[mesh.triangles]
+        far_first = list(triangles[np.argsort(triangles[..., 2].mean(axis=1)), :, :2])
+        add(PolyCollection(far_first, fc=mesh.colour, ec="none", alpha=mesh.opacity, zorder=2.5))
 
-    finer = 2
-    tubes = [(np.zeros((0, 4)), np.zeros((0, 3)))]
+    # Tubes and particles are rendered as balls, at twice the resolution for smooth edges.
+    solids = []
     if lines is not None and len(lines.points):
         if not shown:
-            # The shadow on the lower surface shows where along it a line is. Three widths on top
-            # of each other make a soft edge.
-            seen = see(
-                np.column_stack([lines.points[:, :2], np.full(len(lines.points), foil.high)])
-            )
-            flat = np.split(seen[:, :2], np.flatnonzero(np.diff(lines.line_index)) + 1)
-            wide = 2 * lines.radius * float(seen[:, 3].mean()) * 72 / ax.figure.dpi
-            look = {"color": "#1c2536", "alpha": 0.045, "capstyle": "round", "joinstyle": "round"}
-            for share in (1.0, 2.0, 3.2):
-                shadow = LineCollection(flat, lw=share * wide, **look, zorder=2.2)
-                ax.add_collection(shadow, autolim=False)
-        seen = see(lines.points, finer) * (1, 1, 1, lines.radius)
-        tubes.append(sweep(seen, lines.scalars[scene.colour].rgb(), lines.line_index))
+            # The shadow on the lower surface shows where a line lies above it. Three widths on
+            # top of each other make a soft edge.
+            floor = project(lines.points * (1, 1, 0) + (0, 0, foil.high))
+            flat = np.split(floor[:, :2], np.flatnonzero(np.diff(lines.line_index)) + 1)
+            width = 2 * lines.radius * float(floor[:, 3].mean()) * 72 / ax.figure.dpi
+            for factor in (1.0, 2.0, 3.2):
+                shadow = LineCollection(flat, lw=factor * width, color="#1c2536", alpha=0.045)
+                add(shadow).set(capstyle="round", joinstyle="round", zorder=2.2)
+        points = project(lines.points, 2) * (1, 1, 1, lines.radius)
+        colours = lines.scalars[scene.colour].rgb()
+        solids.append(sweep(np.hstack([points, colours]), lines.line_index))
     if balls is not None and len(balls.centres):
-        seen = see(balls.centres, finer)
-        seen[:, 3] *= balls.radius
-        tubes.append((seen, balls.scalars[scene.colour].rgb()))
-    places, colours = (np.vstack(parts) for parts in zip(*tubes, strict=True))
-    if len(places):
-        rgba, _ = render_balls(places, colours, (finer * shape[0], finer * shape[1]))
-        rgba = rgba.reshape(shape[0], finer, shape[1], finer, 4)
-        opacity = rgba[..., 3].mean(axis=(1, 3))[..., None]
-        colour = (rgba[..., :3] * rgba[..., 3:]).mean(axis=(1, 3)) / np.maximum(opacity, 1e-6)
-        picture = np.clip(np.concatenate([colour, opacity], axis=-1), 0, 1)
-        ax.imshow(picture, extent=(0, shape[1], shape[0], 0), zorder=3, origin="upper")
+        points = project(balls.centres, 2)
+        points[:, 3] *= balls.radius
+        solids.append(np.hstack([points, balls.scalars[scene.colour].rgb()]))
+    if solids:
+        fine = render_balls(np.vstack(solids), (2 * shape[0], 2 * shape[1]))
+        rgba = (fine[::2, ::2] + fine[::2, 1::2] + fine[1::2, ::2] + fine[1::2, 1::2]) / 4
+        rgba[..., :3] /= np.maximum(rgba[..., 3:], 1e-6)
+        ax.imshow(np.clip(rgba, 0, 1), extent=(0, shape[1], shape[0], 0), zorder=3, origin="upper")
 
     for bar in scene.bars:
-        x, y = see(np.stack([bar.start, bar.end])).T[:2]
+        x, y = project(np.stack([bar.start, bar.end])).T[:2]
         ax.plot(x, y, color=bar.colour, lw=0.75 * bar.width, zorder=6, solid_capstyle="butt")
     halo = [withStroke(linewidth=2.5, foreground="white", alpha=0.85)]
     for label in scene.labels:
-        x, y = see(label.position)[:2]
+        x, y = project(label.position)[:2]
         text = ax.text(x, y, label.text, color=label.colour, fontsize=11, fontweight="bold")
         text.set(ha="center", va="center", zorder=7, path_effects=halo)
 
 
 def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
-    """Draw what the colours mean into axes of their own: a bar, or a list of names."""
-    from matplotlib.cm import ScalarMappable
-    from matplotlib.colors import Normalize
-    from matplotlib.lines import Line2D
+    """Draw the key to the colours into its own axes: a bar, or a list of names."""
 
     scalar = scene.scalar
     if scalar.legend:
@@ -229,7 +183,7 @@ def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
         return
     low, high = scalar.limits
     ticks = None
-    if not high > low:  # one value: it has the middle colour, and so the middle of the bar
+    if not high > low:  # one value: it gets the middle colour, and the middle of the bar
         half, ticks = abs(low) or 1.0, [low]
         low, high = low - half, low + half
     colours = ScalarMappable(Normalize(low, high), scalar.cmap)
@@ -252,38 +206,35 @@ def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
 
 
 def scene_share(width: float) -> float:
-    """Share of a figure's width, in inches, that the scene has beside its colour bar."""
+    """Fraction of a figure's width, in inches, that the colour bar leaves to the scene."""
     return 1 - min(max(0.13, 0.9 / width), 0.35)
 
 
 @plain_style
-def figure_of(
-    scene: Scene, size: tuple[float, float] = (9.0, 5.6), dpi: float = 120.0, room: float = 0.0
-) -> Figure:
-    """Draw a scene with what its colours mean, and leave some room at the right; inches."""
-    figure = new_figure(size[0] + room, size[1], dpi)
+def figure_of(scene: Scene, size: tuple[int, int], scale: float = 1.0, room: int = 0) -> Figure:
+    """Draw a scene with its colour key, and leave some room at the right; px before scaling."""
+    width, height, dpi = size[0] / 100, size[1] / 100, 100.0 * scale
+    figure = new_figure(width + room / 100, height, dpi)
     part = size[0] / (size[0] + room)
     bar = bool(scene.scalars) and scene.scalar.has_bar
     names = bool(scene.scalars and scene.scalar.legend)
-    share = scene_share(size[0]) if bar or names else 1.0
+    share = scene_share(width) if bar or names else 1.0
     ax = figure.add_axes((0.0, 0.0, part * share, 1.0))
-    draw_scene(scene, ax, (int(size[1] * dpi), int(share * size[0] * dpi)))
-    if bar or names:
-        rest = 1 - share
-        left, width = (share + 0.115 * rest, 0.17 * rest) if bar else (share - 0.01, rest + 0.01)
-        below, height = (0.14, 0.72) if bar else (0.1, 0.8)
-        draw_colours(scene, figure.add_axes((part * left, below, part * width, height)))
+    draw_scene(scene, ax, (int(height * dpi), int(share * width * dpi)))
+    rest = 1 - share
+    if bar:
+        box = (part * (share + 0.115 * rest), 0.14, part * 0.17 * rest, 0.72)
+        draw_colours(scene, figure.add_axes(box))
+    elif names:
+        draw_colours(
+            scene, figure.add_axes((part * (share - 0.01), 0.1, part * (rest + 0.01), 0.8))
+        )
     return figure
-
-
-def scene_png(scene: Scene, size: tuple[int, int] = (960, 600), scale: float = 1.0) -> bytes:
-    """A scene as a PNG file's bytes, drawn by matplotlib; size in px before scaling."""
-    return png_of(figure_of(scene, (size[0] / 100, size[1] / 100), 100.0 * scale))
 
 
 @plain_style
 def bar_png(scene: Scene, height: int) -> bytes:
-    """What the colours of a scene mean as a PNG file's bytes; height in px."""
+    """The colour key of a scene as PNG bytes; height in px."""
     figure = new_figure(0.95, height / 100)
     if scene.scalars and scene.scalar.legend:
         draw_colours(scene, figure.add_axes((0.0, 0.1, 1.0, 0.8)), 8.0)

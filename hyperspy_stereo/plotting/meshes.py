@@ -12,26 +12,32 @@ def fan(corners: int) -> np.ndarray:
 
 
 def halves(quads: np.ndarray) -> np.ndarray:
-    """Two triangles for each quadrangle (M, 4)."""
+    """Two triangles for each quadrilateral (M, 4)."""
     return np.concatenate([quads[:, [0, 1, 2]], quads[:, [0, 2, 3]]]).astype(np.uint32)
 
 
+def segments(points: np.ndarray, line_index: np.ndarray) -> np.ndarray:
+    """(M, 2, ...): both ends of each straight piece of polylines."""
+    first = np.flatnonzero(np.diff(line_index) == 0)
+    return np.stack([points[first], points[first + 1]], axis=1)
+
+
 def frames(points: np.ndarray, line_index: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-    """Tangent and a normal that turns as little as possible, at each point of polylines."""
-    joined = line_index[1:] == line_index[:-1]
+    """Tangent and a normal that twists as little as possible, at each point of polylines."""
+    connected = line_index[1:] == line_index[:-1]
     before = after = np.arange(len(points))
-    before = before - np.append(False, joined)[: len(points)]
-    after = after + np.append(joined, False)[: len(points)]
+    before = before - np.append(False, connected)[: len(points)]
+    after = after + np.append(connected, False)[: len(points)]
     tangent = points[after] - points[before]
     normal = np.zeros_like(tangent)
     for i, along in enumerate(tangent):
-        goes_on = before[i] < i
+        continues = before[i] < i
         length = np.linalg.norm(along)
         if length > 0:
             along /= length
-        else:  # a point that is there twice goes on as before
-            along[:] = tangent[i - 1] if goes_on else (1.0, 0.0, 0.0)
-        across = normal[i - 1] - (normal[i - 1] @ along) * along if goes_on else normal[i]
+        else:  # a repeated point keeps the previous direction
+            along[:] = tangent[i - 1] if continues else (1.0, 0.0, 0.0)
+        across = normal[i - 1] - (normal[i - 1] @ along) * along if continues else normal[i]
         if np.linalg.norm(across) < 1e-9:  # at the start of a line any normal will do
             across = np.cross(along, np.eye(3)[np.argmin(np.abs(along))])
         normal[i] = across / np.linalg.norm(across)
@@ -39,29 +45,31 @@ def frames(points: np.ndarray, line_index: np.ndarray) -> tuple[np.ndarray, np.n
 
 
 def tube_mesh(
-    points: np.ndarray, line_index: np.ndarray, radius: float, sides: int = 8
+    points: np.ndarray, line_index: np.ndarray, radius: float | np.ndarray, sides: int = 8
 ) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
     """Tubes along polylines, with pointed caps: vertices, triangles, the point of each vertex."""
     count = len(points)
     tangent, normal = frames(points, line_index)
     angle = 2 * np.pi * np.arange(sides)[:, None] / sides
     across = np.cross(tangent, normal)[:, None]
-    rings = points[:, None] + radius * (normal[:, None] * np.cos(angle) + across * np.sin(angle))
+    radii = np.broadcast_to(radius, count)[:, None]
+    outwards = normal[:, None] * np.cos(angle) + across * np.sin(angle)
+    rings = points[:, None] + radii[:, None] * outwards
     first = np.flatnonzero(np.diff(line_index, prepend=-1))
     last = np.flatnonzero(np.diff(line_index, append=-1))
-    starts = points[first] - radius * tangent[first]
-    ends = points[last] + radius * tangent[last]
+    starts = points[first] - radii[first] * tangent[first]
+    ends = points[last] + radii[last] * tangent[last]
 
-    # Numbers of the vertices, ring by ring, and of their neighbours round the tube.
+    # Indices of the vertices, ring by ring, and of their neighbours round the tube.
     here = np.arange(count * sides).reshape(count, sides)
-    beside = np.roll(here, -1, axis=1)
+    neighbour = np.roll(here, -1, axis=1)
     tips = np.repeat(count * sides + np.arange(2 * len(first))[:, None], sides, axis=1)
-    joined = np.flatnonzero(line_index[1:] == line_index[:-1])
+    connected = np.flatnonzero(line_index[1:] == line_index[:-1])
     corners = (
-        (here[joined], beside[joined], beside[joined + 1]),
-        (here[joined], beside[joined + 1], here[joined + 1]),
-        (tips[: len(first)], beside[first], here[first]),
-        (tips[len(first) :], here[last], beside[last]),
+        (here[connected], neighbour[connected], neighbour[connected + 1]),
+        (here[connected], neighbour[connected + 1], here[connected + 1]),
+        (tips[: len(first)], neighbour[first], here[first]),
+        (tips[len(first) :], here[last], neighbour[last]),
     )
     triangles = np.concatenate([np.stack(three, axis=-1).reshape(-1, 3) for three in corners])
     source = np.concatenate([np.repeat(np.arange(count), sides), first, last])
@@ -79,13 +87,9 @@ def ball_mesh(
     unit = [np.sin(polar) * np.cos(around), np.sin(polar) * np.sin(around), height]
     sphere = np.stack(unit, axis=-1).reshape(-1, 3)
     here = np.arange(len(sphere)).reshape(height.shape)
-    beside = np.roll(here, -1, axis=1)
-    quads = np.stack([here[:-1], here[1:], beside[1:], beside[:-1]], axis=-1).reshape(-1, 4)
+    neighbour = np.roll(here, -1, axis=1)
+    quads = np.stack([here[:-1], here[1:], neighbour[1:], neighbour[:-1]], axis=-1).reshape(-1, 4)
     number = np.arange(len(centres))
     vertices = np.asarray(centres)[:, None] + np.asarray(radius)[:, None, None] * sphere
-    triangles = halves(quads) + (number * len(sphere))[:, None, None]
-    return (
-        vertices.reshape(-1, 3),
-        triangles.reshape(-1, 3).astype(np.uint32),
-        np.repeat(number, len(sphere)),
-    )
+    triangles = (halves(quads) + (number * len(sphere))[:, None, None]).astype(np.uint32)
+    return vertices.reshape(-1, 3), triangles.reshape(-1, 3), np.repeat(number, len(sphere))

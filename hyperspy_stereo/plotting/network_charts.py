@@ -1,28 +1,29 @@
-"""What a network of lines says in figures: directions, depths, lengths."""
+"""Charts of a network of lines: directions, depths, lengths."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.patches import Circle
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.plotting.meshes import segments
 from hyperspy_stereo.plotting.scene import AXIS_COLOURS
 from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes
 
 if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 
 def stereographic(directions: ArrayLike) -> np.ndarray:
-    """Stereographic projection of directions without a sense, seen along the beam.
+    """Stereographic projection of unsigned directions, viewed along the beam.
 
     Parameters
     ----------
     directions : array-like of shape (N, 3)
-        Of any length; one and its opposite are the same line.
+        Of any length; a direction and its opposite are the same line.
 
     Returns
     -------
@@ -34,11 +35,11 @@ def stereographic(directions: ArrayLike) -> np.ndarray:
     Raises
     ------
     ValueError
-        If the shape is another one, or a direction has no length.
+        If the shape is wrong, or a direction has zero length.
 
     Notes
     -----
-    r = tan(t / 2) for a direction inclined by t against the beam (C. Hammond, The Basics of
+    r = tan(t / 2) for a direction inclined by t to the beam (C. Hammond, The Basics of
     Crystallography and Diffraction, ch. 12): angles between great circles are kept, areas are not.
 
     Examples
@@ -69,9 +70,8 @@ def line_directions(
     network : DislocationNetwork
         May be empty.
     span : float, optional
-        Length of a piece, in the unit of the network: noise of the depth makes short ones steep.
-        By default a tenth of the longest line's, at least 10 px. Closed lines have at least four
-        pieces.
+        Length of a piece, in the unit of the network: depth noise makes short ones steep. By
+        default a tenth of the longest line, at least 10 px. Closed lines get four pieces or more.
 
     Returns
     -------
@@ -80,12 +80,12 @@ def line_directions(
     line : numpy.ndarray
         (N,) numbers of their lines.
     sigma : numpy.ndarray
-        (N,) degrees: how far the sigma of both ends can turn a piece, up to 90.
+        (N,) degrees: how far the sigma of both ends can rotate a piece, up to 90.
     """
     if span is None:
         longest = float(network.line_lengths.max()) if network.n_lines else 0.0
         span = max(0.1 * longest, 10 * network.pixel_size)
-    directions, lines, sigmas = [], [], []
+    steps, errors, lines = [np.zeros((0, 3))], [np.zeros(0)], [np.zeros(0, int)]
     for number in range(network.n_lines):
         chosen = network.line_index == number
         points, sigma = network.points[chosen], network.sigma[chosen]
@@ -95,19 +95,14 @@ def line_directions(
         pieces = max(4 if closed else 1, round(along[-1] / span))
         ends = np.searchsorted(along, np.linspace(0, along[-1], pieces + 1)[1:-1])
         ends = np.unique([0, *ends, len(points) - 1])
-        step = np.diff(points[ends], axis=0)
-        error = np.hypot(sigma[ends[:-1]], sigma[ends[1:]])
-        long = step.any(axis=1)  # others, of a point that is there twice, have no direction
-        step, error = step[long], error[long]
-        flat = np.hypot(step[:, 0], step[:, 1])
-        # A move of one end along z turns the piece by its part across the piece.
-        turn = error * flat / np.maximum((step**2).sum(axis=1), 1e-12)
-        directions.append(step)
-        lines.append(np.full(len(step), number))
-        sigmas.append(np.minimum(np.rad2deg(turn), 90.0))
-    if not directions:
-        return np.zeros((0, 3)), np.zeros(0, dtype=int), np.zeros(0)
-    return np.vstack(directions), np.concatenate(lines), np.concatenate(sigmas)
+        steps.append(np.diff(points[ends], axis=0))
+        errors.append(np.hypot(sigma[ends[:-1]], sigma[ends[1:]]))
+        lines.append(np.full(len(ends) - 1, number))
+    step, error, line = (np.concatenate(parts) for parts in (steps, errors, lines))
+    # Moving one end along z rotates a piece by the component across the piece.
+    angle = error * np.hypot(step[:, 0], step[:, 1]) / np.maximum((step**2).sum(axis=1), 1e-12)
+    kept = step.any(axis=1)  # a repeated point has no direction
+    return step[kept], line[kept], np.minimum(np.rad2deg(angle[kept]), 90.0)
 
 
 def plot_directions(
@@ -119,29 +114,24 @@ def plot_directions(
 ) -> Axes:
     """Stereogram of the directions of the lines.
 
+    Each piece of a line is a dot where its upward end points, towards the electron source. The area
+    of the dot is proportional to its length, and the colour shows the error of its direction.
+
     Parameters
     ----------
-    network : DislocationNetwork
-        May be empty.
+    network, span
+        As in :func:`~hyperspy_stereo.plotting.network_charts.line_directions`.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-    span : float, optional
-        See :func:`line_directions`.
     axes : (str, str, str)
-        Names of three directions that are marked.
+        Names of three directions to mark.
     axis_vectors : array-like of shape (3, 3), optional
-        Rows along them, specimen coordinates; x, y and z (the beam) by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
-        Each piece of a line is a dot where its upward end points, towards the source of the
-        electrons: its area goes with its length, its colour tells how far its direction is known.
+        These directions as rows, in specimen coordinates; x, y and z (the beam) by default.
 
     Raises
     ------
     ValueError
-        If an axis has no length.
+        If an axis has zero length.
 
     Examples
     --------
@@ -150,7 +140,6 @@ def plot_directions(
     >>> len(plot_directions(network).collections[0].get_offsets())
     1
     """
-    from matplotlib.patches import Circle
 
     directions, _, sigma = line_directions(network, span)
     ax = chart_axes(ax, 5.4, 4.6)
@@ -159,34 +148,24 @@ def plot_directions(
     for angle in (30, 60):
         radius = np.tan(np.deg2rad(angle) / 2)
         ax.add_patch(Circle((0, 0), radius, fill=False, ec="0.75", lw=0.8, zorder=2))
-        place = 0.71 * radius
-        ax.text(place, place, f"{angle}°", fontsize=8, color="0.45", zorder=2, va="top")
+        at = 0.71 * radius
+        ax.text(at, at, f"{angle}°", fontsize=8, color="0.45", zorder=2, va="top")
     ax.plot([-1, 1], [0, 0], [0, 0], [-1, 1], color="0.75", lw=0.8, zorder=2)
     ax.set(xlim=(-1.2, 1.2), ylim=(1.2, -1.2), aspect="equal")
     ax.set_axis_off()
 
-    places = stereographic(directions) if len(directions) else np.zeros((0, 2))
-    length = np.linalg.norm(directions, axis=1)
     order = np.argsort(-sigma, kind="stable")
-    dots = ax.scatter(
-        places[order, 0],
-        places[order, 1],
-        s=60 * length[order] / length.max(initial=1e-12),
-        c=sigma[order],
-        cmap="viridis_r",
-        vmin=0,
-        vmax=max(5.0, *np.quantile(sigma, [0.9])) if len(sigma) else 5.0,
-        alpha=0.85,
-        lw=0.4,
-        ec="white",
-        zorder=3,
-    )
+    x, y = stereographic(directions[order]).T
+    length = np.linalg.norm(directions[order], axis=1)
+    worst = max(5.0, *np.quantile(sigma, [0.9])) if len(sigma) else 5.0
+    dots = ax.scatter(x, y, 60 * length / length.max(initial=1e-12), sigma[order], cmap="viridis_r")
+    dots.set(clim=(0, worst), alpha=0.85, linewidth=0.4, edgecolor="white", zorder=3)
     ax.figure.colorbar(dots, ax=ax, shrink=0.7, pad=0.06, label="σ of the direction (°)")
     marks = stereographic(np.eye(3) if axis_vectors is None else axis_vectors)
-    for name, place, colour in zip(axes, marks, AXIS_COLOURS, strict=True):
-        ax.plot(*place, "+", color=colour, ms=12, mew=2.2, zorder=4)
-        outwards = place if place.any() else np.array([1.0, -1.0])
-        x, y = place + 0.1 * outwards / np.linalg.norm(outwards)
+    for name, mark, colour in zip(axes, marks, AXIS_COLOURS, strict=True):
+        ax.plot(*mark, "+", color=colour, ms=12, mew=2.2, zorder=4)
+        outwards = mark if mark.any() else np.array([1.0, -1.0])
+        x, y = mark + 0.1 * outwards / np.linalg.norm(outwards)
         ax.text(x, y, name, color=colour, fontweight="bold", ha="center", va="center", zorder=5)
     return ax
 
@@ -194,19 +173,16 @@ def plot_directions(
 def plot_depths(network: DislocationNetwork, bins: int = 40, ax: Axes | None = None) -> Axes:
     """Length of line in each slice of depth.
 
+    Depth runs downwards, as the beam does. The bar on the right is the median sigma.
+
     Parameters
     ----------
     network : DislocationNetwork
         May be empty.
     bins : int
-        Slices over the depth of the points; 40 by default.
+        Number of slices over the depth range of the points.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
-        Depth runs downwards, as the beam does. The bar on the right is the median sigma.
 
     Examples
     --------
@@ -217,50 +193,29 @@ def plot_depths(network: DislocationNetwork, bins: int = 40, ax: Axes | None = N
     """
     ax = chart_axes(ax, 4.4, 4.2)
     units = network.units
-    joined = np.diff(network.line_index) == 0
-    start, end = network.points[:-1][joined], network.points[1:][joined]
+    start, end = segments(network.points, network.line_index).swapaxes(0, 1)
     if len(start):
         length = np.linalg.norm(end - start, axis=1)
         total, edges = np.histogram((start + end)[:, 2] / 2, bins=bins, weights=length)
-        look: dict[str, Any] = {
-            "align": "edge",
-            "color": OKABE_ITO["blue"],
-            "ec": "white",
-            "lw": 0.3,
-        }
-        ax.barh(edges[:-1], total, height=np.diff(edges), **look)
+        blue, red = OKABE_ITO["blue"], OKABE_ITO["vermilion"]
+        ax.barh(edges[:-1], total, np.diff(edges), align="edge", color=blue, ec="white", lw=0.3)
         sigma, middle = float(np.median(network.sigma)), float(np.mean(edges[[0, -1]]))
-        ax.errorbar(
-            [1.06 * total.max()],
-            [middle],
-            yerr=[sigma],
-            color=OKABE_ITO["vermilion"],
-            capsize=4,
-            lw=1.6,
-            label=f"median σ {sigma:.2g} {units}",
-        )
+        label = f"median σ {sigma:.2g} {units}"
+        ax.errorbar(1.06 * total.max(), middle, sigma, color=red, capsize=4, lw=1.6, label=label)
         ax.legend(frameon=False, fontsize=9, loc="lower right")
     ax.set(xlabel=f"length of lines ({units})", ylabel=f"depth z ({units})")
-    ax.yaxis.set_inverted(True)  # also where depths of another network are drawn already
+    ax.yaxis.set_inverted(True)  # idempotent, for axes that are reused
     ax.spines[["top", "right"]].set_visible(False)
     return ax
 
 
 def plot_lengths(network: DislocationNetwork, bins: int = 20, ax: Axes | None = None) -> Axes:
-    """How long the lines are, and the density that they make.
+    """Histogram of the lengths of the lines, with their density in the title.
 
     Parameters
     ----------
-    network : DislocationNetwork
-        May be empty.
-    bins : int
-        20 by default.
-    ax : matplotlib.axes.Axes, optional
-        Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
+    network, bins, ax
+        As in :func:`plot_depths`.
 
     Examples
     --------

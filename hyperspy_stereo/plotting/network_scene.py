@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from numpy.typing import ArrayLike
+from skimage.transform import resize_local_mean
 
 from hyperspy_stereo.geometry.affine import apply_affine, identity_affine, invert_affine
 from hyperspy_stereo.geometry.views import projection_matrices
@@ -24,7 +25,7 @@ from hyperspy_stereo.plotting.scene import (
     rectangle,
     slab,
 )
-from hyperspy_stereo.plotting.style import either_spelling
+from hyperspy_stereo.plotting.style import colour_limits, either_spelling
 from hyperspy_stereo.scan.groups import outer_views
 
 if TYPE_CHECKING:
@@ -53,13 +54,12 @@ def plot_network(
     network : DislocationNetwork
         May be empty.
     colour : {"depth", "sigma", "confidence", "line", "burgers"}
-        What the colours mean; "burgers" needs `crystal`.
+        What the colours show; "burgers" needs `crystal`.
     backend : {"ipyvolume", "matplotlib", "k3d"}
-        An interactive figure for a notebook, a static picture, or a figure of k3d, which has to be
-        installed.
+        An interactive figure for a notebook, a static picture, or a k3d figure (optional extra).
     size : (int, int)
         Width and height, px.
-    show : bool, default True
+    show : bool
         In a notebook, show the interactive figure at once; False only returns it.
     **scene
         images, crystal, radius, axes, axis_vectors, camera, depth_limits; see
@@ -68,7 +68,7 @@ def plot_network(
     Returns
     -------
     View3D, matplotlib.figure.Figure or k3d.plot.Plot
-        View3D for ipyvolume.
+        Depending on the backend.
 
     Raises
     ------
@@ -88,7 +88,7 @@ def plot_network(
     if scene.get("images") is not None:
         views = views_of(scene["images"])
         if views.incidence is not None and len(views.images) != len(network.incidence):
-            # Dozens of views were matched as means: so they are looked at.
+            # Dozens of views were averaged for matching, so show them averaged too.
             eyes, incidence = for_both_eyes(views.images, views.incidence, network.geometry)
             views = views._replace(images=eyes, incidence=incidence)
         scene["images"], limits = views, scene.get("depth_limits")
@@ -105,7 +105,7 @@ def rendered(
     show: bool,
     checks: Mapping[str, Callable[[], bytes]] | None = None,
 ) -> View3D | Figure | k3d.plot.Plot:
-    """A scene by one of the renderers; size in px, checks as of View3D."""
+    """Hand a scene to one of the renderers; size in px, checks as in View3D."""
     if backend == "ipyvolume":
         from hyperspy_stereo.widgets.view3d import View3D
 
@@ -116,7 +116,7 @@ def rendered(
     if backend == "matplotlib":
         from hyperspy_stereo.plotting.matplotlib_view import figure_of
 
-        return figure_of(scene, (size[0] / 100, size[1] / 100), 100.0)
+        return figure_of(scene, size)
     if backend == "k3d":
         from hyperspy_stereo.plotting.k3d_view import plot_k3d
 
@@ -139,40 +139,28 @@ def network_scene(
 
     Parameters
     ----------
-    network : DislocationNetwork
-        May be empty: the box is then empty too.
-    colour : {"depth", "sigma", "confidence", "line", "burgers"}
-        What the colours mean; "burgers" needs `crystal`.
+    network, colour
+        As in :func:`~hyperspy_stereo.plotting.plot_network`.
     radius : float, optional
-        Of the tubes, in the unit of the network. Default 0.42 % of the width of the foil,
-        less for more than 50 lines, so that a dense network does not become a solid. It is no
-        width of a dislocation.
+        Of the tubes, in the unit of the network; it is not the width of a dislocation. By default
+        0.42 % of the width of the foil, less for more than 50 lines, so that they do not merge.
     axes : (str, str, str)
-        Names of the axes; a, b, c of a crystal that is given.
+        Names of the axes; a, b, c if a crystal is given.
     axis_vectors : numpy.ndarray, optional
-        (3, 3), rows along the named axes in specimen coordinates; x, y, z, or those of a crystal
-        that is given, by default.
+        (3, 3), the named axes as rows in specimen coordinates; by default x, y, z or the crystal's.
     camera : Camera, optional
         First view.
     depth_limits : (float, float), optional
-        Depths at the ends of the colour bar, in the unit of the network; the range of the points
-        by default.
+        Ends of the colour bar, in the unit of the network; the range of the points by default.
     images : StereoPair, DislocationMap or array of shape (V, H, W), optional
-        The views, to be laid on the surfaces of the foil; see
-        :func:`face_pictures`.
+        Views to lay on the surfaces of the foil; see :func:`face_pictures`.
     crystal : CrystalLines or FoilOrientation, optional
-        How the crystal lies: gives the axes and the Burgers vectors.
-
-    Returns
-    -------
-    Scene
-        For any renderer.
+        Orientation of the crystal: gives the axes and the Burgers vectors.
 
     Raises
     ------
     ValueError
-        If `colour` is none of these, the radius is not positive, or the images do not belong to
-        the network.
+        If the colour is unknown, the radius not positive, or the images not those of the network.
     """
     foil = network_foil(network)
     if radius is None:
@@ -180,8 +168,7 @@ def network_scene(
     if not radius > 0:
         raise ValueError(f"The radius of the tubes must be positive; {radius!r} was given.")
     depth, sigma, units = network.points[:, 2], network.sigma, network.units
-    if depth_limits is None:
-        depth_limits = (float(depth.min()), float(depth.max())) if len(depth) else (0.0, 1.0)
+    depth_limits = colour_limits(depth) if depth_limits is None else depth_limits
     # A few hopeless points would make all others look alike.
     worst = float(np.quantile(sigma, 0.98)) if len(sigma) and sigma.max() > 0 else 1.0
     line = network.line_index.astype(np.float64)
@@ -201,7 +188,7 @@ def network_scene(
             axis_vectors = known.foil.crystal.direct @ known.foil.matrix.T
     elif colour == "burgers":
         raise ValueError(
-            'Colours can show "burgers" where the crystal is known: '
+            'Colours can show "burgers" only if the crystal is known: '
             "lines.plot('burgers', crystal=FoilOrientation(name, zone_axis, g, azimuth))."
         )
     # A centre line is known to half a pixel in the image.
@@ -222,7 +209,7 @@ def network_scene(
 
 
 def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:
-    """Number of each point's Burgers vector; -1 where it is not known."""
+    """Index of each point's Burgers vector; -1 where it is not known."""
     from hyperspy_stereo.crystal.candidates import SEVERAL, decided, line_labels
 
     labels = line_labels(crystal)
@@ -235,7 +222,7 @@ def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:
 
 
 def network_foil(network: DislocationNetwork) -> Foil:
-    """The slab of a network: the scanned area, and the thickness set or the depth of the points."""
+    """The slab of a network: the scanned area, as deep as the points or the set thickness."""
     points = network.points
     low, high = (points.min(axis=0), points.max(axis=0)) if len(points) else np.zeros((2, 3))
     shape, back = network.scan_shape, invert_affine(network.to_scan)
@@ -263,9 +250,9 @@ def face_pictures(
     inside: ArrayLike | None = None,
     incidence: ArrayLike | None = None,
 ) -> tuple[Picture, ...]:
-    """The outermost left view on the upper and the right one on the lower surface of a foil.
+    """Lay the leftmost view on the upper surface of a foil, and the rightmost on the lower.
 
-    Each pixel lies where its ray meets the surface: seen along that view's direction, every line
+    Each pixel lies where its ray meets the surface: viewed along that view's direction, every line
     covers its own image.
 
     Parameters
@@ -275,17 +262,12 @@ def face_pictures(
     foil : Foil
         The depths of its surfaces.
     views : array-like of shape (V, H, W)
-        In the frame of the network's own.
+        In the same frame as the views of the network.
     inside : array-like of shape (H, W), optional
-        False where nothing shall be drawn.
+        False where nothing is to be drawn.
     incidence : array-like of shape (V, 2), optional
-        Of the views, mrad; by default the network's. It keeps those that were matched, which are
-        means where a scan gave dozens of views.
-
-    Returns
-    -------
-    tuple of Picture
-        At most two.
+        Of the views, mrad; by default those that the network was matched from, which are averages
+        if a scan gave dozens of views.
 
     Raises
     ------
@@ -316,9 +298,10 @@ def face_pictures(
             f"shape {array.shape} were given: give the StereoPair that was reconstructed, after "
             "align()."
         )
-    images, seen_from = for_both_eyes(array, theta, network.geometry)
-    matrices, shifts = projection_matrices(seen_from, network.geometry, network.image_centre)
+    images, angles = for_both_eyes(array, theta, network.geometry)
+    matrices, shifts = projection_matrices(angles, network.geometry, network.image_centre)
     shown = np.ones(shape, bool) if inside is None else np.asarray(inside, bool)
+    step = np.ceil(max(shape) / 512)  # a browser draws the images about 700 px wide
     pictures = []
     faces = (("left view", "low", foil.low), ("right view", "high", foil.high))
     for image, matrix, shift, (name, side, depth) in zip(
@@ -328,28 +311,20 @@ def face_pictures(
         xy = np.linalg.solve(matrix[:, :2], (pixels_of(shape) - rest).T).T * network.pixel_size
         grey = np.nan_to_num(stretch(np.where(shown, image, np.nan)))
         corners = np.column_stack([xy, np.full(4, depth)])
-        pictures.append(Picture(name, side, _smaller(grey), _smaller(shown), corners))
+        layers = grey, shown.astype(float)
+        if step > 1:
+            reduced = [max(1, round(pixels / step)) for pixels in shape]
+            layers = resize_local_mean(layers[0], reduced), resize_local_mean(layers[1], reduced)
+        pictures.append(Picture(name, side, *layers, corners))
     return tuple(pictures)
 
 
 def for_both_eyes(
     images: np.ndarray, incidence: np.ndarray, geometry: str
 ) -> tuple[np.ndarray, np.ndarray]:
-    """The outermost left and right view, and their incidences; of dense views the means."""
+    """The leftmost and the rightmost view with their incidences; dense views are averaged."""
     eyes = outer_views(incidence, geometry)
     views, theta = (
         np.stack([each[own].mean(axis=0) for own in eyes]) for each in (images, incidence)
     )
     return views, theta
-
-
-def _smaller(image: np.ndarray) -> np.ndarray:
-    """Means over blocks of pixels, to at most 512 px: a browser draws it some 700 px wide."""
-    image = image.astype(np.float64)
-    step = int(np.ceil(max(image.shape) / 512))
-    for axis in (0, 1) if step > 1 else ():
-        count = image.shape[axis]
-        edges = np.linspace(0, count, max(1, round(count / step)) + 1).round().astype(int)
-        sums = np.add.reduceat(image, edges[:-1], axis=axis)
-        image = sums / np.expand_dims(np.diff(edges), 1 - axis)
-    return image

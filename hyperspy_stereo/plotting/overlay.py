@@ -5,13 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+import matplotlib.pyplot as plt
 import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.collections import Collection, EllipseCollection, LineCollection
+from matplotlib.colors import to_rgba
+from matplotlib.figure import Figure
+from matplotlib.image import AxesImage
+from matplotlib.patheffects import withStroke
+from mpl_toolkits.axes_grid1.anchored_artists import AnchoredSizeBar
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.plotting.meshes import segments
 from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (
     EYES,
     OKABE_ITO,
+    chart_axes,
+    colour_limits,
     either_spelling,
     new_figure,
     plain_style,
@@ -19,26 +30,22 @@ from hyperspy_stereo.plotting.style import (
 )
 
 if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
-    from matplotlib.image import AxesImage
-
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 
 class Views(NamedTuple):
-    """Images as a picture needs them."""
+    """Images as the plots need them."""
 
     # (V, H, W), float64.
     images: np.ndarray
-    # (H, W) bool: False in the corners of turned views, which hold no data.
+    # (H, W) bool: False in the corners of rotated views, which hold no data.
     inside: np.ndarray | None = None
-    # (V, 2), mrad; None where the images do not know it.
+    # (V, 2), mrad; None if the images do not record it.
     incidence: np.ndarray | None = None
 
 
 def views_of(images: Any) -> Views:
-    """Views of a pair, of a map or of an array, where they hold data, and from where they look."""
+    """The views of a pair, a map or an array, with their valid area and their incidences."""
     if isinstance(images, Views):
         return images
     inside = incidence = None
@@ -70,14 +77,9 @@ def stretch(
     image : array-like of shape (H, W)
         NaN is left out and becomes 0.
     percentiles : (float, float)
-        Of the finite pixels; they become 0 and 1.
+        Of the finite pixels; they become 0 and 1. A constant image becomes 0.5.
     gamma : float
-        Exponent after scaling; below 1 brightens the dark.
-
-    Returns
-    -------
-    numpy.ndarray
-        (H, W), float64. An image of one value becomes 0.5.
+        Exponent after scaling; below 1 brightens dark areas.
 
     Raises
     ------
@@ -109,23 +111,18 @@ def anaglyph(
     percentiles: tuple[float, float] = (0.5, 99.5),
     match: bool = True,
 ) -> np.ndarray:
-    """Picture for coloured glasses: the left eye sees `left`, the right eye `right`.
+    """RGB picture (H, W, 3), 0..1, for coloured glasses.
 
     Parameters
     ----------
     left, right : array-like of shape (H, W)
-        Registered views.
+        Registered views, for the left and the right eye.
     filters : {"red-cyan", "green-magenta", "amber-blue"}
         Of the glasses. Any colour vision will do: each eye reads one of the images by lightness.
     percentiles : (float, float)
         See :func:`stretch`.
-    match : bool, default True
+    match : bool
         Give the right view the histogram of the left one.
-
-    Returns
-    -------
-    numpy.ndarray
-        (H, W, 3), 0..1.
 
     Raises
     ------
@@ -151,7 +148,7 @@ def anaglyph(
         two = match_histograms(two, one)
     eyes = np.array(channels[filters], dtype=np.float64)
     both = np.clip(one[..., None] * eyes[0] + two[..., None] * eyes[1], 0, 1)
-    both[~(np.isfinite(left) & np.isfinite(right))] = 1.0  # no datum: white in every plot
+    both[~(np.isfinite(left) & np.isfinite(right))] = 1.0  # no data: white in every plot
     return both
 
 
@@ -167,24 +164,12 @@ def plot_anaglyph(
 
     Parameters
     ----------
-    left, right : array-like of shape (H, W)
-        See :func:`anaglyph`.
+    left, right, **kwargs
+        Passed to :func:`anaglyph`, which may raise a ValueError.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
     pixel_size, units : float, str
         For the scale bar.
-    **kwargs
-        Passed to :func:`anaglyph`.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
-        With the picture.
-
-    Raises
-    ------
-    ValueError
-        As :func:`anaglyph`.
     """
     picture = anaglyph(left, right, **kwargs)
     ax = image_axes(ax, picture.shape[:2])
@@ -193,71 +178,27 @@ def plot_anaglyph(
     return ax
 
 
-def plot_views(
-    views: ArrayLike,
-    titles: Sequence[str] = ("left", "right"),
-    pixel_size: float = 1.0,
-    units: str = "px",
-) -> Figure:
-    """Show views side by side; what is enlarged in one is enlarged in all.
-
-    Parameters
-    ----------
-    views : array-like of shape (V, H, W)
-        NaN is left white.
-    titles : sequence of str
-        Over the views; those of two have the colours of the glasses, left and right.
-    pixel_size, units : float, str
-        For the scale bar.
-
-    Returns
-    -------
-    matplotlib.figure.Figure
-
-    Examples
-    --------
-    >>> import numpy as np
-    >>> len(plot_views(np.random.default_rng(0).random((2, 20, 30))).axes)
-    2
-    """
-    import matplotlib.pyplot as plt
-
+def plot_views(views: ArrayLike, titles: Sequence[str], pixel_size: float, units: str) -> Figure:
+    """Show views (V, H, W) side by side, zoomed together; NaN is left white."""
     images = np.asarray(views)
-    rows, columns = images.shape[1:]
-    width = 9.0 / len(images)
-    figure, axes = plt.subplots(
-        1,
-        len(images),
-        figsize=(9.0, min(width * rows / columns, 6.0) + 0.3),
-        sharex=True,
-        sharey=True,
-        squeeze=False,
-        layout="constrained",
-    )
-    colours = EYES if len(images) == 2 else ["black"] * len(images)
-    for ax, image, title, colour in zip(axes[0], images, titles, colours, strict=True):
-        show_grey(image_axes(ax, image.shape), grey_of(image))
-        ax.set_title(title, color=colour, fontsize=11)
-    scale_bar(axes[0, -1], (rows, columns), pixel_size, units)
+    count, rows, columns = images.shape
+    size = (9.0, min(9.0 / count * rows / columns, 6.0) + 0.3)
+    figure = plt.figure(figsize=size, layout="constrained")
+    axes = figure.subplots(1, count, sharex=True, sharey=True, squeeze=False)[0]
+    colours = EYES if count == 2 else ["black"] * count
+    for ax, image, title, colour in zip(axes, images, titles, colours, strict=True):
+        show_image(ax, image).set_title(title, color=colour, fontsize=11)
+    scale_bar(axes[-1], (rows, columns), pixel_size, units)
     return figure
 
 
-def image_axes(ax: Axes | None, shape: tuple[int, int], width: float = 6.0) -> Axes:
-    """Axes without ticks for an image; those given, or those of a new figure, width in inches."""
-    if ax is None:
-        import matplotlib.pyplot as plt
-
-        # A strip still fits a screen, and leaves room for the scale bar with its length.
-        height = width * min(shape[0] / shape[1], 1.5)
-        size = max(height * shape[1] / shape[0], 1.5), height
-        _, ax = plt.subplots(figsize=size, layout="constrained")
+def image_axes(ax: Axes | None, shape: tuple[int, ...], width: float = 6.0) -> Axes:
+    """Axes without ticks for an image: the given ones, or a new figure's; width in inches."""
+    # A strip still fits a screen, and leaves room for the scale bar with its length.
+    height = width * min(shape[0] / shape[1], 1.5)
+    ax = chart_axes(ax, max(height * shape[1] / shape[0], 1.5), height)
     ax.set_axis_off()
     return ax
-
-
-def grey_of(image: ArrayLike) -> np.ndarray:
-    """An image as `stretch` scales it, white where there is no datum."""
-    return np.where(np.isfinite(image), stretch(image), 1.0)
 
 
 def show_grey(ax: Axes, picture: np.ndarray) -> AxesImage:
@@ -265,9 +206,37 @@ def show_grey(ax: Axes, picture: np.ndarray) -> AxesImage:
     return ax.imshow(picture, cmap="gray", vmin=0, vmax=1, origin="upper")
 
 
-def scale_bar(ax: Axes, shape: tuple[float, float], pixel_size: float, units: str) -> Any:
+def show_image(ax: Axes | None, image: ArrayLike, width: float = 6.0, pale: float = 0.0) -> Axes:
+    """Draw an image, stretched from grey level `pale` to white, in `image_axes`; NaN is white."""
+    grey = np.where(np.isfinite(image), stretch(image), 1.0)
+    ax = image_axes(ax, grey.shape, width)
+    show_grey(ax, pale + (1 - pale) * grey)
+    return ax
+
+
+def show_tint(ax: Axes, colour: str, alpha: np.ndarray) -> None:
+    """Lay a colour of the palette over an image, with an opacity (H, W)."""
+    tint = np.full((*alpha.shape, 4), to_rgba(OKABE_ITO[colour]))
+    tint[..., 3] = np.nan_to_num(alpha)
+    ax.imshow(tint, origin="upper")
+
+
+def circles(ax: Axes, centres: ArrayLike, radius: ArrayLike, **style: Any) -> Collection:
+    """Draw circles whose radius is in data units."""
+    size = 2 * np.asarray(radius, dtype=float).ravel()
+    style |= {"offsets": np.reshape(centres, (-1, 2)), "offset_transform": ax.transData}
+    return ax.add_collection(EllipseCollection(size, size, 0 * size, units="xy", **style))
+
+
+def boxed_text(ax: Axes, position: tuple[float, float], text: str, va: str) -> None:
+    """Write on a light box, readable on any image; the position is a fraction of the axes."""
+    box = {"facecolor": "white", "alpha": 0.75, "lw": 0, "pad": 2.5}
+    written = ax.text(*position, text, transform=ax.transAxes, bbox=box)
+    written.set(va=va, fontsize=10, color="black", zorder=7)
+
+
+def scale_bar(ax: Axes, shape: tuple[float, ...], pixel_size: float, units: str) -> Any:
     """Draw a scale bar into the lower right corner of an image."""
-    from mpl_toolkits.axes_grid1.anchored_artists import AnchoredSizeBar
 
     length = nice_length(0.25 * shape[1] * pixel_size)
     bar = AnchoredSizeBar(
@@ -285,7 +254,7 @@ def scale_bar(ax: Axes, shape: tuple[float, float], pixel_size: float, units: st
         fontproperties={"size": 9},
     )
     bar.size_bar.get_children()[0].set_linewidth(0)
-    # Dark on light on the image: seen on any background.
+    # Dark on a light box: visible on any background.
     bar.patch.set(alpha=0.75, linewidth=0)
     bar.set_zorder(6)
     return ax.add_artist(bar)
@@ -306,29 +275,18 @@ def plot_detection(
     ----------
     image : array-like of shape (H, W), or None
         The view; None draws on white.
-    probability : array-like of shape (H, W)
-        Of a dislocation, 0..1. Below `threshold` it fades out, so that doubtful lines are seen
-        faintly.
-    boundary : array-like of shape (H, W), optional
-        Probability of a boundary.
+    probability, boundary : array-like of shape (H, W)
+        Probability of a dislocation and, optionally, of a boundary.
     threshold : float
-        Full colour from here on.
-    ax : matplotlib.axes.Axes, optional
-        Where to draw; a new figure by default.
-    pixel_size, units : float, str
-        For the scale bar.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
-        With the picture.
+        Full colour from here on; below, it fades out, so that doubtful lines show faintly.
+    ax, pixel_size, units
+        As in :func:`plot_anaglyph`.
 
     Raises
     ------
     ValueError
         If the shapes differ or the threshold is not within 0..1.
     """
-    from matplotlib.colors import to_rgb
 
     line = np.asarray(probability, dtype=np.float64)
     if not 0 < threshold <= 1:
@@ -339,15 +297,11 @@ def plot_detection(
                 f"The {name} has the shape {np.shape(other)} and the detection {line.shape}; both "
                 "must be of one view."
             )
-    ax = image_axes(ax, line.shape)
-    show_grey(ax, np.ones(line.shape) if image is None else grey_of(image))
+    ax = show_image(ax, np.ones(line.shape), pale=1) if image is None else show_image(ax, image)
     for values, colour in ((line, "orange"), (boundary, "sky")):
         if values is not None:
-            # What a line was seen by shows through.
-            alpha = 0.62 * np.clip(np.asarray(values, dtype=np.float64) / threshold, 0, 1) ** 2
-            tint = np.full((*line.shape, 4), (*to_rgb(OKABE_ITO[colour]), 0.0))
-            tint[..., 3] = np.nan_to_num(alpha)
-            ax.imshow(tint, origin="upper")
+            # Never opaque: the contrast of the line shows through.
+            show_tint(ax, colour, 0.62 * np.clip(np.asarray(values, float) / threshold, 0, 1) ** 2)
     scale_bar(ax, line.shape, pixel_size, units)
     return ax
 
@@ -373,17 +327,10 @@ def plot_disparity(
         Where to draw; a new figure by default.
     limits : (float, float), optional
         Ends of the colour bar; by default the middle 98 % of the values.
-    label : str
-        Of the colour bar.
-    colour_bar : bool
-        Whether to draw one.
+    label, colour_bar : str, bool
+        Label of the colour bar, and whether to draw one.
     cmap : str
-        Colour map; "plasma" tells a standard error from a depth.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
-        With the picture.
+        Colour map; "plasma" distinguishes a standard error from a depth.
 
     Raises
     ------
@@ -396,14 +343,10 @@ def plot_disparity(
             f"The disparity has the shape {values.shape}, the image "
             f"{None if image is None else np.shape(image)}; both must be one (rows, columns)."
         )
-    ax = image_axes(ax, values.shape, 6.6 if colour_bar else 6.0)
-    show_grey(ax, np.ones(values.shape) if image is None else 0.35 + 0.65 * grey_of(image))
-    finite = values[np.isfinite(values)]
-    if limits is None:
-        limits = tuple(np.percentile(finite, [1, 99])) if finite.size else (0.0, 1.0)
-    drawn = ax.imshow(
-        values, cmap=cmap, vmin=limits[0], vmax=limits[1], interpolation="nearest", origin="upper"
-    )
+    background, pale = (np.ones(values.shape), 1.0) if image is None else (image, 0.35)
+    ax = show_image(ax, background, 6.6 if colour_bar else 6.0, pale)
+    limits = colour_limits(values, 0.01) if limits is None else limits
+    drawn = ax.imshow(values, cmap=cmap, clim=limits, interpolation="nearest", origin="upper")
     if colour_bar:
         ax.figure.colorbar(drawn, ax=ax, label=label, shrink=0.85, pad=0.02)
     return ax
@@ -427,26 +370,16 @@ def plot_lines(
         The view.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-    colour : str
-        Of the lines.
-    width : float
-        Of the lines, points.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
-        With the picture.
+    colour, width : str, float
+        Of the lines; the width in points.
 
     Raises
     ------
     ValueError
         If the image is not 2-D.
     """
-    from matplotlib.collections import LineCollection
 
-    picture = grey_of(image)
-    ax = image_axes(ax, picture.shape)
-    show_grey(ax, picture)
+    ax = show_image(ax, image)
     ax.add_collection(LineCollection(list(lines), color=colour, lw=width), autolim=False)
     return ax
 
@@ -470,27 +403,23 @@ def plot_reprojection(
         May be empty.
     images : StereoPair, DislocationMap with its images, or array of shape (V, H, W)
         The views.
-    view : int, default 0
+    view : int
         Which of them.
     incidence : (theta_x, theta_y), optional
-        mrad, where the view is not one of those that were reconstructed: the strictest check. By
-        default that of the pair or map that is given, else the network's own of that view.
+        mrad, for a view that was not used in the reconstruction: the strictest check. By
+        default that of the given pair or map, otherwise the network's for that view.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
     width : float
         Of the lines, points.
-    numbers : bool, default False
-        Write the number of each line beside its middle, as in ``network.line_index``: to tell which
-        ones to take out by ``network.keep``, which numbers the others anew.
+    numbers : bool
+        Write the number of each line (``network.line_index``) next to it, to choose lines for
+        ``network.keep``, which renumbers those that remain.
     depth_limits : (float, float), optional
         Depths at the ends of the colour bar, in the unit of the network; the range of the points by
         default. Give them to compare pictures, such as those before and after `keep`.
-    colour_bar : bool, default True
+    colour_bar : bool
         Whether to draw one.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
 
     Raises
     ------
@@ -507,8 +436,6 @@ def plot_reprojection(
     array([[ 9.,  9.],
            [20.,  9.]])
     """
-    from matplotlib.collections import LineCollection
-    from matplotlib.patheffects import withStroke
 
     views, inside, known = views_of(images)
     if isinstance(view, bool) or not isinstance(view, int | np.integer):
@@ -531,53 +458,33 @@ def plot_reprojection(
         incidence = known[view]
     image = views[view] if inside is None else np.where(inside, views[view], np.nan)
     has_bar = colour_bar and len(network.points) > 0
-    ax = image_axes(ax, image.shape, 6.6 if has_bar else 6.0)
-    show_grey(ax, grey_of(image))
+    ax = show_image(ax, image, 6.6 if has_bar else 6.0)
     depth, drawn = network.points[:, 2], network.reproject(incidence)
-    if depth_limits is None:
-        depth_limits = (float(depth.min()), float(depth.max())) if len(depth) else (0.0, 1.0)
-    places = np.vstack([*drawn, np.zeros((0, 2))])
-    joined = np.flatnonzero(np.diff(network.line_index) == 0)
-    pieces = LineCollection(
-        list(np.stack([places[joined], places[joined + 1]], axis=1)),
-        array=depth[joined],
-        cmap="viridis",
-        lw=width,
-        capstyle="round",
-    )
-    pieces.set_clim(*depth_limits)
+    ends = segments(np.vstack([*drawn, np.zeros((0, 2))]), network.line_index)
+    pieces = LineCollection(list(ends), cmap="viridis", lw=width, capstyle="round")
+    pieces.set_array(segments(depth, network.line_index)[:, 0])
+    pieces.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
     ax.add_collection(pieces, autolim=False)
     if has_bar:
         label = f"depth z ({network.units})"
         ax.figure.colorbar(pieces, ax=ax, label=label, shrink=0.85, pad=0.02)
+    halo = [withStroke(linewidth=2.5, foreground="white")]
     for number, line in enumerate(drawn if numbers else []):
-        ax.annotate(
-            str(number),
-            line[len(line) // 2],
-            xytext=(5, 5),
-            textcoords="offset points",
-            fontsize=9,
-            color="black",
-            annotation_clip=True,
-            path_effects=[withStroke(linewidth=2.5, foreground="white")],
-        )
+        text = ax.annotate(str(number), line[len(line) // 2], (5, 5), textcoords="offset points")
+        text.set(fontsize=9, color="black", annotation_clip=True, path_effects=halo)
     scale_bar(ax, image.shape, network.pixel_size, network.units)
     return ax
 
 
 @plain_style
 def reprojection_png(
-    network: DislocationNetwork,
-    images: Any,
-    view: int,
-    width: int,
-    depth_limits: tuple[float, float] | None = None,
+    network: DislocationNetwork, views: Views, view: int, width: int, limits: tuple | None
 ) -> bytes:
-    """:func:`plot_reprojection` beside the bare view, as a PNG file's bytes; width in px."""
-    rows, columns = views_of(images).images.shape[1:]
+    """:func:`plot_reprojection` next to the bare view, as PNG bytes; width in px."""
+    rows, columns = views.images.shape[1:]
     height = float(np.clip(0.5 * width * rows / columns, 80, width))
     figure = new_figure(width / 100, height / 100, layout="constrained")
     bare, drawn = figure.subplots(1, 2)
-    plot_reprojection(network, images, view, ax=drawn, depth_limits=depth_limits, colour_bar=False)
+    plot_reprojection(network, views, view, ax=drawn, depth_limits=limits, colour_bar=False)
     show_grey(image_axes(bare, (rows, columns)), drawn.images[0].get_array())
     return png_of(figure)

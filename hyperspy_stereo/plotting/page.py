@@ -1,8 +1,4 @@
-"""A scene as one HTML page that needs nothing else: no network, no Python, no library.
-
-The page draws with WebGL 2 (``page_solids.js``, ``page.js``); geometry and colours are inside
-it as base64.
-"""
+"""A scene as one self-contained HTML page, drawn with WebGL 2 by the scripts ``page*.js``."""
 
 from __future__ import annotations
 
@@ -46,7 +42,7 @@ def scene_data(scene: Scene) -> dict[str, Any]:
     def packed(array: np.ndarray, dtype: str = "<f4") -> str:
         return base64.b64encode(np.ascontiguousarray(array, dtype).tobytes()).decode("ascii")
 
-    def seen(points: np.ndarray) -> list:
+    def listed(points: np.ndarray) -> list:
         return to_y_up(points).tolist()
 
     tubes = spheres = None
@@ -73,8 +69,8 @@ def scene_data(scene: Scene) -> dict[str, Any]:
     for name, scalar in scene.scalars.items():
         bar = None
         if scalar.cmap not in ("lines", "names"):  # from the low to the high end
-            bar = np.rint(255 * rgb_of(np.linspace(0, 1, 64), scalar.cmap, (0, 1)))
-            bar = bar.astype(int).tolist()
+            ramp = rgb_of(np.linspace(0, 1, 64), scalar.cmap, (0, 1))
+            bar = np.rint(255 * ramp).astype(int).tolist()
         scalars[name] = {
             "label": scalar.label,
             "limits": list(scalar.limits),
@@ -85,17 +81,17 @@ def scene_data(scene: Scene) -> dict[str, Any]:
     return {
         **{name: getattr(scene, name) for name in ("title", "units", "colour", "faces")},
         "camera": asdict(scene.camera),
-        "extent": seen(scene.extent),
+        "extent": listed(scene.extent),
         "foil": {
-            "vertices": seen(foil.vertices),
+            "vertices": listed(foil.vertices),
             "low": foil.low,
             "high": foil.high,
             "faces": foil.faces.tolist(),
             "edges": foil.edges.tolist(),
         },
-        "bars": [{**vars(b), "start": seen(b.start), "end": seen(b.end)} for b in scene.bars],
+        "bars": [{**vars(b), "start": listed(b.start), "end": listed(b.end)} for b in scene.bars],
         "labels": [
-            {"at": seen(label.position), "text": label.text, "colour": label.colour}
+            {"at": listed(label.position), "text": label.text, "colour": label.colour}
             for label in scene.labels
         ],
         "lines": tubes,
@@ -112,7 +108,7 @@ def scene_data(scene: Scene) -> dict[str, Any]:
             {
                 "name": picture.name,
                 "side": picture.side,
-                "corners": seen(picture.corners),
+                "corners": listed(picture.corners),
                 "png": base64.b64encode(picture.png()).decode("ascii"),
             }
             for picture in scene.pictures

@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.plotting.overlay import grey_of, image_axes, scale_bar, show_grey
+from hyperspy_stereo.plotting.overlay import circles, scale_bar, show_image
 from hyperspy_stereo.plotting.scene import LINE_COLOURS
 from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, new_figure
 
 if TYPE_CHECKING:
     import pandas as pd
-    from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
 
     from hyperspy_stereo.particles.cloud import ParticleCloud
     from hyperspy_stereo.particles.radial_distribution import RadialDistribution
@@ -37,35 +37,19 @@ def plot_particle_image(
         One view.
     positions, radius : array-like of shape (N, 2) and (N,)
         px.
-    pixel_size, units : float, str
-        For the scale bar.
-    ax : matplotlib.axes.Axes, optional
-        Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
+    pixel_size, units, ax
+        As in :func:`plot_anaglyph`.
     """
-    from matplotlib.collections import EllipseCollection
-
-    picture = grey_of(image)
-    ax = image_axes(ax, picture.shape)
-    show_grey(ax, picture)
-    size = 2 * np.asarray(radius, dtype=float).ravel()
-    places = np.asarray(positions).reshape(-1, 2)
-    look = {"facecolor": "none", "edgecolor": OKABE_ITO["orange"], "lw": 0.9}
-    circles = EllipseCollection(
-        size, size, 0 * size, units="xy", offsets=places, offset_transform=ax.transData, **look
-    )
-    ax.add_collection(circles)
-    scale_bar(ax, picture.shape, pixel_size, units)
+    ax = show_image(ax, image)
+    circles(ax, positions, radius, facecolor="none", edgecolor=OKABE_ITO["orange"], lw=0.9)
+    scale_bar(ax, np.shape(image), pixel_size, units)
     return ax
 
 
 def plot_particle_histogram(
     cloud: ParticleCloud, column: str = "radius", bins: int | str = "auto", ax: Axes | None = None
 ) -> Axes:
-    """Histogram of one number of each particle.
+    """Histogram of one property of the particles.
 
     Parameters
     ----------
@@ -77,10 +61,6 @@ def plot_particle_histogram(
         As for ``numpy.histogram``.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
 
     Raises
     ------
@@ -98,8 +78,7 @@ def plot_particle_histogram(
     units = {"azimuth": "°", "inclination": "°", "area": f"{cloud.units}²"}
     units |= dict.fromkeys(("x", "y", "z", "radius", "nearest_neighbour"), cloud.units)
     unit = cloud.units if column.startswith("sigma") else units.get(column)
-    ax.set_xlabel(column.replace("_", " ") + (f" ({unit})" if unit else ""))
-    ax.set_ylabel("particles")
+    ax.set(xlabel=column.replace("_", " ") + (f" ({unit})" if unit else ""), ylabel="particles")
     return ax
 
 
@@ -118,13 +97,9 @@ def plot_radial_distribution(
     labels : sequence of str, optional
         For the legend.
     potential : bool
-        Draw U(r) = -kT ln g(r) instead. Default False.
+        Draw U(r) = -kT ln g(r) instead.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
 
     Raises
     ------
@@ -153,8 +128,7 @@ def plot_radial_distribution(
         top = max(float(band.max(initial=1.5)) for band in bands)
         ax.set_ylim(-0.03 * top, 1.08 * top)
     ax.axhline(0.0 if potential else 1.0, color="#777777", lw=0.7)
-    ax.set_xlabel(f"r ({units.pop()})")
-    ax.set_ylabel("U(r) (kT)" if potential else "g(r)")
+    ax.set(xlabel=f"r ({units.pop()})", ylabel="U(r) (kT)" if potential else "g(r)")
     if labels is not None:
         ax.legend(frameon=False)
     return ax
@@ -166,11 +140,7 @@ def plot_angle_effect(table: pd.DataFrame) -> Figure:
     Parameters
     ----------
     table : pandas.DataFrame
-        Of :func:`hyperspy_stereo.particles.stereo_angle.stereo_angle_effect`.
-
-    Returns
-    -------
-    matplotlib.figure.Figure
+        From :func:`hyperspy_stereo.particles.stereo_angle.stereo_angle_effect`.
     """
     units = table.attrs.get("units", "px")
     figure = new_figure(9, 3, layout="constrained")
@@ -180,8 +150,8 @@ def plot_angle_effect(table: pd.DataFrame) -> Figure:
         ("log_likelihood", "log-likelihood of one distance law"),
     )
     for ax, (column, label) in zip(figure.subplots(1, 3), shown, strict=True):
-        look = {"color": OKABE_ITO["blue"], "marker": "o", "ms": 3, "lw": 1}
-        ax.errorbar(table["angle"], table[column], table.get(f"{column}_error"), **look)
+        style = {"color": OKABE_ITO["blue"], "marker": "o", "ms": 3, "lw": 1}
+        ax.errorbar(table["angle"], table[column], table.get(f"{column}_error"), **style)
         ax.axvline(table.attrs["best_angle"], color=OKABE_ITO["vermilion"], lw=0.9, ls=":")
         ax.set(xlabel="assumed stereo angle (°)", ylabel=label)
     return figure

@@ -19,7 +19,7 @@ from hyperspy_stereo.plotting.scene import (
     rectangle,
     slab,
 )
-from hyperspy_stereo.plotting.style import either_spelling
+from hyperspy_stereo.plotting.style import colour_limits, either_spelling
 
 if TYPE_CHECKING:
     import k3d
@@ -45,21 +45,11 @@ def plot_particles(
     cloud : ParticleCloud
         May be empty.
     colour : {"depth", "sigma", "radius", "intensity", "coordination", "cluster"}
-        What the colours mean.
-    backend : {"ipyvolume", "matplotlib", "k3d"}
-        An interactive figure for a notebook, a static picture, or a figure of k3d, which has to be
-        installed.
-    size : (int, int)
-        Width and height, px.
-    show : bool, default True
-        In a notebook, show the interactive figure at once; False only returns it.
+        What the colours show.
+    backend, size, show
+        As in :func:`~hyperspy_stereo.plotting.plot_network`, which also describes the result.
     **scene
         contact, camera; see :func:`particle_scene`.
-
-    Returns
-    -------
-    View3D, matplotlib.figure.Figure or k3d.plot.Plot
-        View3D for ipyvolume.
 
     Raises
     ------
@@ -87,12 +77,12 @@ def particle_scene(
     if far.any():
         warnings.warn(
             f"not shown: {far.sum()} of {len(cloud)} particles, which are ambiguous and lie far "
-            "off all others in depth. cloud.to_dataframe() has them.",
+            "from all others in depth. cloud.to_dataframe() has them.",
             stacklevel=5,  # whoever called cloud.plot()
         )
     points, radius, units = cloud.points[~far], cloud.radius[~far], cloud.units
 
-    # The imaged area, as deep as the points shown or as thick as was set.
+    # The imaged area, as deep as the points shown, or with the thickness that was set.
     low, high = (points.min(axis=0), points.max(axis=0)) if len(points) else np.zeros((2, 3))
     if cloud.image_shape is not None:
         corners = pixels_of(cloud.image_shape) * cloud.pixel_size
@@ -116,8 +106,7 @@ def particle_scene(
         ("radius", cloud.radius, f"radius ({units})", "cividis"),
         ("intensity", cloud.intensity, "intensity", "cividis"),
     ):
-        ends = np.quantile(values[~far], [0.01, 0.99]) if len(points) else (0.0, 1.0)
-        scalars[name] = Scalar(values[~far], label, cmap, (float(ends[0]), float(ends[1])))
+        scalars[name] = Scalar(values[~far], label, cmap, colour_limits(values[~far], 0.01))
     if contact is not None or cloud.radius.any():
         neighbours = cloud.coordination_number(contact)[~far].astype(np.float64)
         most = float(neighbours.max(initial=1.0))
@@ -126,7 +115,7 @@ def particle_scene(
         scalars["cluster"] = Scalar(cluster, "cluster", "lines", (0.0, float(len(cloud))))
 
     bars, labels = axes_and_scale_bar(foil, units, ("x", "y", "z"))
-    # Particles without a radius get one that can be seen.
+    # Particles without a radius get a small one, to be visible.
     balls = Spheres(points, np.where(radius > 0, radius, 0.006 * foil.size), scalars)
     scene = Scene(
         foil=foil,

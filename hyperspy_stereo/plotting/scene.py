@@ -1,4 +1,4 @@
-"""What a picture in 3D holds, without saying how it is drawn."""
+"""The contents of a 3D picture, independent of the renderer."""
 
 from __future__ import annotations
 
@@ -6,7 +6,11 @@ import io
 from dataclasses import dataclass, field, replace
 
 import numpy as np
+from matplotlib import colormaps
+from matplotlib.colors import to_hex, to_rgba_array
 from numpy.typing import ArrayLike
+from PIL import Image
+from scipy.spatial import ConvexHull
 
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
@@ -14,18 +18,13 @@ from hyperspy_stereo.plotting.style import OKABE_ITO
 def to_y_up(points: ArrayLike) -> np.ndarray:
     """Specimen coordinates to the y-up coordinates of three.js and WebGL: (x, -z, y).
 
-    A proper rotation: handedness is kept. The beam runs downwards, so that from above everything
-    lies as in the images.
+    A proper rotation: handedness is kept. The beam runs downwards, so that the view from above
+    matches the images. The result is float64.
 
     Parameters
     ----------
     points : array-like of shape (..., 3)
         x right, y down (in the image), z along the beam.
-
-    Returns
-    -------
-    numpy.ndarray
-        (..., 3), float64.
 
     Examples
     --------
@@ -80,7 +79,7 @@ class Camera:
         Returns
         -------
         target : numpy.ndarray
-            (3,), y-up coordinates; seen at the centre of the picture.
+            (3,), y-up coordinates; appears at the centre of the picture.
         distance : float
             From the camera to the target.
         """
@@ -91,12 +90,12 @@ class Camera:
         middle[2] = (z.min() + z.max()) / 2
         distance = 1e-9
         # Each side of the picture is a plane through the camera; the points that touch two
-        # opposite ones give where it stands and how far off.
+        # opposite ones fix its position and distance.
         for axis, (offset, slope) in enumerate(((x, tan * aspect), (y, tan))):
             above, below = (offset + slope * z).max(), (-offset + slope * z).max()
             middle[axis] = (above - below) / 2
             distance = max(distance, float((above + below) / (2 * slope) - middle[2]))
-        # A wide picture of what is narrow would put the camera onto the nearest point.
+        # A wide picture of a narrow scene would put the camera onto the nearest point.
         return middle @ axes, max(distance, 1.1 * float(z.max() - middle[2]))
 
     def project(
@@ -119,17 +118,17 @@ class Camera:
             (..., 4): column, row, depth towards the camera in px (0 at the target), and pixels
             per unit length at that depth.
         """
-        seen = (to_y_up(points) - target) @ self.axes().T
+        local = (to_y_up(points) - target) @ self.axes().T
         focal = shape[0] / (2 * np.tan(np.deg2rad(self.fov) / 2))
-        scale = focal / np.maximum(distance - seen[..., 2], 1e-9)
-        column = (shape[1] - 1) / 2 + seen[..., 0] * scale
-        row = (shape[0] - 1) / 2 - seen[..., 1] * scale
-        depth = seen[..., 2] * focal / distance
+        scale = focal / np.maximum(distance - local[..., 2], 1e-9)
+        column = (shape[1] - 1) / 2 + local[..., 0] * scale
+        row = (shape[0] - 1) / 2 - local[..., 1] * scale
+        depth = local[..., 2] * focal / distance
         return np.stack([column, row, depth, scale], axis=-1)
 
 
 AXIS_COLOURS = (OKABE_ITO["vermilion"], OKABE_ITO["blue"], OKABE_ITO["green"])
-# Neighbouring lines get colours that differ much; yellow and black are left out because they
+# Neighbouring lines get very different colours; yellow and black are left out because they
 # vanish on white, or look like an outline.
 LINE_COLOURS = [
     OKABE_ITO[name] for name in ("blue", "vermilion", "green", "purple", "sky", "orange")
@@ -141,16 +140,15 @@ UNNAMED = "#9a9a9a"
 
 def rgb_of(values: ArrayLike, cmap: str, limits: tuple[float, float]) -> np.ndarray:
     """Colours (..., 3), 0..1, of values; colour maps as in :class:`Scalar`."""
-    from matplotlib import colormaps, colors
 
     value = np.asarray(values, dtype=np.float64)
     if cmap in ("lines", "names"):
         palette = LINE_COLOURS if cmap == "lines" else NAME_COLOURS
         number = np.where(value < 0, -1, value % len(palette)).astype(int)
-        return colors.to_rgba_array([*palette, UNNAMED])[number, :3]
+        return to_rgba_array([*palette, UNNAMED])[number, :3]
     low, high = limits
-    share = np.full(value.shape, 0.5) if high <= low else (value - low) / (high - low)
-    return colormaps[cmap](np.clip(share, 0, 1))[..., :3]
+    fraction = np.full(value.shape, 0.5) if high <= low else (value - low) / (high - low)
+    return colormaps[cmap](np.clip(fraction, 0, 1))[..., :3]
 
 
 @dataclass(frozen=True)
@@ -171,13 +169,12 @@ class Scalar:
 
     @property
     def has_bar(self) -> bool:
-        """Whether the colours lie on a scale; numbers of things and no values do not."""
+        """Whether the colours lie on a scale; not so for labels, or without values."""
         return self.cmap not in ("lines", "names") and self.values.size > 0
 
     @property
     def legend(self) -> list[tuple[str, str]]:
         """Names and their colours as #rrggbb; empty if there are none."""
-        from matplotlib.colors import to_hex
 
         numbers = [*range(len(self.names) - 1), -1]
         colours = map(to_hex, rgb_of(numbers, "names", (0, 1)))
@@ -196,11 +193,11 @@ class Lines:
     points: np.ndarray
     # (N,), contiguous.
     line_index: np.ndarray
-    # What the colours can mean.
+    # The quantities that colours can show.
     scalars: dict[str, Scalar]
     # Of the tubes.
     radius: float
-    # (N, 3), 1-sigma of x, y, z, for what is measured between points.
+    # (N, 3), 1-sigma of x, y, z, for measurements between points.
     sigma: np.ndarray | None = None
 
 
@@ -235,7 +232,7 @@ class Segment:
 
 @dataclass(frozen=True)
 class Label:
-    """Text at a place in space."""
+    """Text at a position in space."""
 
     position: np.ndarray
     text: str
@@ -254,30 +251,26 @@ class Picture:
     image: np.ndarray
     # (H, W), 0 where nothing is shown.
     alpha: np.ndarray
-    # (4, 3): of the image's first pixel, the end of its first row, of its last pixel, the start
-    # of its last row; outer corners of those pixels.
+    # (4, 3): outer corners of the image, clockwise from its first pixel.
     corners: np.ndarray
 
     @property
     def outline(self) -> np.ndarray:
-        """(K, 2): convex border of what is shown, shares of the image's width and height."""
-        from scipy.spatial import ConvexHull
+        """(K, 2): convex outline of the visible part, as fractions of width and height."""
 
         rows, columns = self.alpha.shape
         y, x = np.nonzero(self.alpha > 0.5)
         if len(x) < 4 or len(x) == self.alpha.size:
-            return np.array([[0.0, 0], [1, 0], [1, 1], [0, 1]])
-        middles = np.column_stack([x, y]) + 0.5
-        return middles[ConvexHull(middles).vertices] / (columns, rows)
+            return rectangle(0, 0, 1, 1)
+        centres = np.column_stack([x, y]) + 0.5
+        return centres[ConvexHull(centres).vertices] / (columns, rows)
 
-    def place(self, shares: np.ndarray) -> np.ndarray:
-        """(K, 3): where places in the image lie, given as shares of its width and height."""
-        first, right, _, down = self.corners
-        return first + shares[:, :1] * (right - first) + shares[:, 1:] * (down - first)
+    def in_space(self, fractions: np.ndarray) -> np.ndarray:
+        """(K, 3): positions of points given as fractions of the image's width and height."""
+        return self.corners[0] + fractions @ (self.corners[[1, 3]] - self.corners[0])
 
     def png(self) -> bytes:
-        """Grey and alpha as a PNG file's bytes."""
-        from PIL import Image
+        """Grey and alpha as PNG bytes."""
 
         levels = 255 * np.clip(np.stack([self.image, self.alpha], axis=-1), 0, 1)
         buffer = io.BytesIO()
@@ -287,13 +280,13 @@ class Picture:
 
 @dataclass(frozen=True)
 class Foil:
-    """The slab that was looked at: four corners (4, 2) in order, and two depths."""
+    """The imaged slab: four corners (4, 2) in order, and two depths."""
 
     corners: np.ndarray
     low: float
     high: float
 
-    # Numbers of the vertices: the two surfaces first, then the sides.
+    # Vertex indices: the two surfaces first, then the sides.
     faces = np.array(
         [[0, 1, 2, 3], [4, 5, 6, 7], [0, 1, 5, 4], [1, 2, 6, 5], [2, 3, 7, 6], [3, 0, 4, 7]]
     )
@@ -327,7 +320,7 @@ def pixels_of(shape: tuple[int, int]) -> np.ndarray:
 
 
 def slab(corners: np.ndarray, low: float, high: float) -> Foil:
-    """A foil that is a box even if all depths are one: then a tenth of its width thick."""
+    """A foil between two depths; if they coincide, it is a tenth of its width thick."""
     if high - low < 1e-9 * (1 + np.abs(corners).max()):
         half = 0.05 * float(np.ptp(corners, axis=0).max())
         low, high = low - half, high + half
@@ -336,7 +329,7 @@ def slab(corners: np.ndarray, low: float, high: float) -> Foil:
 
 @dataclass(frozen=True)
 class Scene:
-    """A picture in 3D: lines or balls in the box of the foil, and what explains them."""
+    """A picture in 3D: lines or balls in the box of the foil, with axes and a scale bar."""
 
     foil: Foil
     lines: Lines | None = None
@@ -345,8 +338,8 @@ class Scene:
     # Axes and scale bar, and their texts.
     bars: tuple[Segment, ...] = ()
     labels: tuple[Label, ...] = ()
-    # Views on the surfaces of the foil, and which are shown: by the surface's depth, as the beam
-    # enters at the low one, on top.
+    # Views on the surfaces of the foil, and which are shown. Surfaces are named by their depth:
+    # the beam enters at the low one, on top.
     pictures: tuple[Picture, ...] = ()
     faces: str = "both"
     # Which of the scalars the colours show.
@@ -360,13 +353,13 @@ class Scene:
 
     @property
     def scalars(self) -> dict[str, Scalar]:
-        """What the colours can mean."""
+        """The quantities that colours can show."""
         item = self.lines or self.spheres
         return item.scalars if item else {}
 
     @property
     def scalar(self) -> Scalar:
-        """What the colours mean now."""
+        """The quantity that the colours show now."""
         return self.scalars[self.colour]
 
     @property
@@ -376,7 +369,7 @@ class Scene:
         return np.vstack([self.foil.vertices, *ends, *(label.position for label in self.labels)])
 
     def coloured_by(self, colour: str) -> Scene:
-        """The same scene with another meaning of its colours."""
+        """The same scene coloured by another quantity."""
         if colour not in self.scalars:
             raise ValueError(
                 f"Colours can show {', '.join(map(repr, self.scalars))}; {colour!r} was given."
@@ -395,11 +388,11 @@ def nice_length(about: float) -> float:
 def axes_and_scale_bar(
     foil: Foil, units: str, names: tuple[str, str, str], vectors: np.ndarray | None = None
 ) -> tuple[tuple[Segment, ...], tuple[Label, ...]]:
-    """Three axes and a scale bar beside the foil."""
+    """Three axes and a scale bar next to the foil."""
     x, y = foil.corners.T
     size = float(max(np.ptp(x), np.ptp(y)))
     arm = 0.13 * size
-    # The foil may be turned: its left and its near corner as seen in the first view.
+    # The foil may be rotated: find its leftmost and its nearest corner in the first view.
     left, near = foil.corners[np.argmin(x - 0.45 * y)], foil.corners[np.argmax(y + 0.45 * x)]
     # Far enough to the left that no axis crosses the box in the first view; z runs downwards.
     origin = np.array([left[0] - 0.23 * size, left[1] - 0.4 * arm, foil.high - arm])
@@ -410,7 +403,7 @@ def axes_and_scale_bar(
         bars.append(Segment(origin, origin + step, colour, 4.0))
         labels.append(Label(origin + 1.3 * step, name, colour))
     length = nice_length(0.28 * float(np.ptp(x)))
-    # Before the near edge, where the box leaves room below it.
+    # In front of the near edge, where the box leaves room below it.
     end = np.array([near[0] - 0.08 * size, y.max() + 0.07 * size, foil.high])
     start = end - (length, 0, 0)
     bars.append(Segment(start, end, "#111111", 5.0))

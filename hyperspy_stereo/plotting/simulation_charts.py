@@ -6,15 +6,23 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+from matplotlib.patches import Ellipse
+from matplotlib.ticker import MaxNLocator
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.plotting.overlay import scale_bar, show_grey, stretch
-from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, chart_axes, new_figure, plain_style
+from hyperspy_stereo.plotting.overlay import scale_bar, show_image, show_tint
+from hyperspy_stereo.plotting.style import (
+    KIKUCHI,
+    OKABE_ITO,
+    chart_axes,
+    colour_limits,
+    new_figure,
+    plain_style,
+)
 
 if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
-
     from hyperspy_stereo.simulation.beam import TwoBeam
     from hyperspy_stereo.simulation.truth import Truth
 
@@ -29,29 +37,25 @@ def plot_disc(
 ) -> Axes:
     """Draw the bright-field disc of a perfect foil, with the excitation error across it.
 
-    Each place in the disc belongs to one incidence theta; it sees s(theta) = s - theta.g, which is
-    constant along the Kikuchi line and runs fast across it.
+    Each point of the disc belongs to one incidence theta; it sees s(theta) = s - theta.g, which is
+    constant along the Kikuchi line and changes fast across it. The axes are in mrad, along the
+    scan directions (x right, y down).
 
     Parameters
     ----------
     beam : TwoBeam
-        The condition in the middle of the disc.
+        The condition at the centre of the disc.
     thickness : float
         Of the foil, nm.
     convergence_angle : float
         Semi-angle of the probe, mrad.
     detectors : array_like of shape (n, 2), optional
-        Middles of virtual detectors, mrad.
+        Centres of virtual detectors, mrad.
     semi_axes : float or (float, float), optional
-        Radius of the detectors, or the half axes of slits along and across the Kikuchi line, mrad.
+        Radius of the detectors, or the semi-axes of slits along and across the Kikuchi line, mrad.
         By default 0.3 of the disc.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
-        With axes in mrad, in scan directions (x right, y down).
 
     Raises
     ------
@@ -66,8 +70,6 @@ def plot_disc(
     >>> ax.get_xlabel()
     'θx (mrad)'
     """
-    from matplotlib.patches import Ellipse
-    from matplotlib.ticker import MaxNLocator
 
     from hyperspy_stereo.simulation.two_beam import perfect_crystal
 
@@ -84,17 +86,12 @@ def plot_disc(
     # The intensity depends on s alone: computed once along s, and looked up.
     along = np.linspace(s.min(), s.max(), 4 * samples)
     bright = [float(perfect_crystal(beam.with_s(value), thickness)[0]) for value in along]
-    drawn = ax.imshow(
-        np.where(outside, np.nan, np.interp(s, along, bright)),
-        cmap="gray",
-        vmin=0,
-        extent=(-side, side, side, -side),
-        interpolation="bilinear",
-        origin="upper",
-    )
+    disc = np.where(outside, np.nan, np.interp(s, along, bright))
+    drawn = ax.imshow(disc, "gray", vmin=0, extent=(-side, side, side, -side), origin="upper")
+    drawn.set_interpolation("bilinear")
     ax.figure.colorbar(drawn, ax=ax, label="bright field, share of the electrons", shrink=0.85)
 
-    # Lines of constant w = s xi_g; the one of zero is the Kikuchi line.
+    # Lines of constant w = s xi_g; w = 0 is the Kikuchi line.
     w = np.where(outside, np.nan, s * beam.xi_g)
     low, high = np.nanmin(w), np.nanmax(w)
     levels = MaxNLocator(nbins=8, integer=True).tick_values(low, high)
@@ -106,8 +103,8 @@ def plot_disc(
     width, height = 2 * np.broadcast_to(0.3 * side if semi_axes is None else semi_axes, 2)
     azimuth = np.rad2deg(np.arctan2(beam.g[1], beam.g[0])) + 90
     for centre in centres:
-        look: dict[str, Any] = {"fill": False, "ec": OKABE_ITO["sky"], "lw": 2.2, "zorder": 4}
-        ax.add_patch(Ellipse(tuple(centre), width, height, angle=azimuth, **look))
+        outline = Ellipse(tuple(centre), width, height, angle=azimuth, fill=False, lw=2.2, zorder=4)
+        ax.add_patch(outline).set_edgecolor(OKABE_ITO["sky"])
     ax.set(xlabel="θx (mrad)", ylabel="θy (mrad)")
     ax.set(xlim=(-1.08 * side, 1.08 * side), ylim=(1.08 * side, -1.08 * side))
     ax.spines[["top", "right"]].set_visible(False)
@@ -124,10 +121,6 @@ def plot_convergence(errors: Mapping[str, ArrayLike], ax: Axes | None = None) ->
         in nm and largest errors under any other names.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
 
     Raises
     ------
@@ -149,9 +142,9 @@ def plot_convergence(errors: Mapping[str, ArrayLike], ax: Axes | None = None) ->
         "midpoint": "strain in the middle of each slice",
     }
     dz = np.asarray(errors["slice"], dtype=float)
-    looks = (("o", OKABE_ITO["blue"]), ("s", OKABE_ITO["vermilion"]), ("^", OKABE_ITO["green"]))
+    styles = (("o", OKABE_ITO["blue"]), ("s", OKABE_ITO["vermilion"]), ("^", OKABE_ITO["green"]))
     others = {name: np.asarray(e, float) for name, e in errors.items() if name != "slice"}
-    for (name, error), (marker, colour) in zip(others.items(), looks * len(others), strict=False):
+    for (name, error), (marker, colour) in zip(others.items(), styles * len(others), strict=False):
         if error.shape != dz.shape:
             raise ValueError(f"{name} has shape {error.shape}, but there are {dz.shape} slices.")
         ax.loglog(dz, error, marker + "-", color=colour, label=names.get(name, name))
@@ -171,25 +164,20 @@ def plot_convergence(errors: Mapping[str, ArrayLike], ax: Axes | None = None) ->
 def plot_truth(
     truth: Truth, images: Any = None, limits: tuple[float, float] | None = None
 ) -> Figure:
-    """Show what is true about simulated views: depth of the lines, boundaries, dirt.
+    """Show the ground truth of simulated views, one column for each.
+
+    The image is on top. Below it the lines are coloured by depth, boundaries and faults blue, dirt
+    purple. Black dots mark ambiguous truth, where lines of different depth overlap.
 
     Parameters
     ----------
     truth : Truth
         Of the views.
     images : array of shape (V, H, W) or signal, optional
-        The views; without them those before noise.
+        The views; by default the noise-free ones.
     limits : (float, float), optional
         Depths in nm at the ends of the colour bar.
-
-    Returns
-    -------
-    matplotlib.figure.Figure
-        One column for each view: above the image, below it with the lines coloured by depth,
-        boundaries and faults blue, dirt purple. Where lines of different depth overlap, the
-        truth is ambiguous: black dots.
     """
-    from matplotlib.colors import to_rgb
 
     views = truth.clean if images is None else getattr(images, "data", images)
     views = np.asarray(views, dtype=float)
@@ -198,28 +186,21 @@ def plot_truth(
             f"the truth belongs to views of shape {truth.depth.shape}; got {views.shape}."
         )
     n, rows, columns = views.shape
-    known = truth.depth[np.isfinite(truth.depth)]
-    if limits is None:
-        limits = tuple(np.percentile(known, [1, 99])) if known.size else (0.0, 1.0)
+    limits = colour_limits(truth.depth, 0.01) if limits is None else limits
     width = 3.6 * n + 1.1  # inches, with the colour bar
     figure = new_figure(width, 7.2 * rows / columns + 0.5)
     axes = figure.subplots(2, n, squeeze=False, gridspec_kw={"wspace": 0.03, "hspace": 0.03})
     figure.subplots_adjust(left=0.01, right=1 - 1.0 / width, bottom=0.01, top=0.94)
     for view, (above, below) in enumerate(axes.T):
-        grey = stretch(views[view])
-        show_grey(above, grey)
         theta = truth.incidence[view]
+        show_image(above, views[view])
         above.set_title(f"θ = ({theta[0]:.0f}, {theta[1]:.0f}) mrad", fontsize=10)
-        show_grey(below, 0.45 + 0.55 * grey)
-        for masks, colour in ((truth.boundary_mask, "sky"), (truth.distractor_mask, "purple")):
-            tint = np.zeros((rows, columns, 4))
-            tint[masks[view]] = (*to_rgb(OKABE_ITO[colour]), 0.5)
-            below.imshow(tint, origin="upper")
-        look = {"cmap": "viridis", "vmin": limits[0], "vmax": limits[1], "origin": "upper"}
-        drawn = below.imshow(truth.depth[view], interpolation="nearest", **look)
+        show_image(below, views[view], pale=0.45)
+        show_tint(below, "sky", 0.5 * truth.boundary_mask[view])
+        show_tint(below, "purple", 0.5 * truth.distractor_mask[view])
+        drawn = below.imshow(truth.depth[view], "viridis", clim=limits, interpolation="nearest")
         below.plot(*np.nonzero(truth.ambiguous[view])[::-1], ",", color="black")
         for ax in (above, below):
-            ax.set_axis_off()
             scale_bar(ax, (rows, columns), truth.pixel_size, "nm")
     bar = figure.add_axes((1 - 0.9 / width, 0.1, 0.14 / width, 0.75))
     figure.colorbar(drawn, cax=bar, label="depth z (nm)")

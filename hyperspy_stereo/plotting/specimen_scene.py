@@ -44,7 +44,7 @@ def specimen_scene(
 
     meshes = [_fault(fault, specimen) for fault in specimen.faults]
     bars, labels = axes_and_scale_bar(foil, "nm", ("x", "y", "z"))
-    # The direction of g, beside the near edge of the foil.
+    # The direction of g, next to the near edge of the foil.
     g = specimen.beam.g / np.linalg.norm(specimen.beam.g)
     middle = np.array([0.3 * specimen.size[0], specimen.size[1] + 0.1 * size, foil.high])
     outlines = [Segment(middle - 0.07 * size * g, middle + 0.07 * size * g, "#111111", 4.0)]
@@ -56,10 +56,10 @@ def specimen_scene(
             ends = zip(ring, np.roll(ring, -1, axis=0), strict=True)
             outlines += [Segment(start, end, sky, 1.5) for start, end in ends]
     for spot in specimen.spots:  # a flat ellipse on its face
-        angle, turn = np.linspace(0, 2 * np.pi, 33)[:-1], np.deg2rad(spot.azimuth)
+        angle, azimuth = np.linspace(0, 2 * np.pi, 33)[:-1], np.deg2rad(spot.azimuth)
         u, v = spot.radii[0] * np.cos(angle), spot.radii[1] * np.sin(angle)
-        x = np.clip(spot.centre[0] + u * np.cos(turn) - v * np.sin(turn), 0, specimen.size[0])
-        y = np.clip(spot.centre[1] + u * np.sin(turn) + v * np.cos(turn), 0, specimen.size[1])
+        x = np.clip(spot.centre[0] + u * np.cos(azimuth) - v * np.sin(azimuth), 0, specimen.size[0])
+        y = np.clip(spot.centre[1] + u * np.sin(azimuth) + v * np.cos(azimuth), 0, specimen.size[1])
         z = specimen.thickness_at(x, y) if spot.on_exit else np.zeros_like(x)
         meshes.append(Mesh(np.column_stack([x, y, z]), fan(len(x)), "#3c4658", 0.45))
     if np.any(np.asarray(specimen.wedge)):
@@ -78,7 +78,7 @@ def specimen_scene(
 
 
 def _lines(specimen: Specimen, radius: float, thickness: float) -> Lines:
-    """All pieces of lines inside the foil, with what their colours can mean."""
+    """All pieces of lines inside the foil, with the quantities that colours can show."""
     from hyperspy_stereo.simulation.imaging.view_geometry import lines_in_foil
 
     step = np.hypot(*specimen.size) / 400  # nm; finer than a tube is thick
@@ -107,7 +107,7 @@ def _lines(specimen: Specimen, radius: float, thickness: float) -> Lines:
 
 
 def _cells(rows: int, columns: int) -> np.ndarray:
-    """(M, 4): corners of the cells of a grid, by number."""
+    """(M, 4): corners of the cells of a grid, as indices."""
     number = np.arange(rows * columns).reshape(rows, columns)
     cells = [number[:-1, :-1], number[1:, :-1], number[1:, 1:], number[:-1, 1:]]
     return np.stack(cells, axis=-1).reshape(-1, 4)
@@ -119,19 +119,19 @@ def _fault(fault, specimen: Specimen) -> Mesh:
     length = np.linalg.norm(np.diff(fault.edge_a, axis=0), axis=1).sum()
     width = np.linalg.norm(fault.edge_b - fault.edge_a, axis=1).max()
     n, m = int(np.clip(length / step, 1, 400)) + 1, int(np.clip(width / step, 1, 60)) + 1
-    share = np.linspace(0, 1, len(fault.edge_a))
+    fraction = np.linspace(0, 1, len(fault.edge_a))
     a, b = (
-        np.column_stack([np.interp(np.linspace(0, 1, n), share, column) for column in edge.T])
+        np.column_stack([np.interp(np.linspace(0, 1, n), fraction, column) for column in edge.T])
         for edge in (fault.edge_a, fault.edge_b)
     )
     across = np.linspace(0, 1, m)[None, :, None]
     vertices = (a[:, None] * (1 - across) + b[:, None] * across).reshape(-1, 3)
     cells = _cells(n, m)
-    middles = vertices[cells].mean(axis=1)
-    field = np.clip(middles[:, :2], 0, specimen.size)
+    centres = vertices[cells].mean(axis=1)
+    field = np.clip(centres[:, :2], 0, specimen.size)
     # The thickness is a polynomial, which means nothing far outside the field.
-    inside = (field == middles[:, :2]).all(axis=1) & (middles[:, 2] >= 0)
-    inside &= middles[:, 2] <= specimen.thickness_at(*field.T)
+    inside = (field == centres[:, :2]).all(axis=1) & (centres[:, 2] >= 0)
+    inside &= centres[:, 2] <= specimen.thickness_at(*field.T)
     return Mesh(vertices, halves(cells[inside]), OKABE_ITO["orange"], 0.35)
 
 
@@ -143,9 +143,9 @@ def _section(boundary: Boundary, foil: Foil) -> np.ndarray:
     crossed = ends[:, 0] * ends[:, 1] < 0
     if crossed.sum() < 3:
         return np.zeros((0, 3))
-    share = ends[crossed, 0] / (ends[crossed, 0] - ends[crossed, 1])
+    fraction = ends[crossed, 0] / (ends[crossed, 0] - ends[crossed, 1])
     start, end = (vertices[foil.edges[crossed, i]] for i in (0, 1))
-    corners = start + share[:, None] * (end - start)
+    corners = start + fraction[:, None] * (end - start)
     middle = corners.mean(axis=0)
     u = corners[0] - middle
     v = np.cross(boundary.normal, u)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from itertools import product
-from math import gcd
 from typing import TYPE_CHECKING, Any
 
+import matplotlib.pyplot as plt
 import numpy as np
+from matplotlib.collections import LineCollection
+from matplotlib.colors import to_rgba
 
+from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.lines import UNDETERMINED
 from hyperspy_stereo.plotting.network_charts import stereographic
 from hyperspy_stereo.plotting.style import OKABE_ITO
@@ -21,15 +24,15 @@ if TYPE_CHECKING:
 def plot_stereogram(
     lines: CrystalLines, ax: Any = None, poles: bool = True, **kwargs: Any
 ) -> StereographicPlot:
-    """Draw the directions of dislocation lines, seen along the beam.
+    """Draw the directions of dislocation lines, viewed along the beam.
 
     Parameters
     ----------
     lines : CrystalLines
-        Of `DislocationNetwork.in_crystal`.
+        From `DislocationNetwork.in_crystal`.
     ax : orix.plot.StereographicPlot, optional
         Axes with ``projection="stereographic"``; a new figure by default.
-    poles : bool, default True
+    poles : bool
         Label the directions of low indices.
     **kwargs
         Passed to `scatter`, such as ``s`` or ``c``. By default a point's area grows with the line's
@@ -40,9 +43,9 @@ def plot_stereogram(
     orix.plot.StereographicPlot
         The upper hemisphere, towards the source of the electrons; x of the image to the right, y
         down. A line lies where its upward end points, as in
-        :func:`~hyperspy_stereo.plotting.plot_directions`. Ellipses hold 2 sigma;
-        one that leaves the rim comes back opposite, as a line has two ends. Dots are hollow where
-        the direction is not known (1 sigma above 20 degrees).
+        :func:`~hyperspy_stereo.plotting.plot_directions`. Ellipses hold 2 sigma; one that leaves
+        the rim re-enters on the opposite side, as a line has two ends. Dots are hollow where the
+        direction is not known (1 sigma above 20 degrees).
 
     Raises
     ------
@@ -51,7 +54,6 @@ def plot_stereogram(
 
     Examples
     --------
-    >>> import numpy as np
     >>> from hyperspy_stereo import DislocationNetwork
     >>> from hyperspy_stereo.crystal.orientation import FoilOrientation
     >>> foil = FoilOrientation("TiAl", zone_axis=(1, 1, 0), g=(0, 0, 2))
@@ -60,17 +62,12 @@ def plot_stereogram(
     >>> plot_stereogram(network.in_crystal(foil)).name
     'stereographic'
     """
-    import matplotlib.pyplot as plt
     import orix.plot  # noqa: F401 - registers the projection
-    from matplotlib.collections import LineCollection
-    from matplotlib.colors import to_rgba
     from orix.vector import Vector3d
-
-    from hyperspy_stereo.crystal.indices import direction_label
 
     if not len(lines):
         raise ValueError(
-            "there are no lines to draw: those of less than 4 points have no direction."
+            "there are no lines to draw: those with fewer than 4 points have no direction."
         )
     if ax is None:
         figure = plt.figure(figsize=(6, 6), layout="constrained")
@@ -90,14 +87,14 @@ def plot_stereogram(
     if poles:
         colour, crystal = to_rgba(plt.rcParams["text.color"], 0.65), lines.foil.crystal
         for uvw in product((-1, 0, 1), repeat=3):
-            if not 0 < np.dot(uvw, uvw) <= 2 or gcd(*uvw) != 1:  # others than <100> and <110>
+            if not 0 < np.dot(uvw, uvw) <= 2:  # only <100> and <110>
                 continue
             direction = lines.foil.matrix @ (np.array(uvw) @ crystal.direct)
             direction /= np.linalg.norm(direction)
             if direction[2] <= 1e-6:  # in the upper hemisphere
-                place, text = placed(direction[None]), direction_label(uvw, crystal.hexagonal)
-                ax.scatter(place, c="none", edgecolors=[colour], marker="s", s=22, linewidths=0.8)
-                ax.text(place, s=text, color=colour, fontsize=8, va="bottom", ha="left")
+                pole, text = placed(direction[None]), direction_label(uvw, crystal.hexagonal)
+                ax.scatter(pole, c="none", edgecolors=[colour], marker="s", s=22, linewidths=0.8)
+                ax.text(pole, s=text, color=colour, fontsize=8, va="bottom", ha="left")
     fits, blue = [shape.fit for shape in lines.shapes], OKABE_ITO["blue"]
     rings = [piece for fit in fits for piece in error_ring(fit.direction, fit.covariance)]
     ax.add_collection(LineCollection(rings, colors=blue, linewidths=0.8, alpha=0.6))
@@ -116,28 +113,26 @@ def plot_stereogram(
     return ax
 
 
-def error_ring(
-    direction: np.ndarray, covariance: np.ndarray, sigmas: float = 2
-) -> list[np.ndarray]:
-    """Border of what a line's direction may be, as curves in the plot."""
+def error_ring(direction: np.ndarray, covariance: np.ndarray) -> list[np.ndarray]:
+    """The 2-sigma outline around a line's direction, as curves in the plot."""
     values, vectors = np.linalg.eigh(covariance)
-    short, long = sigmas * np.sqrt(np.maximum(values[1:], 0))
+    short, long = 2 * np.sqrt(np.maximum(values[1:], 0))
     quarter = np.pi / 2
     if short >= quarter:
         return []
     start = 0.0
     if long > quarter:
-        # Turned by more, it is the same line as one that is turned the other way.
+        # Rotated further, it is the same line as one rotated the other way.
         start = np.arccos(np.sqrt((quarter**2 - short**2) / (long**2 - short**2)))
     halves = [np.linspace(start, np.pi - start, 181) + turn for turn in (0, np.pi)]
     pieces = []
     for angle in halves if start else [np.concatenate(halves)]:
-        # The direction turned towards vectors across it by their lengths, radians.
+        # Rotate the direction towards perpendicular vectors, by their length in radians.
         turn = np.outer(np.cos(angle) * long, vectors[:, 2])
         turn += np.outer(np.sin(angle) * short, vectors[:, 1])
         size = np.linalg.norm(turn, axis=1, keepdims=True)
         curve = np.cos(size) * direction + np.sinc(size / np.pi) * turn
-        # A curve that leaves the rim goes on opposite: both parts get the place on the rim.
+        # A curve that leaves the rim continues on the opposite side: both parts end on the rim.
         leaves = np.flatnonzero(np.diff(curve[:, 2] > 0))
         one, other = curve[leaves], curve[leaves + 1]
         rim = one + one[:, 2:] / (one[:, 2:] - other[:, 2:]) * (other - one)

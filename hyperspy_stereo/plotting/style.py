@@ -1,15 +1,18 @@
-"""What all figures share: colours, a white ground whatever the user's style is, new figures."""
+"""What all figures share: colours, and a white background whatever the user's style is."""
 
 from __future__ import annotations
 
 import io
 from collections.abc import Callable
 from functools import wraps
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
-if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
+import matplotlib.pyplot as plt
+import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.backends.backend_agg import FigureCanvasAgg
+from matplotlib.figure import Figure
+from matplotlib.patches import Rectangle
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -25,7 +28,7 @@ OKABE_ITO = {
     "purple": "#CC79A7",
     "black": "#000000",
 }
-# Of the left and the right eye's view, as the glasses: the left eye looks through red.
+# Colours of the left and the right view, as in the glasses: the left eye looks through red.
 EYES = (OKABE_ITO["vermilion"], OKABE_ITO["sky"])
 KIKUCHI = OKABE_ITO["orange"]
 
@@ -35,24 +38,21 @@ def plain_style(draw: Callable[P, T]) -> Callable[P, T]:
 
     @wraps(draw)
     def plain(*args: P.args, **kwargs: P.kwargs) -> T:
-        from matplotlib import rcParams, style
-        from matplotlib.figure import Figure
-        from matplotlib.patches import Rectangle
 
-        saved_on = rcParams["savefig.facecolor"]
-        with style.context("default"):
+        saved_on = plt.rcParams["savefig.facecolor"]
+        with plt.style.context("default"):
             result = draw(*args, **kwargs)
         if isinstance(result, Figure) and saved_on != "auto":
             # The user's style saves all figures on a colour of its own: paint over it.
-            ground: dict[str, Any] = {"fc": result.get_facecolor(), "lw": 0, "zorder": -1}
-            result.add_artist(Rectangle((0, 0), 1, 1, transform=result.transFigure, **ground))
+            background = Rectangle((0, 0), 1, 1, fc=result.get_facecolor(), lw=0, zorder=-1)
+            result.add_artist(background).set_transform(result.transFigure)
         return result
 
     return plain
 
 
 def either_spelling(draw: Callable[P, T]) -> Callable[P, T]:
-    """Let a function that has a `colour` take it as `color` as well."""
+    """Let a function with a `colour` parameter accept `color` as well."""
 
     @wraps(draw)
     def spelled(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -64,9 +64,7 @@ def either_spelling(draw: Callable[P, T]) -> Callable[P, T]:
 
 
 def new_figure(width: float, height: float, dpi: float = 100.0, **more: Any) -> Figure:
-    """A white figure, in inches, that pyplot does not know."""
-    from matplotlib.backends.backend_agg import FigureCanvasAgg
-    from matplotlib.figure import Figure
+    """A white figure that is not registered with pyplot; size in inches."""
 
     figure = Figure((width, height), dpi=dpi, facecolor="white", **more)
     FigureCanvasAgg(figure)
@@ -75,16 +73,19 @@ def new_figure(width: float, height: float, dpi: float = 100.0, **more: Any) -> 
 
 @plain_style
 def png_of(figure: Figure, **options: Any) -> bytes:
-    """A figure as a PNG file's bytes; options are those of Pillow."""
+    """A figure as PNG bytes; the options are Pillow's."""
     buffer = io.BytesIO()
     figure.savefig(buffer, format="png", dpi=figure.dpi, pil_kwargs=options)
     return buffer.getvalue()
 
 
 def chart_axes(ax: Axes | None, width: float, height: float) -> Axes:
-    """The axes given, or those of a new figure of pyplot, in inches."""
-    if ax is not None:
-        return ax
-    import matplotlib.pyplot as plt
+    """The given axes, or those of a new pyplot figure; size in inches."""
+    return ax or plt.subplots(figsize=(width, height), layout="constrained")[1]
 
-    return plt.subplots(figsize=(width, height), layout="constrained")[1]
+
+def colour_limits(values: np.ndarray, clipped: float = 0.0) -> tuple[float, float]:
+    """Range of the finite values, less a fraction at either end; 0 to 1 if there are none."""
+    finite = values[np.isfinite(values)]
+    low, high = np.quantile(finite, [clipped, 1 - clipped]) if finite.size else (0, 1)
+    return float(low), float(high)

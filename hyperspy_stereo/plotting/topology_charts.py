@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
+import matplotlib.pyplot as plt
 import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.colors import to_rgb
+from matplotlib.figure import Figure
+from matplotlib.patches import Patch, Rectangle
 
 from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
-
     from hyperspy_stereo.topology.result import TopologyScore
 
 
@@ -26,20 +28,15 @@ def plot_segmentation(mask: np.ndarray, truth: np.ndarray, ax: Axes | None = Non
     Parameters
     ----------
     mask, truth : ndarray of bool, shape (H, W)
-        What was detected, and what there is.
+        What was detected, and the ground truth.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
-
-    Returns
-    -------
-    matplotlib.axes.Axes
 
     Raises
     ------
     ValueError
         If they are not two pictures of one shape.
     """
-    from matplotlib.colors import to_rgb
 
     mask, truth = np.asarray(mask, dtype=bool), np.asarray(truth, dtype=bool)
     if mask.ndim != 2 or mask.shape != truth.shape:
@@ -57,27 +54,21 @@ def plot_segmentation(mask: np.ndarray, truth: np.ndarray, ax: Axes | None = Non
 
 
 def plot_topology_score(score: TopologyScore) -> Figure:
-    """Draw a score as a table of pictures, one column for each condition.
+    """Draw a score as a table of pictures, one column for each condition; the best is green.
+
+    Rows: the images (if any), the segmentations over the truth, the relative distances of each
+    filtration in H0 and H1, and the final score with its interval.
 
     Parameters
     ----------
     score : TopologyScore
         Of pictures (H, W).
 
-    Returns
-    -------
-    matplotlib.figure.Figure
-        Rows: the images (where there are any), the segmentations over the truth, the relative
-        distances of each filtration in H0 and H1, and the final score with its interval. The best
-        condition is green.
-
     Raises
     ------
     ValueError
         If the masks are volumes.
     """
-    import matplotlib.pyplot as plt
-    from matplotlib.patches import Patch, Rectangle
 
     if score.masks[0].ndim != 2:
         raise ValueError("volumes cannot be drawn as pictures; use to_dataframe() or matrix.")
@@ -101,30 +92,24 @@ def plot_topology_score(score: TopologyScore) -> Figure:
     # Relative distances, filtration by condition.
     for dimension, values in enumerate(score.matrix[:2]):
         ax = figure.add_subplot(grid[dimension - 3, :])
-        look: dict[str, Any] = {
-            "cmap": "viridis",
-            "vmin": 0,
-            "interpolation": "nearest",
-            "origin": "upper",
-        }
-        drawn = ax.imshow(values, aspect="auto", **look)
+        drawn = ax.imshow(
+            values, "viridis", vmin=0, aspect="auto", interpolation="nearest", origin="upper"
+        )
         ax.set_yticks(range(len(score.filtrations)), score.filtrations, fontsize=7)
         ax.set_xticks([])
         figure.colorbar(drawn, ax=ax, label=f"distance, H{dimension}", pad=0.01)
         if best >= 0:
-            frame: dict[str, Any] = {"fill": False, "edgecolor": green, "lw": 2, "clip_on": False}
-            ax.add_patch(Rectangle((best - 0.5, -0.5), 1, len(values), **frame))
+            frame = Rectangle((best - 0.5, -0.5), 1, len(values), fill=False, ec=green, lw=2)
+            ax.add_patch(frame).set_clip_on(False)
 
     # Final scores with their intervals.
     ax = figure.add_subplot(grid[-1, :])
     final = np.atleast_1d(score.final)
-    ax.bar(
-        range(count), final, color=[green if n == best else "0.6" for n in range(count)], width=0.7
-    )
+    ax.bar(range(count), final, 0.7, color=[green if n == best else "0.6" for n in range(count)])
     known = np.flatnonzero(np.isfinite(score.interval).all(axis=1))
     if len(known):
-        away = np.abs(score.interval[known] - final[known, None]).T
-        ax.errorbar(known, final[known], yerr=away, fmt="none", ecolor="black", capsize=3)
+        errors = np.abs(score.interval[known] - final[known, None]).T
+        ax.errorbar(known, final[known], yerr=errors, fmt="none", ecolor="black", capsize=3)
     ax.set_xticks(range(count), score.labels)
     ax.set(xlim=(-0.5, count - 0.5), ylabel="score (0 is the truth)")
     ax.spines[["top", "right"]].set_visible(False)

@@ -1,4 +1,4 @@
-"""What is turned and dragged in a notebook."""
+"""Everything that one rotates, drags or clicks in a notebook."""
 
 import lazy_loader
 

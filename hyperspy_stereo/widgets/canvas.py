@@ -1,48 +1,23 @@
-"""What notebooks show: widgets with a picture for other viewers, and a canvas under the mouse."""
+"""A matplotlib canvas that responds to the mouse, and a throttle for its events."""
 
 from __future__ import annotations
 
 import asyncio
-import base64
 import io
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+import matplotlib
 import numpy as np
+from matplotlib.figure import Figure
 from PIL import Image
-
-if TYPE_CHECKING:
-    from matplotlib.figure import Figure
-
-
-def mimebundle(widget: Any, text: str, picture: bytes | None) -> dict[str, Any]:
-    """Widgets for a notebook with a kernel, a PNG and a text for those that only read it."""
-    bundle: dict[str, Any] = {"text/plain": text}
-    if picture is not None:
-        bundle["image/png"] = base64.b64encode(picture).decode("ascii")
-    shown = widget._repr_mimebundle_()
-    shown = shown[0] if isinstance(shown, tuple) else shown
-    view = "application/vnd.jupyter.widget-view+json"
-    return bundle | {kind: data for kind, data in shown.items() if kind == view}
-
-
-def with_tooltips(widget: Any) -> Any:
-    """The same widget; ipywidgets writes "null" under the mouse where there is no tooltip."""
-    for child in getattr(widget, "children", ()):
-        with_tooltips(child)
-    if getattr(widget, "tooltip", "") is None:
-        widget.tooltip = ""
-    if getattr(widget, "tooltips", None) == ():
-        widget.tooltips = [str(o[0] if isinstance(o, tuple) else o) for o in widget.options]
-    return widget
 
 
 def live_canvas(figure: Figure) -> Any:
-    """An ipympl canvas of one figure, without its tool bar."""
-    import matplotlib
+    """An ipympl canvas for a figure, without its tool bar."""
 
-    # Importing ipympl makes its backend that of all figures, unless it is that already. The other
-    # one is put back by its name alone: it may be one that cannot be loaded here, such as qt.
+    # Importing ipympl makes it the backend of all figures, unless it already is. The previous one
+    # is restored by name only: it may be one that cannot be loaded here, such as qt.
     before = matplotlib.get_backend()
     matplotlib.rcParams["backend"] = "module://ipympl.backend_nbagg"
     try:
@@ -51,7 +26,7 @@ def live_canvas(figure: Figure) -> Any:
         matplotlib.rcParams["backend"] = before
 
     class QuickCanvas(Canvas):
-        """Packs pictures lightly: the way to the browser is short, and packing takes long."""
+        """Compresses pictures lightly: the browser is near, and compression is slow."""
 
         _png_is_old: bool  # of ipympl
 
@@ -79,10 +54,10 @@ class Latest:
 
     def __init__(self) -> None:
         self._waiting: asyncio.TimerHandle | None = None
-        self._function: Callable[[], None]  # there whenever something waits
+        self._function: Callable[[], None]  # set whenever a call is waiting
 
     def soon(self, function: Callable[[], None]) -> None:
-        """Run a function; one that is waiting is not run, and its turn is taken over."""
+        """Run a function shortly, in place of any that is waiting."""
         if self._waiting is not None:
             self._function = function
         else:
@@ -90,7 +65,7 @@ class Latest:
             self.after_pause(function, 0.015)
 
     def after_pause(self, function: Callable[[], None], seconds: float) -> None:
-        """Run a function when nothing else was asked for during some seconds."""
+        """Run a function once nothing else has been requested for some seconds."""
         self.cancel()
         try:
             loop = asyncio.get_running_loop()
@@ -101,7 +76,7 @@ class Latest:
         self._waiting = loop.call_later(seconds, self._run)
 
     def cancel(self) -> None:
-        """Forget the call that waits."""
+        """Forget the waiting call."""
         if self._waiting is not None:
             self._waiting.cancel()
             self._waiting = None

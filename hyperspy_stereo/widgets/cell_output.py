@@ -2,95 +2,102 @@
 
 from __future__ import annotations
 
+import base64
 from html import escape
 from typing import Any
 
-from hyperspy_stereo.widgets.canvas import mimebundle
+import IPython
+from IPython.display import display
 
-# JupyterLab and Notebook draw a widget where its kernel runs, and an error message elsewhere, even
-# if the same output holds a page. So the page is an output of its own; the script of a live figure
-# hides it (plotting/figure_clicks.js); in these two programs its own style does so as well, where a
-# busy browser gives the script up, and hides a widget that is no more.
+from hyperspy_stereo.plotting.style import OKABE_ITO
+
+# JupyterLab and Notebook draw a widget while its kernel runs and an error message otherwise, even
+# if the same output holds a page. So the copy is a separate output, which the script of a live
+# figure hides (plotting/figure_clicks.js). In these two programs the style below hides it too, in
+# case a busy browser abandons the script, and it hides a widget whose kernel is gone.
 COPY = """<div id="copy-{figure}" class="stereo-copy"><style>
 .jp-OutputArea-child:has(.stereo-copy) + .jp-OutputArea-child:not(
 :has(canvas, button, .widget-slider)), .jp-OutputArea-child:has(.stereo-copy):has(
 + .jp-OutputArea-child :is(canvas, button, .widget-slider)) {{ display: none; }}</style>
 {content}</div>"""
-PAGE = """<iframe title="{title}" loading="lazy" srcdoc="{page}" style="display: block; border: 0;
-width: 100%; max-width: {width}px; height: {height}px"></iframe>"""
 PICTURE = """<img alt="{title}" src="data:image/png;base64,{picture}" style="max-width: 100%">"""
 AGAIN = "<p><i>Run the cell again to work with it.</i></p>"
 
 
 def running_cell() -> int | None:
-    """Number of the notebook's cell that runs; None outside of notebooks."""
-    try:
-        from IPython import get_ipython
-    except ImportError:
-        return None
-    shell = get_ipython()
+    """Number of the running notebook cell; None outside notebooks."""
+    shell: Any = IPython.get_ipython()
     return None if getattr(shell, "kernel", None) is None else shell.execution_count
 
 
-def variable_name(value: Any, usual: str) -> str:
-    """What the notebook calls a value, for code that repeats its steps; else the usual name."""
-    try:
-        from IPython import get_ipython
-    except ImportError:
-        return usual
-    names = getattr(get_ipython(), "user_ns", {})
-    if names.get(usual) is value:
-        return usual
+def variable_name(value: Any, default: str) -> str:
+    """The name of a value in the notebook, for code that repeats its steps."""
+    names = getattr(IPython.get_ipython(), "user_ns", {})
+    if names.get(default) is value:
+        return default
     known = (name for name, other in names.items() if other is value and name[0] != "_")
-    return next(known, usual)
+    return next(known, default)
 
 
-def show_lasting(view: Any, page: str, picture: bytes) -> None:
-    """Show a view in the running cell, and where no kernel runs a page instead, or a picture.
-
-    `page` is HTML that needs nothing else, `picture` a PNG for viewers that trust no scripts.
-    """
-    from IPython.display import display
-
-    width, height = view.size
-    content = PAGE.format(
-        title=escape(repr(view)),
-        page=escape(page),
-        width=width + 120,  # with its colour bar
-        height=height + 60,  # with its buttons
-    )
-    copy = COPY.format(figure=view.figure.model_id, content=content)
-    display({"text/html": copy, "text/plain": ""}, raw=True)
-    display(mimebundle(view.widget, repr(view), picture), raw=True)
+def in_red(problem: object) -> str:
+    """A message as red HTML."""
+    return f'<span style="color:{OKABE_ITO["vermilion"]}">{escape(str(problem))}</span>'
 
 
-def show_panel(bundle: dict[str, Any]) -> None:
-    """Show widgets in the running cell, and where no kernel runs their picture."""
-    from IPython.display import display
-
-    picture, title = bundle.get("image/png"), escape(bundle["text/plain"])
-    content = PICTURE.format(title=title, picture=picture) if picture else f"<p>{title}</p>"
-    copy = COPY.format(figure="panel", content=content + AGAIN)
-    display({"text/html": copy, "text/plain": ""}, raw=True)
-    display(bundle, raw=True)
+def fill_tooltips(widget: Any) -> None:
+    """Set all missing tooltips: ipywidgets would show "null" under the mouse."""
+    for child in getattr(widget, "children", ()):
+        fill_tooltips(child)
+    if getattr(widget, "tooltip", "") is None:
+        widget.tooltip = ""
+    if getattr(widget, "tooltips", None) == ():
+        widget.tooltips = [str(o[0] if isinstance(o, tuple) else o) for o in widget.options]
 
 
 class LastingPanel:
-    """What has `_repr_mimebundle_` with widgets and a picture: the picture outlives the kernel."""
+    """Base of all live views: widgets while the kernel runs, and a copy that outlives it."""
 
+    _widget: Any = None
     _shown_in: int | None = None
 
+    @property
+    def widget(self) -> Any:
+        """The pictures with their controls; built on first use."""
+        if self._widget is None:
+            self._widget = self._assemble()
+            fill_tooltips(self._widget)
+        return self._widget
+
     def show(self) -> None:
-        """Show the panel in the output of the running cell."""
+        """Show the view in the output of the running cell."""
         self._shown_in = running_cell()
-        show_panel(self._repr_mimebundle_())
+        bundle = self._repr_mimebundle_()
+        display({"text/html": self._lasting_copy(bundle), "text/plain": ""}, raw=True)
+        display(bundle, raw=True)
+
+    def _assemble(self) -> Any:
+        """Build the widgets."""
+        raise NotImplementedError
+
+    def _picture(self) -> bytes | None:
+        """The current state as PNG bytes, for viewers without widgets."""
+        raise NotImplementedError
+
+    def _lasting_copy(self, bundle: dict[str, Any]) -> str:
+        """HTML that stands in for the widgets when no kernel runs."""
+        picture, title = bundle.get("image/png"), escape(repr(self))
+        content = PICTURE.format(title=title, picture=picture) if picture else f"<p>{title}</p>"
+        return COPY.format(figure="panel", content=content + AGAIN)
 
     def _ipython_display_(self) -> None:
         cell = running_cell()
         if cell is None:
-            raise NotImplementedError  # IPython prints its text then
-        if cell != self._shown_in:
+            raise NotImplementedError  # IPython then prints the text
+        if cell != self._shown_in:  # otherwise this cell has shown it already
             self.show()
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        raise NotImplementedError
+        bundle = self.widget._repr_mimebundle_() | {"text/plain": repr(self)}
+        if picture := self._picture():
+            bundle["image/png"] = base64.b64encode(picture).decode("ascii")
+        return bundle

@@ -2,29 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
-from functools import cached_property
-from typing import TYPE_CHECKING, Any, NamedTuple
+from functools import cached_property, partial
+from typing import Any, NamedTuple
 
+import ipywidgets as widgets
 import numpy as np
+from matplotlib.patches import Rectangle
+from scipy.interpolate import make_interp_spline
 
 from hyperspy_stereo.plotting.overlay import scale_bar, show_grey
 from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure, plain_style, png_of
-from hyperspy_stereo.widgets.canvas import mimebundle, with_tooltips
+from hyperspy_stereo.simulation.beam import TwoBeam
+from hyperspy_stereo.simulation.dislocation import Dislocation
+from hyperspy_stereo.simulation.two_beam import bright_dark_field, perfect_crystal
 from hyperspy_stereo.widgets.cell_output import LastingPanel
-
-if TYPE_CHECKING:
-    from hyperspy_stereo.simulation.beam import TwoBeam
-    from hyperspy_stereo.simulation.dislocation import Dislocation
-
 
 KINDS = ("screw", "60° mixed", "edge, b in the foil", "edge, b across the foil", "loop")
 LOOP_RADIUS = 30.0  # nm
 
 
 class CaseImages(NamedTuple):
-    """Images (H, W), share of the incident electrons, and what they are without a line."""
+    """Images (H, W) in units of the incident intensity, and their levels without a line."""
 
     bright: np.ndarray
     dark: np.ndarray
@@ -35,9 +34,9 @@ class CaseImages(NamedTuple):
 
 @dataclass(frozen=True)
 class ContrastCase:
-    """A dislocation through the middle of the field of view, and how it is looked at.
+    """A dislocation through the middle of the field of view, and how it is imaged.
 
-    Directions turn freely, so that g·b need not be a whole number as it is in a crystal. The
+    Directions are arbitrary, so that g·b need not be a whole number as it is in a crystal. The
     length of g is 5 /nm and that of b 0.2 nm, so that g·b is 1 where they are parallel; the
     extinction distance is 40 nm.
 
@@ -46,9 +45,9 @@ class ContrastCase:
     kind : str
         One of `KINDS`. The loop has a radius of 30 nm and its Burgers vector along its normal.
     depth : float
-        Of the middle of the line as a share of the thickness, 0 (entrance face) to 1.
+        Of the middle of the line as a fraction of the thickness, 0 (entrance face) to 1.
     inclination : float
-        Of the line against the foil in degrees, -80 to 80; of the plane of a loop.
+        Of the line to the foil in degrees, -80 to 80; of the plane of a loop.
     azimuth : float
         Direction of the line in the image in degrees, from x right towards y down.
     reverse : bool
@@ -128,7 +127,6 @@ class ContrastCase:
     @cached_property
     def dislocation(self) -> Dislocation:
         """The line or the loop."""
-        from hyperspy_stereo.simulation.dislocation import Dislocation
 
         if self.kind != "loop":
             return Dislocation(self.centre + np.outer([-10, 10], self.line_direction), self.burgers)
@@ -140,7 +138,6 @@ class ContrastCase:
     @property
     def beam(self) -> TwoBeam:
         """The two-beam condition of rays along z."""
-        from hyperspy_stereo.simulation.beam import TwoBeam
 
         a = np.deg2rad(self.g_azimuth)
         # A metal such as the high-entropy alloys: 1/nm, nm.
@@ -149,12 +146,12 @@ class ContrastCase:
 
     @property
     def g_dot_b(self) -> float:
-        """g·b, rounded to 1e-9; a straight screw with 0 cannot be seen."""
+        """g·b, rounded to 1e-9; a straight screw with 0 is invisible."""
         return round(float(self.beam.g @ self.burgers), 9) + 0.0
 
     @property
     def g_dot_b_cross_u(self) -> float:
-        """g·(b × u): what remains to be seen of a straight edge with g·b = 0."""
+        """g·(b × u): the residual contrast of a straight edge with g·b = 0."""
         return round(float(self.beam.g @ np.cross(self.burgers, self.line_direction)), 9) + 0.0
 
     @property
@@ -164,26 +161,19 @@ class ContrastCase:
         return float(2 * np.tan(half) * (self.depth - 0.5) * self.thickness)
 
     def images(self, slice_thickness: float | None = None) -> CaseImages:
-        """Compute the four images; some 0.1 s.
+        """Compute bright field, dark field, left and right view; takes about 0.1 s.
 
         Parameters
         ----------
         slice_thickness : float, optional
             nm. By default 2 for lines and 4 for loops, which have many segments: errors of 0.002
             and 0.006 of the incident intensity, less than the eye sees in the grey levels.
-
-        Returns
-        -------
-        CaseImages
         """
-        from scipy.interpolate import make_interp_spline
-
-        from hyperspy_stereo.simulation.two_beam import bright_dark_field, perfect_crystal
 
         if slice_thickness is None:
             slice_thickness = 4.0 if self.kind == "loop" else 2.0
         line, beam, t = self.dislocation, self.beam, self.thickness
-        places = [np.arange(n) * self.pixel_size for n in self.shape[::-1]]
+        axes = [np.arange(n) * self.pixel_size for n in self.shape[::-1]]
         slope = float(np.tan(np.deg2rad(self.stereo_angle) / 2))
 
         def fields(x: np.ndarray, y: np.ndarray) -> np.ndarray:
@@ -196,18 +186,18 @@ class ContrastCase:
         for incidence in ((0.0, 0.0), (slope, 0.0), (-slope, 0.0)):
             levels.append([float(level) for level in perfect_crystal(beam.at(incidence), t)])
             if self.kind != "loop":
-                images.append(fields(*places))
+                images.append(fields(*axes))
                 continue
             # Far from a loop the images are smooth, and loops have many segments.
-            coarse = [np.linspace(0, v[-1], -(-len(v) // 4) + 1) for v in places]
+            coarse = [np.linspace(0, v[-1], -(-len(v) // 4) + 1) for v in axes]
             image = fields(*coarse)
-            for axis, few, all_ in zip((2, 1), coarse, places, strict=True):
-                image = make_interp_spline(few, image, k=1, axis=axis)(all_)
+            for axis, sparse, full in zip((2, 1), coarse, axes, strict=True):
+                image = make_interp_spline(sparse, image, k=1, axis=axis)(full)
             x, y = (
                 np.flatnonzero(np.abs(v - middle) < 2.4 * LOOP_RADIUS)
-                for v, middle in zip(places, self.centre, strict=False)
+                for v, middle in zip(axes, self.centre, strict=False)
             )
-            image[:, y[0] : y[-1] + 1, x[0] : x[-1] + 1] = fields(places[0][x], places[1][y])
+            image[:, y[0] : y[-1] + 1, x[0] : x[-1] + 1] = fields(axes[0][x], axes[1][y])
             images.append(image)
         (bright, dark), (left, _), (right, _) = images
         first, second = levels[0]
@@ -228,7 +218,7 @@ SLIDERS = {
 
 
 class ContrastExplorer(LastingPanel):
-    """A dislocation under the student's hands: type, depth, inclination, g and s.
+    """A dislocation to experiment with: type, depth, inclination, g and s.
 
     Shows bright field, dark field, a section of the foil, a stereo pair and its anaglyph, which
     follow the sliders. Without a running kernel the picture of the last state is shown.
@@ -238,17 +228,14 @@ class ContrastExplorer(LastingPanel):
     case : ContrastCase, optional
         What to start with.
     **settings
-        Attributes of :class:`~hyperspy_stereo.widgets.contrast_explorer.ContrastCase`, such as
-        ``kind="loop"`` or ``w=1.0``.
+        Attributes of :class:`ContrastCase`, such as ``kind="loop"`` or ``w=1.0``.
 
     Attributes
     ----------
-    case : ContrastCase
+    case, images : ContrastCase, CaseImages
         What is shown.
-    images : CaseImages
-        Of it.
-    figure : matplotlib.figure.Figure
-        Not registered with pyplot.
+    figure, widget : matplotlib.figure.Figure, ipywidgets.VBox
+        The figure, which is not registered with pyplot, alone and with its sliders.
 
     Examples
     --------
@@ -260,26 +247,17 @@ class ContrastExplorer(LastingPanel):
     def __init__(self, case: ContrastCase | None = None, **settings: Any) -> None:
         self.case = replace(case or ContrastCase(), **settings)
         self.images: CaseImages = self.case.images()
-        self._widget: Any = None
         self._controls: dict[str, Any] = {}
-        self._following = True
         self._refresh()
 
     def set(self, **settings: Any) -> ContrastExplorer:
-        """Change some of the settings, and the images and sliders with them.
-
-        A slider that does not reach as far as the setting is made longer.
+        """Change some settings, update images and sliders, and return the explorer.
 
         Parameters
         ----------
         **settings
-            Attributes of :class:`~hyperspy_stereo.widgets.contrast_explorer.ContrastCase`; not the
-            shape of the images.
-
-        Returns
-        -------
-        ContrastExplorer
-            This one.
+            Attributes of :class:`ContrastCase`, except the grid of the images. A slider that does
+            not reach a setting is extended.
 
         Raises
         ------
@@ -292,51 +270,45 @@ class ContrastExplorer(LastingPanel):
         self.images = case.images()
         self.case = case
         self._refresh()
-        self._following = False
-        try:
-            for name, control in self._controls.items():
-                _show(control, getattr(case, name))
-        finally:
-            self._following = True
+        self._show_settings()
         return self
 
-    @property
-    def widget(self) -> Any:
-        """Sliders and figure."""
-        if self._widget is None:
-            self._widget = with_tooltips(self._assemble())
-        return self._widget
+    def _show_settings(self) -> None:
+        """Put the settings into the controls."""
+        for name, control in self._controls.items():
+            value = getattr(self.case, name)
+            if name in SLIDERS:  # otherwise it would stop at its end and disagree with the picture
+                control.min, control.max = min(control.min, value), max(control.max, value)
+            control.value = value
+
+    def _control_changed(self, name: str, change: dict) -> None:
+        if change["new"] != getattr(self.case, name):  # otherwise `set` has moved the control
+            self.set(**{name: change["new"]})
 
     @plain_style
     def _refresh(self) -> None:
-        """Draw the present case."""
-        from matplotlib.patches import Rectangle
+        """Draw the current case."""
 
         case, blue, red = self.case, OKABE_ITO["blue"], OKABE_ITO["vermilion"]
         rows, columns = case.shape
-        grey = {}
-        for name, level in zip(
-            ("bright", "dark", "left", "right"), self.images.background, strict=True
-        ):
-            image = getattr(self.images, name)
-            # Contrast weaker than a third of the background shall look weak.
+        greys = []
+        for image, level in zip(self.images[:4], self.images.background, strict=True):
+            # Contrast weaker than a third of the background should look weak.
             reach = max(0.3 * level, float(np.percentile(np.abs(image - level), 99.5)))
-            grey[name] = np.clip((image - level) / (2 * reach) + 0.5, 0, 1)
+            greys.append(np.clip((image - level) / (2 * reach) + 0.5, 0, 1))
+        bright, dark, left, right = greys
+        pictures = {
+            "bright field": bright,
+            "dark field": dark,
+            "foil in section, along the line": None,
+            "left view": left,
+            "right view": right,
+            "anaglyph, red–cyan": np.dstack([left, right, right]),
+        }
         figure = self.figure = new_figure(10.2, 6.0, 96)
-        axes = {}
-        for number, (title, picture) in enumerate(
-            {
-                "bright field": grey["bright"],
-                "dark field": grey["dark"],
-                "foil in section, along the line": None,
-                "left view": grey["left"],
-                "right view": grey["right"],
-                "anaglyph, red–cyan": np.stack([grey[k] for k in ("left", "right", "right")], -1),
-            }.items()
-        ):
+        for number, (title, picture) in enumerate(pictures.items()):
             row, column = divmod(number, 3)
-            place = (0.008 + column * 0.331, 0.505 - 0.485 * row, 0.322, 0.415)
-            axes[title] = ax = figure.add_axes(place)
+            ax = figure.add_axes((0.008 + column * 0.331, 0.505 - 0.485 * row, 0.322, 0.415))
             ax.set_title(title, fontsize=10, pad=4)
             ax.set_axis_off()
             if picture is not None:
@@ -347,17 +319,14 @@ class ContrastExplorer(LastingPanel):
         a = np.deg2rad(case.g_azimuth)
         g, across = np.array([np.cos(a), np.sin(a)]), np.array([-np.sin(a), np.cos(a)])
         middle, half = np.array([0.13 * columns, 0.18 * rows]), 0.05 * columns * g
-        ax, arrow = axes["bright field"], {"arrowstyle": "-|>", "color": blue, "lw": 2}
+        ax, arrow = figure.axes[0], {"arrowstyle": "-|>", "color": blue, "lw": 2}
         ax.annotate("", middle + half, middle - half, arrowprops=arrow)
         x, y = middle + 0.06 * columns * across * np.sign(g[1] or 1)
         letter = ax.text(x, y, "g", color=blue)
         letter.set(fontsize=12, fontweight="bold", ha="center", va="center")
 
-        ax, wide, t = (
-            axes["foil in section, along the line"],
-            case.pixel_size * columns / 2,
-            case.thickness,
-        )
+        # The section through the foil.
+        ax, wide, t = figure.axes[2], case.pixel_size * columns / 2, case.thickness
         ax.set(xlim=(-1.03 * wide, 1.03 * wide), ylim=(1.16 * t, -0.12 * t))
         ax.add_patch(Rectangle((-wide, 0), 2 * wide, t, fc="#dfe3ea", ec="#3c4658", lw=0.8))
         ax.plot([-wide, wide], [t / 2, t / 2], "--", color="0.55", lw=0.8)
@@ -386,63 +355,31 @@ class ContrastExplorer(LastingPanel):
         numbers.append(f"disparity of the middle {case.disparity:+.1f} nm")
         figure.text(0.5, 0.972, "      ".join(numbers), ha="center", va="center", fontsize=11)
         if self._widget is not None:
-            self._shown.value = self._picture(1)
+            self._shown.value = png_of(figure, compress_level=1)  # fast rather than small
 
-    def _assemble(self) -> Any:
-        import ipywidgets as widgets
-
-        # As wide as its column, which is a third of the cell.
-        look = {
-            "style": {"description_width": "112px"},
-            "layout": {"width": "auto", "margin": "1px 2px"},
-        }
+    def _assemble(self) -> widgets.VBox:
         controls = self._controls
-        controls["kind"] = widgets.Dropdown(options=KINDS, description="dislocation", **look)
+        controls["kind"] = widgets.Dropdown(options=KINDS, description="dislocation")
         for name, (text, low, high, step, form) in SLIDERS.items():
             controls[name] = widgets.FloatSlider(
-                value=low,
-                min=low,
-                max=high,
-                step=step,
-                description=text,
-                readout_format=form,
-                **look,
+                low, min=low, max=high, step=step, description=text, readout_format=form
             )
-        controls["reverse"] = widgets.Checkbox(description="reverse b", **look)
+        controls["reverse"] = widgets.Checkbox(description="reverse b")
+        self._show_settings()
         for name, control in controls.items():
-            _show(control, getattr(self.case, name))
-            control.observe(self._on_change(name), "value")
+            control.style.description_width = "112px"
+            control.layout = {"width": "auto", "margin": "1px 2px"}  # as wide as its column
+            control.observe(partial(self._control_changed, name), "value")
         every = list(controls.values())
         third = {"width": "33%", "overflow": "hidden"}
         columns = [widgets.VBox(every[i : i + 3], layout=third) for i in (0, 3, 6)]
-        # A picture and no interactive canvas: importing ipympl would take over the user's backend.
-        self._shown = widgets.Image(value=self._picture(1), format="png")
+        # A picture, not an interactive canvas: importing ipympl would take over the user's backend.
+        self._shown = widgets.Image(value=png_of(self.figure, compress_level=1), format="png")
         return widgets.VBox([widgets.HBox(columns, layout={"max_width": "980px"}), self._shown])
 
-    def _on_change(self, name: str) -> Callable[[dict], None]:
-        def follow(change: dict) -> None:
-            if self._following:
-                self.case = replace(self.case, **{name: change["new"]})
-                self.images = self.case.images()
-                self._refresh()
-
-        return follow
-
-    def _picture(self, compress_level: int = 9) -> bytes:
-        """The figure as PNG; packed fast rather than small for what follows a slider."""
-        return png_of(self.figure, compress_level=compress_level)
-
-    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        return mimebundle(self.widget, repr(self), self._picture())
+    def _picture(self) -> bytes:
+        return png_of(self.figure, compress_level=9)
 
     def __repr__(self) -> str:
         settings = ", ".join(f"{k}={v!r}" for k, v in list(asdict(self.case).items())[:8])
         return f"<ContrastExplorer: {settings}>"
-
-
-def _show(control: Any, value: Any) -> None:
-    """Put a value into a control; a slider that does not reach it is made longer."""
-    if hasattr(control, "max"):
-        # Otherwise it would stop at its end, beside a picture of something else.
-        control.min, control.max = min(control.min, value), max(control.max, value)
-    control.value = value

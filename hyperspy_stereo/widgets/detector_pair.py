@@ -10,7 +10,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.scan.detectors import layout_positions
 from hyperspy_stereo.scan.disc import Disc
 
-# Radius of the largest detectors, of the disc's.
+# Radius of the largest detectors, as a fraction of the disc's.
 LARGEST = 0.6
 
 
@@ -23,7 +23,7 @@ class LiveViews:
     left, right : numpy.ndarray
         (H, W), the parallax along rows; NaN outside the scan.
     stereo_angle : float
-        Degrees, from what the detectors really see of the disc.
+        Degrees, from what the detectors actually see of the disc.
     pixel_size, units : float, str
         Of the views.
     whole : bool
@@ -47,6 +47,8 @@ class LiveViews:
 class DetectorPair:
     """Two circular detectors on a disc, and the rules that hold while they are moved.
 
+    It is immutable: methods that move or resize the detectors return a new pair.
+
     Attributes
     ----------
     disc : Disc
@@ -54,7 +56,7 @@ class DetectorPair:
     frame : (int, int)
         (H, W) of the patterns.
     positions : ((float, float), (float, float))
-        Middles (x, y) of the left and the right detector, px.
+        Centres (x, y) of the left and the right detector, px.
     radius : float
         Of both, px.
     azimuth : float, optional
@@ -93,17 +95,9 @@ class DetectorPair:
         azimuth: float | None = None,
         offset: float = 0.0,
     ) -> DetectorPair:
-        """Two detectors as far apart as the disc allows.
+        """Two linked detectors as far apart as the disc allows, on the Kikuchi line if known.
 
-        Parameters
-        ----------
-        disc, frame, radius, azimuth, offset
-            See the attributes. Without an azimuth the detectors lie along x.
-
-        Returns
-        -------
-        DetectorPair
-            Linked, and on the Kikuchi line if there is one.
+        Without an azimuth they lie along x.
 
         Raises
         ------
@@ -122,58 +116,49 @@ class DetectorPair:
         return min(1.0, 0.05 * self.disc.radius), LARGEST * self.disc.radius
 
     def moved(self, which: int, to: ArrayLike) -> DetectorPair:
-        """The pair after one detector was dragged to a place.
+        """Drag one detector; nothing moves if the two would coincide.
 
         Parameters
         ----------
         which : {0, 1}
             The left or the right one.
         to : (x, y)
-            px; its middle stays inside the disc and the frame.
-
-        Returns
-        -------
-        DetectorPair
-            This one where the two would lie on top of each other.
+            px; its centre stays inside the disc and the frame.
         """
         both = self._both(*((to, None) if which == 0 else (None, to)))
-        return self if _are_one(both) else replace(self, positions=both)
+        return self if _coincide(both) else replace(self, positions=both)
 
     def placed(self, left: ArrayLike | None = None, right: ArrayLike | None = None) -> DetectorPair:
-        """The pair with one detector or both at new places, which they take at once.
+        """Put one detector, or both at once, at new positions.
 
         Parameters
         ----------
         left, right : (x, y), optional
-            px. Where the two are linked, the right one's place decides.
-
-        Returns
-        -------
-        DetectorPair
+            px. If the two are linked, the right one decides.
 
         Raises
         ------
         ValueError
-            If the two would lie on top of each other.
+            If the two would coincide.
         """
         both = self._both(left, right)
-        if _are_one(both):
+        if _coincide(both):
             raise ValueError(
-                f"The detectors would lie at {both[0]} and {both[1]} px, and see the same: give "
-                f"places at least 2 px apart."
+                f"The detectors would lie at {both[0]} and {both[1]} px, and see the same view: "
+                "give positions at least 2 px apart."
             )
         return replace(self, positions=both)
 
     def _both(self, left: ArrayLike | None = None, right: ArrayLike | None = None) -> tuple:
         """Positions after one detector or both were put somewhere, under the rules."""
-        places = [
-            np.asarray(old) if to is None else self._allowed(_place(to))
+        positions = [
+            np.asarray(old) if to is None else self._allowed(_position(to))
             for old, to in zip(self.positions, (left, right), strict=True)
         ]
         if self.linked:
             leads = 0 if right is None else 1
-            places[1 - leads] = self._allowed(2 * self._pivot - places[leads])
-        return _rounded(places)
+            positions[1 - leads] = self._allowed(2 * self._pivot - positions[leads])
+        return _rounded(positions)
 
     def with_radius(self, radius: float) -> DetectorPair:
         """The pair with detectors of another size, within `limits`."""
@@ -181,16 +166,7 @@ class DetectorPair:
         return replace(self, radius=round(float(np.clip(radius, low, high)), 2))
 
     def with_rules(self, snap: bool | None = None, linked: bool | None = None) -> DetectorPair:
-        """The pair under other rules; the detectors move where these ask for it.
-
-        Parameters
-        ----------
-        snap, linked : bool, optional
-            See the attributes; by default they stay.
-
-        Returns
-        -------
-        DetectorPair
+        """Change `snap` or `linked` (None keeps them); the detectors move as the rules require.
 
         Raises
         ------
@@ -208,10 +184,10 @@ class DetectorPair:
 
     def at(self, point: ArrayLike) -> int | None:
         """Which detector lies under a point, the nearer one where both do, or None."""
-        away = np.hypot(*(np.asarray(self.positions) - np.asarray(point, dtype=float)).T)
-        nearest = int(np.argmin(away))
+        distance = np.hypot(*(np.asarray(self.positions) - np.asarray(point, dtype=float)).T)
+        nearest = int(np.argmin(distance))
         # Small detectors can be grabbed from a little outside.
-        return nearest if away[nearest] <= max(self.radius, 0.08 * self.disc.radius) else None
+        return nearest if distance[nearest] <= max(self.radius, 0.08 * self.disc.radius) else None
 
     def line(self) -> np.ndarray | None:
         """Ends of the Kikuchi line's piece inside the disc, (2, 2) px, or None."""
@@ -224,31 +200,33 @@ class DetectorPair:
 
     @property
     def outside(self) -> tuple[float, float]:
-        """Share of either detector's area outside the disc."""
-        away = np.hypot(*(np.asarray(self.positions) - self.disc.centre).T)
-        left, right = (share_outside(d, self.radius, self.disc.radius) for d in away)
+        """Fraction of either detector's area outside the disc."""
+        distance = np.hypot(*(np.asarray(self.positions) - self.disc.centre).T)
+        left, right = (fraction_outside(d, self.radius, self.disc.radius) for d in distance)
         return left, right
 
     @property
     def leaving(self) -> tuple[bool, bool]:
-        """Whether either detector leaves the disc by more than the rounding of its place."""
+        """Whether either detector leaves the disc by more than the rounding of its position."""
         left, right = self.outside
         return left > 0.01, right > 0.01
 
     def warnings(self) -> list[str]:
-        """What should be known about views through these detectors."""
+        """Warnings about the views through these detectors."""
         found = []
-        for name, share, leaves in zip(("left", "right"), self.outside, self.leaving, strict=True):
+        for name, fraction, leaves in zip(
+            ("left", "right"), self.outside, self.leaving, strict=True
+        ):
             if leaves:
                 found.append(
-                    f"The {name} detector leaves the disc: {share:.0%} of it sees no bright field. "
-                    "Its view is darker, and inclined less than its middle says."
+                    f"The {name} detector leaves the disc: {fraction:.0%} of it sees no bright "
+                    "field. Its view is darker, and less inclined than its centre suggests."
                 )
         between = np.subtract(*self.positions)
         if np.hypot(*between) < 2 * self.radius:
             found.append(
-                "The detectors overlap: the two views share electrons, so that their noise and a "
-                "part of their contrast is the same."
+                "The detectors overlap: the two views share electrons, so that their noise and "
+                "part of their contrast are the same."
             )
         if self.azimuth is not None:
             across = abs(float(between @ self._axes[1]))
@@ -262,7 +240,7 @@ class DetectorPair:
         return found
 
     def code(self, name: str = "s", rotation: float | None = None) -> str:
-        """The call that makes the pair of views.
+        """The line of Python that makes the pair of views.
 
         Parameters
         ----------
@@ -270,15 +248,10 @@ class DetectorPair:
             Of the scan's variable.
         rotation : float, optional
             The scan rotation where it is not the calibrated one, degrees.
-
-        Returns
-        -------
-        str
-            One line of Python.
         """
-        places = [list(place) for place in self.positions]
+        positions = [list(position) for position in self.positions]
         extra = "" if rotation is None else f", rotation={float(rotation)!r}"
-        return f"pair = {name}.virtual_stereo(positions={places}, radius={self.radius!r}{extra})"
+        return f"pair = {name}.virtual_stereo(positions={positions}, radius={self.radius!r}{extra})"
 
     @property
     def _axes(self) -> np.ndarray:
@@ -291,21 +264,21 @@ class DetectorPair:
         centre = np.asarray(self.disc.centre, dtype=float)
         return centre + self.offset * self._axes[1] if self.snap else centre
 
-    def _allowed(self, place: np.ndarray) -> np.ndarray:
-        """The nearest place where the middle of a detector may lie."""
+    def _allowed(self, position: np.ndarray) -> np.ndarray:
+        """The nearest position where the centre of a detector may lie."""
         big, centre = self.disc.radius, np.asarray(self.disc.centre, dtype=float)
         if self.snap:
             reach = np.sqrt(max(big**2 - self.offset**2, 0.0))
-            along = float(np.clip((place - self._pivot) @ self._axes[0], -reach, reach))
-            place = self._pivot + along * self._axes[0]
+            along = float(np.clip((position - self._pivot) @ self._axes[0], -reach, reach))
+            position = self._pivot + along * self._axes[0]
         else:
-            away = float(np.hypot(*(place - centre)))
-            place = centre + (place - centre) * min(1.0, big / max(away, 1e-12))
-        return np.clip(place, 0, np.array(self.frame[::-1]) - 1)
+            distance = float(np.hypot(*(position - centre)))
+            position = centre + (position - centre) * min(1.0, big / max(distance, 1e-12))
+        return np.clip(position, 0, np.array(self.frame[::-1]) - 1)
 
 
-def share_outside(distance: float, small: float, big: float) -> float:
-    """Share of a circle's area that lies outside another, larger circle."""
+def fraction_outside(distance: float, small: float, big: float) -> float:
+    """Fraction of a circle's area that lies outside another, larger circle."""
     if distance + small <= big:
         return 0.0
     if distance >= big + small:
@@ -320,23 +293,23 @@ def share_outside(distance: float, small: float, big: float) -> float:
     return float(np.clip(1 - common / (np.pi * small**2), 0, 1))
 
 
-def _place(to: ArrayLike) -> np.ndarray:
-    """A place that was given, or an error that says what is wrong with it."""
+def _position(to: ArrayLike) -> np.ndarray:
+    """A validated position (x, y)."""
     try:
-        place = np.asarray(to, dtype=float)
+        position = np.asarray(to, dtype=float)
     except (TypeError, ValueError) as error:
-        raise TypeError(f"a place is two numbers (x, y) in px; {to!r} was given.") from error
-    if place.shape != (2,) or not np.isfinite(place).all():
-        raise ValueError(f"a place is two finite numbers (x, y) in px; {to!r} was given.")
-    return place
+        raise TypeError(f"a position is two numbers (x, y) in px; {to!r} was given.") from error
+    if position.shape != (2,) or not np.isfinite(position).all():
+        raise ValueError(f"a position is two finite numbers (x, y) in px; {to!r} was given.")
+    return position
 
 
-def _are_one(places: tuple) -> bool:
-    """Whether two detectors see the same, nearer than 2 px."""
-    return bool(np.hypot(*np.subtract(*places)) < 2)
+def _coincide(positions: tuple) -> bool:
+    """Whether two detectors are less than 2 px apart."""
+    return bool(np.hypot(*np.subtract(*positions)) < 2)
 
 
-def _rounded(places) -> tuple[tuple[float, float], tuple[float, float]]:
-    """To 0.01 px, as the code of a pair is written, so that it makes the pair that was seen."""
-    left, right = ((round(float(x), 2), round(float(y), 2)) for x, y in places)
+def _rounded(positions) -> tuple[tuple[float, float], tuple[float, float]]:
+    """Rounded to 0.01 px, as in the printed code, so that this reproduces the pair shown."""
+    left, right = ((round(float(x), 2), round(float(y), 2)) for x, y in positions)
     return left, right

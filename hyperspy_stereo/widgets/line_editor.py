@@ -1,28 +1,26 @@
-"""Lines under the mouse: what was detected wrongly is put right, and the 3D view follows."""
+"""Correcting detected lines with the mouse, while the 3D view follows."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any
 
+import ipywidgets as widgets
 import numpy as np
+from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.lines.editing import (
-    EditedViews,
-    line_at,
-    with_drawn_line,
-    with_joined_lines,
-)
-from hyperspy_stereo.lines.network import drawn_along
-from hyperspy_stereo.plotting.overlay import grey_of, scale_bar, show_grey
+from hyperspy_stereo.geometry.views import parallax_axis
+from hyperspy_stereo.lines.editing import EditedViews, line_at, with_drawn_line, with_joined_lines
+from hyperspy_stereo.lines.network import DislocationNetwork, drawn_along
+from hyperspy_stereo.plotting.network_scene import for_both_eyes
+from hyperspy_stereo.plotting.overlay import scale_bar, show_image, views_of
 from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure, png_of
-from hyperspy_stereo.widgets.canvas import live_canvas, mimebundle, with_tooltips
-from hyperspy_stereo.widgets.cell_output import LastingPanel
+from hyperspy_stereo.widgets.canvas import live_canvas
+from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.view_stack import ViewStack
 
@@ -32,7 +30,7 @@ TOOLS = {
     "clear": ("Click both ends of a band, then its edge: the lines in it are deleted.", 3),
     "draw": ("Click where a line begins and where it ends: it follows what the image shows.", 2),
     "join": ("Click the two ends that belong together.", 2),
-    "cut": ("Click where one line is two.", 1),
+    "cut": ("Click where a line is to be split.", 1),
     "boundary": ("Click a line that is a boundary, a fault or a step.", 1),
 }
 
@@ -40,26 +38,25 @@ TOOLS = {
 class LineEditor(LastingPanel):
     """Corrects lines by clicks on a view, or by the same calls in a script.
 
-    Made by ``maps.edit()`` or ``lines.edit(pair)``. Places are x, y in px of the left view.
+    Made by ``maps.edit()`` or ``lines.edit(pair)``. Positions are x, y in px of the left view.
 
     Attributes
     ----------
     lines : DislocationNetwork
         As corrected so far.
     boundaries : list of (n, 3) ndarray
-        Lines that were called boundaries, in the unit of the network.
+        Lines marked as boundaries, in the unit of the network.
     history : list of str
-        The calls that lead here.
+        The calls made so far.
+    widget : ipywidgets.VBox
+        The left view with its tools, and the lines in 3D.
 
     Examples
     --------
     >>> from hyperspy_stereo.datasets import stereo_pair
     >>> editor = stereo_pair().detect_dislocations().edit()
-    >>> count = editor.lines.n_lines
-    >>> editor.delete((120, 170)).lines.n_lines - count
+    >>> editor.delete((120, 170)).lines.n_lines - editor.undo().lines.n_lines
     -1
-    >>> editor.undo().lines.n_lines - count
-    0
     """
 
     def __init__(
@@ -71,12 +68,9 @@ class LineEditor(LastingPanel):
         self._pair, self._views, self._maker = pair, views, maker
         self._before: list[tuple[DislocationNetwork, list[np.ndarray]]] = []
         self._clicks: list[tuple[float, float]] = []
-        self._widget: Any = None
         height, width = views.images.shape[1:]
         self.figure = new_figure(4.0, float(np.clip(4.0 * height / width, 1.5, 6.5)), 100)
-        self._ax = self.figure.add_axes((0, 0, 1, 1))
-        self._ax.set_axis_off()
-        show_grey(self._ax, grey_of(views.images[0]))
+        self._ax = show_image(self.figure.add_axes((0, 0, 1, 1)), views.images[0])
         scale_bar(self._ax, (height, width), lines.pixel_size, lines.units)
         self._drawn: list[Any] = []
         self._refresh()
@@ -84,52 +78,50 @@ class LineEditor(LastingPanel):
     # Corrections -----------------------------------------------------------------------------
 
     def delete(self, at: ArrayLike) -> LineEditor:
-        """Delete the line at a place."""
+        """Delete the line at a position."""
         number, _ = line_at(self.lines, self._views, at)
         return self._changed("delete", self.lines.keep(self.lines.line_index != number), at)
 
     def clear(self, start: ArrayLike, end: ArrayLike, edge: ArrayLike) -> LineEditor:
-        """Delete the lines in a band: from a start to an end, and as wide as a place at its edge.
+        """Delete the lines that have more than half of their points in a band.
 
-        A line is in it with more than half of its points.
+        The band runs from `start` to `end`; `edge` is any position on its edge.
         """
-        begin, along, beside = (np.asarray(place, dtype=float) for place in (start, end, edge))
-        length = max(float(np.hypot(*(along - begin))), 1.0)
-        # Of a place: how far along the band, and how far from its middle.
-        axes = np.array([along - begin, (begin - along)[::-1] * (1, -1)]) / length
-        half = abs(axes[1] @ (beside - begin))
+        origin, along = np.asarray(start, dtype=float), np.subtract(end, start)
+        length = max(float(np.hypot(*along)), 1.0)
+        axes = np.array([along, along[::-1] * (-1, 1)]) / length  # along the band, and across it
+        half_width = abs(axes[1] @ (edge - origin))
         inside = []
         for line in self.lines.reproject(self._views.incidence[0]):
-            far, aside = axes @ (line - begin).T
-            inside.append(((far >= 0) & (far <= length) & (abs(aside) <= half)).mean() > 0.5)
+            u, v = axes @ (line - origin).T
+            inside.append(((u >= 0) & (u <= length) & (abs(v) <= half_width)).mean() > 0.5)
         keep = ~np.array(inside, dtype=bool)[self.lines.line_index]
         return self._changed("clear", self.lines.keep(keep), start, end, edge)
 
     def draw(self, start: ArrayLike, end: ArrayLike) -> LineEditor:
-        """Add the line that the image shows between two places."""
+        """Add the line that the image shows between two positions."""
         new = with_drawn_line(self.lines, self._views, start, end)
         return self._changed("draw", new, start, end)
 
     def join(self, first: ArrayLike, second: ArrayLike) -> LineEditor:
-        """Make one line of two, by the ends that are nearest to two places."""
+        """Join two lines at the ends nearest to two positions."""
         new = with_joined_lines(self.lines, self._views, first, second)
         return self._changed("join", new, first, second)
 
     def cut(self, at: ArrayLike) -> LineEditor:
-        """Make two lines of one, at the point nearest to a place."""
+        """Split a line at the point nearest to a position."""
         _, point = line_at(self.lines, self._views, at)
         keep = np.arange(len(self.lines.points)) != point
         return self._changed("cut", self.lines.keep(keep), at)
 
     def boundary(self, at: ArrayLike) -> LineEditor:
-        """Call the line at a place a boundary: it is no dislocation, but a label for training."""
+        """Mark the line at a position as a boundary: not a dislocation, but a training label."""
         number, _ = line_at(self.lines, self._views, at)
-        edges = [*self.boundaries, self.lines.lines[number]]
         others = self.lines.keep(self.lines.line_index != number)
-        return self._changed("boundary", others, at, boundaries=edges)
+        return self._changed("boundary", others, at, marked=[self.lines.lines[number]])
 
     def undo(self) -> LineEditor:
-        """Take the last correction back."""
+        """Undo the last correction."""
         if not self._before:
             raise ValueError("There is nothing to undo.")
         self.lines, self.boundaries = self._before.pop()
@@ -138,18 +130,14 @@ class LineEditor(LastingPanel):
         return self
 
     def _changed(
-        self,
-        tool: str,
-        lines: DislocationNetwork,
-        *places: ArrayLike,
-        boundaries: list[np.ndarray] | None = None,
+        self, tool: str, lines: DislocationNetwork, *positions: ArrayLike, marked: Sequence = ()
     ) -> LineEditor:
         self._before.append((self.lines, self.boundaries))
-        shown = ", ".join("({:.0f}, {:.0f})".format(*np.asarray(place)) for place in places)
+        shown = ", ".join(
+            "({:.0f}, {:.0f})".format(*np.asarray(position)) for position in positions
+        )
         self.history.append(f"editor.{tool}({shown})")
-        self.lines = lines
-        if boundaries is not None:
-            self.boundaries = boundaries
+        self.lines, self.boundaries = lines, [*self.boundaries, *marked]
         self._refresh()
         return self
 
@@ -178,21 +166,13 @@ class LineEditor(LastingPanel):
             return np.zeros(shape, np.float32)
         points = np.concatenate(lines) / self.lines.pixel_size
         index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
-        seen = self.lines.view_geometry.project(points, incidence)
-        drawn = drawn_along(seen, np.ones(len(seen)), index, shape)
+        projected = self.lines.view_geometry.project(points, incidence)
+        drawn = drawn_along(projected, np.ones(len(points)), index, shape)
         return np.nan_to_num(drawn).astype(np.float32)
 
     # Notebook --------------------------------------------------------------------------------
 
-    @property
-    def widget(self) -> Any:
-        """The left view with its tools, and the lines in 3D."""
-        if self._widget is None:
-            self._widget = with_tooltips(self._assemble())
-        return self._widget
-
     def _assemble(self) -> Any:
-        import ipywidgets as widgets
 
         self._tool = widgets.ToggleButtons(
             options=[(name.capitalize(), name) for name in TOOLS],
@@ -201,23 +181,21 @@ class LineEditor(LastingPanel):
         )
         undo = widgets.Button(description="Undo", icon="undo", layout={"width": "84px"})
         undo.on_click(lambda _: self._try(self.undo))
-        self._status = widgets.HTML()
+        self._status = widgets.HTML(TOOLS["delete"][0])
         self._tool.observe(self._chosen, "value")
         canvas = live_canvas(self.figure)
         canvas.layout.width, canvas.layout.flex = f"{self.figure.bbox.width:.0f}px", "0 0 auto"
         canvas.mpl_connect("button_press_event", self._clicked)
         self._scene = widgets.Box(layout={"margin": "0 0 0 8px", "width": "400px"})
         self._show_scene()
-        self._say(TOOLS["delete"][0])
-        tools = widgets.HBox([self._tool, undo])
-        # on a narrow page the 3D view goes below
-        seen = widgets.HBox([canvas, self._scene], layout={"flex_flow": "row wrap"})
-        return widgets.VBox([tools, seen, self._status])
+        # On a narrow page the 3D view wraps to the next row.
+        pictures = widgets.HBox([canvas, self._scene], layout={"flex_flow": "row wrap"})
+        return widgets.VBox([widgets.HBox([self._tool, undo]), pictures, self._status])
 
     def _chosen(self, _: Any) -> None:
         self._clicks = []
         self._refresh()
-        self._say(TOOLS[self._tool.value][0])
+        self._status.value = TOOLS[self._tool.value][0]
 
     def _clicked(self, event: Any) -> None:
         if event.inaxes is not self._ax or event.button != 1:
@@ -227,36 +205,32 @@ class LineEditor(LastingPanel):
         if len(self._clicks) < TOOLS[tool][1]:
             self._refresh()
             return
-        places, self._clicks = self._clicks, []
-        self._try(getattr(self, tool), *places)
+        positions, self._clicks = self._clicks, []
+        self._try(getattr(self, tool), *positions)
 
-    def _try(self, correct: Callable[..., Any], *places: Any) -> None:
-        """Correct by a click, and show an error where it is seen."""
+    def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
+        """Apply a correction; errors go to the status line, where the user sees them."""
         try:
-            correct(*places)
+            correct(*positions)
         except ValueError as error:
             self._refresh()
-            self._say(f'<span style="color:{OKABE_ITO["vermilion"]}">{escape(str(error))}</span>')
+            self._status.value = in_red(error)
         else:
             last = f"<code>{escape(self.history[-1])}</code>" if self.history else "as detected"
-            self._say(f"{self.lines.n_lines} lines; {last}")
-
-    def _say(self, text: str) -> None:
-        self._status.value = text
+            self._status.value = f"{self.lines.n_lines} lines; {last}"
 
     def _refresh(self) -> None:
-        """Draw lines and open clicks anew."""
-        from matplotlib.collections import LineCollection
+        """Redraw the lines and the pending clicks."""
 
         for artist in self._drawn:
             artist.remove()
         first = self._views.incidence[0]
-        look: dict[str, Any] = {"capstyle": "round", "alpha": 0.9, "lw": 1.6}
-        seen = LineCollection(self.lines.reproject(first), color=OKABE_ITO["orange"], **look)
+        style: dict[str, Any] = {"capstyle": "round", "alpha": 0.9, "lw": 1.6}
+        kept = LineCollection(self.lines.reproject(first), color=OKABE_ITO["orange"], **style)
         size, view = self.lines.pixel_size, self.lines.view_geometry
         others = [view.project(line / size, first) for line in self.boundaries]
-        edges = LineCollection(others, color=OKABE_ITO["sky"], **look)
-        self._drawn = [self._ax.add_collection(lines, autolim=False) for lines in (seen, edges)]
+        edges = LineCollection(others, color=OKABE_ITO["sky"], **style)
+        self._drawn = [self._ax.add_collection(lines, autolim=False) for lines in (kept, edges)]
         if self._clicks:
             self._drawn += self._ax.plot(
                 *np.transpose(self._clicks), "+", color=OKABE_ITO["vermilion"], ms=12, mew=2
@@ -270,8 +244,8 @@ class LineEditor(LastingPanel):
         """The lines in 3D, without the controls of ``lines.plot()``."""
         self._scene.children = (self.lines.plot(size=(400, 400), show=False).figure,)
 
-    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        return mimebundle(self.widget, repr(self), png_of(self.figure))
+    def _picture(self) -> bytes:
+        return png_of(self.figure)
 
     def __repr__(self) -> str:
         return f"<LineEditor: {self.lines.n_lines} lines, {len(self.history)} corrections>"
@@ -279,14 +253,10 @@ class LineEditor(LastingPanel):
 
 def line_editor(lines: DislocationNetwork, pair: ViewStack, maker: str) -> LineEditor:
     """An editor of lines over the views that they were found in."""
-    from hyperspy_stereo.geometry.views import parallax_axis
-    from hyperspy_stereo.plotting.network_scene import for_both_eyes
-    from hyperspy_stereo.plotting.overlay import views_of
-
     views = views_of(pair)
     if views.incidence is None:
         raise ValueError(
-            "The images do not know from where they were seen: give the StereoPair that the lines "
+            "The incidences of the images are not known: give the StereoPair that the lines "
             "were found in."
         )
     if lines.image_shape != views.images.shape[1:]:

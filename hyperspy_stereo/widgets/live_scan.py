@@ -1,4 +1,4 @@
-"""A scan behind two detectors that are being dragged: quick views of a thumbnail, whole ones."""
+"""A scan behind two detectors that are being dragged: views of a thumbnail, or of all of it."""
 
 from __future__ import annotations
 
@@ -43,9 +43,8 @@ class LiveScan:
 
     def quick(self, detectors: DetectorPair) -> LiveViews:
         """Views of what is in memory."""
-        places = np.asarray(detectors.positions) - self._origin
         pair = self.thumbnail.virtual_stereo(
-            positions=places,
+            positions=np.asarray(detectors.positions) - self._origin,
             radius=detectors.radius,
             rotation=self.rotation,
             show_progressbar=False,
@@ -57,7 +56,7 @@ class LiveScan:
         return _views(self.pair(detectors), whole=True)
 
     def pair(self, detectors: DetectorPair) -> StereoPair:
-        """What the code of these detectors makes; computed once, and lazy where the scan is."""
+        """The result of the code of these detectors; computed once, and lazy where the scan is."""
         if self._latest is None or self._latest[0] != detectors:
             pair = self.signal.virtual_stereo(
                 positions=detectors.positions,
@@ -85,13 +84,10 @@ class LiveScan:
         high = np.minimum(np.ceil(np.add(disc.centre, reach)) + 1, (width, height)).astype(int)
         frame = float(np.prod(high - low)) * signal.data.dtype.itemsize
         columns, rows = signal.axes_manager.navigation_shape
-        least = (
-            max(columns, rows) / THUMBNAIL_SIDE,
-            (columns * rows * frame / THUMBNAIL_BYTES) ** 0.5,
-        )
-        self.step = max(1, int(np.ceil(max(least))))
-        # Two positions at least along either side, so that it remains a scan.
-        self.step = max(1, min(self.step, min(columns, rows) // 2))
+        for_size = max(columns, rows) / THUMBNAIL_SIDE
+        for_memory = (columns * rows * frame / THUMBNAIL_BYTES) ** 0.5
+        # At least two positions along either side, so that it remains a scan.
+        self.step = max(1, min(int(np.ceil(max(for_size, for_memory))), min(columns, rows) // 2))
         self._origin = low
         part = signal.inav[:: self.step, :: self.step]
         part = part.isig[int(low[0]) : int(high[0]), int(low[1]) : int(high[1])]
@@ -108,23 +104,8 @@ def explorer(
 ) -> StereoExplorer:
     """What ``interactive_stereo`` returns."""
     state = read(signal)
-    # Refused before the passes over the data.
-    scan_rotation(signal, rotation)
-    detectors, note = first_detectors(signal, radius, direction, show_progressbar)
-    scan = LiveScan(signal, rotation, show_progressbar)
-    pattern = state.pattern if state.pattern is not None else signal.mean_pattern(show_progressbar)
-    return StereoExplorer(detectors, scan, pattern, state.mrad_per_px, note)
-
-
-def first_detectors(
-    signal: Diffraction4DStereo,
-    radius: float | None,
-    direction: str | float,
-    show_progressbar: bool | None,
-) -> tuple[DetectorPair, str]:
-    """Where the detectors lie at first, and why there is no Kikuchi line if there is none."""
-    disc = read(signal).disc
-    size = default_radius("pair", disc) if radius is None else radius
+    scan_rotation(signal, rotation)  # fails, if it is unknown, before the passes over the data
+    size = default_radius("pair", state.disc) if radius is None else radius
     size = real_number(size, "radius", "px")
     note, azimuth, offset = "", None, 0.0
     try:
@@ -132,19 +113,18 @@ def first_detectors(
     except ValueError as error:
         if direction != "auto":
             raise
-        note = str(error)
+        note = str(error)  # why there is no Kikuchi line
     if azimuth is not None and direction == "auto" and radius is None:
         # Circles as large as the slits that show lines best, and as far from the Kikuchi line.
         slit = clear_slit(signal, (azimuth, offset), show_progressbar)
         offset, size = slit.offset, float(np.sqrt(np.prod(slit.semi_axes)))
     frame = tuple(signal.axes_manager.signal_shape[::-1])
-    return DetectorPair.opposite(disc, frame, size, azimuth, offset), note
+    detectors = DetectorPair.opposite(state.disc, frame, size, azimuth, offset)
+    scan = LiveScan(signal, rotation, show_progressbar)
+    pattern = state.pattern if state.pattern is not None else signal.mean_pattern(show_progressbar)
+    return StereoExplorer(detectors, scan, pattern, state.mrad_per_px, note)
 
 
 def _views(pair: StereoPair, whole: bool) -> LiveViews:
-    left, right = np.asarray(pair._views_array(), dtype=float)
-    inside = pair._inside_scan()
-    if inside is not None and not inside.all():
-        left, right = (np.where(inside, view, np.nan) for view in (left, right))
-    pixel_size, units = pair._image_axes()
-    return LiveViews(left, right, pair.stereo_angle, pixel_size, units, whole)
+    left, right = pair._shown(np.asarray(pair._views_array(), dtype=float))
+    return LiveViews(left, right, pair.stereo_angle, *pair._image_axes(), whole)

@@ -10,48 +10,36 @@ from typing import TYPE_CHECKING, Any
 import ipywidgets as widgets
 import numpy as np
 
-from hyperspy_stereo.plotting.style import OKABE_ITO, png_of
-from hyperspy_stereo.widgets.canvas import mimebundle, with_tooltips
-from hyperspy_stereo.widgets.cell_output import LastingPanel
+from hyperspy_stereo.crystal.burgers import g_dot_b_table
+from hyperspy_stereo.crystal.own import crystal_from_lattice
+from hyperspy_stereo.crystal.structure import PRESETS
+from hyperspy_stereo.crystal.structure import crystal as look_up
+from hyperspy_stereo.plotting.style import png_of
+from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
 from hyperspy_stereo.widgets.reconstruction_pictures import (
     aligned_figure,
     crystal_page,
     detected_figure,
     matched_figure,
 )
-from hyperspy_stereo.widgets.reconstruction_steps import STEPS, Knobs, ReconstructionSteps
+from hyperspy_stereo.widgets.reconstruction_steps import CHOICES, STEPS, Knobs, ReconstructionSteps
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 
-# Title of each step, what it is said to do while it runs, and its knobs; "low" and "high" are the
-# ends of the range of disparities.
+# Title of each step, and the message shown while it runs.
 PAGES = {
-    "align": ("1 Align", "registering the views", ("align", "tilt_axis")),
-    "detect": (
-        "2 Detect",
-        "looking for lines in every view",
-        ("method", "augment", "polarity", "sensitivity"),
-    ),
-    "match": (
-        "3 Match",
-        "matching the lines of the views",
-        ("threshold", "low", "high", "min_confidence", "min_length", "refine"),
-    ),
-    "view": ("4 Lines in 3D", "drawing the lines", ("foil_thickness",)),
-    "crystal": (
-        "5 Crystal",
-        "fitting directions and planes",
-        (
-            *("crystal", "cif", "edges", "angles", "group"),
-            *("zone_axis", "g", "azimuth", "tilt_x", "tilt_y"),
-        ),
-    ),
+    "align": ("1 Align", "registering the views"),
+    "detect": ("2 Detect", "looking for lines in every view"),
+    "match": ("3 Match", "matching the lines of the views"),
+    "view": ("4 Lines in 3D", "drawing the lines"),
+    "crystal": ("5 Crystal", "fitting directions and planes"),
 }
 WIDE = {"width": "272px"}
-# Fields that hold a knob as it is, and those of numbers that may be left empty.
+# Fields that hold a knob as it is, and numeric ones that may be left empty; "low" and "high" are
+# the ends of the disparity range.
 CHOSEN = ("align", "method", "augment", "polarity", "sensitivity", "min_confidence", "refine")
 TYPED = ("tilt_axis", "threshold", "low", "high", "min_length", "foil_thickness")
 # Choices in the list of crystals that need more fields, and those fields.
@@ -94,7 +82,7 @@ def number_of(text: str, name: str) -> float | None:
         return float(text.replace(",", ".")) if text.strip() else None
     except ValueError:
         raise ValueError(
-            f"{name}: {text!r} is no number; leave it empty for the default."
+            f"{name}: {text!r} is not a number; leave it empty for the default."
         ) from None
 
 
@@ -104,62 +92,57 @@ def written(value: Any) -> str:
     return " ".join(repr(float(number)).removesuffix(".0") for number in numbers)
 
 
-def knob_fields(units: str, can_align: bool) -> dict[str, Any]:
-    """Make the fields, by their names."""
-    look: dict[str, Any] = {"style": {"description_width": "132px"}, "layout": WIDE}
+def knob_fields(units: str, can_align: bool) -> dict[str, dict[str, Any]]:
+    """The fields of each step, by name."""
 
-    def text(label: str, hint: str = "automatic") -> Any:
-        """Something typed, or nothing for the default."""
-        return widgets.Text(description=label, placeholder=hint, continuous_update=False, **look)
+    def text(label: str, hint: str = "automatic") -> widgets.Text:
+        return widgets.Text(description=label, placeholder=hint, continuous_update=False)
 
-    def choice(label: str, *options: Any) -> Any:
-        return widgets.Dropdown(description=label, options=options, **look)
+    def choice(label: str, *options: Any) -> widgets.Dropdown:
+        return widgets.Dropdown(description=label, options=options)
 
-    share = {"min": 0.0, "max": 1.0, "step": 0.05}
-    gain = {"value": 1.0, "min": 0.3, "max": 3.0}
     ways = (("automatic", "auto"), ("fit to all views", "joint"), ("as matched", None))
-    fields = {
-        "align": widgets.Checkbox(description="register", disabled=not can_align, **look),
-        "tilt_axis": text("tilt axis (°)"),
-        "method": choice("method", "unet", "ridge"),
-        "augment": widgets.Checkbox(description="more passes", **look),
-        "polarity": choice("lines are", "dark", "bright"),
-        "sensitivity": widgets.FloatSlider(description="sensitivity", **gain, **look),
-        "threshold": text("threshold"),
-        "low": text("disparity from (px)"),
-        "high": text("to (px)"),
-        "min_confidence": widgets.FloatSlider(description="confidence above", **share, **look),
-        "min_length": text(f"length above ({units})"),
-        "refine": choice("depths", *ways),
-        "foil_thickness": text(f"thickness ({units})"),
+    return {
+        "align": {
+            "align": widgets.Checkbox(description="register", disabled=not can_align),
+            "tilt_axis": text("tilt axis (°)"),
+        },
+        "detect": {
+            "method": choice("method", *CHOICES["method"]),
+            "augment": widgets.Checkbox(description="more passes"),
+            "polarity": choice("lines are", *CHOICES["polarity"]),
+            "sensitivity": widgets.FloatSlider(1.0, min=0.3, max=3.0, description="sensitivity"),
+        },
+        "match": {
+            "threshold": text("threshold"),
+            "low": text("disparity from (px)"),
+            "high": text("to (px)"),
+            "min_confidence": widgets.FloatSlider(max=1, step=0.05, description="confidence above"),
+            "min_length": text(f"length above ({units})"),
+            "refine": choice("depths", *ways),
+        },
+        "view": {"foil_thickness": text(f"thickness ({units})")},
+        "crystal": {
+            "crystal": choice("crystal"),
+            "cif": text("file", "such as Ti.cif"),
+            "edges": text("a, b, c (nm)", ".295 .295 .468"),
+            "angles": text("α, β, γ (°)", "90 90 120"),
+            "group": text("space group", "194 or P63/mmc"),
+            "zone_axis": text("zone axis", "such as 1 1 0"),
+            "g": text("g", "such as 0 0 2"),
+            "azimuth": widgets.FloatText(description="azimuth of g (°)"),
+            "tilt_x": widgets.FloatText(description="tilt about x (°)"),
+            "tilt_y": widgets.FloatText(description="tilt about y (°)"),
+        },
     }
-    look["style"] = {"description_width": "108px"}
-    fields |= {
-        "crystal": choice("crystal"),
-        "cif": text("file", "such as Ti.cif"),
-        "edges": text("a, b, c (nm)", ".295 .295 .468"),
-        "angles": text("α, β, γ (°)", "90 90 120"),
-        "group": text("space group", "194 or P63/mmc"),
-        "zone_axis": text("zone axis", "such as 1 1 0"),
-        "g": text("g", "such as 0 0 2"),
-        "azimuth": widgets.FloatText(description="azimuth of g (°)", **look),
-        "tilt_x": widgets.FloatText(description="tilt about x (°)", **look),
-        "tilt_y": widgets.FloatText(description="tilt about y (°)", **look),
-    }
-    return fields
 
 
 def write_fields(fields: dict[str, Any], knobs: Knobs) -> None:
-    """Let the fields say how the knobs are set."""
-    from hyperspy_stereo.crystal.structure import PRESETS
-    from hyperspy_stereo.crystal.structure import crystal as look_up
+    """Put the knobs into the fields."""
 
-    low, high = knobs.disparity_range or (None, None)
     values = {name: getattr(knobs, name) for name in CHOSEN}
-    values |= {
-        name: written({"low": low, "high": high}.get(name, getattr(knobs, name, None)))
-        for name in TYPED
-    }
+    values |= {name: written(getattr(knobs, name, None)) for name in TYPED}
+    values["low"], values["high"] = map(written, knobs.disparity_range or (None, None))
 
     crystal, own = knobs.crystal, None
     options = [("not known", None), *((p.name, p.name) for p in PRESETS.values())]
@@ -191,7 +174,7 @@ def write_fields(fields: dict[str, Any], knobs: Knobs) -> None:
 
 
 def read_fields(fields: dict[str, Any]) -> dict[str, Any]:
-    """What the fields say, as knobs."""
+    """The knobs as the fields give them."""
     values = {name: fields[name].value for name in CHOSEN}
     values |= {name: number_of(fields[name].value, fields[name].description) for name in TYPED}
     both = values.pop("low"), values.pop("high")
@@ -201,8 +184,7 @@ def read_fields(fields: dict[str, Any]) -> dict[str, Any]:
 
 
 def read_crystal(fields: dict[str, Any]) -> dict[str, Any]:
-    """What the fields of the crystal say, as knobs; no crystal while some of its own are empty."""
-    from hyperspy_stereo.crystal.own import crystal_from_lattice
+    """The knobs of the crystal; there is no crystal while some of its fields are empty."""
 
     text = {name: fields[name].value for name in ("cif", "edges", "angles", "group")}
     crystal = fields["crystal"].value
@@ -219,8 +201,8 @@ def read_crystal(fields: dict[str, Any]) -> dict[str, Any]:
                 warnings.simplefilter("error", UserWarning)
                 try:
                     crystal = crystal_from_lattice((*edges, *angles), group)
-                except UserWarning as doubt:  # nobody would see it
-                    raise ValueError(str(doubt)) from None
+                except UserWarning as warning:  # nobody would see it
+                    raise ValueError(str(warning)) from None
     return {
         "crystal": crystal,
         "zone_axis": indices_of(fields["zone_axis"].value, "zone axis"),
@@ -239,40 +221,40 @@ def crystal_hint(knobs: Knobs) -> str:
             "Zone axis: the direction that points up to the source. g: the reflection of the "
             "two-beam condition, perpendicular to it."
         )
-    from hyperspy_stereo.crystal.burgers import g_dot_b_table
 
     table = g_dot_b_table(knobs.crystal, [knobs.g])
-    seen = table[table.columns[-1]].astype(bool).groupby(table.kind, sort=False)
-    counts = [f"{escape(kind)} {shown.sum()} of {len(shown)}" for kind, shown in seen]
+    visible = table[table.columns[-1]].astype(bool).groupby(table.kind, sort=False)
+    counts = [f"{escape(kind)} {shown.sum()} of {len(shown)}" for kind, shown in visible]
     return (
-        f"With this g are visible: {', '.join(counts)}.<br>Views of one exposure are turned so "
-        "that g points up or down in them: azimuth −90 or 90; only the sign of s tells which."
+        f"Visible with this g: {', '.join(counts)}.<br>Views of one exposure are rotated so that g "
+        "points up or down in them: azimuth −90 or 90; only the sign of s determines which."
     )
 
 
 class ReconstructionPanel(LastingPanel):
     """Align, detect, match, 3D: buttons, knobs, pictures, and the same as code.
 
-    Made by ``pair.gui()``. A step that is asked for runs those before it where they have to run.
+    Made by ``pair.gui()``. Running a step first runs earlier ones that are out of date.
 
     Parameters
     ----------
     pair : StereoPair
-        Where it starts.
+        The input.
     **knobs
-        Attributes of :class:`~hyperspy_stereo.widgets.reconstruction_steps.Knobs`.
+        Attributes of :class:`Knobs`.
 
     Attributes
     ----------
     steps : ReconstructionSteps
         Everything that is not a widget.
+    widget : ipywidgets.VBox
+        The panel.
     """
 
     def __init__(self, pair: StereoPair, **knobs: Any) -> None:
         self.steps = ReconstructionSteps(pair, **knobs)
         self._pictures: dict[str, bytes] = {}
         self._controls: dict[str, Any] = {}
-        self._widget: Any = None
         self._writing = False
         self.steps.followed_by(self._show_knobs)
 
@@ -287,30 +269,18 @@ class ReconstructionPanel(LastingPanel):
         return self.steps.code
 
     @property
-    def widget(self) -> Any:
-        """The panel; made when it is first asked for."""
-        if self._widget is None:
-            self._widget = with_tooltips(self._assemble())
-        return self._widget
-
-    @property
     def controls(self) -> dict[str, Any]:
         """The widgets by name: the knobs, "run align" ... "run crystal" and "run all"."""
         _ = self.widget
         return self._controls
 
     def run(self, *steps: str) -> ReconstructionPanel:
-        """Run steps and show their pictures, as the buttons do.
+        """Run steps and show their pictures, as the buttons do; return the panel.
 
         Parameters
         ----------
         *steps : {"align", "detect", "match", "view", "crystal"}
-            All by default, "crystal" if one is set. What fails is said in the panel.
-
-        Returns
-        -------
-        ReconstructionPanel
-            This one.
+            All by default, "crystal" if one is set. Errors are shown in the panel.
         """
         _ = self.widget
         order = list(STEPS)
@@ -318,93 +288,85 @@ class ReconstructionPanel(LastingPanel):
         for number, step in enumerate(order[: last + 1]):
             if self.steps.result(step) is not None and step in self._pictures:
                 continue
-            title, busy, _ = PAGES[step]
-            self._say(f"{busy} …", number / (last + 1))
+            title, busy = PAGES[step]
+            self._report(f"{busy} …", number / (last + 1))
             try:
                 self._show(step, self.steps.run(step))
             except (ValueError, TypeError, OSError, RuntimeError) as error:
-                # Raised in a callback, it would be seen by nobody.
-                self._say(f"{title}: {error}", number / (last + 1), failed=True)
+                # Raised in a callback, nobody would see it.
+                self._report(f"{title}: {error}", number / (last + 1), failed=True)
                 return self
         self._tabs.selected_index = last
-        self._say("", 1.0)
+        self._report("", 1.0)
         return self
 
     def _show(self, step: str, result: Any) -> None:
-        """Show what a step made."""
+        """Show the result of a step."""
         if step == "align":
-            views = result._shown(result._for_both_eyes(result._views_array()))
-            figure = aligned_figure(views, *result._image_axes())
-        elif step in ("detect", "match"):
+            self._show_picture(step, png_of(aligned_figure(result)))
+        elif step == "detect":
+            self._show_picture(step, png_of(detected_figure(result)))
+        elif step == "match":
             maps = self.steps.result("detect")
-            views = np.asarray(maps._shown(maps.attached("images")))
-            if step == "match":
-                figure = matched_figure(result, maps._for_both_eyes(views)[0])
-            else:
-                level = float(maps.metadata.Stereo.Detection.threshold)
-                found = np.asarray(maps._views_array()), maps.attached("boundary")
-                figure = detected_figure(views, *found, level, maps._image_axes())
+            left, _ = maps._shown(maps._for_both_eyes(maps.attached("images")))
+            self._show_picture(step, png_of(matched_figure(result, left)))
+        elif step == "view":
+            self._show_lines(result, self.steps.knobs.colour)
         else:
-            colour = self.steps.knobs.colour
-            if step == "crystal":
-                self._pictures[step], table = crystal_page(result)
-                picture = widgets.Image(value=self._pictures[step], format="png")
-                picture.layout = {"flex": "0 0 auto", "align_self": "flex-start"}
-                listed = widgets.HTML(table, layout={"max_height": "300px", "overflow": "auto"})
-                self._outputs[step].children = (widgets.VBox([picture, listed]),)
-                # The lines again, with the crystal's axes; all grey would say nothing.
-                if (result.burgers_candidates().left == 1).any():
-                    colour = "burgers"
-            # So large that figure, colour bar and knobs fit beside each other in a notebook.
-            images = self.steps.result("align")
-            view = result.plot(colour=colour, size=(580, 450), images=images, show=False)
-            self._pictures["view"] = view._picture()
-            self._outputs["view"].children = (view.widget,)
-            return
-        self._pictures[step] = png_of(figure)
-        self._outputs[step].children = (widgets.Image(value=self._pictures[step], format="png"),)
+            self._pictures[step], table = crystal_page(result)
+            picture = widgets.Image(value=self._pictures[step], format="png")
+            picture.layout = {"flex": "0 0 auto", "align_self": "flex-start"}
+            listed = widgets.HTML(table, layout={"max_height": "300px", "overflow": "auto"})
+            self._outputs[step].children = (widgets.VBox([picture, listed]),)
+            # The lines again, with the crystal's axes; by Burgers vector unless all would be grey.
+            decided = (result.burgers_candidates().left == 1).any()
+            self._show_lines(result, "burgers" if decided else self.steps.knobs.colour)
+
+    def _show_picture(self, step: str, png: bytes) -> None:
+        self._pictures[step] = png
+        self._outputs[step].children = (widgets.Image(value=png, format="png"),)
+
+    def _show_lines(self, lines: Any, colour: str) -> None:
+        # At this size figure, colour bar and knobs fit side by side in a notebook.
+        images = self.steps.result("align")
+        view = lines.plot(colour=colour, size=(580, 450), images=images, show=False)
+        self._pictures["view"] = view._picture()
+        self._outputs["view"].children = (view.widget,)
 
     def _assemble(self) -> Any:
-        fields = self._controls = knob_fields(
-            self.steps._pair._image_axes()[1], self.steps.can_align
-        )
-        write_fields(fields, self.steps.knobs)
-        for field in fields.values():
-            field.observe(self._turned, "value")
+        controls = self._controls
         self._outputs: dict[str, Any] = {}
         self._hint = widgets.HTML(layout=WIDE)
-        pages = []
-        for step, (title, _, names) in PAGES.items():
-            button = widgets.Button(
-                description=title.split(" ", 1)[1],
-                icon="play",
-                button_style="primary",
-                tooltip="Run this step, and those before it where they have to run",
-                layout=WIDE,
-            )
+        pages, units = [], self.steps._pair._image_axes()[1]
+        for step, fields in knob_fields(units, self.steps.can_align).items():
+            for field in fields.values():
+                field.style.description_width = "108px" if step == "crystal" else "132px"
+                field.layout = WIDE
+                field.observe(self._read_knobs, "value")
+            name = PAGES[step][0].split(" ", 1)[1]
+            button = widgets.Button(description=name, icon="play", button_style="primary")
+            button.layout, button.tooltip = WIDE, "Run this step, and earlier ones if necessary"
             button.on_click(lambda _, step=step: self.run(step))
-            knobs = [fields[name] for name in names]
-            fields[f"run {step}"] = button
+            controls |= {**fields, f"run {step}": button}
             below = [self._hint, button] if step == "crystal" else [button]
-            left = widgets.VBox([*knobs, *below], layout={"flex": "0 0 290px"})
+            left = widgets.VBox([*fields.values(), *below], layout={"flex": "0 0 290px"})
             hint = widgets.HTML("<i>not run yet</i>")
             self._outputs[step] = widgets.VBox([hint], layout={"min_height": "240px"})
             pages.append(widgets.HBox([left, self._outputs[step]]))
-        self._tabs = widgets.Tab(children=pages, titles=[title for title, _, _ in PAGES.values()])
-        everything = widgets.Button(
+        self._tabs = widgets.Tab(children=pages, titles=[title for title, _ in PAGES.values()])
+        controls["run all"] = everything = widgets.Button(
             description="Run all", icon="forward", button_style="success", layout={"width": "120px"}
         )
         everything.on_click(lambda _: self.run())
-        fields["run all"] = everything
         self._bar = widgets.FloatProgress(min=0, max=1, layout={"width": "220px"})
         self._status = widgets.HTML()
         self._code = widgets.Textarea(rows=11, layout={"width": "760px"})
         copied = widgets.Accordion([self._code], titles=["Copy as code"], selected_index=0)
-        self._refresh()
+        self._show_knobs()
         top = widgets.HBox([everything, self._bar, self._status])
         return widgets.VBox([top, self._tabs, copied], layout={"max_width": "1180px"})
 
-    def _turned(self, _: dict) -> None:
+    def _read_knobs(self, _: dict) -> None:
         """Read all fields; the code follows."""
         if self._writing:
             return
@@ -412,17 +374,17 @@ class ReconstructionPanel(LastingPanel):
             # Not by `set`, which writes the fields: one may be half typed.
             self.steps.knobs = self.steps.knobs.turned(**read_fields(self._controls))
         except (TypeError, ValueError, OSError) as error:
-            self._say(str(error), self._bar.value, failed=True)
+            self._report(str(error), self._bar.value, failed=True)
             try:
                 Knobs(**read_crystal(self._controls))
             except (TypeError, ValueError, OSError) as problem:
-                self._hint.value = _red(problem)
+                self._hint.value = in_red(problem)
             return
         self._refresh()
 
     def _show_knobs(self) -> None:
-        """The fields say what was set by a call."""
-        if self._widget is None:
+        """Update the fields after the knobs were set by a call."""
+        if not self._controls:
             return
         self._writing = True
         try:
@@ -438,25 +400,24 @@ class ReconstructionPanel(LastingPanel):
         for step in STEPS:
             if self.steps.result(step) is None:
                 self._pictures.pop(step, None)
-        # Knobs of the other method cannot be turned; only a crystal of one's own needs its fields.
+        # Knobs of the other method are disabled; only a custom crystal needs the extra fields.
         network = fields["method"].value == "unet"
         fields["augment"].disabled = not network
         fields["polarity"].disabled = fields["sensitivity"].disabled = network
         for choice, names in OWN.items():
             for name in names:
-                chosen = fields["crystal"].value == choice
-                fields[name].layout.display = "" if chosen else "none"
+                fields[name].layout.display = "" if fields["crystal"].value == choice else "none"
         self._code.value = self.code
-        self._say("", sum(self.steps.result(step) is not None for step in active) / len(active))
+        self._report("", sum(self.steps.result(step) is not None for step in active) / len(active))
 
-    def _say(self, text: str, share: float, failed: bool = False) -> None:
-        """Put a message, or the summaries and the warnings, beside the progress bar."""
-        self._bar.value = share
+    def _report(self, text: str, progress: float, failed: bool = False) -> None:
+        """Put a message, or the summaries and the warnings, next to the progress bar."""
+        self._bar.value = progress
         if text:
-            self._status.value = _red(text) if failed else f"<i>{escape(text)}</i>"
+            self._status.value = in_red(text) if failed else f"<i>{escape(text)}</i>"
             return
         lines = []
-        for step, (title, _, _) in PAGES.items():
+        for step, (title, _) in PAGES.items():
             summary = self.steps.summary(step)
             if summary:
                 lines.append(f"<b>{title}</b>: {escape(summary)}")
@@ -466,19 +427,14 @@ class ReconstructionPanel(LastingPanel):
 
     def mimebundle(self) -> dict[str, Any]:
         """Widgets, and the picture of the last step for viewers without them."""
-        pictures = [self._pictures[step] for step in STEPS if step in self._pictures]
-        return mimebundle(self.widget, repr(self), pictures[-1] if pictures else None)
+        return self._repr_mimebundle_()
 
-    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        return self.mimebundle()
+    def _picture(self) -> bytes | None:
+        return next((self._pictures[s] for s in reversed(STEPS) if s in self._pictures), None)
 
     def __repr__(self) -> str:
         done = [step for step in STEPS if self.steps.result(step) is not None]
         return f"<ReconstructionPanel: {', '.join(done) if done else 'nothing'} done>"
-
-
-def _red(problem: object) -> str:
-    return f'<span style="color:{OKABE_ITO["vermilion"]}">{escape(str(problem))}</span>'
 
 
 def panel_widget(obj: StereoPair, display: bool = True, **knobs: Any) -> dict[str, Any]:

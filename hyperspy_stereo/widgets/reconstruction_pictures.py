@@ -6,44 +6,46 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
 
-from hyperspy_stereo.plotting.overlay import plot_anaglyph, plot_detection, plot_disparity
+from hyperspy_stereo.lines.network import drawn_along
+from hyperspy_stereo.plotting import overlay
 from hyperspy_stereo.plotting.scene import NAME_COLOURS, UNNAMED
 from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
 
 if TYPE_CHECKING:
-    from matplotlib.axes import Axes
-    from matplotlib.figure import Figure
-
     from hyperspy_stereo.crystal.lines import CrystalLines
+    from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 
 @plain_style
-def aligned_figure(views: np.ndarray, pixel_size: float, units: str) -> Figure:
-    """The left view, and the anaglyph of the first and the last view."""
-    scale: dict[str, Any] = {"pixel_size": pixel_size, "units": units}
+def aligned_figure(pair: StereoPair) -> Figure:
+    """The left view, and the anaglyph of the outermost views."""
+    views, scale = pair._shown(pair._for_both_eyes(pair._views_array())), pair._image_axes()
     figure, left, right = _panels(views.shape[1:], "left view", "anaglyph, red–cyan")
-    plot_detection(views[0], np.zeros(views.shape[1:]), ax=left, **scale)
-    plot_anaglyph(views[0], views[-1], ax=right, **scale)
+    overlay.scale_bar(overlay.show_image(left, views[0]), views.shape[1:], *scale)
+    overlay.plot_anaglyph(views[0], views[1], right, *scale)
     return figure
 
 
 @plain_style
-def detected_figure(
-    views: np.ndarray, line: np.ndarray, boundary: np.ndarray | None, threshold: float, scale: tuple
-) -> Figure:
-    """What was detected in the first and the last view."""
+def detected_figure(maps: Any) -> Figure:
+    """What was detected in the first and the last view of a DislocationMap."""
+    views = np.asarray(maps._shown(maps.attached("images")))
+    line, boundary = np.asarray(maps._views_array()), maps.attached("boundary")
+    threshold = float(maps.metadata.Stereo.Detection.threshold)
     titles = [f"{name} view: lines orange, boundaries blue" for name in ("left", "right")]
     figure, *axes = _panels(views.shape[1:], *titles)
     for ax, view in zip(axes, (0, -1), strict=True):
         edge = None if boundary is None else boundary[view]
-        plot_detection(views[view], line[view], edge, threshold, ax, *scale)
+        overlay.plot_detection(views[view], line[view], edge, threshold, ax, *maps._image_axes())
     return figure
 
 
 @plain_style
 def matched_figure(network: Any, view: np.ndarray | None) -> Figure:
-    """Disparity and its sigma, along the matched lines of the left view.
+    """Disparity and its sigma, along the matched lines of the left view, without pyplot.
 
     Parameters
     ----------
@@ -51,26 +53,20 @@ def matched_figure(network: Any, view: np.ndarray | None) -> Figure:
         With the matches of its view 0.
     view : numpy.ndarray or None
         (H, W), drawn pale beneath.
-
-    Returns
-    -------
-    matplotlib.figure.Figure
-        Not registered with pyplot.
     """
-    from hyperspy_stereo.lines.network import drawn_along
 
     disparity = network.disparity_map()
     match = network.views[0]
     sigma = drawn_along(match.points, match.sigma, match.line, disparity.shape)
     figure, left, right = _panels(disparity.shape, "disparity, left view", "its standard error")
-    plot_disparity(disparity, view, left)
+    overlay.plot_disparity(disparity, view, left)
     worst = float(np.quantile(match.sigma, 0.95)) if len(match.sigma) else 1.0
-    plot_disparity(sigma, view, right, (0.0, worst), "σ (px)", cmap="plasma")
+    overlay.plot_disparity(sigma, view, right, (0.0, worst), "σ (px)", cmap="plasma")
     return figure
 
 
 def _panels(shape: tuple[int, int], *titles: str) -> tuple[Figure, Axes, Axes]:
-    """A figure with two image axes beside each other."""
+    """A figure with two image axes side by side."""
     height = float(np.clip(4.3 * shape[0] / shape[1] + 0.35, 2.0, 4.3))
     figure = new_figure(8.6, height, 96, layout="constrained")
     left, right = figure.subplots(1, 2)
@@ -125,15 +121,15 @@ def crystal_page(crystal: CrystalLines) -> tuple[bytes, str]:
                 "–" if np.isnan(row["angle"]) else angle,
             )
         )
-    look = "padding:1px 10px 1px 0;white-space:nowrap;text-align:left"
-    rows = ["".join(f'<td style="{look}">{cell}</td>' for cell in row) for row in cells]
+    style = "padding:1px 10px 1px 0;white-space:nowrap;text-align:left"
+    rows = ["".join(f'<td style="{style}">{cell}</td>' for cell in row) for row in cells]
     rows[0] = rows[0].replace("td", "th")
     table = "".join(f"<tr>{row}</tr>" for row in rows)
     table = f'<table style="line-height:1.45;border-collapse:collapse">{table}</table>'
     if (candidates.left > 1).any():
         table += (
-            "<p>One g seldom tells which of the visible Burgers vectors a line has. A second g, in "
-            "which some of them are invisible, tells more, and so does their type, where it is "
-            "known: <code>burgers_candidates(kind)</code>.</p>"
+            "<p>One g seldom determines which of the visible Burgers vectors a line has. A second "
+            "g, for which some of them are invisible, narrows them down, and so does their type, "
+            "if it is known: <code>burgers_candidates(kind)</code>.</p>"
         )
     return png_of(figure), table

@@ -6,11 +6,15 @@ import copy
 import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
+from functools import reduce
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.own import crystal_from_lattice
+from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.widgets.cell_output import variable_name
 
 if TYPE_CHECKING:
@@ -40,14 +44,14 @@ RANGES = {
 
 @dataclass(frozen=True)
 class Knobs:
-    """What can be turned between a pair and its lines; the defaults are those of the methods.
+    """The settings of all steps from a pair to its lines; the defaults are those of the methods.
 
     Attributes
     ----------
     align : bool
         Register the images of a tilted pair or series first.
     tilt_axis : float, optional
-        Degrees from the vertical, where the microscope records it.
+        Degrees from the vertical, if the microscope records it.
     method : {"unet", "ridge"}
         How lines are found.
     augment : bool
@@ -57,19 +61,19 @@ class Knobs:
     sensitivity : float
         Of "ridge"; above 1 finds fainter lines.
     threshold : float, optional
-        Probability from which a pixel counts as line; by default the detector's own.
+        Probability from which a pixel counts as a line; by default the detector's own.
     disparity_range : (float, float), optional
         px; by default estimated.
     min_confidence : float
-        Points that are right with a smaller probability are left out.
+        Points that are less likely than this to be correct are left out.
     min_length : float, optional
         Of a line, in the unit of the images; by default 10 px.
     refine : {"auto", "joint", None}
-        Whether depths are fitted to all views after matching; "auto" but for series of tilts.
+        Whether depths are fitted to all views after matching; "auto": except for tilt series.
     foil_thickness : float, optional
         In the unit of the images; by default the depth that the lines span.
     colour : {"depth", "sigma", "confidence", "line"}
-        What the colours in 3D mean.
+        What the colours in 3D show.
     crystal : str, Path, orix Phase or Crystal, optional
         Name of a preset crystal, a .cif file, or a phase of your own; without one there is no step
         "crystal".
@@ -122,10 +126,8 @@ class Knobs:
             )
         if self.crystal is None:
             return
-        from hyperspy_stereo.crystal.orientation import FoilOrientation
-        from hyperspy_stereo.crystal.structure import crystal
 
-        # These refuse what cannot be; what is not given yet is not missed.
+        # These raise errors for impossible values; missing ones are allowed here.
         known = crystal(self.crystal)
         if self.zone_axis is not None:
             known.direction_indices(self.zone_axis)
@@ -135,12 +137,14 @@ class Knobs:
             FoilOrientation(known, self.zone_axis, self.g, self.azimuth, self.tilt)
 
     def given(self, *names: str) -> dict[str, Any]:
-        """Those of some knobs that are not at their defaults."""
-        usual = {field.name: field.default for field in fields(self)}
-        return {name: getattr(self, name) for name in names if getattr(self, name) != usual[name]}
+        """Those of the named knobs that differ from their defaults."""
+        defaults = {field.name: field.default for field in fields(self)}
+        return {
+            name: getattr(self, name) for name in names if getattr(self, name) != defaults[name]
+        }
 
     def turned(self, **wanted: Any) -> Knobs:
-        """The knobs with some set anew."""
+        """A copy with some knobs changed."""
         names = [field.name for field in fields(self)]
         for name in wanted:
             if name not in names:
@@ -165,7 +169,7 @@ READS = {
     "crystal": ("crystal", "zone_axis", "g", "azimuth", "tilt"),
 }
 # What the code of the last step imports, where it is used.
-IMPORTED = ("FoilOrientation", "crystal_from_lattice")
+IMPORTED = {"FoilOrientation": FoilOrientation, "crystal_from_lattice": crystal_from_lattice}
 
 
 class Name(str):
@@ -196,9 +200,7 @@ class Call:
     def run(self, names: dict[str, Any]) -> None:
         """Call it on the objects of those names; the result gets the name of the target."""
         first, *rest = f"{self.source}.{self.method}".strip(".").split(".")
-        called = names[first]
-        for attribute in rest:
-            called = getattr(called, attribute)
+        called = reduce(getattr, rest, names[first])
         given = [names[v] if isinstance(v, Name) else v for v in self.positional]
         result = called(*given, **(self.named or {}))
         if self.target:
@@ -223,8 +225,6 @@ def calls_of(step: str, knobs: Knobs) -> list[Call]:
         shown = Call("", "lines", "plot", (), {**knobs.given("colour"), "images": Name("pair")})
         return [*(thick if knobs.foil_thickness is not None else []), shown]
 
-    from hyperspy_stereo.crystal.structure import Crystal, crystal
-
     given, made = knobs.crystal, []
     if given is None:
         return []
@@ -241,7 +241,7 @@ def calls_of(step: str, knobs: Knobs) -> list[Call]:
             name = (given.name,) if given.name != "crystal" else ()
             cell = (given.lattice, given.space_group, *name)
             made = [Call("phase", "", "crystal_from_lattice", cell)]
-        given = Name("phase")  # else the reader's own object
+        given = Name("phase")  # otherwise the user's own object
     placed = {name: getattr(knobs, name) for name in ("zone_axis", "g", "azimuth")}
     return [
         *made,
@@ -254,12 +254,12 @@ def calls_of(step: str, knobs: Knobs) -> list[Call]:
 
 
 class ReconstructionSteps:
-    """A pair on its way to lines: runs steps when they are asked for, and keeps what holds.
+    """A pair on its way to lines: runs steps on request, and keeps results while they are valid.
 
     Parameters
     ----------
     pair : StereoPair
-        Where it starts; never changed.
+        The input; never changed.
     **knobs
         Attributes of :class:`Knobs`. A tilted pair or series that was not registered yet is
         aligned by default.
@@ -267,9 +267,9 @@ class ReconstructionSteps:
     Attributes
     ----------
     knobs : Knobs
-        As they are set now.
+        The current settings.
     warned : dict of str to list of str
-        What each step warned of when it ran.
+        The warnings that each step gave.
     """
 
     def __init__(self, pair: StereoPair, **knobs: Any) -> None:
@@ -279,16 +279,16 @@ class ReconstructionSteps:
         self.knobs = Knobs(align=self.can_align and not registered).turned(**knobs)
         self.warned: dict[str, list[str]] = {}
         self._results: dict[str, tuple[tuple, Any]] = {}
-        #: Called after each :meth:`set`, such as by who shows the knobs.
+        #: Called after each :meth:`set`; see :meth:`followed_by`.
         self.follow: Callable[[], None] = lambda: None
 
     def set(self, **knobs: Any) -> ReconstructionSteps:
-        """Turn some knobs; what depends on them becomes stale.
+        """Set some knobs; what depends on them becomes stale.
 
         Raises
         ------
         TypeError, ValueError
-            If there is no such knob, or it cannot be turned so far.
+            If there is no such knob, or the value is out of range.
         """
         self.knobs = self.knobs.turned(**knobs)
         self.follow()
@@ -299,31 +299,27 @@ class ReconstructionSteps:
         self.follow = follow
 
     def _key(self, step: str) -> tuple:
-        """The knobs that a step and those before it read."""
+        """The values of the knobs that a step and those before it read."""
         before = list(STEPS)[: list(STEPS).index(step) + 1]
         return tuple(getattr(self.knobs, name) for s in before for name in READS[s])
 
     def result(self, step: str) -> Any:
-        """What a step made, or None if it has to run (again)."""
+        """The result of a step, or None if it has to run (again)."""
         key, result = self._results.get(step, (None, None))
         return result if key == self._key(step) else None
 
     def run(self, step: str) -> Any:
-        """What a step makes; it and the steps before it run if they have to.
+        """The result of a step; it and the steps before it run if they have to.
 
         Parameters
         ----------
         step : {"align", "detect", "match", "view", "crystal"}
-            Its name.
-
-        Returns
-        -------
-        StereoPair, DislocationMap, DislocationNetwork or CrystalLines
+            These give a StereoPair, a DislocationMap, a DislocationNetwork (twice), CrystalLines.
 
         Raises
         ------
         ValueError
-            If there is no such step; and what the methods of the steps raise.
+            If there is no such step; also whatever the methods of the steps raise.
         """
         if step not in STEPS:
             raise ValueError(f"The steps are {', '.join(map(repr, STEPS))}; {step!r} was given.")
@@ -349,14 +345,11 @@ class ReconstructionSteps:
                 made = copy.copy(made)
             names = {STEPS[before]: made}
         if step == "crystal":
-            from hyperspy_stereo import simulation
-
-            names |= {name: getattr(simulation, name) for name in IMPORTED}
-            names["phase"] = self.knobs.crystal
+            names |= {**IMPORTED, "phase": self.knobs.crystal}
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", UserWarning)
             for call in calls_of(step, self.knobs):
-                # Who shows something makes it.
+                # Pictures and tables are left to whoever shows them.
                 if call.method not in ("plot", "plot_stereogram", "burgers_candidates"):
                     call.run(names)
         self.warned[step] = [str(w.message) for w in caught if w.category is UserWarning]
@@ -366,7 +359,7 @@ class ReconstructionSteps:
 
     @property
     def active(self) -> tuple[str, ...]:
-        """The steps that there are: "crystal" is one where a crystal is set."""
+        """The available steps: "crystal" is one only if a crystal is set."""
         return tuple(s for s in STEPS if s != "crystal" or self.knobs.crystal is not None)
 
     @property
@@ -381,7 +374,7 @@ class ReconstructionSteps:
         for step in self.active:
             try:
                 lines += [call.code for call in calls_of(step, self.knobs)]
-            except ValueError:  # half of the crystal is typed
+            except ValueError:  # the crystal is only partly specified
                 break
         used = [name for name in IMPORTED if any(f" = {name}(" in line for line in lines)]
         head = [f"from hyperspy_stereo.simulation import {', '.join(used)}"] if used else []
@@ -392,38 +385,36 @@ class ReconstructionSteps:
     def summary(self, step: str) -> str:
         """In words, what a step found; empty if it has to run."""
         made = self.result(step)
-        return "" if made is None else _summary(step, made)
-
-
-def _summary(step: str, made: Any) -> str:
-    if step == "align":
-        found = made.metadata.get_item("Stereo.Alignment")
-        text = f"{made.n_views} views, stereo angle {made.stereo_angle:.2f}°"
-        if found is None:
-            return f"{text}; nothing to register"
-        if found.has_item("n_inliers"):  # a series was registered in several steps
-            text += f"; {found.n_inliers} of {found.n_matches} features agree"
-        return f"{text}; {found.residual:.2f} px are left across the parallax"
-    if step == "detect":
-        shares = ", ".join(f"{share:.1%}" for share in made.mask().mean(axis=(1, 2)))
-        level = made.metadata.Stereo.Detection.threshold
-        return f"lines on {shares} of the pixels of the views, at a threshold of {level:.2f}"
-    if step == "match":
-        left_out = dict(zip(made.rejected.reason, made.rejected.share, strict=True))
-        text = f"{made.n_lines} lines, {left_out.pop('kept', 1.0):.0%} of the detected length"
-        rest = [f"{reason} {share:.0%}" for reason, share in left_out.items() if share >= 0.005]
-        return f"{text}; left out: {', '.join(rest)}" if rest else text
-    if step == "view":
-        text = f"{made.total_length:.4g} {made.units} of lines"
-        if made.n_lines:
-            text += f", median sigma of the depth {np.median(made.sigma):.2g} {made.units}"
-        if np.isfinite(made.density):
-            units = made.density_units.replace("^-2", "⁻²")
-            text += f"; density {made.density:.3g} ± {made.density_error:.1g} {units}"
-        return text
-    table, candidates = made.to_dataframe(), made.burgers_candidates()
-    return (
-        f"{len(made)} lines in {made.foil.crystal.name}: simple directions for "
-        f"{(table.direction != '').sum()}, habit planes for {(table.plane != '').sum()}, one "
-        f"Burgers vector for {(candidates.left == 1).sum()}"
-    )
+        if made is None:
+            return ""
+        if step == "align":
+            found = made.metadata.get_item("Stereo.Alignment")
+            text = f"{made.n_views} views, stereo angle {made.stereo_angle:.2f}°"
+            if found is None:
+                return f"{text}; nothing to register"
+            if found.has_item("n_inliers"):  # a series was registered in several steps
+                text += f"; {found.n_inliers} of {found.n_matches} features agree"
+            return f"{text}; {found.residual:.2f} px are left across the parallax"
+        if step == "detect":
+            fractions = ", ".join(f"{part:.1%}" for part in made.mask().mean(axis=(1, 2)))
+            level = made.metadata.Stereo.Detection.threshold
+            return f"lines on {fractions} of the pixels of the views, at a threshold of {level:.2f}"
+        if step == "match":
+            left_out = dict(zip(made.rejected.reason, made.rejected.share, strict=True))
+            text = f"{made.n_lines} lines, {left_out.pop('kept', 1.0):.0%} of the detected length"
+            rest = [f"{reason} {part:.0%}" for reason, part in left_out.items() if part >= 0.005]
+            return f"{text}; left out: {', '.join(rest)}" if rest else text
+        if step == "view":
+            text = f"{made.total_length:.4g} {made.units} of lines"
+            if made.n_lines:
+                text += f", median sigma of the depth {np.median(made.sigma):.2g} {made.units}"
+            if np.isfinite(made.density):
+                units = made.density_units.replace("^-2", "⁻²")
+                text += f"; density {made.density:.3g} ± {made.density_error:.1g} {units}"
+            return text
+        table, candidates = made.to_dataframe(), made.burgers_candidates()
+        return (
+            f"{len(made)} lines in {made.foil.crystal.name}: simple directions for "
+            f"{(table.direction != '').sum()}, habit planes for {(table.plane != '').sum()}, one "
+            f"Burgers vector for {(candidates.left == 1).sum()}"
+        )

@@ -1,4 +1,4 @@
-"""A simulated specimen in 3D beside the images it makes."""
+"""A simulated specimen in 3D, next to its images."""
 
 from __future__ import annotations
 
@@ -7,18 +7,17 @@ from typing import TYPE_CHECKING, Any
 
 import ipywidgets as widgets
 import numpy as np
+from matplotlib.figure import Figure
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.plotting.matplotlib_view import figure_of
-from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey, stretch
+from hyperspy_stereo.plotting.overlay import boxed_text, scale_bar, show_image
 from hyperspy_stereo.plotting.scene import Scene
 from hyperspy_stereo.plotting.specimen_scene import specimen_scene
 from hyperspy_stereo.plotting.style import either_spelling, new_figure, plain_style, png_of
 from hyperspy_stereo.widgets.view3d import View3D
 
 if TYPE_CHECKING:
-    from matplotlib.figure import Figure
-
     from hyperspy_stereo.simulation.specimen import Specimen
 
 
@@ -32,17 +31,16 @@ def plot_specimen(
     size: tuple[int, int] = (640, 480),
     **scene: Any,
 ) -> SpecimenView | Figure:
-    """Show a specimen in 3D, beside the images of it.
+    """Show a specimen in 3D, next to its images.
 
     Parameters
     ----------
     specimen : Specimen
-        What was looked at.
+        What was imaged.
     images : array of shape (H, W) or (V, H, W), a signal of views, or a list of arrays, optional
         Of the specimen's field of view.
     colour : {"depth", "g·b", "kind", "line"}
-        What the colours of the lines mean; see
-        :func:`~hyperspy_stereo.plotting.specimen_scene.specimen_scene`.
+        What the colours of the lines show.
     titles : sequence of str, optional
         Over the images.
     backend : {"ipyvolume", "matplotlib"}
@@ -50,7 +48,7 @@ def plot_specimen(
     size : (int, int)
         Width and height of the 3D part, px.
     **scene
-        radius, camera; see :func:`~hyperspy_stereo.plotting.specimen_scene.specimen_scene`.
+        radius (of the tubes, nm) and camera (the first view).
 
     Returns
     -------
@@ -64,10 +62,7 @@ def plot_specimen(
 
     Examples
     --------
-    >>> import numpy as np
-    >>> from hyperspy_stereo.simulation.beam import TwoBeam
-    >>> from hyperspy_stereo.simulation.dislocation import Dislocation
-    >>> from hyperspy_stereo.simulation.specimen import Specimen
+    >>> from hyperspy_stereo.simulation import Dislocation, Specimen, TwoBeam
     >>> line = Dislocation([[50, 50, 0], [150, 50, 200]], [0.2, 0, 0])
     >>> specimen = Specimen((200, 100), 200, TwoBeam([5, 0, 0], 0, 40), (line,), ("line",))
     >>> type(plot_specimen(specimen, np.eye(20), backend="matplotlib")).__name__
@@ -100,8 +95,8 @@ class SpecimenView(View3D):
         scene: Scene,
         specimen: Specimen,
         images: list[np.ndarray],
-        titles: Sequence[str] | None = None,
-        size: tuple[int, int] = (640, 480),
+        titles: Sequence[str] | None,
+        size: tuple[int, int],
     ) -> None:
         super().__init__(scene, size)
         self.specimen = specimen
@@ -118,36 +113,28 @@ class SpecimenView(View3D):
     @plain_style
     def static_figure(self) -> Figure:
         """The 3D view, from its first direction, and the images in one matplotlib figure."""
-        width, height = (side / 100 for side in self.size)
-        figure = figure_of(self.scene, (width, height), 100, self._panel_width / 100)
+        figure = figure_of(self.scene, self.size, room=self._panel_width)
         self._draw_images(figure, self.size[0] / (self.size[0] + self._panel_width))
         return figure
 
     def _draw_images(self, figure: Figure, left: float) -> None:
-        """Draw the images from a share of the figure's width on."""
+        """Draw the images to the right of a fraction of the figure's width."""
         room = 1 / max(len(self.images), 1)
         for row, (image, title) in enumerate(zip(self.images, self.titles, strict=True)):
-            place = (left + 0.01, 1 - (row + 1) * room + 0.012, 0.98 - left, room - 0.024)
-            ax = image_axes(figure.add_axes(place), image.shape)
-            show_grey(ax, stretch(image))
+            box = (left + 0.01, 1 - (row + 1) * room + 0.012, 0.98 - left, room - 0.024)
+            ax = show_image(figure.add_axes(box), image)
             scale_bar(ax, image.shape, self.specimen.size[0] / image.shape[1], "nm")
             if title:
-                ground = {"facecolor": "white", "alpha": 0.75, "lw": 0, "pad": 2.5}
-                text = ax.text(0.03, 0.965, title, transform=ax.transAxes, bbox=ground)
-                text.set(va="top", fontsize=10)
-
-    def _assemble(self) -> Any:
-        widget = super()._assemble()
-        if not self.images:
-            return widget
-        picture = widgets.Image(value=self._panel_png(), format="png", layout={"flex": "0 0 auto"})
-        return widgets.HBox([widget, picture])
+                boxed_text(ax, (0.03, 0.965), title, "top")
 
     @plain_style
-    def _panel_png(self) -> bytes:
+    def _assemble(self) -> widgets.Box:
+        if not self.images:
+            return super()._assemble()
         figure = new_figure(self._panel_width / 100, self.size[1] / 100)
         self._draw_images(figure, 0.0)
-        return png_of(figure)
+        picture = widgets.Image(value=png_of(figure), format="png", layout={"flex": "0 0 auto"})
+        return widgets.HBox([super()._assemble(), picture])
 
     def _picture(self, size: tuple[int, int] | None = None, scale: float = 1.0) -> bytes:
         return png_of(self.static_figure()) if size is None else super()._picture(size, scale)

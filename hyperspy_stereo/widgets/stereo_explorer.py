@@ -2,53 +2,50 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from functools import partial
 from html import escape
 from typing import TYPE_CHECKING, Any
 
+import ipywidgets as widgets
 import numpy as np
+from matplotlib.colors import to_rgba
+from matplotlib.figure import Figure
+from matplotlib.patches import Circle
+from matplotlib.patheffects import withStroke
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.plotting.detector_chart import show_disc
 from hyperspy_stereo.plotting.overlay import anaglyph, scale_bar, stretch
-from hyperspy_stereo.plotting.style import EYES, KIKUCHI, OKABE_ITO, new_figure, plain_style, png_of
-from hyperspy_stereo.widgets.canvas import Latest, live_canvas, mimebundle, with_tooltips
-from hyperspy_stereo.widgets.cell_output import LastingPanel, variable_name
+from hyperspy_stereo.plotting.style import EYES, KIKUCHI, new_figure, plain_style, png_of
+from hyperspy_stereo.widgets.canvas import Latest, live_canvas
+from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red, variable_name
 from hyperspy_stereo.widgets.detector_pair import DetectorPair, LiveViews
 
 if TYPE_CHECKING:
-    from matplotlib.figure import Figure
-
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 
 class StereoPicture:
-    """All artists are made once; later only their data change."""
+    """The figure of the explorer; all artists are made once, and only their data change."""
 
     @plain_style
     def __init__(self, detectors: DetectorPair, pattern: ArrayLike, mrad_per_px: float) -> None:
-        from matplotlib.colors import to_rgba
-        from matplotlib.patches import Circle
-        from matplotlib.patheffects import withStroke
 
         self.figure = new_figure(10.2, 4.55, 96)
-        # With a height of its own a title stays there; matplotlib would lay out the axes for each
-        # picture.
+        # With a fixed y, matplotlib does not lay out the titles again for each frame.
         title: dict[str, Any] = {"fontsize": 10, "pad": 4, "y": 1.0}
         self.axes, self.titles, self.images = {}, {}, {}
-        for name, place, colour in (
+        for name, box, colour in (
             ("pattern", (0.006, 0.012, 0.362, 0.93), "black"),
             ("anaglyph", (0.374, 0.012, 0.39, 0.93), "black"),
             ("left", (0.772, 0.512, 0.222, 0.43), EYES[0]),
             ("right", (0.772, 0.012, 0.222, 0.43), EYES[1]),
         ):
-            self.axes[name] = ax = self.figure.add_axes(place)
+            self.axes[name] = ax = self.figure.add_axes(box)
             ax.set_axis_off()
             self.titles[name] = ax.set_title("", color=colour, **title)
             if name != "pattern":
-                self.images[name] = ax.imshow(
-                    np.ones((2, 2, 3)), interpolation="bilinear", origin="upper"
-                )
+                self.images[name] = ax.imshow(np.ones((2, 2, 3)), interpolation="bilinear")
         self._size: Any = None
         self._bar: Any = None
 
@@ -63,23 +60,18 @@ class StereoPicture:
         halo = [withStroke(linewidth=3, foreground="white", alpha=0.85)]
         self.circles, self._letters = [], []
         for letter, colour in zip("LR", EYES, strict=True):
-            look = {"fc": to_rgba(colour, 0.16), "ec": colour, "lw": 2.4, "zorder": 4}
-            self.circles.append(ax.add_patch(Circle((0, 0), 1, **look)))
+            style = {"fc": to_rgba(colour, 0.16), "ec": colour, "lw": 2.4, "zorder": 4}
+            self.circles.append(ax.add_patch(Circle((0, 0), 1, **style)))
             text = ax.text(0, 0, letter, color=colour, fontsize=13, fontweight="bold", zorder=5)
             text.set(ha="center", va="center", path_effects=halo)
             self._letters.append(text)
 
-    def place(self, detectors: DetectorPair) -> None:
-        """Move the circles; broken where a detector leaves the disc."""
-        marks = zip(
-            self.circles, self._letters, detectors.positions, detectors.leaving, strict=True
-        )
-        for circle, letter, place, leaves in marks:
-            circle.set(center=place, radius=detectors.radius, linestyle="--" if leaves else "-")
-            letter.set_position(place)
-
-    def show(self, views: LiveViews) -> None:
-        """Put views into the pictures."""
+    def show(self, detectors: DetectorPair, views: LiveViews) -> None:
+        """Move the circles, dashed where a detector leaves the disc, and show the views."""
+        for which, position in enumerate(detectors.positions):
+            dashes = "--" if detectors.leaving[which] else "-"
+            self.circles[which].set(center=position, radius=detectors.radius, linestyle=dashes)
+            self._letters[which].set_position(position)
         inside = np.isfinite(views.left)
         coarse = "" if views.whole else ", thumbnail scan"
         self.titles["anaglyph"].set_text(f"anaglyph, red–cyan: {views.angle_text}{coarse}")
@@ -90,7 +82,7 @@ class StereoPicture:
         for name, picture in pictures.items():
             picture[~inside] = 1.0
             self.images[name].set_data(picture)
-        # Views that are turned otherwise differ in their size.
+        # The size of the views depends on their rotation.
         size = (inside.shape, views.pixel_size)
         if size != self._size:
             self._size = size
@@ -112,29 +104,27 @@ class StereoExplorer(LastingPanel):
     Parameters
     ----------
     detectors : DetectorPair
-        Where they lie at first.
+        Their initial state.
     scan : LiveScan
         What they look at: ``quick(detectors)`` and ``whole(detectors)`` give
         :class:`~hyperspy_stereo.widgets.detector_pair.LiveViews`, ``pair(detectors)`` the signal.
-    pattern : array-like of shape (H, W)
-        Mean pattern.
-    mrad_per_px : float
-        Of the pattern.
+    pattern, mrad_per_px : array-like of shape (H, W), float
+        The mean pattern and its scale.
     note : str
-        To be shown below the pictures.
+        Shown below the pictures.
 
     Attributes
     ----------
-    detectors : DetectorPair
-        Where they are.
-    views : LiveViews
-        What is shown.
+    detectors, views : DetectorPair, LiveViews
+        The current state.
+    widget : ipywidgets.VBox
+        The pictures with their controls.
 
     Notes
     -----
-    Plain matplotlib mouse events on an ipympl canvas of its own, and not HyperSpy's ``CircleROI``:
-    a ROI needs ``s.plot()`` under an interactive backend, recomputes for every single mouse event
-    however many wait, and knows neither a partner nor a line to stay on.
+    It uses plain matplotlib mouse events on its own ipympl canvas rather than HyperSpy's
+    ``CircleROI``, which needs ``s.plot()`` under an interactive backend, recomputes for every mouse
+    event however many are waiting, and knows neither a partner nor a line to stay on.
     """
 
     def __init__(
@@ -149,16 +139,15 @@ class StereoExplorer(LastingPanel):
         self.views: LiveViews = scan.whole(detectors)
         self._scan, self._note, self._mrad_per_px = scan, note, mrad_per_px
         self._grabbed: tuple[int, np.ndarray] | None = None
-        self._latest, self._following = Latest(), True
+        self._latest = Latest()
         self._controls: dict[str, Any] = {}
-        self._widget: Any = None
-        self._picture = StereoPicture(detectors, pattern, mrad_per_px)
+        self._artists = StereoPicture(detectors, pattern, mrad_per_px)
         self._refresh()
 
     @property
     def figure(self) -> Figure:
         """The pictures; not registered with pyplot."""
-        return self._picture.figure
+        return self._artists.figure
 
     @property
     def pair(self) -> StereoPair:
@@ -183,7 +172,7 @@ class StereoExplorer(LastingPanel):
 
     @property
     def warnings(self) -> list[str]:
-        """What should be known about these views."""
+        """Warnings about these views."""
         return [*self.detectors.warnings(), *([self._note] if self._note else [])]
 
     def set(
@@ -194,30 +183,20 @@ class StereoExplorer(LastingPanel):
         snap: bool | None = None,
         linked: bool | None = None,
     ) -> StereoExplorer:
-        """Change the detectors, and the pictures and controls with them.
+        """Change the detectors, update pictures and controls, and return the explorer.
 
         Parameters
         ----------
         left, right : (x, y), optional
-            Where to move a detector, px of the pattern. Snapping and linking hold as they do
-            under the mouse.
-        radius : float, optional
-            Of both, px.
-        snap : bool, optional
-            Keep them on the Kikuchi line.
-        linked : bool, optional
-            Keep them opposite each other.
-
-        Returns
-        -------
-        StereoExplorer
-            This one.
+            Where to move a detector, px of the pattern; snapping and linking apply as in a drag.
+        radius, snap, linked : optional
+            As in :class:`DetectorPair`.
 
         Raises
         ------
         TypeError, ValueError
-            If it shall snap and no Kikuchi line is known, a place or the radius is none, or both
-            detectors would lie at one place.
+            If there is no Kikuchi line to snap to, a position or the radius is invalid, or the
+            detectors would coincide.
         """
         detectors = self.detectors.with_rules(snap, linked)
         if radius is not None:
@@ -231,79 +210,52 @@ class StereoExplorer(LastingPanel):
         self._latest.cancel()
         self.detectors, self.views = detectors, self._scan.whole(detectors)
         self._refresh()
-        self._following = False
-        try:
-            for name, control in self._controls.items():
-                control.value = getattr(detectors, name)
-        finally:
-            self._following = True
+        for name, control in self._controls.items():
+            control.value = getattr(detectors, name)
         return self
-
-    @property
-    def widget(self) -> Any:
-        """The pictures with their controls; made when it is first asked for."""
-        if self._widget is None:
-            self._widget = with_tooltips(self._assemble())
-        return self._widget
 
     def _refresh(self) -> None:
         """Show where the detectors are and what they see."""
-        self._picture.place(self.detectors)
-        self._picture.show(self.views)
+        self._artists.show(self.detectors, self.views)
         if self._widget is not None:
             self._show_text()
             self.figure.canvas.draw_idle()
 
     def _assemble(self) -> Any:
-        import ipywidgets as widgets
 
         canvas = live_canvas(self.figure)
         canvas.mpl_connect("button_press_event", self._pressed)
         canvas.mpl_connect("motion_notify_event", self._dragged)
         canvas.mpl_connect("button_release_event", self._released)
         pair, (low, high) = self.detectors, self.detectors.limits
-        check = {"indent": False, "layout": {"width": "170px"}}
-        self._controls = {
-            "radius": widgets.FloatSlider(
-                value=pair.radius,
-                min=low,
-                max=high,
-                step=(high - low) / 100,
-                description="radius (px)",
-                readout_format=".1f",
-                layout={"width": "320px"},
-            ),
-            "snap": widgets.Checkbox(
-                value=pair.snap,
-                description="on the Kikuchi line",
-                disabled=pair.azimuth is None,
-                **check,
-            ),
-            "linked": widgets.Checkbox(
-                value=pair.linked, description="opposite each other", **check
-            ),
-        }
+        radius = widgets.FloatSlider(pair.radius, min=low, max=high, step=(high - low) / 100)
+        radius.description, radius.readout_format = "radius (px)", ".1f"
+        radius.layout.width = "320px"
+        checkbox = partial(widgets.Checkbox, indent=False, layout={"width": "170px"})
+        snap = checkbox(pair.snap, description="on the Kikuchi line", disabled=pair.azimuth is None)
+        linked = checkbox(pair.linked, description="opposite each other")
+        self._controls = {"radius": radius, "snap": snap, "linked": linked}
         for name, control in self._controls.items():
-            control.observe(self._on_control(name), "value")
+            control.observe(partial(self._control_changed, name), "value")
         self._status = widgets.HTML(layout={"max_width": "980px", "margin": "0 0 0 6px"})
         self._show_text()
-        return widgets.VBox([widgets.HBox(list(self._controls.values())), canvas, self._status])
+        return widgets.VBox([widgets.HBox([radius, snap, linked]), canvas, self._status])
 
     def _pressed(self, event: Any) -> None:
-        if event.inaxes is self._picture.axes["pattern"] and event.button == 1:  # the left one
+        if event.inaxes is self._artists.axes["pattern"] and event.button == 1:  # the left one
             point = np.array([event.xdata, event.ydata])
             which = self.detectors.at(point)
             if which is not None:
-                # The detector does not jump to the mouse: it keeps its distance.
+                # The detector does not jump to the mouse: it keeps its offset.
                 self._grabbed = which, np.asarray(self.detectors.positions[which]) - point
 
     def _dragged(self, event: Any) -> None:
         if self._grabbed is not None and event.x is not None:
             which, offset = self._grabbed
             # Where the mouse is on the pattern; beyond the axes too.
-            to_pattern = self._picture.axes["pattern"].transData.inverted()
-            place = to_pattern.transform((event.x, event.y))
-            self.detectors = self.detectors.moved(which, place + offset)
+            to_pattern = self._artists.axes["pattern"].transData.inverted()
+            position = to_pattern.transform((event.x, event.y))
+            self.detectors = self.detectors.moved(which, position + offset)
             self._latest.soon(self._step)
 
     def _released(self, event: Any) -> None:
@@ -312,17 +264,14 @@ class StereoExplorer(LastingPanel):
             self._grabbed = None
             self._latest.after_pause(self._settle, 0.0)
 
-    def _on_control(self, name: str) -> Callable[[dict], None]:
-        def follow(change: dict) -> None:
-            if not self._following:
-                return
-            if name == "radius":
-                self.detectors = self.detectors.with_radius(change["new"])
-            else:
-                self.detectors = self.detectors.with_rules(**{name: change["new"]})
-            self._latest.soon(self._step)
-
-        return follow
+    def _control_changed(self, name: str, change: dict) -> None:
+        if round(change["new"], 2) == getattr(self.detectors, name):
+            return  # `set` has moved the control; radii are rounded to 0.01 px
+        if name == "radius":
+            self.detectors = self.detectors.with_radius(change["new"])
+        else:
+            self.detectors = self.detectors.with_rules(**{name: change["new"]})
+        self._latest.soon(self._step)
 
     def _step(self) -> None:
         """Follow the detectors with what is in memory."""
@@ -332,7 +281,7 @@ class StereoExplorer(LastingPanel):
             self._latest.after_pause(self._settle, 0.5)
 
     def _settle(self) -> None:
-        """The detectors lie still: show the whole scan."""
+        """The detectors have come to rest: show the whole scan."""
         if self._scan.has_thumbnail:
             self._show_text("computing the whole scan …")
             try:
@@ -346,18 +295,13 @@ class StereoExplorer(LastingPanel):
         self._refresh()
 
     def _show_text(self, busy: str = "") -> None:
-        red = OKABE_ITO["vermilion"]
         lines = [f"<b>{escape(self.text)}</b>"]
-        lines += [f'<span style="color:{red}">&#9888; {escape(w)}</span>' for w in self.warnings]
+        lines += [in_red(f"⚠ {warning}") for warning in self.warnings]
         lines.append(f"<i>{escape(busy)}</i>" if busy else f"<code>{escape(self.code)}</code>")
         self._status.value = '<div style="line-height:1.5">' + "<br>".join(lines) + "</div>"
 
-    def _png(self) -> bytes:
-        """The figure as it is now."""
+    def _picture(self) -> bytes:
         return png_of(self.figure)
-
-    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        return mimebundle(self.widget, repr(self), self._png())
 
     def __repr__(self) -> str:
         return f"<StereoExplorer: {self.text}>"

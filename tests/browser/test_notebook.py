@@ -25,7 +25,7 @@ EXPLORE = "explorer = s.interactive_stereo()\nexplorer"
 # Where the left detector and the middle of the disc lie, as shares of the figure from its top.
 PLACES = """
 def places():
-    figure, ax = explorer.figure, explorer._picture.axes["pattern"]
+    figure, ax = explorer.figure, explorer._artists.axes["pattern"]
     points = [explorer.detectors.positions[0], explorer.detectors.disc.centre]
     at = ax.transData.transform(points) / (figure.bbox.width, figure.bbox.height)
     return [[x, 1 - y] for x, y in at]

@@ -62,7 +62,7 @@ def test_the_page_lists_the_vectors_that_are_left(known):
     picture, table = crystal_page(known.in_crystal(FOIL))
     assert picture.startswith(b"\x89PNG")
     assert "several: 1/2[111], 1/2[11-1]" in table
-    assert "One g seldom tells" in table
+    assert "One g seldom determines" in table
     for name, number in (("1/2[11-1]", 0.0), ("1/2[111]", 1.0)):
         colour = to_hex(rgb_of([number], "names", (0, 1))[0])
         assert f'<span style="color:{colour}">&#9632;</span> {name}<' in table
@@ -90,7 +90,7 @@ def test_every_colour_that_is_offered_can_be_shown(known):
     assert next(t.get_text() for t in figure.axes[1].get_legend().get_texts()) == "1/2[11-1]"
 
 
-def test_without_a_crystal_it_is_said_what_is_needed(known):
+def test_without_a_crystal_the_error_says_what_is_needed(known):
     with pytest.raises(ValueError, match="crystal=FoilOrientation"):
         known.plot("burgers")
 

@@ -31,18 +31,18 @@ def test_fitted_points_fill_the_picture(azimuth, elevation, fov, aspect):
     shape = (400, round(400 * aspect))
     camera = Camera(azimuth, elevation, fov)
     target, distance = camera.fit(points, shape[1] / shape[0])
-    seen = camera.project(points, target, distance, shape)
-    assert seen[:, 0].min() > -1
-    assert seen[:, 1].min() > -1
-    assert seen[:, 0].max() < shape[1]
-    assert seen[:, 1].max() < shape[0]
+    screen = camera.project(points, target, distance, shape)
+    assert screen[:, 0].min() > -1
+    assert screen[:, 1].min() > -1
+    assert screen[:, 0].max() < shape[1]
+    assert screen[:, 1].max() < shape[0]
     depth = (to_y_up(points) - target) @ camera.axes()[2]
     assert distance >= 1.1 * depth.max() - 1e-6
     if distance > (1.1 + 1e-6) * depth.max():  # else nearer than this no camera goes
-        assert max(np.ptp(seen[:, 0]) / shape[1], np.ptp(seen[:, 1]) / shape[0]) > 0.99
+        assert max(np.ptp(screen[:, 0]) / shape[1], np.ptp(screen[:, 1]) / shape[0]) > 0.99
 
 
-def test_the_camera_stands_before_the_nearest_point():
+def test_the_camera_stays_in_front_of_the_nearest_point():
     """A wide angle and a wide picture: the nearest point would touch both sides at once."""
     points = np.array([[0, 0, 0], [0, 200, 0], [5, 100, 30.0]])
     camera = Camera(-91.0, 11.0, 38.0)
@@ -73,6 +73,6 @@ def test_first_view_has_the_beam_downwards_and_x_to_the_right():
 def test_from_above_the_lines_lie_as_in_the_image(network):
     scene = network.plot(camera=Camera(0, 90)).scene
     points = network.points
-    seen = scene.camera.project(points, *scene.camera.fit(scene.extent, 5 / 3), SHAPE)
+    screen = scene.camera.project(points, *scene.camera.fit(scene.extent, 5 / 3), SHAPE)
     for axis in (0, 1):
-        assert np.corrcoef(points[:, axis], seen[:, axis])[0, 1] > 0.99
+        assert np.corrcoef(points[:, axis], screen[:, axis])[0, 1] > 0.99

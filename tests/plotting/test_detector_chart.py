@@ -15,6 +15,11 @@ def scan():
     return s.calibrate_kikuchi(azimuth=30.0).calibrate_rotation(rotation=12.0)
 
 
+def test_detectors_and_incidences_belong_together():
+    with pytest.raises(ValueError, match="for each view"):
+        plot_detectors((9, 9), 5, 1.0, [(9, 9)], [(0, 0), (1, 1)], 2)
+
+
 def test_circles_line_and_crosses_are_where_they_belong(scan):
     pair = scan.virtual_stereo()
     ax = pair.plot_detectors()
@@ -27,10 +32,10 @@ def test_circles_line_and_crosses_are_where_they_belong(scan):
     step = line[1] - line[0]
     assert np.degrees(np.arctan2(step[1], step[0])) % 180 == pytest.approx(30.0)
     crosses = np.array([one.get_xydata()[0] for one in ax.lines[1:3]])
-    seen = (crosses - np.array(node.centre)) * 60 / node.radius
-    np.testing.assert_allclose(seen, pair.metadata.Stereo.Detector.incidence)
-    said = next(t.get_text() for t in ax.texts if "stereo angle" in t.get_text())
-    assert f"{pair.stereo_angle:.2f}°" in said
+    angles = (crosses - np.array(node.centre)) * 60 / node.radius
+    np.testing.assert_allclose(angles, pair.metadata.Stereo.Detector.incidence)
+    caption = next(t.get_text() for t in ax.texts if "stereo angle" in t.get_text())
+    assert f"{pair.stereo_angle:.2f}°" in caption
 
 
 def test_slits_and_a_band_are_drawn(scan):
@@ -52,14 +57,9 @@ def test_it_survives_saving_and_slicing(scan, tmp_path):
     assert len(loaded.plot_detectors().patches) == len(pair.plot_detectors().patches)
 
 
-def test_views_without_detectors_are_told_so(scan):
+def test_views_without_detectors_are_refused(scan):
     pair = StereoPair.from_images(*np.random.default_rng(0).random((2, 32, 32)), 5)
     with pytest.raises(ValueError, match="virtual_stereo"):
         pair.plot_detectors()
     with pytest.raises(ValueError, match="virtual_stereo"):
         scan.virtual_stereo(segments=4).plot_detectors()
-
-
-def test_detectors_and_incidences_belong_together():
-    with pytest.raises(ValueError, match="for each view"):
-        plot_detectors((9, 9), 5, 1.0, [(9, 9)], [(0, 0), (1, 1)], 2)

@@ -2,6 +2,7 @@
 
 import base64
 import io
+from functools import cache
 
 import matplotlib.pyplot as plt
 import numpy as np
@@ -26,6 +27,7 @@ INCIDENCE = {
 }
 
 
+@cache
 def lines_and_views(geometry, shape=SHAPE):
     """Two inclined lines, and views on which they are dark."""
     t = np.linspace(0, 1, 120)[:, None]
@@ -78,8 +80,8 @@ def test_every_line_covers_its_own_dark_image(geometry):
         landed = along_the_ray(network, view, network.points, depth)
         assert on_picture(picture, landed).mean() < 0.3
         # Straight below, along the beam, or on the other view's rays there is mostly background.
-        beside = landed + np.array([0, 12.0, 0])
-        assert on_picture(picture, beside).mean() > 0.75
+        offset = landed + np.array([0, 12.0, 0])
+        assert on_picture(picture, offset).mean() > 0.75
         wrong = along_the_ray(network, 1 - view, network.points, depth)
         assert on_picture(picture, wrong).mean() > on_picture(picture, landed).mean() + 0.1
 
@@ -219,8 +221,8 @@ def test_dozens_of_views_are_shown_though_the_network_keeps_two():
     images = np.ones((len(incidence), *SHAPE))
     for image, theta in zip(images, incidence, strict=True):
         column, row = np.rint(np.vstack(network.reproject(theta))).astype(int).T
-        for beside in (-1, 0, 1):
-            image[np.clip(row + beside, 0, SHAPE[0] - 1), column] = 0
+        for offset in (-1, 0, 1):
+            image[np.clip(row + offset, 0, SHAPE[0] - 1), column] = 0
     band = StereoPair(images).set_incidence(incidence)
     view = network.plot(images=band)
     for picture, side in zip(view.scene.pictures, (1, -1), strict=True):
@@ -235,7 +237,7 @@ def test_dozens_of_views_are_shown_though_the_network_keeps_two():
     assert map_coordinates(images[3], drawn.T[::-1], order=1).mean() < 0.2
 
 
-def test_each_line_has_its_number_beside_it():
+def test_each_line_has_its_number_next_to_it():
     network, views = lines_and_views("tiltless")
     plain, numbered = (plot_reprojection(network, views, numbers=n) for n in (False, True))
     written = {text.get_text(): text.xy for text in numbered.texts if hasattr(text, "xy")}
@@ -259,7 +261,7 @@ def test_colours_of_the_reprojection_have_a_bar_that_can_be_kept():
     assert len(plot_reprojection(network, views, colour_bar=False).figure.axes) == 1
 
 
-def test_text_on_light_ground_is_dark_in_a_dark_style():
+def test_text_on_a_light_background_is_dark_in_a_dark_style():
     network, views = lines_and_views("tiltless")
     with plt.style.context("dark_background"):
         numbered = plot_reprojection(network, views, numbers=True)

@@ -33,7 +33,7 @@ def test_tubes_are_closed_and_every_vertex_knows_its_point(seed, lines):
     assert (np.ptp(index[source[triangles]], axis=1) == 0).all()
 
 
-def test_a_straight_tube_has_the_volume_of_a_cylinder_and_looks_outwards():
+def test_a_straight_tube_has_the_volume_of_a_cylinder_and_faces_outwards():
     points = np.column_stack([np.linspace(0, 100, 50), np.zeros(50), np.zeros(50)])
     vertices, triangles, _ = tube_mesh(points, np.zeros(50, int), 2.0, sides=48)
     assert volume(vertices, triangles) == pytest.approx(np.pi * 4 * (100 + 4 / 3), rel=0.01)
@@ -60,7 +60,7 @@ def test_no_points_no_mesh():
     assert (len(vertices), len(triangles), len(source)) == (0, 0, 0)
 
 
-def test_balls_have_their_volume_and_place():
+def test_balls_have_their_volume_and_position():
     centres, radius = np.array([[5.0, 0, 0], [0, 9, 0]]), np.array([1.0, 2.0])
     vertices, triangles, source = ball_mesh(centres, radius, rings=32)
     assert volume(vertices, triangles) == pytest.approx(4 / 3 * np.pi * 9, rel=0.02)

@@ -52,14 +52,14 @@ def test_the_sigma_of_a_direction_is_that_of_many_noisy_copies():
     rng = np.random.default_rng(2)
     ends = np.array([[0.0, 0, 0], [60, 0, 30]])
     sigma = np.array([2.0, 3.0])
-    _, _, told = line_directions(DislocationNetwork(ends, [0, 0], sigma=sigma))
+    _, _, predicted = line_directions(DislocationNetwork(ends, [0, 0], sigma=sigma))
     copies = (
         ends[1]
         - ends[0]
         + np.column_stack([np.zeros((4000, 2)), rng.normal(0, sigma, (4000, 2)) @ [-1, 1]])
     )
     angle = np.rad2deg(np.arctan2(copies[:, 2], copies[:, 0]))
-    assert told[0] == pytest.approx(angle.std(), rel=0.05)
+    assert predicted[0] == pytest.approx(angle.std(), rel=0.05)
 
 
 def test_plots_of_a_network_and_of_none(network, empty):

@@ -135,7 +135,7 @@ def test_detection_is_opaque_above_the_threshold_and_clear_below():
     ],
     ids=["anaglyph", "detection", "disparity", "lines", "reprojection", "3D", "detectors"],
 )
-def test_the_users_origin_of_images_turns_no_picture_over(draw, network):
+def test_the_users_image_origin_flips_no_picture(draw, network):
     views = np.linspace(0, 1, 2 * 50 * 100).reshape(2, 50, 100)
     drawn = []
     for origin in ("upper", "lower"):

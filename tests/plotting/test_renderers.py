@@ -4,6 +4,7 @@ import base64
 import io
 import json
 import re
+import sys
 from pathlib import Path
 
 import matplotlib.pyplot as plt
@@ -115,15 +116,11 @@ def test_the_first_view_is_where_the_camera_says(network):
     position = np.array(view.figure.camera.position)
     towards = view.scene.camera.axes()[2]
     np.testing.assert_allclose(position / np.linalg.norm(position), towards, atol=1e-6)
-    view.figure.camera.position = (0, 0, 9)
-    view._drawn.reset_view()
-    np.testing.assert_allclose(view.figure.camera.position, position, rtol=1e-4)
 
 
 def test_missing_ipyvolume_is_explained(network, monkeypatch):
-    import sys
-
     monkeypatch.setitem(sys.modules, "ipyvolume", None)
+    monkeypatch.delitem(sys.modules, ipyvolume_view.__name__)
     with pytest.raises(ImportError, match="restart the kernel"):
         network.plot().figure
 
@@ -159,8 +156,12 @@ def test_controls_recolour_and_reset(network):
     controls[0].value = "confidence"
     assert view.scene.colour == "confidence"
     assert bar.value != before
+    triangles, position = len(figure.meshes[0].triangles), figure.camera.position
     controls[1].value = (10, 30)
+    assert len(figure.meshes[0].triangles) < triangles
+    figure.camera.position = (0, 0, 9)
     controls[2].click()
+    np.testing.assert_allclose(figure.camera.position, position, rtol=1e-4)
 
 
 def test_png_without_a_browser(network, tmp_path):
@@ -238,14 +239,14 @@ def test_page_of_an_empty_network(empty):
     assert len(data["foil"]["vertices"]) == 8
 
 
-def test_page_survives_odd_units():
+def test_page_survives_html_in_the_unit():
     network = DislocationNetwork([[0, 0, 0], [1, 1, 1]], [0, 0], units="</script><b>&")
     html = scene_html(network_scene(network))
     assert html.count("</script>") == 2
     assert page_data(html)["units"] == "</script><b>&"
 
 
-def test_one_value_stands_in_the_middle_of_the_colour_bar():
+def test_a_single_value_lies_in_the_middle_of_the_colour_bar():
     centres = np.random.default_rng(0).uniform(0, 0.1, (9, 3))
     cloud = ParticleCloud(centres, np.full(9, 0.002), units="µm")
     bar = cloud.plot("radius", backend="matplotlib").axes[1]
@@ -255,8 +256,8 @@ def test_one_value_stands_in_the_middle_of_the_colour_bar():
 
 def test_a_dark_style_of_the_user_leaves_text_dark_on_white(network, tmp_path):
     def drawn():
-        view = network.plot()
-        figure = network.plot(backend="matplotlib")
+        view = network.plot(size=(300, 200))
+        figure = network.plot(backend="matplotlib", size=(300, 200))
         figure.savefig(tmp_path / "own.png", dpi=100)
         pictures = [(tmp_path / "own.png").read_bytes(), view._picture(), bar_png(view.scene, 520)]
         pictures.append(view.save_png(tmp_path / "view.png", scale=1).read_bytes())

@@ -101,9 +101,9 @@ def test_faults_boundaries_dirt_and_wedge_are_meshes_in_the_foil():
     assert exit_face.vertices[:, 2].min() == pytest.approx(90)
 
 
-def test_a_plane_beside_the_foil_is_left_out():
-    beside = Boundary(np.array([900.0, 0, 0]), np.array([1.0, 0, 0]))
-    two = foil(boundaries=(beside,), grain_deviations=(0.0, 0.0))
+def test_a_plane_outside_the_foil_is_left_out():
+    outside = Boundary(np.array([900.0, 0, 0]), np.array([1.0, 0, 0]))
+    two = foil(boundaries=(outside,), grain_deviations=(0.0, 0.0))
     assert specimen_scene(two).meshes == ()
 
 
@@ -114,19 +114,19 @@ def test_an_empty_foil_is_still_a_box():
     assert pixels(plot_specimen(empty, backend="matplotlib")).shape[2] == 3
 
 
-def test_specimen_beside_its_images():
+def test_specimen_next_to_its_images():
     images = np.random.default_rng(0).random((2, 25, 50))
     alone = pixels(plot_specimen(foil(), backend="matplotlib", size=(500, 320)))
-    beside = pixels(
+    combined = pixels(
         plot_specimen(
             foil(), images, titles=["left", "right"], backend="matplotlib", size=(500, 320)
         )
     )
     assert alone.shape == (320, 500, 3)
-    assert beside.shape[0] == 320
-    assert beside.shape[1] > 700
+    assert combined.shape[0] == 320
+    assert combined.shape[1] > 700
     # Noise at the right, none in the margin of the 3D part.
-    assert beside[:, 520:].std() > 40
+    assert combined[:, 520:].std() > 40
 
 
 def test_interactive_specimen_has_its_images_in_widget_and_picture():
@@ -144,7 +144,7 @@ def test_kinds_are_named():
     assert texts == ["line", "loop"]
 
 
-def test_bad_images_of_a_specimen_are_told():
+def test_bad_images_of_a_specimen_are_refused():
     with pytest.raises(ValueError, match="backend"):
         plot_specimen(foil(), backend="povray")
     with pytest.raises(ValueError, match="2-D"):
@@ -183,7 +183,7 @@ def test_detectors_are_outlines_at_their_incidences():
     assert {(slit.width, slit.height, slit.angle) for slit in slits} == {(16, 8, 90.0)}
 
 
-def test_bad_discs_are_told():
+def test_bad_discs_are_refused():
     with pytest.raises(ValueError, match="mrad"):
         v.plot_disc(BEAM, 100.0, 0.0)
     with pytest.raises(ValueError, match="detectors"):
@@ -212,7 +212,7 @@ def test_the_strain_in_the_middle_comes_to_the_same_in_the_limit():
     assert errors["midpoint"][0] < 2e-4
 
 
-def test_bad_convergence_is_told():
+def test_bad_convergence_is_refused():
     with pytest.raises(ValueError, match="slice"):
         v.plot_convergence({"split": [1.0]})
     with pytest.raises(ValueError, match="shape"):

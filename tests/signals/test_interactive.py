@@ -12,7 +12,7 @@ from matplotlib.backend_bases import MouseEvent
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.signals.scan import LazyDiffraction4DStereo
 from hyperspy_stereo.simulation import simulate_scan
-from hyperspy_stereo.widgets import live_scan as _interactive
+from hyperspy_stereo.widgets import StereoExplorer, live_scan
 
 
 @cache
@@ -42,44 +42,66 @@ def lazy():
     return calibrated(lazy=True).deepcopy()
 
 
+@pytest.fixture(scope="module")
+def initial():
+    """An explorer that no test changes; the search for its first detectors is slow."""
+    return calibrated(lazy=False).deepcopy().interactive_stereo()
+
+
+@pytest.fixture
+def explorer(initial, scan):
+    """A new explorer in the same state."""
+    live = live_scan.LiveScan(scan, None, False)
+    return StereoExplorer(initial.detectors, live, scan.mean_pattern(False), initial._mrad_per_px)
+
+
 @pytest.fixture
 def few_bytes(monkeypatch):
     """So few that the thumbnail takes every second position."""
-    monkeypatch.setattr(_interactive, "THUMBNAIL_BYTES", simulated().stack.nbytes / 3)
+    monkeypatch.setattr(live_scan, "THUMBNAIL_BYTES", simulated().stack.nbytes / 3)
 
 
 def drag(explorer, which, way, release=True):
     """Move one detector by the mouse, px of the pattern."""
     _ = explorer.widget
-    canvas, ax = explorer.figure.canvas, explorer._picture.axes["pattern"]
+    canvas, ax = explorer.figure.canvas, explorer._artists.axes["pattern"]
     start = np.array(explorer.detectors.positions[which]) + 0.5
-    for name, place in (
+    for name, position in (
         ("button_press_event", start),
         ("motion_notify_event", start + np.array(way) / 2),
         ("motion_notify_event", start + np.array(way)),
         ("button_release_event", start + np.array(way)),
     ):
         if name != "button_release_event" or release:
-            x, y = ax.transData.transform(place)
+            x, y = ax.transData.transform(position)
             canvas.callbacks.process(name, MouseEvent(name, canvas, x, y, button=1))
 
 
 def shown(explorer):
-    return {name: image.get_array().copy() for name, image in explorer._picture.images.items()}
+    return {name: image.get_array().copy() for name, image in explorer._artists.images.items()}
 
 
-def test_it_starts_where_virtual_stereo_looks(scan):
-    explorer = scan.interactive_stereo()
+def test_what_is_missing_is_reported_at_once():
+    s = Diffraction4DStereo(simulated().stack)
+    with pytest.raises(ValueError, match="calibrate_disc"):
+        s.interactive_stereo()
+    s.calibrate_disc(60, vacuum=simulated().vacuum)
+    with pytest.raises(ValueError, match="calibrate_rotation"):
+        s.interactive_stereo()
+
+
+def test_it_starts_where_virtual_stereo_looks(initial, scan):
+    explorer = initial
     expected = scan.virtual_stereo()
     assert explorer.pair.data.shape == expected.data.shape
     known = expected.metadata.Stereo.Detector
     assert explorer.detectors.radius == pytest.approx(known.radius, abs=0.05)
     turn = np.deg2rad(scan.metadata.Stereo.kikuchi_azimuth)
-    beside = [
+    across = [
         p @ (-np.sin(turn), np.cos(turn))
         for p in (explorer.pair.metadata.Stereo.Detector.centres, known.centres)
     ]
-    assert np.allclose(*beside, atol=0.1)
+    assert np.allclose(*across, atol=0.1)
 
 
 def test_the_code_makes_the_pair(scan):
@@ -93,8 +115,7 @@ def test_the_code_makes_the_pair(scan):
 
 
 @pytest.mark.parametrize("which", [0, 1])
-def test_dragging_changes_pictures_angle_and_pair(scan, which):
-    explorer = scan.interactive_stereo()
+def test_dragging_changes_pictures_angle_and_pair(explorer, scan, which):
     before, angle, text = shown(explorer), explorer.views.stereo_angle, explorer.text
     middle = np.array(explorer.detectors.disc.centre)
     drag(explorer, which, 0.4 * (middle - explorer.detectors.positions[which]))
@@ -109,28 +130,26 @@ def test_dragging_changes_pictures_angle_and_pair(scan, which):
     assert (first + second) @ (np.cos(turn), np.sin(turn)) == pytest.approx(0, abs=0.05)
 
 
-def test_a_drag_beside_the_detectors_does_nothing(scan):
-    explorer = scan.interactive_stereo()
+def test_a_drag_away_from_the_detectors_does_nothing(explorer):
     before = explorer.detectors
     _ = explorer.widget
-    canvas, ax = explorer.figure.canvas, explorer._picture.axes["pattern"]
-    for name, place in (("button_press_event", (2, 2)), ("motion_notify_event", (20, 20))):
-        x, y = ax.transData.transform(place)
+    canvas, ax = explorer.figure.canvas, explorer._artists.axes["pattern"]
+    for name, position in (("button_press_event", (2, 2)), ("motion_notify_event", (20, 20))):
+        x, y = ax.transData.transform(position)
         canvas.callbacks.process(name, MouseEvent(name, canvas, x, y, button=1))
     assert explorer.detectors == before
 
 
-def test_a_warning_appears_when_a_detector_leaves_the_disc(scan):
-    explorer = scan.interactive_stereo().set(snap=False, linked=False)
+def test_a_warning_appears_when_a_detector_leaves_the_disc(explorer):
+    explorer.set(snap=False, linked=False)
     middle = np.array(explorer.detectors.disc.centre)
     drag(explorer, 0, 0.25 * (np.array(explorer.detectors.positions[0]) - middle))
     assert "left detector leaves the disc" in explorer._status.value
     assert "right detector" not in explorer._status.value
-    assert explorer._picture.circles[0].get_linestyle() == "--"
+    assert explorer._artists.circles[0].get_linestyle() == "--"
 
 
-def test_controls_and_state_follow_each_other(scan):
-    explorer = scan.interactive_stereo()
+def test_controls_and_state_follow_each_other(explorer):
     controls = explorer.widget.children[0].children
     radius, snap, linked = controls
     radius.value = 4.0
@@ -150,7 +169,7 @@ def test_lazy_a_thumbnail_follows_and_the_whole_comes_on_release(lazy, few_bytes
     drag(explorer, 0, inwards, release=False)
     assert not explorer.views.whole
     coarse = explorer.views
-    assert "thumbnail" in explorer._picture.titles["anaglyph"].get_text()
+    assert "thumbnail" in explorer._artists.titles["anaglyph"].get_text()
     drag(explorer, 0, (0.0, 0.0))
     assert explorer.views.whole
     assert explorer.views.left.shape[0] > 1.7 * coarse.left.shape[0]
@@ -162,8 +181,8 @@ def test_lazy_a_thumbnail_follows_and_the_whole_comes_on_release(lazy, few_bytes
     assert means[0] == pytest.approx(means[1], rel=0.02)
 
 
-def test_lazy_and_eager_show_the_same(scan, lazy):
-    eager, late = (s.interactive_stereo(show_progressbar=False) for s in (scan, lazy))
+def test_lazy_and_eager_show_the_same(initial, lazy, monkeypatch):
+    eager, late = initial, lazy.interactive_stereo(show_progressbar=False)
     assert not late._scan.has_thumbnail
     inside = np.isfinite(eager.views.left)
     for views in (late.views, late._scan.quick(late.detectors)):
@@ -171,21 +190,9 @@ def test_lazy_and_eager_show_the_same(scan, lazy):
         assert views.stereo_angle == pytest.approx(eager.views.stereo_angle, rel=1e-9)
     assert late.pair._lazy
     assert np.allclose(late.pair.data.compute(), eager.pair.data, rtol=1e-5)
-
-
-def test_a_lazy_pair_is_computed_once(lazy, monkeypatch):
-    explorer = lazy.interactive_stereo(show_progressbar=False)
+    # The pair is computed once.
     monkeypatch.setattr(type(lazy), "virtual_stereo", None)
-    assert explorer.pair is explorer.pair
-
-
-def test_what_is_missing_is_said_at_once():
-    s = Diffraction4DStereo(simulated().stack)
-    with pytest.raises(ValueError, match="calibrate_disc"):
-        s.interactive_stereo()
-    s.calibrate_disc(60, vacuum=simulated().vacuum)
-    with pytest.raises(ValueError, match="calibrate_rotation"):
-        s.interactive_stereo()
+    assert late.pair is late.pair
 
 
 def test_without_a_kikuchi_line_it_works_and_says_so():
@@ -198,8 +205,7 @@ def test_without_a_kikuchi_line_it_works_and_says_so():
     assert explorer.widget.children[0].children[1].disabled
 
 
-def test_moves_that_come_during_a_step_are_one_step(scan):
-    explorer = scan.interactive_stereo()
+def test_moves_that_come_during_a_step_are_one_step(explorer):
     _ = explorer.widget
     steps = []
     step = explorer._step
@@ -214,9 +220,9 @@ def test_moves_that_come_during_a_step_are_one_step(scan):
     assert steps == [explorer.detectors.positions]
 
 
-def test_static_viewers_get_a_picture_and_the_backend_stays(scan):
+def test_static_viewers_get_a_picture_and_the_backend_stays(explorer):
     before = matplotlib.get_backend()
-    bundle = scan.interactive_stereo()._repr_mimebundle_()
+    bundle = explorer._repr_mimebundle_()
     assert {"image/png", "text/plain", "application/vnd.jupyter.widget-view+json"} <= set(bundle)
     assert "mrad" in bundle["text/plain"]
     assert matplotlib.get_backend() == before
@@ -232,9 +238,8 @@ def test_static_viewers_get_a_picture_and_the_backend_stays(scan):
         ({"radius": -4}, ValueError),
     ],
 )
-def test_a_place_or_radius_that_is_none_is_refused_and_nothing_moves(scan, setting, error):
-    explorer = scan.interactive_stereo()
-    before = explorer.detectors
+def test_an_invalid_position_or_radius_is_refused_and_nothing_moves(initial, setting, error):
+    before = initial.detectors
     with pytest.raises(error, match="px"):
-        explorer.set(**setting)
-    assert explorer.detectors == before
+        initial.set(**setting)
+    assert initial.detectors == before

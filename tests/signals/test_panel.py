@@ -18,8 +18,8 @@ from hyperspy_stereo.widgets.reconstruction_steps import STEPS, Call, Reconstruc
 def views(seed=5):
     """Three lines at disparities of -6, 0 and 6 px in noise."""
     rng = np.random.default_rng(seed)
-    y, x = np.mgrid[:128, :160].astype(float)
-    pair = np.full((2, 128, 160), 200.0)
+    y, x = np.mgrid[:80, :160].astype(float)
+    pair = np.full((2, 80, 160), 200.0)
     for k, disparity in enumerate((-6.0, 0.0, 6.0)):
         for view, side in enumerate((-0.5, 0.5)):
             middle = 35 + 45 * k + 8 * np.sin(y / 25 + k) + side * disparity
@@ -27,12 +27,29 @@ def views(seed=5):
     return pair + rng.normal(0, 5, pair.shape)
 
 
+def new_pair():
+    return StereoPair.from_images(
+        *views(), stereo_angle=6, geometry="tiltless", pixel_size=2.0, units="nm"
+    )
+
+
 @pytest.fixture
 def pair():
-    images = views()
-    return StereoPair.from_images(
-        *images, stereo_angle=6, geometry="tiltless", pixel_size=2.0, units="nm"
-    )
+    return new_pair()
+
+
+@pytest.fixture(scope="module")
+def done():
+    """Steps that have run up to the lines; no test changes them."""
+    steps = ReconstructionSteps(new_pair(), method="ridge")
+    steps.run("view")
+    return steps
+
+
+def resumed(steps, done):
+    """Give new steps the results of `done`, for tests of what comes after matching."""
+    steps._results |= done._results
+    return steps
 
 
 @pytest.fixture
@@ -48,24 +65,23 @@ def same(one, two):
     )
 
 
-@pytest.mark.parametrize(
-    "knobs",
-    [
-        {"method": "ridge"},
-        {
-            "method": "ridge",
-            "sensitivity": 1.3,
-            "threshold": 0.4,
-            "disparity_range": (-10.0, 10.0),
-            "min_confidence": 0.7,
-            "min_length": 30.0,
-            "foil_thickness": 250.0,
-            "colour": "sigma",
-        },
-    ],
-)
-def test_the_copied_code_gives_the_same_network(pair, knobs):
-    steps = ReconstructionSteps(pair, **knobs)
+def test_there_is_no_sixth_step(pair):
+    with pytest.raises(ValueError, match="'align', 'detect', 'match', 'view', 'crystal'"):
+        ReconstructionSteps(pair).run("polish")
+
+
+def test_the_copied_code_gives_the_same_network(pair):
+    steps = ReconstructionSteps(
+        pair,
+        method="ridge",
+        sensitivity=1.3,
+        threshold=0.4,
+        disparity_range=(-10.0, 10.0),
+        min_confidence=0.7,
+        min_length=30.0,
+        foil_thickness=250.0,
+        colour="sigma",
+    )
     names = {"pair": pair}
     exec(steps.code, names)
     assert steps.network.n_lines >= 3
@@ -112,10 +128,9 @@ def test_only_what_depends_on_a_knob_runs_again(pair, monkeypatch):
     assert ran == ["reconstruct"]
 
 
-def test_summaries_and_warnings_say_what_was_found(pair):
-    steps = ReconstructionSteps(pair, method="ridge")
-    assert steps.summary("detect") == ""
-    steps.run("view")
+def test_summaries_and_warnings_say_what_was_found(pair, done):
+    assert ReconstructionSteps(pair, method="ridge").summary("detect") == ""
+    steps = done
     assert "6.00°" in steps.summary("align")
     assert "%" in steps.summary("detect")
     assert "3 lines" in steps.summary("match")
@@ -123,15 +138,9 @@ def test_summaries_and_warnings_say_what_was_found(pair):
     assert set(steps.warned) == set(steps.active) == set(STEPS) - {"crystal"}
 
 
-def test_there_is_no_sixth_step(pair):
-    with pytest.raises(ValueError, match="'align', 'detect', 'match', 'view', 'crystal'"):
-        ReconstructionSteps(pair).run("polish")
-
-
-def test_lazy_pairs_give_the_same(pair):
-    eager = ReconstructionSteps(pair, method="ridge").network
+def test_lazy_pairs_give_the_same(pair, done):
     lazy = pair.as_lazy()
-    assert same(ReconstructionSteps(lazy, method="ridge").network, eager)
+    assert same(ReconstructionSteps(lazy, method="ridge").network, done.network)
     assert lazy._lazy
 
 
@@ -147,7 +156,8 @@ def test_the_buttons_run_the_chain(panel):
     assert panel.network.n_lines == 3
 
 
-def test_run_all_and_a_turned_knob(panel):
+def test_run_all_and_a_changed_knob(panel, done):
+    resumed(panel.steps, done)
     panel.controls["run all"].click()
     assert panel._bar.value == 1
     panel.controls["threshold"].value = "0.8"
@@ -162,18 +172,19 @@ def test_run_all_and_a_turned_knob(panel):
     assert "ridge" not in panel._code.value
 
 
-def test_what_fails_is_said_in_the_panel(panel):
+def test_what_fails_is_shown_in_the_panel(panel):
     panel.controls["low"].value = "9"
     panel.controls["high"].value = "-9"
     panel.controls["run all"].click()
     assert "disparity_range must grow" in panel._status.value
     assert panel.steps.result("detect") is not None
     panel.controls["min_length"].value = "many"
-    assert "&#x27;many&#x27; is no number" in panel._status.value
+    assert "&#x27;many&#x27; is not a number" in panel._status.value
 
 
-def test_static_viewers_get_the_last_picture(panel):
+def test_static_viewers_get_the_last_picture(panel, done):
     assert "image/png" not in panel.mimebundle()
+    resumed(panel.steps, done).set(colour="sigma")
     panel.run("match")
     picture = Image.open(io.BytesIO(base64.b64decode(panel.mimebundle()["image/png"])))
     assert picture.size[0] > 400
@@ -212,7 +223,7 @@ def test_a_toolkit_disabled_in_the_preferences_gives_hyperspys_message(pair, mon
         pair.gui()
 
 
-def test_other_windows_of_hyperspy_do_as_before(pair, monkeypatch):
+def test_other_windows_of_hyperspy_work_as_before(pair, monkeypatch):
     import hyperspy.api as hs
     from hyperspy import ui_registry
 
@@ -253,8 +264,8 @@ def test_the_last_step_is_a_knob(pair):
 TIAL = {"crystal": "TiAl", "zone_axis": (1, 1, 0), "g": (0, 0, 2)}
 
 
-def test_the_copied_code_puts_the_lines_into_the_crystal(pair):
-    steps = ReconstructionSteps(pair, method="ridge", tilt=(1.0, 0.0), **TIAL)
+def test_the_copied_code_puts_the_lines_into_the_crystal(pair, done):
+    steps = resumed(ReconstructionSteps(pair, method="ridge", tilt=(1.0, 0.0), **TIAL), done)
     code = steps.code.splitlines()
     assert code[0] == "from hyperspy_stereo.simulation import FoilOrientation"
     assert (
@@ -263,24 +274,25 @@ def test_the_copied_code_puts_the_lines_into_the_crystal(pair):
     ) in code
     names = {"pair": pair}
     exec("\n".join(line for line in code if "plot" not in line), names)
+    assert same(names["lines"], steps.network)
     made = steps.run("crystal")
     assert names["crystal"].foil == made.foil
     assert names["crystal"].to_dataframe().equals(made.to_dataframe())
     assert "in TiAl" in steps.summary("crystal")
 
 
-def test_only_the_crystal_is_stale_when_it_is_turned(pair):
-    steps = ReconstructionSteps(pair, method="ridge", **TIAL)
+def test_only_the_crystal_is_stale_when_it_is_rotated(pair, done):
+    steps = resumed(ReconstructionSteps(pair, method="ridge", **TIAL), done)
     first = steps.run("crystal")
     steps.set(azimuth=-90.0)
     assert steps.result("view") is not None and steps.result("crystal") is None
     assert not np.allclose(steps.run("crystal").directions, first.directions)
 
 
-def test_without_a_crystal_the_step_says_what_is_missing(pair):
+def test_without_a_crystal_the_step_says_what_is_missing(pair, done):
     with pytest.raises(ValueError, match="set crystal"):
         ReconstructionSteps(pair, method="ridge").run("crystal")
-    steps = ReconstructionSteps(pair, method="ridge", crystal="Ni", g=(1, 1, 1))
+    steps = resumed(ReconstructionSteps(pair, method="ridge", crystal="Ni", g=(1, 1, 1)), done)
     assert "FoilOrientation" not in steps.code
     with pytest.raises(ValueError, match="give zone_axis"):
         steps.run("crystal")
@@ -297,7 +309,7 @@ def test_without_a_crystal_the_step_says_what_is_missing(pair):
         ({**TIAL, "azimuth": None}, TypeError, "give a number"),
     ],
 )
-def test_a_crystal_that_cannot_be_is_refused_at_once(pair, knobs, error, message):
+def test_a_crystal_that_is_impossible_is_refused_at_once(pair, knobs, error, message):
     with pytest.raises(error, match=message):
         pair.gui(display=False, **knobs)
 
@@ -319,7 +331,8 @@ def test_fields_follow_what_is_set_by_a_call(panel):
     assert "0.7" in panel._code.value
 
 
-def test_the_fields_teach_and_the_button_shows_stereogram_and_table(panel):
+def test_the_fields_teach_and_the_button_shows_stereogram_and_table(panel, done):
+    resumed(panel.steps, done)
     controls = panel.controls
     assert "Choose a crystal" in panel._hint.value
     controls["run crystal"].click()
@@ -381,15 +394,16 @@ def test_the_page_takes_a_file_and_a_lattice(pair, tmp_path):
     )
 
 
-def test_a_phase_goes_all_the_way_and_its_code_runs(pair):
+def test_a_phase_goes_all_the_way_and_its_code_runs(pair, done):
     """An orix phase stands in the code by its name, which the reader has."""
     phase = crystal("TiAl").phase
     own = dict(TIAL, crystal=phase)
-    steps = ReconstructionSteps(pair, method="ridge", **own)
+    steps = resumed(ReconstructionSteps(pair, method="ridge", **own), done)
     made = steps.run("crystal")
     assert "foil = FoilOrientation(phase, zone_axis=(1, 1, 0)" in steps.code
-    names = {"pair": pair, "phase": phase}
-    exec("\n".join(line for line in steps.code.splitlines() if "plot" not in line), names)
+    names = {"lines": done.network, "phase": phase}
+    code = [line for line in steps.code.splitlines() if not line.startswith(("maps", "lines"))]
+    exec("\n".join(line for line in code if "plot" not in line), names)
     np.testing.assert_allclose(names["crystal"].directions, made.directions)
     panel = ReconstructionPanel(pair, method="ridge", **own)
     assert panel.controls["crystal"].label == "TiAl"

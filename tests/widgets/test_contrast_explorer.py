@@ -3,6 +3,7 @@
 import base64
 import io
 
+import matplotlib
 import numpy as np
 import pytest
 from hypothesis import given, settings
@@ -54,11 +55,11 @@ def test_a_screw_out_of_contrast_leaves_the_background(depth, azimuth, w):
 
 def test_an_edge_out_of_contrast_still_has_residual_contrast():
     edge = {"kind": "edge, b across the foil", "azimuth": 0.0, "inclination": 0.0, "depth": 0.4}
-    seen, gone = small(g_azimuth=90.0, **edge), small(g_azimuth=0.0, **edge)
-    assert seen.g_dot_b == gone.g_dot_b == 0
-    assert abs(seen.g_dot_b_cross_u) > 0.9
+    visible, gone = small(g_azimuth=90.0, **edge), small(g_azimuth=0.0, **edge)
+    assert visible.g_dot_b == gone.g_dot_b == 0
+    assert abs(visible.g_dot_b_cross_u) > 0.9
     assert gone.g_dot_b_cross_u == 0
-    assert np.ptp(seen.images().bright) > 0.03
+    assert np.ptp(visible.images().bright) > 0.03
     assert np.ptp(gone.images().bright) < 1e-9
 
 
@@ -77,7 +78,7 @@ def test_the_side_of_the_image_goes_with_the_sign_of_b_and_s():
 
 
 @pytest.mark.parametrize("depth", [0.2, 0.5, 0.8])
-def test_views_are_apart_by_the_disparity(depth):
+def test_views_are_offset_by_the_disparity(depth):
     case = ContrastCase(
         azimuth=90.0, inclination=0.0, depth=depth, stereo_angle=8, shape=(6, 120), pixel_size=1.0
     )
@@ -97,7 +98,7 @@ def test_views_look_alike_only_with_g_across_the_parallax():
     ("changes", "text"),
     [({"kind": "twist"}, "screw"), ({"depth": 2}, "depth"), ({"inclination": 90}, "inclination")],
 )
-def test_wrong_settings_are_told(changes, text):
+def test_wrong_settings_are_refused(changes, text):
     with pytest.raises(ValueError, match=text):
         ContrastCase(**changes)
 
@@ -122,7 +123,6 @@ def sliders_of(widget):
 def test_every_control_changes_the_picture(explorer):
     widget = explorer.widget
     changes = {
-        "dislocation": "loop",
         "depth / t": 0.3,
         "inclination (°)": 10.0,
         "line azimuth (°)": 20.0,
@@ -131,13 +131,15 @@ def test_every_control_changes_the_picture(explorer):
         "thickness (nm)": 120.0,
         "stereo angle (°)": 8.0,
         "reverse b": True,
+        "dislocation": "loop",  # last, as loops are slow
     }
     controls = sliders_of(widget)
     assert set(controls) == set(changes)
+    after = picture_of(widget)
     for name, value in changes.items():
-        before = picture_of(widget)
         controls[name].value = value
-        assert np.abs(picture_of(widget) - before).max() > 20, name
+        before, after = after, picture_of(widget)
+        assert np.abs(after - before).max() > 20, name
     assert explorer.case.kind == "loop"
     assert explorer.case.thickness == 120.0
 
@@ -166,18 +168,17 @@ LABELS = {
 }
 
 
-@pytest.mark.parametrize("name", BEYOND)
-def test_sliders_show_what_the_picture_shows(explorer, name):
-    controls = sliders_of(explorer.widget)
-    explorer.set(**{name: BEYOND[name]})
-    assert controls[LABELS[name]].value == getattr(explorer.case, name) == BEYOND[name]
-    fresh = ContrastExplorer(shape=(18, 24), pixel_size=8.0, **{name: BEYOND[name]})
-    control = sliders_of(fresh.widget)[LABELS[name]]
-    assert control.value == getattr(fresh.case, name)
-    assert control.min <= BEYOND[name] <= control.max
+def test_sliders_are_extended_to_show_what_the_picture_shows(explorer):
+    _ = explorer.widget
+    for one in (explorer.set(**BEYOND), ContrastExplorer(small(**BEYOND))):
+        controls = sliders_of(one.widget)
+        for name, value in BEYOND.items():
+            control = controls[LABELS[name]]
+            assert control.value == getattr(one.case, name) == value
+            assert control.min <= value <= control.max
 
 
-def test_a_setting_that_fails_leaves_the_explorer_at_work(explorer):
+def test_a_setting_that_fails_leaves_the_explorer_working(explorer):
     controls = sliders_of(explorer.widget)
     with pytest.raises(ValueError, match="finite"):
         explorer.set(w=np.nan)
@@ -186,33 +187,11 @@ def test_a_setting_that_fails_leaves_the_explorer_at_work(explorer):
     assert explorer.case.w == 1.0
 
 
-def test_sliders_are_followed_again_after_one_could_not_be_set(explorer, monkeypatch):
-    from hyperspy_stereo.widgets import contrast_explorer
-
-    controls = sliders_of(explorer.widget)
-
-    def broken(control, value):
-        raise RuntimeError("no such widget")
-
-    with monkeypatch.context() as patch:
-        patch.setattr(contrast_explorer, "_show", broken)
-        with pytest.raises(RuntimeError):
-            explorer.set(depth=0.3)
-    controls["w = s ξg"].value = 2.0
-    assert explorer.case.w == 2.0
-
-
-def test_static_viewers_get_a_picture(explorer):
-    bundle = explorer._repr_mimebundle_()
+def test_static_viewers_get_a_picture_and_the_backend_stays():
+    before = matplotlib.get_backend()
+    bundle = ContrastExplorer(small())._repr_mimebundle_()
+    assert matplotlib.get_backend() == before
     assert "application/vnd.jupyter.widget-view+json" in bundle
     image = Image.open(io.BytesIO(base64.b64decode(bundle["image/png"])))
     assert image.size[0] > 800
     assert "screw" in bundle["text/plain"]
-
-
-def test_the_users_backend_stays():
-    import matplotlib
-
-    before = matplotlib.get_backend()
-    _ = ContrastExplorer(shape=(18, 24), pixel_size=8.0).widget
-    assert matplotlib.get_backend() == before

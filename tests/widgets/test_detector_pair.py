@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.scan import Disc, layout_positions
-from hyperspy_stereo.widgets.detector_pair import DetectorPair, LiveViews, share_outside
+from hyperspy_stereo.widgets.detector_pair import DetectorPair, LiveViews, fraction_outside
 
 DISC = Disc((70.0, 60.0), 40.0, 0.5)
 FRAME = (128, 140)
@@ -56,7 +56,7 @@ def test_an_unlinked_one_moves_alone():
     assert moved.positions == (before.positions[0], (50.0, 70.0))
 
 
-def test_middles_stay_inside_disc_and_frame():
+def test_centres_stay_inside_disc_and_frame():
     edge = Disc((20.0, 60.0), 40.0, 0.5)
     free = DetectorPair(edge, FRAME, ((40.0, 60.0), (5.0, 60.0)), 8.0, linked=False)
     assert free.moved(1, (-30.0, 60.0)).positions[1] == (0.0, 60.0)
@@ -93,16 +93,16 @@ def test_grabbing():
     assert detectors.at(DISC.centre) is None
 
 
-def test_the_share_outside_agrees_with_counted_points():
+def test_the_fraction_outside_agrees_with_counted_points():
     points = np.random.default_rng(3).uniform(-1, 1, (400_000, 2))
     points = points[np.hypot(*points.T) < 1] * 12.0
     for distance in (27.0, 30.0, 35.0, 39.0, 47.0):
         counted = np.mean(np.hypot(points[:, 0] + distance, points[:, 1]) > 40.0)
-        assert share_outside(distance, 12.0, 40.0) == pytest.approx(counted, abs=0.004)
+        assert fraction_outside(distance, 12.0, 40.0) == pytest.approx(counted, abs=0.004)
 
 
 def test_it_warns_of_a_detector_that_leaves_the_disc_and_of_no_other():
-    for azimuth in range(0, 180, 7):  # touching the rim, up to the rounding of places
+    for azimuth in range(0, 180, 7):  # touching the rim, up to the rounding of positions
         assert not any(pair(azimuth, 0.0).leaving)
     assert pair().warnings() == []
     moved = pair().with_rules(snap=False, linked=False).moved(0, (107.0, 75.0))

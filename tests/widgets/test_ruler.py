@@ -1,4 +1,4 @@
-"""Measuring between places on lines, and PNGs of it."""
+"""Measuring between points on lines, and PNGs of it."""
 
 import io
 
@@ -7,30 +7,32 @@ import pytest
 from PIL import Image
 
 from hyperspy_stereo.plotting.ipyvolume_view import clicked_point
-from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.scene import from_y_up
-from hyperspy_stereo.widgets.view3d import place_on_line, point_on_line
+from hyperspy_stereo.widgets.view3d import line_fractions
 
 
-def test_places_are_shares_of_the_length(network):
-    lines = network_scene(network).lines
-    assert point_on_line(lines, 1, 0.0) == 40 and point_on_line(lines, 1, 1.0) == 79
-    half = point_on_line(lines, 2, 0.5)
+def test_positions_are_fractions_of_the_length(network):
+    view = network.plot()
+    whole = view.measure((1, 0.0), (1, 1.0))
+    np.testing.assert_array_equal([whole.start, whole.end], network.points[[40, 79]])
+    half = (network.points == view.measure((2, 0.0), (2, 0.5)).end).all(axis=1).argmax()
     before = np.linalg.norm(np.diff(network.points[80 : half + 1], axis=0), axis=1).sum()
     assert before == pytest.approx(network.line_lengths[2] / 2, rel=0.03)
     with pytest.raises(ValueError, match="There are 3 lines"):
-        point_on_line(lines, 3, 0.5)
+        view.measure((3, 0.5), (0, 0.5))
     with pytest.raises(ValueError, match="from 0 to 1"):
-        point_on_line(lines, 0, 1.5)
+        view.measure((0, 0.5), (0, 1.5))
 
 
-def test_each_point_has_its_place(network):
-    lines = network_scene(network).lines
-    for point in (0, 39, 40, 57, 119):
-        assert point_on_line(lines, *place_on_line(lines, point)) == point
+def test_the_fraction_of_a_point_leads_back_to_it(network):
+    view = network.plot()
+    indices, fractions = line_fractions(view.scene.lines, 1)
+    for index, fraction in zip(indices, fractions, strict=True):
+        end = view.measure((0, 0.0), (1, fraction)).end
+        np.testing.assert_array_equal(end, network.points[index])
 
 
-def test_a_click_means_the_nearest_point_before_the_others():
+def test_a_click_means_the_nearest_point_and_prefers_the_front():
     # A camera at z = 4 that looks down the axis, 90 degrees wide.
     matrix = np.array([[1.0, 0, 0, 0], [0, 1, 0, 0], [0, 0, -1, 3], [0, 0, -1, 4]])
     points = np.array([[0.0, 0, 0], [0, 0, 2], [1, 0, 2], [1, 0, 5]])
@@ -42,7 +44,7 @@ def test_a_click_means_the_nearest_point_before_the_others():
     assert clicked_point(hidden, (201, 199), size, matrix) == 0
 
 
-def test_clicks_put_the_ends_by_turns(network):
+def test_clicks_set_the_two_ends_alternately(network):
     view = network.plot()
     toggle = view.widget.children[1].children[0]
     toggle.value = True
@@ -68,7 +70,7 @@ def test_clicks_put_the_ends_by_turns(network):
     assert view.measurement is None
 
 
-def test_what_is_measured_is_what_the_points_are_apart(network):
+def test_the_measurement_is_the_distance_between_the_points(network):
     view = network.plot()
     m = view.measure((0, 0.0), (2, 0.0))
     assert m.depth == pytest.approx(50)
@@ -103,12 +105,12 @@ def test_the_controls_measure(network):
     toggle = row.children[0]
     assert below.layout.display == "none"
     toggle.value = True
-    sliders, said = below.children
-    assert "distance" in said.value and view.measurement is not None
-    before = said.value
-    number, place = sliders.children[2].children
-    number.value, place.value = 2, 0.25
-    assert said.value != before and "±" in said.value
+    sliders, result = below.children
+    assert "distance" in result.value and view.measurement is not None
+    before = result.value
+    number, along = sliders.children[2].children
+    number.value, along.value = 2, 0.25
+    assert result.value != before and "±" in result.value
     toggle.value = False
     assert below.layout.display == "none" and view.measurement is None
 
