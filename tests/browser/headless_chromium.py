@@ -20,6 +20,8 @@ FLAGS = (
     "--use-angle=swiftshader",
     "--enable-unsafe-swiftshader",
     "--ignore-gpu-blocklist",
+    "--disable-gpu-compositing",  # only WebGL goes through the emulated graphics card
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     "--disable-dev-shm-usage",
     "--disable-extensions",
     "--disable-background-networking",
@@ -162,7 +164,7 @@ class Page:
         self._mouse("mouseReleased", end, 0)
 
     def click(self, place: tuple) -> None:
-        """Press and release at one place; page coordinates."""
+        """Press and release at one position; page coordinates."""
         self._mouse("mouseMoved", place, 0)
         self._mouse("mousePressed", place, 1)
         self._mouse("mouseReleased", place, 0)
@@ -176,6 +178,8 @@ class Page:
         )  # fmt: skip
 
     def close(self) -> None:
+        """Close the tab, which would otherwise go on drawing."""
+        self.send("Page.close")
         self.socket.close()
 
 

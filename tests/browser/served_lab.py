@@ -132,5 +132,6 @@ def _environment(home: Path) -> dict[str, str]:
         "JUPYTERLAB_WORKSPACES_DIR": home / "workspaces",
     }
     environment = {**os.environ, **{name: str(place) for name, place in places.items()}}
-    environment.pop("MPLBACKEND", None)
+    for name in ("MPLBACKEND", "DISPLAY", "WAYLAND_DISPLAY"):
+        environment.pop(name, None)
     return environment

@@ -1,13 +1,33 @@
-"""A notebook in a served JupyterLab: detectors dragged, the panel run, the 3D picture turned."""
+"""One notebook in a served JupyterLab: every live view under the mouse, then its saved copy.
 
+The tests follow each other like the cells, and share one kernel and one page: both are slow to
+start.
+"""
+
+import json
 import time
 from urllib.parse import urlsplit
 
+import nbformat
 import numpy as np
 import pytest
 from headless_chromium import difference, first_coloured, saturation, settled, wait_for
-from served_lab import CELL, run
+from served_lab import CELL, FIND, run
 
+# There is no display, so the last two backends fail to load; the live views must work regardless.
+BACKEND = """
+import matplotlib.pyplot as plt
+%matplotlib inline
+plt.plot([1, 2])
+failed = []
+for name in ("tk", "qt"):
+    try:
+        get_ipython().run_line_magic("matplotlib", name)
+    except Exception:
+        failed.append(name)
+assert "qt" in failed
+backend = plt.get_backend()
+"""
 SCAN = """
 import json, warnings
 warnings.filterwarnings("ignore")
@@ -22,7 +42,7 @@ s.calibrate_disc(60, vacuum=truth.vacuum)
 s.calibrate_kikuchi(azimuth=truth.kikuchi_azimuth).calibrate_rotation(rotation=truth.scan_rotation)
 """
 EXPLORE = "explorer = s.interactive_stereo()\nexplorer"
-# Where the left detector and the middle of the disc lie, as shares of the figure from its top.
+# Where the left detector and the middle of the disc lie, as fractions of the figure from its top.
 PLACES = """
 def places():
     figure, ax = explorer.figure, explorer._artists.axes["pattern"]
@@ -39,8 +59,8 @@ parts = [rng.uniform((0, 0, -90), (800, 600, 90)) + 90 * t * rng.normal(size=3)
          + 15 * np.sin(6 * t + 6 * rng.random()) * rng.normal(size=3) for _ in range(40)]
 network = DislocationNetwork(np.vstack(parts), np.repeat(np.arange(40), 100), units="nm",
                              image_shape=(600, 800))
-view = network.plot()
-view
+view = network.plot();
+print("and more")
 """
 # Points of two lines as the browser has them, y up.
 ENDS = """
@@ -55,9 +75,27 @@ print(json.dumps([same, round(m.distance, 1)]))
 PANEL = """
 panel = explorer.pair.gui(method="ridge", crystal="TiAl", zone_axis=(1, 1, 0), g=(0, 0, 2))
 """
+EDIT = "editor = panel.network.edit(explorer.pair)\neditor"
+# Lines, corrections, and the middle and the ends of the longest line as fractions of the view.
+EDITED = """
+longest = max(editor.lines.reproject(editor.lines.incidence[0]), key=len)
+points = (longest[[len(longest) // 2, 0, -1]] + 0.5) / editor.lines.image_shape[::-1]
+print(json.dumps([editor.lines.n_lines, editor.history, points.tolist()]))
+"""
+AGAIN = "view"
+CONTRAST = """
+from hyperspy_stereo.viewer import ContrastExplorer
+ContrastExplorer(shape=(24, 32))
+"""
+SAME_BACKEND = "assert plt.get_backend() == backend"
+# In the order of the page, not of running: what is looked for in the saved copy is at the top.
+CELLS = [
+    *(LINES, AGAIN, CONTRAST, BACKEND, SCAN, EXPLORE, PLACES),
+    *(ENDS, MEASURED, PANEL, EDIT, EDITED, SAME_BACKEND),
+]
 # Notices that these versions of JupyterLab and its extensions always write.
-# anywidget complains of a view that takes more than 2 s, as on a busy machine; whether the views
-# came is what the other tests tell.
+# anywidget complains of a view that takes more than 2 s, as on a busy machine; the other tests
+# check that the views appear.
 KNOWN = ("favicon", "jupyterlab_pygments", "[anywidget] Failed to initialize model")
 
 TABS = "[...document.querySelectorAll('.lm-TabBar-tab, .p-TabBar-tab')]"
@@ -67,7 +105,7 @@ STATUS = "[...document.querySelectorAll('.widget-html-content')]"
 ANGLE = f"{STATUS}.map(e => e.textContent).find(t => t.includes('stereo angle'))"
 SCENES = "[...document.querySelectorAll('canvas')].filter(c => c.closest('.jupyter-widgets') && " \
          "!c.closest('.jupyter-matplotlib') && c.width > 300)"  # fmt: skip
-# The ends of the depths that are shown, beside the last figure's slider.
+# The ends of the depths that are shown, next to the last figure's slider.
 DEPTHS = (
     "[...document.querySelectorAll('.widget-readout')].findLast(e => e.textContent.includes('–'))"
 )
@@ -78,23 +116,40 @@ ON_SCREEN = """(([x, y, z]) => {
   const [a, b, , w] = [0, 1, 2, 3].map((i) => m[i] * x + m[4 + i] * y + m[8 + i] * z + m[12 + i]);
   return [own.left + (a / w + 1) / 2 * own.width, own.top + (1 - b / w) / 2 * own.height];
 })(%s)"""
+COPY = "document.querySelector('.stereo-copy iframe')"
+COPY_DRAWN = f"{COPY}?.contentDocument?.querySelector('#view')?.width > 300"
+ERROR = "document.body.innerText.includes('Error displaying widget')"
 
 
 @pytest.fixture(scope="module")
 def page(lab, browser):
     """The notebook, opened, with its kernel ready."""
     page = browser.page()
-    lab.open(page, [SCAN, EXPLORE, PLACES, LINES, ENDS, MEASURED, PANEL])
+    lab.open(page, CELLS)
     yield page
     page.close()
 
 
-def printed(page, number: int):
-    """What a cell has printed as JSON."""
-    return page.ask(
-        f"JSON.parse({CELL}[{number}].model.sharedModel.outputs"
-        ".map(o => [].concat(o.text).join(''))[0])"
-    )
+def execute(page, *cells: str) -> str:
+    """Run cells; return an expression for the last one."""
+    for cell in cells:
+        run(page, CELLS.index(cell), 180)
+    return f"{CELL}[{CELLS.index(cells[-1])}]"
+
+
+def printed(page, cell: str):
+    """Run a cell, and read the JSON that it prints."""
+    outputs = f"{execute(page, cell)}.model.sharedModel.outputs"
+    return json.loads(page.ask(f"[].concat({outputs}[0].text).join('')"))
+
+
+def show_view(page, cell: str) -> None:
+    """Run a cell with a 3D view, which must appear once and without its lasting copy."""
+    node = f"{execute(page, cell)}.node"
+    page.until(f"{node}.querySelector('.whole-readout')")
+    assert page.ask(f"{node}.querySelectorAll('.whole-readout').length") == 1
+    copies = f"[...{node}.querySelectorAll('.stereo-copy')]"
+    page.until(f"{copies}.every(e => e.getBoundingClientRect().height === 0)")
 
 
 def press(page, name: str) -> None:
@@ -103,17 +158,15 @@ def press(page, name: str) -> None:
 
 
 def test_dragging_a_detector_changes_the_pair_and_the_printed_angle(page, pictures):
-    run(page, 0)
-    run(page, 1)
+    execute(page, BACKEND, SCAN, EXPLORE)
     page.until(f"{FIGURE} && {ANGLE}")
-    run(page, 2)
-    detector, middle = printed(page, 2)
+    detector, middle = printed(page, PLACES)
     box = page.box(FIGURE)
     before = settled(page, box, path=pictures / "detectors_before.png")
-    said = page.ask(ANGLE)
+    text = page.ask(ANGLE)
     at = [np.array(box[:2]) + np.array(p) * box[2:] for p in (detector, middle)]
     page.drag(at[0], at[0] + 0.45 * (at[1] - at[0]))
-    angle = float(said.split("stereo angle ")[1].split("°")[0])
+    angle = float(text.split("stereo angle ")[1].split("°")[0])
     page.until(f"parseFloat({ANGLE}.split('stereo angle ')[1]) < {0.75 * angle}")
     time.sleep(1)  # the last picture is on its way
     after = settled(page, box, path=pictures / "detectors_after.png")
@@ -126,7 +179,7 @@ def test_dragging_a_detector_changes_the_pair_and_the_printed_angle(page, pictur
 
 
 def test_the_3d_picture_is_coloured_and_turns(page, pictures):
-    run(page, 3)
+    show_view(page, LINES)
     page.until(f"{SCENES}.length > 0", 30)
     box = page.box(f"{SCENES}[0]")
     first_coloured(page, box)
@@ -139,24 +192,23 @@ def test_the_3d_picture_is_coloured_and_turns(page, pictures):
 
 
 def test_two_clicks_on_lines_measure_between_them(page, pictures):
-    run(page, 4)
+    ends = printed(page, ENDS)
     press(page, "Measure")
     page.until(f"{STATUS}.some(e => e.textContent.includes('depth difference'))")
     box = page.box(f"{SCENES}[0]")
     settled(page, box)
-    for end in printed(page, 4):
-        said = page.ask(f"{STATUS}.map(e => e.textContent).join('')")
+    for end in ends:
+        text = page.ask(f"{STATUS}.map(e => e.textContent).join('')")
         page.click(page.ask(ON_SCREEN % end))
-        page.until(f"{STATUS}.map(e => e.textContent).join('') !== {said!r}")
+        page.until(f"{STATUS}.map(e => e.textContent).join('') !== {text!r}")
     settled(page, box, path=pictures / "scene_measured.png")
-    run(page, 5)
-    same, distance = printed(page, 5)
+    same, distance = printed(page, MEASURED)
     assert same
     assert page.ask(f"{STATUS}.some(e => e.textContent.includes('{distance:.0f}'))")
 
 
 def test_the_panels_buttons_run_the_chain(page, pictures):
-    run(page, 6)
+    execute(page, PANEL)
     page.until(f"{BUTTONS}.some(b => b.textContent.trim() === 'Run all')")
     count = page.ask(f"{SCENES}.length")
     for name, title in (("Detect", "2 Detect"), ("Match", "3 Match")):
@@ -177,7 +229,7 @@ def test_the_panels_buttons_run_the_chain(page, pictures):
     tab = page.box(f"{TABS}.find(t => t.textContent === '4 Lines in 3D')")
     page.click((tab[0] + tab[2] / 2, tab[1] + tab[3] / 2))
     page.until(f"{SCENES}.slice(-1)[0].getBoundingClientRect().width > 300")
-    # Lines whose Burgers vector is not told apart are grey, and so are the images.
+    # Lines whose Burgers vector is not determined are grey, and so are the images.
     box = page.box(f"{SCENES}.slice(-1)[0]")
     wait_for(lambda: (page.picture(box).min(axis=-1) < 0.6).mean() > 0.02, 60, "lines in 3D")
     page.picture(None, pictures / "panel_lines.png")
@@ -189,8 +241,89 @@ def test_the_panels_buttons_run_the_chain(page, pictures):
     assert "foil = FoilOrientation('TiAl', zone_axis=(1, 1, 0), g=(0, 0, 2)" in code
 
 
+def test_lines_are_deleted_drawn_and_brought_back(page, pictures):
+    canvas = f"{execute(page, EDIT)}.node.querySelector('.jupyter-matplotlib-canvas-div')"
+    page.until(f"{canvas}?.getBoundingClientRect().width > 300")
+    count, _, (middle, *ends) = printed(page, EDITED)
+    settled(page, page.box(canvas), path=pictures / "editor_before.png")
+
+    def use(tool: str, points: list, status: str) -> None:
+        """Choose a tool, click on the view, and wait for the status line."""
+        press(page, tool)
+        box = np.array(page.box(canvas))
+        for point in points:
+            page.click(tuple(box[:2] + np.array(point) * box[2:]))
+        page.until(f"{STATUS}.some(e => e.textContent.startsWith({status!r}))")
+
+    use("Delete", [middle], f"{count - 1} lines; editor.delete")
+    use("Draw", ends, f"{count} lines; editor.draw")
+    settled(page, page.box(canvas))
+    page.picture(None, pictures / "editor.png")
+    use("Undo", [], f"{count - 1} lines; editor.delete")
+    assert printed(page, EDITED)[0] == count - 1
+
+
 def test_nothing_went_wrong_and_nothing_left_the_machine(page):
     wrong = [error for error in page.errors if not any(known in error for known in KNOWN)]
     assert wrong == []
     hosts = {urlsplit(url).hostname for url in page.requests if url.startswith(("http", "ws"))}
     assert hosts == {"127.0.0.1"}
+
+
+# The saved notebook, without its kernel --------------------------------------------------------
+
+
+@pytest.fixture(scope="module")
+def saved(page, lab):
+    """The file of the notebook, whose views were seen live and whose kernel was shut down."""
+    show_view(page, AGAIN)
+    slider = f"{execute(page, CONTRAST)}.node.querySelector('.widget-slider')"
+    page.until(f"{slider}?.getBoundingClientRect().height")
+    execute(page, SAME_BACKEND)
+    page.ask("book.context.save().then(() => 0)")
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    return lab.folder / "stereo.ipynb"
+
+
+def test_it_turns_when_it_is_opened_the_next_day(saved, page, lab, pictures):
+    page.ask("delete window.jupyterapp")
+    page.open(f"{lab.address}/doc/tree/{saved.name}?reset")
+    page.until(f"window.jupyterapp && (window.book = {FIND})", 60)
+    page.until(COPY_DRAWN, 60)
+    box = page.box(COPY)
+    first_coloured(page, box)
+    before = page.picture(box, pictures / "next_day.png")
+    x, y, width, height = box
+    page.drag((x + 0.5 * width, y + 0.6 * height), (x + 0.3 * width, y + 0.5 * height))
+    wait_for(lambda: abs(page.picture(box) - before).mean() > 0.01, 20, "the copy to turn")
+    assert not page.ask(ERROR)
+    page.ask(f"{CELL}[{CELLS.index(CONTRAST)}].node.scrollIntoView()")
+    page.until("document.querySelector('.stereo-copy img')?.getBoundingClientRect().height > 200")
+
+
+def test_a_notebook_of_somebody_else_shows_a_picture(saved, page, lab, pictures):
+    notebook = json.loads(saved.read_text())
+    notebook["cells"] = notebook["cells"][:3]
+    notebook["cells"][0]["source"] = "# the server has not signed this"
+    (lab.folder / "sent.ipynb").write_text(json.dumps(notebook))
+    options = "{path: 'sent.ipynb', kernelPreference: {shouldStart: false, canStart: false}}"
+    page.ask(f"jupyterapp.commands.execute('docmanager:open', {options}).then(w => (sent = w, 0))")
+    page.until("sent.node.querySelector('.jp-RenderedImage img')?.naturalWidth > 300", 60)
+    page.picture(None, pictures / "sent.png")
+    assert not page.ask(ERROR)
+
+
+def test_it_turns_on_a_web_page(saved, browser, pictures, tmp_path):
+    from nbconvert import HTMLExporter
+
+    notebook = nbformat.read(saved, 4)
+    notebook.cells = notebook.cells[:3]
+    path = tmp_path / "stereo.html"
+    path.write_text(HTMLExporter().from_notebook_node(notebook)[0], encoding="utf-8")
+    page = browser.page()
+    page.open(path.as_uri())
+    page.until(COPY_DRAWN, 60)
+    box = page.box(COPY)
+    first_coloured(page, box)
+    assert saturation(page.picture(box, pictures / "web_page.png")) > 0.01
+    page.close()

@@ -7,7 +7,7 @@ from served_lab import CELL, ROOT, run_all
 NOTEBOOK = ROOT / "notebooks" / "01_from_scan_to_lines.ipynb"
 # Notices that these versions of JupyterLab and its extensions always write.
 # anywidget complains of a figure that takes more than 2 s, as on a busy machine; that it came and
-# turns is what the first test tells.
+# turns is what the first test checks.
 KNOWN = ("favicon", "jupyterlab_pygments", "[anywidget] Failed to initialize model")
 SECONDS = 600  # for all cells: some 50 s of work, on a machine that may do other things besides
 # The canvas of the 3D picture; figures of matplotlib are plain images here.

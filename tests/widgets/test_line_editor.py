@@ -1,11 +1,13 @@
-"""Corrections by calls: what clicks do, on lines whose place and depth are known."""
+"""Corrections by calls, on lines of known position and depth, and by clicks."""
 
 from types import SimpleNamespace
 
 import numpy as np
 import pytest
+from matplotlib.backend_bases import MouseEvent
 
 from hyperspy_stereo import DislocationMap, StereoPair
+from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.lines import DislocationNetwork
 
 SHAPE, DEPTHS = (120, 140), (15.0, -15.0)
@@ -88,3 +90,41 @@ def test_the_code_names_the_variables_of_the_notebook(pair, monkeypatch):
     monkeypatch.setattr("IPython.get_ipython", lambda: SimpleNamespace(user_ns=names))
     assert lines.edit(pair).code == "editor = network.edit(views)"
     assert pair.gui().code.splitlines()[0] == "pair = views"
+
+
+def test_lines_are_deleted_drawn_cut_joined_and_brought_back_by_clicks():
+    made = stereo_pair().detect_dislocations().edit()
+    tools, undo = made.widget.children[0].children
+    canvas, count = made.figure.canvas, made.lines.n_lines
+
+    def use(tool, *positions):
+        """Choose a tool and click; return the change in the number of lines."""
+        tools.value = tool
+        for x, y in made.figure.axes[0].transData.transform(positions):
+            event = MouseEvent("button_press_event", canvas, x, y, button=1)
+            canvas.callbacks.process(event.name, event)
+        return made.lines.n_lines - count
+
+    def in_view():
+        return made.lines.reproject(made.lines.incidence[0])
+
+    def longest():
+        line = max(in_view(), key=len)
+        return line[[len(line) // 2, 0, -1]]
+
+    middle, *ends = longest()
+    assert use("delete", middle) == -1
+    assert use("draw", *ends) == 0
+    # It follows the same line of the image.
+    assert np.hypot(*(np.concatenate(in_view()) - middle).T).min() < 5
+    middle, start, end = longest()
+    along = (end - start) / 50
+    assert use("cut", middle) == 1
+    assert use("join", middle - along, middle + along) == 0
+    assert use("clear", (2, 128), (253, 128), (128, 253)) == -count
+    undo.click()
+    undo.click()
+    assert made.lines.n_lines == count + 1
+    assert use("boundary", middle - 5 * along) == 0
+    calls = [call.split("(")[0] for call in made.history]
+    assert calls == ["editor.delete", "editor.draw", "editor.cut", "editor.boundary"]

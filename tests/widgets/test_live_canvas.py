@@ -4,11 +4,8 @@ import os
 import subprocess
 import sys
 
-import nbformat
-from nbclient import NotebookClient
-
 NOTEBOOK = "module://matplotlib_inline.backend_inline"
-SCRIPT = """
+INLINE = """
 from IPython.core.interactiveshell import InteractiveShell
 shell = InteractiveShell.instance()
 import matplotlib.pyplot as plt
@@ -18,45 +15,26 @@ live_canvas(Figure())
 shell.push({"plt": plt})
 shell.run_cell("plt.plot([1, 2]);")
 """
+BROKEN = """
+import matplotlib
+from matplotlib.figure import Figure
+from hyperspy_stereo.widgets.canvas import live_canvas
+print(live_canvas(Figure()).model_id is not None, matplotlib.get_backend())
+"""
+
+
+def run(script, backend):
+    """In a new process: what matters is which backend is loaded first."""
+    command, environment = [sys.executable, "-c", script], {**os.environ, "MPLBACKEND": backend}
+    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=200)
+
+
+def test_a_backend_that_cannot_be_loaded_does_no_harm_and_stays():
+    # tests/browser/test_notebook.py shows all live views after a failed `%matplotlib qt`.
+    result = run(BROKEN, "module://no_such_backend")
+    assert result.stdout.split() == ["True", "module://no_such_backend"], result.stderr
 
 
 def test_figures_after_the_first_canvas_are_still_shown():
-    # In a process of its own: what matters is which backend is loaded first.
-    result = subprocess.run(
-        [sys.executable, "-c", SCRIPT], env={**os.environ, "MPLBACKEND": NOTEBOOK},
-        capture_output=True, text=True, timeout=200,
-    )  # fmt: skip
+    result = run(INLINE, NOTEBOOK)
     assert "Figure size" in result.stdout, result.stderr
-
-
-SESSION = """
-from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
-from hyperspy_stereo.simulation import simulate_scan
-from hyperspy_stereo.viewer import ContrastExplorer
-truth = simulate_scan((24, 32), (32, 32), seed=1)
-s = Diffraction4DStereo(truth.stack).calibrate_disc(60, vacuum=truth.vacuum)
-s.calibrate_kikuchi(azimuth=37).calibrate_rotation(rotation=-18)
-network = DislocationNetwork([[0, 0, 0], [30, 20, 40]], [0, 0], units="nm", image_shape=(64, 64))
-"""
-VIEWS = [
-    "s.interactive_stereo()",
-    "s.virtual_stereo().gui()",
-    "network.plot()",
-    "ContrastExplorer(shape=(24, 32))",
-]
-
-
-def test_live_views_are_shown_after_a_backend_that_cannot_be_loaded(monkeypatch):
-    for name in ("DISPLAY", "WAYLAND_DISPLAY", "MPLBACKEND"):
-        monkeypatch.delenv(name, raising=False)
-    first = ["%matplotlib inline\nplt.plot([1, 2]);", "%matplotlib tk", "%matplotlib qt"]
-    backend = "plt.get_backend()"
-    cells = ["import matplotlib.pyplot as plt", *first, SESSION, backend, *VIEWS, backend]
-    notebook = nbformat.v4.new_notebook(cells=[nbformat.v4.new_code_cell(c) for c in cells])
-    NotebookClient(notebook, timeout=300, allow_errors=True, kernel_name="python3").execute()
-    shown = [cell.outputs for cell in notebook.cells]
-    assert shown[3][-1].output_type == "error"  # there is no display
-    assert shown[5][0].data == shown[-1][0].data
-    for view, outputs in zip(VIEWS, shown[6:-1], strict=True):
-        kinds = {kind for output in outputs for kind in output.get("data", {})}
-        assert "application/vnd.jupyter.widget-view+json" in kinds, (view, outputs)
