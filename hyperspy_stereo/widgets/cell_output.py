@@ -14,9 +14,10 @@ from hyperspy_stereo.plotting.style import OKABE_ITO
 # JupyterLab and Notebook draw a widget while its kernel runs and an error message otherwise, even
 # if the same output holds a page. So the copy is a separate output, which the script of a live
 # figure hides (plotting/figure_clicks.js). In these two programs the style below hides it too, in
-# case a busy browser abandons the script, and it hides a widget whose kernel is gone.
+# case a busy browser abandons the script, and it hides a widget whose kernel is gone. An
+# untrusted notebook has lost page and style, and keeps its picture whatever else is open.
 COPY = """<div id="copy-{figure}" class="stereo-copy"><style>
-.jp-OutputArea-child:has(.stereo-copy) + .jp-OutputArea-child:not(
+.jp-OutputArea-child:has(.stereo-copy > style) + .jp-OutputArea-child:not(
 :has(canvas, button, .widget-slider)), .jp-OutputArea-child:has(.stereo-copy):has(
 + .jp-OutputArea-child :is(canvas, button, .widget-slider)) {{ display: none; }}</style>
 {content}</div>"""

@@ -152,7 +152,7 @@ class Page:
             path.write_bytes(data)
         return np.asarray(Image.open(io.BytesIO(data)).convert("RGB"), dtype=float) / 255
 
-    def drag(self, start: tuple, end: tuple, steps: int = 6) -> None:
+    def drag(self, start: tuple, end: tuple, steps: int = 3) -> None:
         """Press, move in steps, release; page coordinates."""
         self._mouse("mouseMoved", start, 0)
         self._mouse("mousePressed", start, 1)

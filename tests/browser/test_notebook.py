@@ -308,7 +308,8 @@ def test_a_notebook_of_somebody_else_shows_a_picture(saved, page, lab, pictures)
     (lab.folder / "sent.ipynb").write_text(json.dumps(notebook))
     options = "{path: 'sent.ipynb', kernelPreference: {shouldStart: false, canStart: false}}"
     page.ask(f"jupyterapp.commands.execute('docmanager:open', {options}).then(w => (sent = w, 0))")
-    page.until("sent.node.querySelector('.jp-RenderedImage img')?.naturalWidth > 300", 60)
+    # The trusted notebook is still open, and its style applies to the whole page.
+    page.until("sent.node.querySelector('.jp-RenderedImage img')?.offsetWidth > 300", 60)
     page.picture(None, pictures / "sent.png")
     assert not page.ask(ERROR)
 
