@@ -73,6 +73,7 @@ class LineEditor(LastingPanel):
         self._ax = show_image(self.figure.add_axes((0, 0, 1, 1)), views.images[0])
         scale_bar(self._ax, (height, width), lines.pixel_size, lines.units)
         self._drawn: list[Any] = []
+        self._in_scene: DislocationNetwork | None = None
         self._refresh()
 
     # Corrections -----------------------------------------------------------------------------
@@ -237,11 +238,12 @@ class LineEditor(LastingPanel):
             )
         if self._widget is not None:
             self.figure.canvas.draw_idle()
-            if not self._clicks:
+            if self._in_scene is not self.lines:
                 self._show_scene()
 
     def _show_scene(self) -> None:
         """The lines in 3D, without the controls of ``lines.plot()``."""
+        self._in_scene = self.lines
         self._scene.children = (self.lines.plot(size=(400, 400), show=False).figure,)
 
     def _picture(self) -> bytes:

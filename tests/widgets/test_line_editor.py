@@ -113,7 +113,11 @@ def test_lines_are_deleted_drawn_cut_joined_and_brought_back_by_clicks():
         return line[[len(line) // 2, 0, -1]]
 
     middle, *ends = longest()
+    scene = made._scene.children
+    tools.value = "cut"
+    assert made._scene.children == scene  # the 3D view stays as the user has rotated it
     assert use("delete", middle) == -1
+    assert made._scene.children != scene
     assert use("draw", *ends) == 0
     # It follows the same line of the image.
     assert np.hypot(*(np.concatenate(in_view()) - middle).T).min() < 5
