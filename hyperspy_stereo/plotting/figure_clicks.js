@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-3.0-or-later
 // Part of hyperspy_stereo, Copyright (C) 2026 The hyperspy_stereo developers.
-// Beside an ipyvolume figure: tells where its picture is clicked, which ipyvolume does not, has it
-// drawn with twice the pixels, for smooth edges, where a graphics card does the drawing, and hides
-// the copy of it that the notebook keeps for the time without a kernel (widgets/cell_output.py).
-const STILL = 4; // px that the mouse may move in a click; more is a drag, which turns
+// Companion of an ipyvolume figure. It reports clicks on the picture, which ipyvolume does not;
+// doubles the resolution for smooth edges if a graphics card does the drawing; and hides the copy
+// that the notebook keeps for when there is no kernel (widgets/cell_output.py).
+const STILL = 4; // px that the mouse may move in a click; more is a drag, which rotates
 const SOFTWARE = /swiftshader|llvmpipe|software|basic render/i;
 
 function hasCard() {
@@ -44,7 +44,7 @@ function initialize({ model }) {
     const at = [event.clientX - box.left, event.clientY - box.top];
     const figure = await found;
     const view = await viewOf(figure, event.target);
-    if (!view || figure.get("stereo")) return; // there two pictures share the canvas
+    if (!view || figure.get("stereo")) return; // in stereo two pictures share the canvas
     const matrix = view.camera.projectionMatrix.clone().multiply(view._get_view_matrix());
     model.send({ at, size: [box.width, box.height], matrix: [...matrix.elements] });
   };

@@ -222,13 +222,10 @@ def figure_of(scene: Scene, size: tuple[int, int], scale: float = 1.0, room: int
     ax = figure.add_axes((0.0, 0.0, part * share, 1.0))
     draw_scene(scene, ax, (int(height * dpi), int(share * width * dpi)))
     rest = 1 - share
-    if bar:
-        box = (part * (share + 0.115 * rest), 0.14, part * 0.17 * rest, 0.72)
-        draw_colours(scene, figure.add_axes(box))
-    elif names:
-        draw_colours(
-            scene, figure.add_axes((part * (share - 0.01), 0.1, part * (rest + 0.01), 0.8))
-        )
+    if bar or names:
+        left, wide = (share + 0.115 * rest, 0.17 * rest) if bar else (share - 0.01, rest + 0.01)
+        below, high = (0.14, 0.72) if bar else (0.1, 0.8)
+        draw_colours(scene, figure.add_axes((part * left, below, part * wide, high)))
     return figure
 
 

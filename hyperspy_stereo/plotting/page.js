@@ -32,7 +32,7 @@ const first = { aspect: 0, azimuth: home.azimuth, elevation: home.elevation };
 function camera(shift) {
   // shift: degrees that this eye stands to the side, for stereo.
   const w = canvas.width, h = canvas.height;
-  const barRoom = 1 - Math.min(0.5, state.beside / Math.max(1, canvas.clientWidth));
+  const barRoom = 1 - Math.min(0.5, state.barWidth / Math.max(1, canvas.clientWidth));
   const aspect = (w / h) * barRoom;
   if (first.aspect !== aspect) {
     first.ax = axes(first.azimuth, first.elevation);
@@ -56,7 +56,7 @@ function camera(shift) {
 
 // Drawing -----------------------------------------------------------------------------------
 const state = { thick: 1, low: -Infinity, high: Infinity, colour: data.colour, bar: false,
-  beside: 0, spin: false, stereo: false, dark: false, faces: data.faces };
+  barWidth: 0, spin: false, stereo: false, dark: false, faces: data.faces };
 function use(prog, cam) {
   gl.useProgram(prog.id);
   gl.uniformMatrix4fv(prog.u.view, false, cam.view);
@@ -95,7 +95,7 @@ function lines(cam, paper) {
   gl.disable(gl.BLEND);
   gl.uniform4fv(u.flatColour, none);
   things.draw();
-  // A rim in the colour of the paper, so that it is seen which line passes in front.
+  // A rim in the colour of the paper, to show which line passes in front.
   gl.enable(gl.CULL_FACE); gl.cullFace(gl.FRONT);
   gl.uniform1f(u.grow, 1.6 * cam.scale * (window.devicePixelRatio || 1));
   gl.uniform4f(u.flatColour, ...paper, 1);
@@ -136,7 +136,7 @@ const tags = data.labels.map((label) => {
   byId("labels").appendChild(tag);
   return tag;
 });
-// Black on dark paper is turned to white.
+// Black on dark paper becomes white.
 const readable = (hex) => (state.dark && rgb(hex).every((x) => x < 0.3) ? "#e8ebf0" : hex);
 function place(cam, ratio) {
   const times = (m, p) => [0, 1, 2, 3].map((i) => m[i] * p[0] + m[4 + i] * p[1] +
@@ -178,7 +178,7 @@ function colourBy(name) {
   legend.style.display = scalar.legend.length ? "" : "none";
   if (state.bar) fillBar(scalar);
   // px that the scene leaves free, with the gap at the right edge.
-  state.beside = state.bar ? bar.offsetWidth + 22 : 0;
+  state.barWidth = state.bar ? bar.offsetWidth + 22 : 0;
 }
 function fillBar(scalar) {
   const ramp = byId("ramp"), ctx = ramp.getContext("2d");
@@ -193,11 +193,11 @@ function fillBar(scalar) {
     tick.textContent = text; tick.style.bottom = `${100 * share}%`;
     ticks.appendChild(tick);
   }
-  // They lie on their places and give the column no width.
+  // They are positioned absolutely and give the column no width.
   ticks.style.width = `${Math.max(...[...ticks.children].map((tick) => tick.offsetWidth))}px`;
 }
 
-// Hands -------------------------------------------------------------------------------------
+// Input -------------------------------------------------------------------------------------
 let asked = false;
 const redraw = () => {
   if (asked) return;

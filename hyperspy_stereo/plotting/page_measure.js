@@ -36,7 +36,7 @@ function say() {
   const box = byId("measured"), [a, b] = measure.ends;
   box.style.display = measure.on ? "" : "none";
   if (b === undefined) {
-    box.textContent = a === undefined ? "Click on a line" : "Click on a second place";
+    box.textContent = a === undefined ? "Click on a line" : "Click on a second point";
     return;
   }
   const step = add(pointAt(b), pointAt(a), -1);

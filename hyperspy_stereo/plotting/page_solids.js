@@ -189,7 +189,7 @@ function shape(points, index) {
   return { vao, count: index.length };
 }
 
-// Faces are wound so that their front looks outwards.
+// Faces are wound so that their front points outwards.
 const corners = data.foil.vertices;
 const middle = corners.reduce((s, p) => add(s, p, 1 / corners.length), [0, 0, 0]);
 const outwards = (f) => {

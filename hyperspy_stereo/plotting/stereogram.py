@@ -124,14 +124,14 @@ def error_ring(direction: np.ndarray, covariance: np.ndarray) -> list[np.ndarray
     if long > quarter:
         # Rotated further, it is the same line as one rotated the other way.
         start = np.arccos(np.sqrt((quarter**2 - short**2) / (long**2 - short**2)))
-    halves = [np.linspace(start, np.pi - start, 181) + turn for turn in (0, np.pi)]
+    halves = [np.linspace(start, np.pi - start, 181) + offset for offset in (0, np.pi)]
     pieces = []
     for angle in halves if start else [np.concatenate(halves)]:
         # Rotate the direction towards perpendicular vectors, by their length in radians.
-        turn = np.outer(np.cos(angle) * long, vectors[:, 2])
-        turn += np.outer(np.sin(angle) * short, vectors[:, 1])
-        size = np.linalg.norm(turn, axis=1, keepdims=True)
-        curve = np.cos(size) * direction + np.sinc(size / np.pi) * turn
+        step = np.outer(np.cos(angle) * long, vectors[:, 2])
+        step += np.outer(np.sin(angle) * short, vectors[:, 1])
+        size = np.linalg.norm(step, axis=1, keepdims=True)
+        curve = np.cos(size) * direction + np.sinc(size / np.pi) * step
         # A curve that leaves the rim continues on the opposite side: both parts end on the rim.
         leaves = np.flatnonzero(np.diff(curve[:, 2] > 0))
         one, other = curve[leaves], curve[leaves + 1]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import warnings
 from collections.abc import Callable
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from functools import reduce
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -138,14 +138,14 @@ class Knobs:
 
     def given(self, *names: str) -> dict[str, Any]:
         """Those of the named knobs that differ from their defaults."""
-        defaults = {field.name: field.default for field in fields(self)}
+        defaults = {knob.name: knob.default for knob in fields(self)}
         return {
             name: getattr(self, name) for name in names if getattr(self, name) != defaults[name]
         }
 
     def turned(self, **wanted: Any) -> Knobs:
         """A copy with some knobs changed."""
-        names = [field.name for field in fields(self)]
+        names = [knob.name for knob in fields(self)]
         for name in wanted:
             if name not in names:
                 raise TypeError(f"there is no knob {name!r}: the knobs are {', '.join(names)}.")
@@ -181,48 +181,44 @@ class Name(str):
 
 @dataclass(frozen=True)
 class Call:
-    """One call: ``target = source.method(*positional, **named)``; without a source a function."""
+    """One call, ``target = function(*positional, **named)``; the function is a dotted name."""
 
     target: str
-    source: str
-    method: str
+    function: str
     positional: tuple = ()
-    named: dict[str, Any] | None = None
+    named: dict[str, Any] = field(default_factory=dict)
 
     @property
     def code(self) -> str:
         """A line of Python."""
         parts = [repr(value) for value in self.positional]
-        parts += [f"{name}={value!r}" for name, value in (self.named or {}).items()]
-        call = f"{self.source}.{self.method}".strip(".") + f"({', '.join(parts)})"
+        parts += [f"{name}={value!r}" for name, value in self.named.items()]
+        call = f"{self.function}({', '.join(parts)})"
         return f"{self.target} = {call}" if self.target else call
 
     def run(self, names: dict[str, Any]) -> None:
-        """Call it on the objects of those names; the result gets the name of the target."""
-        first, *rest = f"{self.source}.{self.method}".strip(".").split(".")
-        called = reduce(getattr, rest, names[first])
+        """Call it in a namespace, which receives the result."""
+        first, *rest = self.function.split(".")
         given = [names[v] if isinstance(v, Name) else v for v in self.positional]
-        result = called(*given, **(self.named or {}))
-        if self.target:
-            names[self.target] = result
+        names[self.target] = reduce(getattr, rest, names[first])(*given, **self.named)
 
 
 def calls_of(step: str, knobs: Knobs) -> list[Call]:
     """The calls that one step is made of."""
     if step == "align":
-        return [Call("pair", "pair", "align", (), knobs.given("tilt_axis"))] if knobs.align else []
+        return [Call("pair", "pair.align", (), knobs.given("tilt_axis"))] if knobs.align else []
     if step == "detect":
         own = ("augment",) if knobs.method == "unet" else ("polarity", "sensitivity")
-        return [Call("maps", "pair", "detect_dislocations", (), knobs.given("method", *own))]
+        return [Call("maps", "pair.detect_dislocations", (), knobs.given("method", *own))]
     if step == "match":
-        place = "Stereo.Detection.threshold"
-        level = [Call("", "maps.metadata", "set_item", (place, knobs.threshold))]
+        item = "Stereo.Detection.threshold"
+        level = [Call("", "maps.metadata.set_item", (item, knobs.threshold))]
         wanted = knobs.given("disparity_range", "min_confidence", "min_length", "refine")
-        matched = Call("lines", "maps", "reconstruct", (), wanted)
+        matched = Call("lines", "maps.reconstruct", (), wanted)
         return [*(level if knobs.threshold is not None else []), matched]
     if step == "view":
-        thick = [Call("lines", "lines", "set_foil_thickness", (knobs.foil_thickness,))]
-        shown = Call("", "lines", "plot", (), {**knobs.given("colour"), "images": Name("pair")})
+        thick = [Call("lines", "lines.set_foil_thickness", (knobs.foil_thickness,))]
+        shown = Call("", "lines.plot", (), {**knobs.given("colour"), "images": Name("pair")})
         return [*(thick if knobs.foil_thickness is not None else []), shown]
 
     given, made = knobs.crystal, []
@@ -240,16 +236,16 @@ def calls_of(step: str, knobs: Knobs) -> list[Call]:
         if isinstance(given, Crystal) and not given.sites:
             name = (given.name,) if given.name != "crystal" else ()
             cell = (given.lattice, given.space_group, *name)
-            made = [Call("phase", "", "crystal_from_lattice", cell)]
+            made = [Call("phase", "crystal_from_lattice", cell)]
         given = Name("phase")  # otherwise the user's own object
     placed = {name: getattr(knobs, name) for name in ("zone_axis", "g", "azimuth")}
     return [
         *made,
-        Call("foil", "", "FoilOrientation", (given,), placed | knobs.given("tilt")),
-        Call("crystal", "lines", "in_crystal", (Name("foil"),)),
-        Call("", "crystal", "plot_stereogram"),
-        Call("", "crystal", "burgers_candidates"),
-        Call("", "crystal", "plot", (), {"images": Name("pair")}),
+        Call("foil", "FoilOrientation", (given,), placed | knobs.given("tilt")),
+        Call("crystal", "lines.in_crystal", (Name("foil"),)),
+        Call("", "crystal.plot_stereogram"),
+        Call("", "crystal.burgers_candidates"),
+        Call("", "crystal.plot", (), {"images": Name("pair")}),
     ]
 
 
@@ -350,7 +346,7 @@ class ReconstructionSteps:
             warnings.simplefilter("always", UserWarning)
             for call in calls_of(step, self.knobs):
                 # Pictures and tables are left to whoever shows them.
-                if call.method not in ("plot", "plot_stereogram", "burgers_candidates"):
+                if not call.function.endswith(("plot", "plot_stereogram", "burgers_candidates")):
                     call.run(names)
         self.warned[step] = [str(w.message) for w in caught if w.category is UserWarning]
         result = names[STEPS[step]]

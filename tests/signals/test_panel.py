@@ -110,7 +110,12 @@ def test_a_tilt_series_is_registered():
 def test_only_what_depends_on_a_knob_runs_again(pair, monkeypatch):
     ran = []
     run = Call.run
-    monkeypatch.setattr(Call, "run", lambda self, n: (ran.append(self.method), run(self, n))[1])
+
+    def recorded(call, names):
+        ran.append(call.function.rpartition(".")[2])
+        run(call, names)
+
+    monkeypatch.setattr(Call, "run", recorded)
     steps = ReconstructionSteps(pair, method="ridge")
     first = steps.network
     assert ran == ["detect_dislocations", "reconstruct"]
