@@ -60,7 +60,7 @@ def frame_drawings(series: Any, tracks: pd.DataFrame | None) -> list[Callable[[A
             radius = np.maximum(result.radius, 0.006 * np.ptp(limits[0]))
             marks = circles(ax, centres, radius, array=result.points[:, 2], **style)
         else:
-            kind, centres = "line", [line[len(line) // 2, :2] for line in result.lines]
+            kind, centres = "line", np.array([line[len(line) // 2, :2] for line in result.lines])
             pieces = segments(result.points, result.line_index)
             depth = pieces[..., 2].mean(axis=1)
             marks = LineCollection(list(pieces[..., :2]), array=depth, lw=2.5, **style)

@@ -164,8 +164,8 @@ def plot_anaglyph(
 
     Parameters
     ----------
-    left, right, **kwargs
-        Passed to :func:`anaglyph`, which may raise a ValueError.
+    left, right
+        As in :func:`anaglyph`, which also receives ``**kwargs`` and may raise a ValueError.
     ax : matplotlib.axes.Axes, optional
         Where to draw; a new figure by default.
     pixel_size, units : float, str
@@ -343,8 +343,8 @@ def plot_disparity(
             f"The disparity has the shape {values.shape}, the image "
             f"{None if image is None else np.shape(image)}; both must be one (rows, columns)."
         )
-    background, pale = (np.ones(values.shape), 1.0) if image is None else (image, 0.35)
-    ax = show_image(ax, background, 6.6 if colour_bar else 6.0, pale)
+    background = np.ones(values.shape) if image is None else image
+    ax = show_image(ax, background, 6.6 if colour_bar else 6.0, 1.0 if image is None else 0.35)
     limits = colour_limits(values, 0.01) if limits is None else limits
     drawn = ax.imshow(values, cmap=cmap, clim=limits, interpolation="nearest", origin="upper")
     if colour_bar:

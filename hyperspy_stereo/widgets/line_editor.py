@@ -91,7 +91,7 @@ class LineEditor(LastingPanel):
         origin, along = np.asarray(start, dtype=float), np.subtract(end, start)
         length = max(float(np.hypot(*along)), 1.0)
         axes = np.array([along, along[::-1] * (-1, 1)]) / length  # along the band, and across it
-        half_width = abs(axes[1] @ (edge - origin))
+        half_width = abs(axes[1] @ np.subtract(edge, origin))
         inside = []
         for line in self.lines.reproject(self._views.incidence[0]):
             u, v = axes @ (line - origin).T

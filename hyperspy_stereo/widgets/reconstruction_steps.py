@@ -328,7 +328,7 @@ class ReconstructionSteps:
             return kept
         # Names and objects that the step starts with; those that it writes to are copied.
         if step == "align":
-            names = {"pair": self._pair}
+            names: dict[str, Any] = {"pair": self._pair}
             if self._pair._lazy:  # a few images, which every step needs again
                 names["pair"] = self._pair.deepcopy()
                 names["pair"].compute(show_progressbar=False)

@@ -18,7 +18,6 @@ from hyperspy_stereo.plotting.matplotlib_view import bar_png, figure_of
 from hyperspy_stereo.plotting.page import scene_html
 from hyperspy_stereo.plotting.scene import Label, Lines, Scene, Segment, from_y_up
 from hyperspy_stereo.plotting.style import png_of
-from hyperspy_stereo.plotting.turntable import save_turntable
 from hyperspy_stereo.widgets.cell_output import COPY, LastingPanel, running_cell
 
 if TYPE_CHECKING:
@@ -404,6 +403,8 @@ class View3D(LastingPanel):
         show_progressbar) and errors are those of
         :func:`hyperspy_stereo.plotting.turntable.save_turntable`.
         """
+        from hyperspy_stereo.plotting.turntable import save_turntable
+
         return save_turntable(self.scene, path, **{"size": self.size, **settings})
 
     def show(self) -> None:

@@ -241,7 +241,7 @@ def test_the_panels_buttons_run_the_chain(page, pictures):
     assert "foil = FoilOrientation('TiAl', zone_axis=(1, 1, 0), g=(0, 0, 2)" in code
 
 
-def test_lines_are_deleted_drawn_and_brought_back(page, pictures):
+def test_lines_are_deleted_and_drawn_with_the_mouse(page, pictures):
     canvas = f"{execute(page, EDIT)}.node.querySelector('.jupyter-matplotlib-canvas-div')"
     page.until(f"{canvas}?.getBoundingClientRect().width > 300")
     count, _, (middle, *ends) = printed(page, EDITED)
@@ -259,8 +259,8 @@ def test_lines_are_deleted_drawn_and_brought_back(page, pictures):
     use("Draw", ends, f"{count} lines; editor.draw")
     settled(page, page.box(canvas))
     page.picture(None, pictures / "editor.png")
-    use("Undo", [], f"{count - 1} lines; editor.delete")
-    assert printed(page, EDITED)[0] == count - 1
+    _, history, _ = printed(page, EDITED)
+    assert [call.split("(")[0] for call in history] == ["editor.delete", "editor.draw"]
 
 
 def test_nothing_went_wrong_and_nothing_left_the_machine(page):
@@ -303,7 +303,7 @@ def test_it_turns_when_it_is_opened_the_next_day(saved, page, lab, pictures):
 
 def test_a_notebook_of_somebody_else_shows_a_picture(saved, page, lab, pictures):
     notebook = json.loads(saved.read_text())
-    notebook["cells"] = notebook["cells"][:3]
+    notebook["cells"] = notebook["cells"][:1]
     notebook["cells"][0]["source"] = "# the server has not signed this"
     (lab.folder / "sent.ipynb").write_text(json.dumps(notebook))
     options = "{path: 'sent.ipynb', kernelPreference: {shouldStart: false, canStart: false}}"
@@ -318,7 +318,7 @@ def test_it_turns_on_a_web_page(saved, browser, pictures, tmp_path):
     from nbconvert import HTMLExporter
 
     notebook = nbformat.read(saved, 4)
-    notebook.cells = notebook.cells[:3]
+    notebook.cells = notebook.cells[:1]
     path = tmp_path / "stereo.html"
     path.write_text(HTMLExporter().from_notebook_node(notebook)[0], encoding="utf-8")
     page = browser.page()

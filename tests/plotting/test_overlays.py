@@ -10,12 +10,6 @@ from hyperspy_stereo import StereoPair
 from hyperspy_stereo import plotting as v
 
 
-@pytest.fixture(autouse=True)
-def close_figures():
-    yield
-    plt.close("all")
-
-
 def noise(seed=0, shape=(40, 60)):
     return np.random.default_rng(seed).normal(size=shape)
 

@@ -1,6 +1,5 @@
 """Pictures of specimens, of the disc, of truth and of convergence."""
 
-import matplotlib.pyplot as plt
 import numpy as np
 import pytest
 
@@ -15,12 +14,6 @@ from hyperspy_stereo.simulation.truth import Truth
 from hyperspy_stereo.widgets import plot_specimen
 
 BEAM = TwoBeam([5, 0, 0], 0.0, 40, 660, 600)
-
-
-@pytest.fixture(autouse=True)
-def close_figures():
-    yield
-    plt.close("all")
 
 
 def foil(**parts):

@@ -81,11 +81,13 @@ def shown(explorer):
     return {name: image.get_array().copy() for name, image in explorer._artists.images.items()}
 
 
-def test_what_is_missing_is_reported_at_once():
-    s = Diffraction4DStereo(simulated().stack)
+def test_it_asks_for_the_disc_first():
     with pytest.raises(ValueError, match="calibrate_disc"):
-        s.interactive_stereo()
-    s.calibrate_disc(60, vacuum=simulated().vacuum)
+        Diffraction4DStereo(np.ones((4, 4, 8, 8))).interactive_stereo()
+
+
+def test_it_asks_for_the_rotation_next():
+    s = Diffraction4DStereo(simulated().stack).calibrate_disc(60, vacuum=simulated().vacuum)
     with pytest.raises(ValueError, match="calibrate_rotation"):
         s.interactive_stereo()
 

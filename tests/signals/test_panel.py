@@ -18,8 +18,8 @@ from hyperspy_stereo.widgets.reconstruction_steps import STEPS, Call, Reconstruc
 def views(seed=5):
     """Three lines at disparities of -6, 0 and 6 px in noise."""
     rng = np.random.default_rng(seed)
-    y, x = np.mgrid[:96, :160].astype(float)
-    pair = np.full((2, 96, 160), 200.0)
+    y, x = np.mgrid[:128, :160].astype(float)
+    pair = np.full((2, 128, 160), 200.0)
     for k, disparity in enumerate((-6.0, 0.0, 6.0)):
         for view, side in enumerate((-0.5, 0.5)):
             middle = 35 + 45 * k + 8 * np.sin(y / 25 + k) + side * disparity

@@ -1,8 +1,11 @@
 """The canvas under the mouse leaves all other figures as they were."""
 
+import asyncio
 import os
 import subprocess
 import sys
+
+from hyperspy_stereo.widgets.canvas import Latest
 
 NOTEBOOK = "module://matplotlib_inline.backend_inline"
 INLINE = """
@@ -27,6 +30,19 @@ def run(script, backend):
     """In a new process: what matters is which backend is loaded first."""
     command, environment = [sys.executable, "-c", script], {**os.environ, "MPLBACKEND": backend}
     return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=200)
+
+
+def test_a_cancelled_call_is_not_run_and_the_next_one_is():
+    latest, ran = Latest(), []
+
+    async def events():
+        latest.soon(lambda: ran.append("cancelled"))
+        latest.cancel()
+        latest.after_pause(lambda: ran.append("next"), 0.02)
+        await asyncio.sleep(0.05)
+
+    asyncio.run(events())
+    assert ran == ["next"]
 
 
 def test_a_backend_that_cannot_be_loaded_does_no_harm_and_stays():
