@@ -253,9 +253,8 @@ def report_arrays(side: int, repeats: int) -> None:
 
 def main() -> None:
     import dask
+    from dask.system import cpu_count as workers
     from threadpoolctl import threadpool_limits
-
-    from hyperspy_stereo.scan.projection import workers
 
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--scan", type=int, default=128, help="scan rows and columns")

@@ -32,28 +32,6 @@ class Steps:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the demo and return the exit status."""
-    options = _parser().parse_args(arguments)
-    # Notices that other packages give each other say nothing to who runs the demo.
-    warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
-    out = Path(options.out)
-    out.mkdir(parents=True, exist_ok=True)
-    steps = Steps()
-    try:
-        if options.left or options.right:
-            network = _pair(options, out, steps)
-        elif options.scan:
-            network = _scan(options, out, steps)
-        else:
-            network = _simulated(options, out, steps)
-    except (ValueError, TypeError, OSError) as error:
-        sys.stderr.write(f"\n{error}\n")
-        return 2
-    _write_network(network, out, steps)
-    sys.stdout.write(f"\nopen {out / 'network.html'} in a browser; ParaView reads network.vtp\n")
-    return 0
-
-
-def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="make demo", description=__doc__)
     parser.add_argument("--left", help="image of the left view (.dm4, .dm3, .png, ...)")
     parser.add_argument("--right", help="image of the right view")
@@ -64,11 +42,34 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--shape", help="scan shape as columns,rows where the file lacks it")
     parser.add_argument("--pixel", type=float, help="pixel size in nm where the file lacks it")
     parser.add_argument("--method", choices=("unet", "ridge"), help="detector of lines")
-    parser.add_argument("--out", default="demo", help="folder for the results")
-    return parser
+    parser.add_argument("--out", default="demo", type=Path, help="folder for the results")
+    options = parser.parse_args(arguments)
+    # Notices that other packages give each other mean nothing to whoever runs the demo.
+    warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
+    out = options.out
+    out.mkdir(parents=True, exist_ok=True)
+    steps = Steps()
+    try:
+        if options.left or options.right:
+            network = _pair(options, steps)
+        elif options.scan:
+            network = _scan(options, steps)
+        else:
+            network = _simulated(options, steps)
+    except (ValueError, TypeError, OSError) as error:
+        sys.stderr.write(f"\n{error}\n")
+        return 2
+    network.save(out / "network.vtp")
+    network.save(out / "network.csv")
+    view = network.plot()
+    view.save_png(out / "network.png")
+    view.save_html(out / "network.html")
+    steps("write", ", ".join(sorted(p.name for p in out.iterdir())))
+    sys.stdout.write(f"\nopen {out / 'network.html'} in a browser; ParaView reads network.vtp\n")
+    return 0
 
 
-def _simulated(options: argparse.Namespace, out: Path, steps: Steps):
+def _simulated(options: argparse.Namespace, steps: Steps):
     from hyperspy_stereo.datasets.simulated import simulate_4dstem
     from hyperspy_stereo.simulation.imaging.microscope import Microscope
     from hyperspy_stereo.simulation.specimens.random import random_specimen
@@ -100,7 +101,7 @@ def _simulated(options: argparse.Namespace, out: Path, steps: Steps):
     off = (found.scan_rotation - truth.scan_rotation + 180) % 360 - 180
     sigma = f"sigma {found.scan_rotation_sigma:.1f}°"
     steps("rotation", f"{found.scan_rotation:.2f}°, {sigma}, off by {abs(off):.2f}°")
-    network = _from_scan(signal, options, out, steps, truth.mrad_per_px)
+    network = _from_scan(signal, options, steps, truth.mrad_per_px)
     error = depth_errors(network.points_in_scan, truth.lines, truth.pixel_size)
     on_line = error[np.isfinite(error)]
     steps(
@@ -112,36 +113,19 @@ def _simulated(options: argparse.Namespace, out: Path, steps: Steps):
     return network
 
 
-def _scan(options: argparse.Namespace, out: Path, steps: Steps):
+def _scan(options: argparse.Namespace, steps: Steps):
     from hyperspy_stereo import load
 
-    signal = load(options.scan, navigation_shape=_shape(options.shape))
-    _check_scan(signal, options)
-    if options.pixel:
-        _calibrate_scan_axes(signal, options.pixel)
-    steps("load", f"{signal}, {signal.data.dtype}")
-    vacuum = load(options.vacuum) if options.vacuum else None
-    signal.calibrate_disc(options.alpha, vacuum=vacuum)
-    steps("disc", _disc_text(signal.metadata.Stereo.Disc))
-    signal.calibrate_kikuchi()
-    steps("Kikuchi line", f"azimuth {signal.metadata.Stereo.kikuchi_azimuth:.1f}°")
-    signal.calibrate_rotation()
-    steps("rotation", f"scan rotation {signal.metadata.Stereo.scan_rotation:.1f}°")
-    return _from_scan(signal, options, out, steps)
-
-
-def _shape(text: str | None) -> tuple[int, int] | None:
-    """Columns and rows out of "128,64" or "128x64"."""
-    if not text:
-        return None
-    found = re.fullmatch(r"\s*(\d+)\s*[,x×]\s*(\d+)\s*", text)
-    if found is None:
-        raise ValueError(f"SHAPE is columns,rows of the scan, such as 128,64; got {text!r}.")
-    return int(found[1]), int(found[2])
-
-
-def _check_scan(signal, options: argparse.Namespace) -> None:
-    """Say what the command line lacks in its own words, not in those of the signal's methods."""
+    shape = None
+    if options.shape:
+        found = re.fullmatch(r"\s*(\d+)\s*[,x×]\s*(\d+)\s*", options.shape)
+        if found is None:
+            raise ValueError(
+                f"SHAPE is columns,rows of the scan, such as 128,64; got {options.shape!r}."
+            )
+        shape = int(found[1]), int(found[2])
+    signal = load(options.scan, navigation_shape=shape)
+    # Say what the command line lacks in its own words, not in those of the signal's methods.
     name, scan = options.scan, signal.axes_manager.navigation_shape
     if len(scan) == 0:
         raise ValueError(
@@ -156,11 +140,24 @@ def _check_scan(signal, options: argparse.Namespace) -> None:
     known = signal.metadata.get_item("Acquisition_instrument.TEM.convergence_angle")
     if options.alpha is None and known is None:
         raise ValueError(
-            f"{name} does not tell the convergence semi-angle: give it, ALPHA=... (mrad)."
+            f"{name} does not give the convergence semi-angle: give it, ALPHA=... (mrad)."
         )
+    if options.pixel:
+        # A series of scans has a third axis, which the calibration of the disc refuses.
+        for axis, letter in zip(signal.axes_manager.navigation_axes, "xy", strict=False):
+            axis.scale, axis.units, axis.name = options.pixel, "nm", letter
+    steps("load", f"{signal}, {signal.data.dtype}")
+    vacuum = load(options.vacuum) if options.vacuum else None
+    signal.calibrate_disc(options.alpha, vacuum=vacuum)
+    steps("disc", _disc_text(signal.metadata.Stereo.Disc))
+    signal.calibrate_kikuchi()
+    steps("Kikuchi line", f"azimuth {signal.metadata.Stereo.kikuchi_azimuth:.1f}°")
+    signal.calibrate_rotation()
+    steps("rotation", f"scan rotation {signal.metadata.Stereo.scan_rotation:.1f}°")
+    return _from_scan(signal, options, steps)
 
 
-def _pair(options: argparse.Namespace, out: Path, steps: Steps):
+def _pair(options: argparse.Namespace, steps: Steps):
     from hyperspy_stereo import StereoPair, load
 
     if not (options.left and options.right) or options.angle is None:
@@ -172,15 +169,11 @@ def _pair(options: argparse.Namespace, out: Path, steps: Steps):
     pair = pair.align()
     report = pair.metadata.Stereo.Alignment
     steps("align", f"{report.n_inliers} features, vertical residual {report.residual:.2f} px")
-    return _reconstructed(_seen(pair, options, out, steps), steps)
+    return _reconstructed(_shown(pair, options, steps), steps)
 
 
 def _from_scan(
-    signal,
-    options: argparse.Namespace,
-    out: Path,
-    steps: Steps,
-    true_mrad_per_px: float | None = None,
+    signal, options: argparse.Namespace, steps: Steps, true_mrad_per_px: float | None = None
 ):
     pair = signal.virtual_stereo(show_progressbar=False)
     if pair._lazy:
@@ -191,8 +184,8 @@ def _from_scan(
         true = np.rad2deg(np.hypot(*(left - right)) * true_mrad_per_px / 1000)
         text += f", off by {abs(pair.stereo_angle - true):.3f}°"
     steps("views", text)
-    _seen(pair, options, out, steps)
-    # Two views are for the eye; all that look along the Kikuchi line find more, and know it better.
+    _shown(pair, options, steps)
+    # Two views are for the eye; a band along the Kikuchi line finds more, and more precisely.
     band = signal.virtual_stereo("band", show_progressbar=False)
     if band._lazy:
         band.compute(show_progressbar=False)
@@ -204,13 +197,13 @@ def _detected(views, options: argparse.Namespace):
     return views.detect_dislocations(show_progressbar=False, **chosen)
 
 
-def _seen(pair, options: argparse.Namespace, out: Path, steps: Steps):
+def _shown(pair, options: argparse.Namespace, steps: Steps):
     """Write the views, and the lines that are found in them; return their map."""
-    pair.save(out / "views.hspy", overwrite=True)
-    _save_figure(pair.plot_anaglyph(), out / "anaglyph.png")
+    pair.save(options.out / "views.hspy", overwrite=True)
+    _save_figure(pair.plot_anaglyph(), options.out / "anaglyph.png")
     maps = _detected(pair, options)
     share = 100 * maps.mask().mean()
-    _save_figure(maps.plot_overlay(), out / "detection.png")
+    _save_figure(maps.plot_overlay(), options.out / "detection.png")
     used = maps.metadata.Stereo.Detection.method
     steps("detect", f"{used}: {share:.1f} % of the pixels lie on lines")
     return maps
@@ -225,21 +218,6 @@ def _reconstructed(maps, steps: Steps):
         f"{network.units}",
     )
     return network
-
-
-def _write_network(network, out: Path, steps: Steps) -> None:
-    network.save(out / "network.vtp")
-    network.save(out / "network.csv")
-    view = network.plot()
-    view.save_png(out / "network.png")
-    view.save_html(out / "network.html")
-    steps("write", ", ".join(sorted(p.name for p in out.iterdir())))
-
-
-def _calibrate_scan_axes(signal, pixel_size: float) -> None:
-    # A series of scans has a third axis, which the calibration of the disc refuses.
-    for axis, name in zip(signal.axes_manager.navigation_axes, ("x", "y"), strict=False):
-        axis.scale, axis.units, axis.name = pixel_size, "nm", name
 
 
 def _disc_text(disc) -> str:

@@ -1,4 +1,4 @@
-"""Every file beside the checkout becomes a usable signal, or an error that says what to do."""
+"""Every file next to the checkout becomes a usable signal, or an error that says what to do."""
 
 import warnings
 
@@ -94,7 +94,7 @@ def test_file_becomes_a_usable_signal(shared_data, name, kind, scan, pattern, la
 
 
 @pytest.mark.parametrize(("name", "message"), REFUSED, ids=[r[0].split("/")[-1] for r in REFUSED])
-def test_file_that_cannot_be_used_is_told(shared_data, name, message):
+def test_file_that_cannot_be_used_is_refused(shared_data, name, message):
     with pytest.raises(ValueError, match=message):
         hyperspy_stereo.load(shared_data / name)
 
@@ -136,13 +136,13 @@ def test_series_gets_its_scan_shape(shared_data):
         (9, "two whole numbers"),
     ],
 )
-def test_wrong_scan_shape_is_told(shared_data, shape, message):
+def test_wrong_scan_shape_is_refused(shared_data, shape, message):
     path = shared_data / "mib/Single_9_Frame_CounterDepth_12_Rows_256.mib"
     with pytest.raises(ValueError, match=message):
         hyperspy_stereo.load(path, navigation_shape=shape)
 
 
-def test_exchanged_rows_and_columns_are_told(tmp_path):
+def test_exchanged_rows_and_columns_are_reported(tmp_path):
     path = write_mib(tmp_path / "scan.mib", np.zeros((4, 6, 16, 20), int), (4, 6))
     with warnings.catch_warnings():
         warnings.simplefilter("error")
@@ -216,7 +216,7 @@ def test_stack_in_a_tiff_file_is_no_colour_picture(tmp_path, shape, kind, lazy):
     np.testing.assert_array_equal(np.asarray(signal.data), counts)
 
 
-def test_truncated_scan_is_told_and_its_complete_rows_load(tmp_path):
+def test_truncated_scan_is_refused_and_its_complete_rows_load(tmp_path):
     counts = np.random.default_rng(0).integers(0, 9, (4, 5, 16, 20))
     path = write_mib(tmp_path / "scan.mib", counts, (4, 5))
     with path.open("r+b") as stream:
@@ -230,7 +230,7 @@ def test_truncated_scan_is_told_and_its_complete_rows_load(tmp_path):
 @pytest.mark.parametrize(
     ("content", "message"), [(b"", "is empty"), (b"MQ1,0", "Merlin header"), (b"x" * 900, "Merlin")]
 )
-def test_broken_file_is_told(tmp_path, content, message):
+def test_broken_file_is_refused(tmp_path, content, message):
     path = tmp_path / "scan.mib"
     path.write_bytes(content)
     with pytest.raises(ValueError, match=message):
@@ -252,7 +252,7 @@ CUT = [
 @pytest.mark.parametrize("lazy", [True, False])
 @pytest.mark.parametrize("part", [0.5, 0.9])
 @pytest.mark.parametrize(("name", "message"), CUT, ids=[row[0].split("/")[-1] for row in CUT])
-def test_cut_file_is_told(shared_data, tmp_path, name, message, part, lazy):
+def test_cut_file_is_refused(shared_data, tmp_path, name, message, part, lazy):
     content = (shared_data / name).read_bytes()
     path = tmp_path / name.split("/")[-1]
     path.write_bytes(content[: int(part * len(content))])
@@ -261,7 +261,7 @@ def test_cut_file_is_told(shared_data, tmp_path, name, message, part, lazy):
 
 
 @pytest.mark.parametrize("lazy", [True, False])
-def test_cut_hspy_is_told(tmp_path, lazy):
+def test_cut_hspy_is_refused(tmp_path, lazy):
     path = tmp_path / "view.hspy"
     hs.signals.Signal2D(np.arange(4096.0).reshape(64, 64)).save(path)
     with path.open("r+b") as stream:
@@ -276,20 +276,20 @@ def test_cut_hspy_is_told(tmp_path, lazy):
     [
         ("script.py", r"script\.py cannot be read .*no reader for files that end in '\.py'"),
         ("view.png", r"view\.png cannot be read \(.*damaged"),
-        ("view.h5", r"view\.h5 cannot be read .*several kinds: tell which by file_format=.*'EMD'"),
+        ("view.h5", r"view\.h5 cannot be read .*several kinds: say which by file_format=.*'EMD'"),
         ("view.dm3", r"view\.dm3 cannot be read \(NotImplementedError.*damaged"),
         ("scan.blo", r"scan\.blo is cut short or damaged"),
         ("view.hspy", r"view\.hspy cannot be read \(OSError.*damaged"),
     ],
 )
-def test_text_with_the_ending_of_data_is_told(tmp_path, name, message, lazy):
+def test_text_with_the_ending_of_data_is_refused(tmp_path, name, message, lazy):
     path = tmp_path / name
     path.write_text("print('this is a text and no picture')\n" * 9)
     with pytest.raises(ValueError, match=message):
         hyperspy_stereo.load(path, lazy=lazy)
 
 
-def test_short_blo_and_folder_are_told(tmp_path):
+def test_short_blo_and_folder_are_refused(tmp_path):
     (tmp_path / "scan.blo").write_bytes(b"IMGBLO")
     with pytest.raises(ValueError, match="6 bytes, which is not even the header"):
         hyperspy_stereo.load(tmp_path / "scan.blo")
@@ -297,7 +297,7 @@ def test_short_blo_and_folder_are_told(tmp_path):
         hyperspy_stereo.load(tmp_path)
 
 
-def test_wrong_reader_and_unknown_argument_are_told(tmp_path):
+def test_wrong_reader_and_unknown_argument_are_refused(tmp_path):
     path = tmp_path / "view.hspy"
     hs.signals.Signal2D(np.ones((4, 4))).save(path)
     with pytest.raises(ValueError, match="by reader='nonsense': leave `reader` out"):
@@ -306,6 +306,6 @@ def test_wrong_reader_and_unknown_argument_are_told(tmp_path):
         hyperspy_stereo.load(path, nonsense=3)
 
 
-def test_missing_file_is_told(tmp_path):
+def test_missing_file_is_refused(tmp_path):
     with pytest.raises(FileNotFoundError, match="there is no file"):
         hyperspy_stereo.load(tmp_path / "nowhere.mib")

@@ -11,11 +11,13 @@ if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
 
 
+# Units of angles and of reciprocal lengths.
+_RECIPROCAL = re.compile(r"[mµu]?rad|deg|°|1/.+|.+(\^?-1|⁻¹|\$\^\{-1\}\$)", re.IGNORECASE)
 # Tags of the image in Gatan's files.
 _GATAN = "ImageList.TagGroup0.ImageTags.Meta Data"
 
 
-def mend_pixel_sizes(signal) -> None:
+def restore_pixel_sizes(signal) -> None:
     """Set the axes of a signal as its file means them, in place."""
     axes = signal.axes_manager
     described = signal.original_metadata.get_item("ImageDescription", default="")
@@ -27,7 +29,7 @@ def mend_pixel_sizes(signal) -> None:
             if name is not None and (not isinstance(axis.units, str) or not axis.units):
                 axis.units = name
     camera = signal.original_metadata.get_item("de_metadata")
-    if camera is not None and axes.navigation_dimension:
+    if camera is not None:  # Direct Electron, whose reader always says 1 nm
         for axis in axes.navigation_axes:
             size = camera.get_item(f"Specimen Pixel Size {str(axis.name).upper()} (nanometers)")
             if size is not None and (axis.scale, axis.units) == (1, "nm"):
@@ -37,15 +39,8 @@ def mend_pixel_sizes(signal) -> None:
             calibrate(axis)
 
 
-def mended(signal):
-    """The signal with its axes as its file means them; the data are shared."""
-    copy = signal._deepcopy_with_new_data(signal.data)
-    mend_pixel_sizes(copy)
-    return copy
-
-
 def pixel_along(axis: UniformDataAxis) -> tuple[float, str]:
-    """Scale and unit of an axis that is in px or a length; 1 px where it tells no size."""
+    """Scale and unit of an axis that is in px or a length; 1 px where it has no size."""
     scale, length = float(axis.scale), length_name(axis.units)
     # Files that write -1 for "unknown" have no offset; an image that was mirrored has one.
     size = -scale if scale < 0 and axis.offset else scale
@@ -68,24 +63,19 @@ def patterns_first(signal) -> bool:
     axes = signal.axes_manager
     if (axes.navigation_dimension, axes.signal_dimension) != (2, 2):
         return False
-    scan, pattern = ([a.units for a in group] for group in (axes.navigation_axes, axes.signal_axes))
-    if all(map(length_name, pattern)) and any(map(_is_reciprocal, scan)):
+    scan, pattern = (
+        [str(axis.units).replace(" ", "") for axis in group]
+        for group in (axes.navigation_axes, axes.signal_axes)
+    )
+    if all(map(length_name, pattern)) and any(map(_RECIPROCAL.fullmatch, scan)):
         return True
-    if any(map(length_name, scan)) or any(map(_is_reciprocal, pattern)):
+    if any(map(length_name, scan)) or any(map(_RECIPROCAL.fullmatch, pattern)):
         return False
     tags = signal.original_metadata.get_item(_GATAN)
     return (
         tags is not None
-        # The reader calls the last two axes so; they keep their names when they are turned.
+        # The reader's names for the last two axes, which keep them when they are transposed.
         and [str(axis.name) for axis in axes.signal_axes] == ["x", "y"]
         and tags.get_item("Format") == "Diffraction image"
         and not tags.get_item("Data Order Swapped", default=False)
-    )
-
-
-def _is_reciprocal(units: object) -> bool:
-    """Whether this is a unit of angles or of reciprocal lengths."""
-    text = str(units).replace(" ", "").lower()
-    return text in {"mrad", "rad", "deg", "°", "µrad", "urad"} or bool(
-        re.fullmatch(r"(1/(.+)|(.+?)(\^?-1|⁻¹|\$\^\{-1\}\$))", text)
     )

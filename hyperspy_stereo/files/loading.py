@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import glob
 import logging
+import re
 import struct
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from pathlib import Path
 
+import hyperspy.api as hs
 import numpy as np
+from natsort import natsorted
+
+from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
+from hyperspy_stereo.files.merlin import check_frames, load_mib
+from hyperspy_stereo.files.pictures import picture, stack_of_files, without_colour
 
 HDF5 = ("h5", "hdf5")
 SCAN_TYPE = "Diffraction4D-Stereo"
@@ -17,9 +24,8 @@ PICTURES = {".png", ".jpg", ".jpeg", ".bmp", ".gif"}
 # Arguments of HyperSpy's reader for Merlin files that are served without it.
 MIB_ARGUMENTS = {"first_frame", "last_frame", "chunks"}
 # Start of a .blo file: ID, MAGIC, offsets of the map and of the patterns, flags, pattern size,
-# rotation, columns and rows of the scan; each pattern follows 6 bytes of its own.
-BLO_HEADER = "<6sHIIIHHHH"
-BLO_MARK = 6
+# rotation, columns and rows of the scan.
+BLO_HEADER = struct.Struct("<6sHIIIHHHH")
 
 
 def load(
@@ -30,21 +36,18 @@ def load(
 ):
     """Load a 4D-STEM scan, a series of patterns or images through HyperSpy.
 
-    ``hyperspy.api.load`` works as well; this adds the checks that its readers leave out, and
-    turns scans into :class:`~hyperspy_stereo.Diffraction4DStereo`.
+    ``hyperspy.api.load`` works as well; this adds the checks that its readers leave out.
 
     Parameters
     ----------
     filename : str or Path, or a sequence of them
         A ``.mib``, ``.dm3``, ``.dm4``, ``.blo``, ``.emd``, ``.tvips``, ``.hspy``, ``.zspy`` or any
-        other file that HyperSpy reads. Several files, or a name with wildcards such as
-        ``"scan_*.tif"``, are one series or scan, with one image or pattern in each file.
+        other file that HyperSpy reads. Several files, or a name with wildcards, are one series or
+        scan, with one image or pattern in each file.
     navigation_shape : (int, int), optional
-        Columns and rows of the scan, for files that hold only a series of patterns. By default
-        as the file says.
-    lazy : bool, default True
-        Leave the data on disk until they are needed; images of formats that cannot do so are
-        read at once.
+        Columns and rows of the scan, for files that hold only a series of patterns.
+    lazy : bool
+        Leave the data on disk until they are needed, where the format allows it.
     **reader_arguments
         Passed to ``hyperspy.api.load``, for example ``file_format="..."`` where several fit
         (``reader`` does the same). ``first_frame`` and ``last_frame`` take a part of a ``.mib``.
@@ -52,23 +55,19 @@ def load(
     Returns
     -------
     Diffraction4DStereo
-        For scans and for series of ``.mib`` and ``.tvips`` patterns, with the seams of a detector
-        of several chips in ``metadata.Stereo.dead_pixels`` where there are any.
+        For scans and for series of ``.mib`` and ``.tvips`` patterns, with the seams between the
+        chips of a detector in ``metadata.Stereo.dead_pixels``.
     hyperspy.api.signals.Signal2D
         For images and series of images, ready for
         :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`.
 
     Raises
     ------
-    FileNotFoundError
-        If there is no such file.
     ValueError
         If the file is raw, truncated, damaged, of an unknown kind, a folder, holds spectra or
         several data sets, does not fit `navigation_shape`, or describes data that are not there.
-    TypeError
-        If the file's reader does not know one of `reader_arguments`.
-    ImportError
-        If the file's reader needs a package that is not installed.
+    FileNotFoundError, TypeError, ImportError
+        If there is no such file, or its reader does not know an argument or lacks a package.
 
     Warns
     -----
@@ -80,17 +79,19 @@ def load(
     >>> s = load("scan.mib", navigation_shape=(256, 256))  # doctest: +SKIP
     >>> s = load("pattern_*.tif", navigation_shape=(64, 48))  # doctest: +SKIP
     """
-    from hyperspy_stereo.files.axes import mend_pixel_sizes, patterns_first
-    from hyperspy_stereo.files.pictures import stack_of_files
-
     paths = _paths(filename)
-    path = paths[0]
-    shape = None if navigation_shape is None else _navigation_shape(navigation_shape)
-    endings = {p.suffix.lower() for p in paths}
-    if endings == {".mib"} and set(reader_arguments) <= MIB_ARGUMENTS:
-        from hyperspy_stereo.files.merlin import load_mib
-
+    path, shape = paths[0], None
+    if navigation_shape is not None:
+        sides = np.atleast_1d(navigation_shape).tolist()
+        if len(sides) != 2 or not all(isinstance(n, int) and n > 0 for n in sides):
+            raise ValueError(
+                "navigation_shape must be (columns, rows), two whole numbers above 0, got "
+                f"{navigation_shape!r}."
+            )
+        shape = (sides[0], sides[1])
+    if {p.suffix.lower() for p in paths} == {".mib"} and set(reader_arguments) <= MIB_ARGUMENTS:
         return load_mib(paths, shape, lazy, **reader_arguments)  # type: ignore[arg-type]
+    _check_companion(path)
     known = _reader_arguments(path, shape)
     if {"reader", "file_format"} & set(reader_arguments):
         known.pop("file_format", None)
@@ -105,27 +106,34 @@ def load(
             )
         stack = stack_of_files(paths, signal.data)
         signal = _restacked(signal, stack if lazy else stack.compute(), ["z"])
-    mend_pixel_sizes(signal)
+    restore_pixel_sizes(signal)
     if patterns_first(signal):
         signal = signal.T
-    if shape is not None:
-        signal = _with_shape(signal, shape, path)
-    return _as_scan(signal, path)
+    axes = signal.axes_manager
+    if shape is not None and axes.navigation_shape != shape:
+        columns, rows = shape
+        if axes.navigation_size != columns * rows:
+            raise ValueError(
+                f"{path.name} holds {axes.navigation_size} patterns (scan "
+                f"{axes.navigation_shape}), which is not a scan of {columns} columns x {rows} "
+                f"rows = {columns * rows}."
+            )
+        data = signal.data.reshape((rows, columns, *signal.data.shape[-2:]))
+        signal = _restacked(signal, data, ["y", "x"])
+    of_patterns = path.suffix.lower() in (".mib", ".tvips", ".blo")
+    if signal.axes_manager.navigation_dimension >= (1 if of_patterns else 2):
+        signal.set_signal_type(SCAN_TYPE)
+    return signal
 
 
 def _paths(filename: str | Path | Sequence[str | Path]) -> list[Path]:
     """The files that a name, a name with wildcards or several names stand for, in their order."""
     if isinstance(filename, str | Path):
         path = Path(filename)
-        if not path.exists() and any(sign in path.name for sign in "*?["):
-            from natsort import natsorted
-
-            found = natsorted(path.parent.glob(path.name))
-            if not found:
-                raise FileNotFoundError(f"no file matches {str(path)!r} (in {Path.cwd()}).")
-            paths = found
-        else:
-            paths = [path]
+        wildcards = not path.exists() and any(sign in path.name for sign in "*?[")
+        paths = natsorted(path.parent.glob(path.name)) if wildcards else [path]
+        if not paths:
+            raise FileNotFoundError(f"no file matches {str(path)!r} (in {Path.cwd()}).")
     else:
         paths = [Path(name) for name in filename]
         if not paths:
@@ -140,94 +148,95 @@ def _paths(filename: str | Path | Sequence[str | Path]) -> list[Path]:
     return paths
 
 
-def _navigation_shape(value: Sequence[int]) -> tuple[int, int]:
-    whole = all(isinstance(n, int | np.integer) and n > 0 for n in np.atleast_1d(value).tolist())
-    if np.shape(value) != (2,) or not whole:
-        raise ValueError(
-            f"navigation_shape must be (columns, rows), two whole numbers above 0, got {value!r}."
+def _check_companion(path: Path) -> None:
+    """Refuse a file whose data lie in another one that is not next to it."""
+    ending, stem, name = path.suffix.lower(), path.stem, None
+    if ending == ".hdr" and path.read_bytes()[:4] == b"HDR,":
+        mibs = (file for file in path.parent.iterdir() if file.suffix.lower() == ".mib")
+        name = min((file.name for file in mibs if file.stem.startswith(stem)), default=None)
+        advice = (
+            f"load {name}" if name else f"copy {stem}.mib to the same folder, and load that one"
         )
-    return int(value[0]), int(value[1])
+        raise ValueError(f"{path.name} is the header of a Merlin acquisition: {advice}.")
+    if ending == ".emi" and not any(path.parent.glob(f"{glob.escape(stem)}_*.ser")):  # TIA
+        name = f"{stem}_1.ser"
+    elif ending == ".xml":  # EMPAD
+        named = re.search(r'<raw_file[^>]*\bfilename="([^"]+)"', path.read_text("utf-8", "replace"))
+        name = named[1] if named else None
+    elif ending == ".rpl":  # Ripple
+        name = f"{stem}.raw"
+    elif ending == ".h5" and stem.endswith("_master"):  # Dectris
+        name = f"{stem.removesuffix('_master')}_data_000001.h5"
+    if name is not None and not (path.parent / name).exists():
+        raise ValueError(
+            f"{path.name} only describes the data: they are in {name}, which is not next to it. "
+            f"Copy {name} to the same folder."
+        )
 
 
 def _reader_arguments(path: Path, shape: tuple[int, int] | None) -> dict:
-    """What the file's reader is told, after checks that it does not make itself."""
-    from hyperspy_stereo.files.pictures import check_companions
-
-    ending = path.suffix.lower()
-    check_companions(path)
-    if ending == ".mib":
-        from hyperspy_stereo.files.merlin import check_frames
-
+    """Arguments for the file's reader, after checks that it does not make itself."""
+    ending = path.suffix.lower().lstrip(".")
+    if ending == "mib":
         check_frames(path, shape)
         return {} if shape is None else {"navigation_shape": shape}
-    if ending == ".tvips":
+    if ending == "tvips":
         if not path.stem.endswith("000"):
             raise ValueError(
                 f"{path.name} is a later part of a series: load the file that ends in _000.tvips; "
                 "the other parts are read with it."
             )
         return {} if shape is None else {"scan_shape": shape[::-1]}
-    if ending == ".blo":
-        _check_blo(path)
-    return _hdf5_format(path) if ending.lstrip(".") in HDF5 else {}
+    if ending == "blo":  # the reader fills a truncated one with zeros, or fails much later
+        size = path.stat().st_size
+        if size < BLO_HEADER.size:
+            raise ValueError(
+                f"{path.name} has {size} bytes, which is not even the header of a .blo file: copy "
+                "or export it again."
+            )
+        with path.open("rb") as stream:
+            *_, offset, _, side, _, columns, rows = BLO_HEADER.unpack(stream.read(BLO_HEADER.size))
+        whole = offset + columns * rows * (side**2 + 6)  # each pattern follows a mark of 6 bytes
+        if side * columns * rows == 0 or size < whole:
+            raise ValueError(
+                f"{path.name} is cut short or damaged: its header announces {columns} x {rows} "
+                f"patterns of {side} x {side} px, {whole} bytes, and the file has {size}. Copy or "
+                "export it again."
+            )
+    if ending in HDF5:  # several formats have these endings
+        import h5py
 
-
-def _hdf5_format(path: Path) -> dict:
-    """Which of the formats that end in .h5 this is, where the file says so."""
-    import h5py
-
-    if path.stem.endswith("_master"):
-        return {"file_format": "Arina"}
-    if not h5py.is_hdf5(path):
-        return {}
-    with h5py.File(path) as file:
-        # HyperSpy's own, and that of Berkeley and py4DSTEM.
-        kinds = {"file_format": "HSPY", "version_major": "EMD"}
-        return next(({"file_format": kinds[key]} for key in kinds if key in file.attrs), {})
-
-
-def _check_blo(path: Path) -> None:
-    """Refuse a cut .blo: the reader fills it with zeros, or fails once the data are needed."""
-    with path.open("rb") as stream:
-        start = stream.read(struct.calcsize(BLO_HEADER))
-    if len(start) < struct.calcsize(BLO_HEADER):
-        raise ValueError(
-            f"{path.name} has {len(start)} bytes, which is not even the header of a .blo file: "
-            "copy or export it again."
-        )
-    *_, offset, _, side, _, columns, rows = struct.unpack(BLO_HEADER, start)
-    whole, size = offset + columns * rows * (side**2 + BLO_MARK), path.stat().st_size
-    if side * columns * rows == 0 or size < whole:
-        raise ValueError(
-            f"{path.name} is cut short or damaged: its header tells of {columns} x {rows} patterns "
-            f"of {side} x {side} px, {whole} bytes, and the file has {size}. Copy or export it "
-            "again."
-        )
+        if path.stem.endswith("_master"):
+            return {"file_format": "Arina"}
+        if h5py.is_hdf5(path):
+            with h5py.File(path) as file:
+                # HyperSpy's own, and that of Berkeley and py4DSTEM.
+                for key, name in (("file_format", "HSPY"), ("version_major", "EMD")):
+                    if key in file.attrs:
+                        return {"file_format": name}
+    return {}
 
 
 def _read(path: Path, arguments: dict, lazy: bool):
     """The signal in a file, read at once where its reader cannot do otherwise."""
-    import hyperspy.api as hs
-    from hyperspy.signals import Signal2D
-
-    from hyperspy_stereo.files.pictures import picture, without_colour
-
-    # HyperSpy calls `reader` so since 2.4.
+    # `reader` is called `file_format` since HyperSpy 2.4.
     renamed = {"file_format" if n == "reader" else n: v for n, v in arguments.items()}
+    # HyperSpy's own message of a failure asks users to report an error.
+    logger = logging.getLogger("hyperspy.io")
+    was_disabled, logger.disabled = logger.disabled, True
     try:
-        values = picture(path)
-        if values is not None:
-            signal = Signal2D(values, metadata={"General": {"original_filename": path.name}})
+        if lazy and path.suffix.lower() == ".npy" and np.load(path, mmap_mode="r").flags.fnc:
+            renamed.setdefault("order", "F")  # which the lazy reader does not look up
+        if (values := picture(path)) is not None:
+            general = {"original_filename": path.name}
+            signal = hs.signals.Signal2D(values, metadata={"General": general})
         else:
-            if lazy and path.suffix.lower() == ".npy":
-                renamed = {**_npy_order(path), **renamed}
-            with _quiet_reader():
-                try:
-                    signal = hs.load(path, lazy=lazy, **renamed)
-                except Exception as error:
-                    if not lazy or isinstance(error, ImportError | MemoryError | PermissionError):
-                        raise
-                    signal = hs.load(path, lazy=False, **renamed)
+            try:
+                signal = hs.load(path, lazy=lazy, **renamed)
+            except Exception as error:
+                if not lazy or isinstance(error, ImportError | MemoryError | PermissionError):
+                    raise
+                signal = hs.load(path, lazy=False, **renamed)
     except ImportError as error:
         advice = f": pip install {error.name}" if error.name else ""
         raise ImportError(
@@ -240,6 +249,8 @@ def _read(path: Path, arguments: dict, lazy: bool):
         if isinstance(error, TypeError) and "keyword argument" in str(error):
             raise
         raise ValueError(_unreadable(path, arguments, error)) from error
+    finally:
+        logger.disabled = was_disabled
     if isinstance(signal, list):
         listed = "; ".join(f"[{i}] {s}" for i, s in enumerate(signal))
         scans = any(s.axes_manager.navigation_dimension > 1 for s in signal)
@@ -255,26 +266,8 @@ def _read(path: Path, arguments: dict, lazy: bool):
             f"{path.name} holds spectra ({signal}); patterns or images with two signal axes are "
             "needed."
         )
-    if signal.data.dtype.names:
-        plain = without_colour(signal.data)
-        return signal if plain is signal.data else signal._deepcopy_with_new_data(plain)
-    return signal
-
-
-@contextmanager
-def _quiet_reader() -> Iterator[None]:
-    """Without HyperSpy's own message of a failure, which asks users to report an error."""
-    logger = logging.getLogger("hyperspy.io")
-    was, logger.disabled = logger.disabled, True
-    try:
-        yield
-    finally:
-        logger.disabled = was
-
-
-def _npy_order(path: Path) -> dict:
-    """The order of the values in a .npy, which HyperSpy's lazy reader leaves out."""
-    return {"order": "F"} if np.load(path, mmap_mode="r").flags.fnc else {}
+    grey = without_colour(signal.data)
+    return signal if grey is signal.data else signal._deepcopy_with_new_data(grey)
 
 
 def _unreadable(path: Path, arguments: dict, error: Exception) -> str:
@@ -300,27 +293,13 @@ def _unreadable(path: Path, arguments: dict, error: Exception) -> str:
         readers = sorted({*readers, "EMD", "HSPY", "NeXus"})
     if len(readers) > 1:
         return (
-            f"{text}. Files that end in {path.suffix!r} are of several kinds: tell which by "
+            f"{text}. Files that end in {path.suffix!r} are of several kinds: say which by "
             f"file_format=, one of {', '.join(map(repr, readers))}."
         )
     return (
         f"{text}: it may be damaged, cut short, or of a kind that HyperSpy's reader does not know; "
         "copy it again from where it was recorded, or export it again."
     )
-
-
-def _with_shape(signal, shape: tuple[int, int], path: Path):
-    """Give a series of patterns the shape of its scan, where the reader did not."""
-    axes = signal.axes_manager
-    if axes.navigation_shape == shape:
-        return signal
-    if axes.navigation_size != shape[0] * shape[1]:
-        raise ValueError(
-            f"{path.name} holds {axes.navigation_size} patterns (scan {axes.navigation_shape}), "
-            f"which is not a scan of {shape[0]} columns x {shape[1]} rows = {shape[0] * shape[1]}."
-        )
-    data = signal.data.reshape((*shape[::-1], *signal.data.shape[-2:]))
-    return _restacked(signal, data, ["y", "x"])
 
 
 def _restacked(signal, data, names: Sequence[str]):
@@ -337,12 +316,3 @@ def _restacked(signal, data, names: Sequence[str]):
     result.metadata.add_dictionary(signal.metadata.as_dictionary())
     result.original_metadata.add_dictionary(signal.original_metadata.as_dictionary())
     return result
-
-
-def _as_scan(signal, path: Path):
-    series = path.suffix.lower() in (".mib", ".tvips", ".blo")
-    axes = signal.axes_manager
-    if axes.navigation_dimension < 2 and not (series and axes.navigation_dimension == 1):
-        return signal
-    signal.set_signal_type(SCAN_TYPE)
-    return signal

@@ -1,5 +1,4 @@
-"""Scans of a Merlin detector: what an ``.mib`` file says of itself, and which frames are the
-scan."""
+"""Merlin ``.mib`` files: what their headers say, and which of their frames are the scan."""
 
 from __future__ import annotations
 
@@ -21,184 +20,11 @@ _STAMPS = 10_000
 _PAUSE = 1_000
 # With fewer rows than this, pauses are those of a scan only if its rows fill the file.
 _ROWS = 5
-
-
-@dataclass(frozen=True)
-class ScanRows:
-    """Positions of a scan among the frames of a file."""
-
-    # Of the scan.
-    columns: int
-    rows: int
-    # Frame at the first position.
-    first: int
-    # Frames from the first of a row to the first of the next one: more than `columns` where the
-    # detector went on while the beam flew back.
-    length: int
-
-
-def scan_rows(
-    info: MibInfo,
-    navigation_shape: tuple[int, ...] | None = None,
-    first: int = 0,
-    last: int | None = None,
-) -> ScanRows | None:
-    """Find the positions of a scan among the frames of an acquisition."""
-    last = info.frames if last is None else last
-    frames, name = last - first, info.path.name
-    whole = frames == info.frames
-    paused = rows_by_pauses(info, first, last)
-    if navigation_shape is not None:
-        shape = (int(navigation_shape[0]), int(np.prod(navigation_shape[1:])))
-    elif info.cut and whole:
-        short = info.announced is not None and info.frames < info.announced
-        expected = f"{info.announced}" if short else f"{info.frames + 1} or more"
-        raise ValueError(
-            f"{name} is cut short: it holds {info.frames} complete frames of {expected}; pass "
-            f"navigation_shape=(columns, rows) with the complete rows, columns x rows <= "
-            f"{info.frames}, to load these"
-        )
-    elif (announced := _shape_in_header(info)) is not None:
-        shape = announced
-    elif paused is not None:
-        start, length = paused
-        return ScanRows(length, (last - start) // length, start, length)
-    else:
-        return None
-    columns, rows = shape
-    wanted = columns * rows
-    if wanted > frames:
-        if navigation_shape is None:  # a part of the scan
-            return None
-        complete = frames // columns
-        if rows == 1 or complete == 0:
-            advice = f"at most {frames} frames can be loaded"
-        else:
-            advice = f"pass navigation_shape=({columns}, {complete}) for the complete rows"
-        raise ValueError(
-            f"navigation_shape={tuple(navigation_shape)} needs {wanted} frames, {name} holds "
-            f"{frames}: {advice}"
-        )
-    if wanted == frames or (info.cut and navigation_shape is not None):
-        return ScanRows(columns, rows, first, columns)
-    if paused is not None:
-        start, length = paused
-        # The last row may come without the frames of the flyback.
-        fits = start + (rows - 1) * length + columns <= last
-        more = navigation_shape is not None and (last - start) // length > rows
-        if length >= columns and fits and not more:
-            return ScanRows(columns, rows, start, length)
-    elif navigation_shape is None and frames % rows == 0 and frames // rows < 2 * columns:
-        return ScanRows(columns, rows, first, frames // rows)
-    raise ValueError(_too_many(name, frames, shape, paused))
-
-
-def _shape_in_header(info: MibInfo) -> tuple[int, int] | None:
-    """Columns and rows of the scan as the ``.hdr`` file has them."""
-    keys = "ScanX", "ScanY", "Frames per Trigger (Number)"
-    columns, rows, per_trigger = (
-        int(text) if text.isdigit() else 0 for text in (info.header.get(key, "") for key in keys)
-    )
-    if columns * rows > 1:
-        return columns, rows
-    # One trigger a row; with one a frame, or one for all, rows are not known.
-    announced = info.announced or 0
-    if 1 < per_trigger < announced and announced % per_trigger == 0:
-        return per_trigger, announced // per_trigger
-    return None
-
-
-def _too_many(
-    name: str, frames: int, shape: tuple[int, int], paused: tuple[int, int] | None
-) -> str:
-    """What to do with frames of which nothing tells where they belong."""
-    columns, rows = shape
-    wanted = columns * rows
-    text = f"navigation_shape={shape} needs {wanted} frames, {name} holds {frames}: "
-    if paused is not None:
-        start, length = paused
-        before = f", first_frame={start}" if start else ""
-        return (
-            f"{text}check (columns, rows). By its time stamps it holds rows of {length}: load "
-            f"navigation_shape=({length}, {(frames - start) // length}){before}"
-        )
-    more, each = frames - wanted, frames // rows - columns
-    after_rows = (
-        f"; if {each} came after each row, load navigation_shape=({columns + each}, {rows}) and "
-        f"take .inav[:{columns}]"
-        if frames % rows == 0
-        else ""
-    )
-    return (
-        f"{text}check (columns, rows). If {more} were taken before the scan, add "
-        f"first_frame={more}; if after it, last_frame={wanted}{after_rows}"
-    )
-
-
-def rows_by_pauses(info: MibInfo, first: int, last: int) -> tuple[int, int] | None:
-    """First frame and length of the rows that pauses part, or None where they do not for all."""
-    read = min(last, first + _STAMPS)
-    waits = frame_waits(info, range(first + 1, read))
-    if waits is None or len(waits) < 2:
-        return None
-    usual = np.quantile(waits, 0.25)
-    level = float(waits.max() - usual) / 2
-    while level > _PAUSE / 2:
-        # A late frame may wait longer than the beam does after a row, so the level goes down.
-        level = max(level, _PAUSE)
-        found = regular_rows(1 + np.flatnonzero(waits - usual > level), read - first)
-        if found is not None:
-            start, length = first + found[0], found[1]
-            later = [row for row in range(start, last, length) if row >= read]
-            waited = frame_waits(info, later)
-            return (start, length) if waited is not None and (waited > usual).all() else None
-        level /= 2
-    return None
-
-
-def regular_rows(starts: NDArray[np.integer], frames: int) -> tuple[int, int] | None:
-    """Rows of one length among the frames that come after a pause."""
-    if len(starts) == 0:
-        return None
-    gaps = np.diff(starts, prepend=0)
-    length = int(np.bincount(gaps).argmax())
-    if length < 2:
-        return None
-    first = int(np.bincount(starts % length).argmax())
-    # Nothing need part the first row from what came before the scan.
-    rows = np.arange(first + length, frames, length)
-    filled = first == 0 and frames % length == 0
-    if not np.isin(rows, starts).all() or len(starts) > 2 * len(rows):
-        return None
-    return (first, length) if filled or len(rows) >= _ROWS else None
-
-
-def frame_waits(info: MibInfo, frames: Iterable[int]) -> NDArray[np.int64] | None:
-    """Time in ns from the frame before to each of these, or None where the stamps do not tell."""
-    numbers = np.asarray(list(frames), np.int64)
-    ends = np.cumsum([count for _, count in info.parts])
-    wanted = np.unique(np.concatenate([numbers - 1, numbers]))
-    size = info.frame_bytes - int(np.prod(info.shape)) * info.pixels.itemsize
-    stamps = []
-    for number, (path, count) in enumerate(info.parts):
-        start = ends[number] - count
-        with path.open("rb") as stream:
-            for frame in wanted[(wanted >= start) & (wanted < ends[number])]:
-                stream.seek((frame - start) * info.frame_bytes)
-                fields = stream.read(size).split(b",")
-                # Older software writes only the local time.
-                stamp = fields[fields.index(b"MQ1A") + 1] if b"MQ1A" in fields else fields[9]
-                stamps.append(stamp.rstrip(b"Z").decode("ascii", errors="replace"))
-    try:
-        times = np.array(stamps, "datetime64[ns]").astype(np.int64)
-    except ValueError:
-        return None
-    return times[np.searchsorted(wanted, numbers)] - times[np.searchsorted(wanted, numbers - 1)]
-
-
 _PIXELS = {"U08": ">u1", "U16": ">u2", "U32": ">u4"}
 # Pixels along one side of a Medipix chip.
 _CHIP = 256
+# Bytes of a block where frames lie in several files.
+_BLOCK = 64 * 2**20
 
 
 @dataclass(frozen=True)
@@ -227,8 +53,13 @@ class MibInfo:
     number: int
     # What the ``.hdr`` file says, empty without one.
     header: dict[str, str]
-    # tuple of (Path, int): Each file with the number of its complete frames.
+    # Each file with the number of its complete frames.
     parts: tuple[tuple[Path, int], ...]
+
+    @property
+    def header_bytes(self) -> int:
+        """Size of the header of a frame."""
+        return self.frame_bytes - self.shape[0] * self.shape[1] * self.pixels.itemsize
 
     @property
     def cut(self) -> bool:
@@ -237,17 +68,12 @@ class MibInfo:
 
 
 def inspect_mib(path: str | Path) -> MibInfo:
-    """Read the first header of a ``.mib`` file and the ``.hdr`` file beside it.
+    """Read the layout of a ``.mib`` file from its first header and the ``.hdr`` file next to it.
 
     Parameters
     ----------
     path : str or Path
         The ``.mib`` file.
-
-    Returns
-    -------
-    MibInfo
-        What they say, and how many frames there are.
 
     Raises
     ------
@@ -256,13 +82,11 @@ def inspect_mib(path: str | Path) -> MibInfo:
 
     Examples
     --------
-    >>> import tempfile
+    >>> from tempfile import TemporaryDirectory
     >>> from hyperspy_stereo.simulation.files import write_mib
-    >>> folder = tempfile.TemporaryDirectory()
-    >>> path = write_mib(Path(folder.name) / "a.mib", np.zeros((2, 3, 8, 8), int), scan=(2, 3))
-    >>> inspect_mib(path).frames
+    >>> with TemporaryDirectory() as folder:
+    ...     inspect_mib(write_mib(f"{folder}/a.mib", np.zeros((2, 3, 8, 8), int), (2, 3))).frames
     6
-    >>> folder.cleanup()
     """
     path = Path(path)
     with path.open("rb") as stream:
@@ -287,7 +111,11 @@ def inspect_mib(path: str | Path) -> MibInfo:
             f"{frame_bytes} bytes; copy it again from the detector's computer"
         )
     layout = fields[7].strip()
-    header = _read_hdr(path)
+    header = {}
+    if (file := header_file(path)) is not None:
+        lines = file.read_text(encoding="latin-1").splitlines()
+        pairs = (line.partition("\t") for line in lines if not line.startswith(("HDR", "End")))
+        header = {key.strip().rstrip(":"): value.strip() for key, tab, value in pairs if tab}
     announced = header.get("Frames in Acquisition (Number)", "")
     return MibInfo(
         path=path,
@@ -315,37 +143,21 @@ def header_file(path: Path) -> Path | None:
     return next((file for file in files if file.exists()), None)
 
 
-def _read_hdr(path: Path) -> dict[str, str]:
-    file = header_file(path)
-    if file is None:
-        return {}
-    lines = file.read_text(encoding="latin-1").splitlines()
-    pairs = (line.partition("\t") for line in lines if not line.startswith(("HDR", "End")))
-    return {key.strip().rstrip(":"): value.strip() for key, tab, value in pairs if tab}
-
-
 def check_frames(path: str | Path, navigation_shape: tuple[int, ...] | None = None) -> MibInfo:
-    """Refuse a ``.mib`` file that would be loaded as something else than was meant.
+    """Like `inspect_mib`, but refuse a file that would not be loaded as it was meant.
 
     HyperSpy's reader drops what is incomplete, or takes the first frames only, without saying so.
 
     Parameters
     ----------
-    path : str or Path
-        The ``.mib`` file.
-    navigation_shape : tuple of int, optional
-        (columns, rows) of the scan that the user asks for, or (frames,).
-
-    Returns
-    -------
-    MibInfo
-        The file's layout.
+    path, navigation_shape
+        The ``.mib`` file, and (columns, rows) of the scan that is asked for, or (frames,).
 
     Raises
     ------
     ValueError
         If the file holds fewer frames than announced and no shape is given, or another number
-        than the shape needs; the message tells what to pass. Also as `inspect_mib`.
+        than the shape needs; the message says what to pass.
     """
     info = inspect_mib(path)
     scan_rows(info, navigation_shape)
@@ -353,7 +165,7 @@ def check_frames(path: str | Path, navigation_shape: tuple[int, ...] | None = No
 
 
 def quad_cross(source: str | Path | MibInfo) -> NDArray[np.bool_] | None:
-    """Pixels of a quad detector that lie along the seams of its chips.
+    """(H, W) bool, True along the seams between the chips of a detector; None for one chip.
 
     These pixels are about three times as large as the others, or, where the software has put in
     gap pixels (514 and more instead of 512), hold no counts of their own.
@@ -362,11 +174,6 @@ def quad_cross(source: str | Path | MibInfo) -> NDArray[np.bool_] | None:
     ----------
     source : str, Path or MibInfo
         The ``.mib`` file or what `inspect_mib` found.
-
-    Returns
-    -------
-    numpy.ndarray or None
-        (H, W) bool, True along the cross; None for a detector of one chip.
     """
     info = source if isinstance(source, MibInfo) else inspect_mib(source)
     return None if info.chips == (1, 1) else seam_cross(info.shape, info.chips)
@@ -375,7 +182,7 @@ def quad_cross(source: str | Path | MibInfo) -> NDArray[np.bool_] | None:
 def seam_cross(shape: tuple[int, int], chips: tuple[int, int] = (2, 2)) -> NDArray[np.bool_]:
     """Pixels along the seams of a detector of several chips."""
     cross = np.zeros(shape, bool)
-    # Pixels that the software put between two chips, as the longer side tells.
+    # Pixels that the software put between two chips, judged by the longer side.
     gap = max((max(shape) - max(chips) * _CHIP) // max(max(chips) - 1, 1), 0)
     for axis, (length, number) in enumerate(zip(shape, chips, strict=True)):
         for seam in range(1, number):
@@ -387,8 +194,154 @@ def seam_cross(shape: tuple[int, int], chips: tuple[int, int] = (2, 2)) -> NDArr
     return cross
 
 
-# Bytes of a block where frames lie in several files.
-_BLOCK = 64 * 2**20
+@dataclass(frozen=True)
+class ScanRows:
+    """Positions of a scan among the frames of a file."""
+
+    # Of the scan.
+    columns: int
+    rows: int
+    # Frame at the first position.
+    first: int
+    # Frames from the first of a row to the first of the next one: more than `columns` where the
+    # detector went on while the beam flew back.
+    length: int
+
+
+def scan_rows(
+    info: MibInfo,
+    navigation_shape: tuple[int, ...] | None = None,
+    first: int = 0,
+    last: int | None = None,
+) -> ScanRows | None:
+    """Find the positions of a scan among the frames of an acquisition."""
+    last = info.frames if last is None else last
+    frames, name = last - first, info.path.name
+    paused = rows_by_pauses(info, first, last)
+    keys = "ScanX", "ScanY", "Frames per Trigger (Number)"
+    scan_x, scan_y, per_trigger = (
+        int(text) if text.isdigit() else 0 for text in (info.header.get(key, "") for key in keys)
+    )
+    announced = info.announced or 0
+    if navigation_shape is not None:
+        shape = (int(navigation_shape[0]), int(np.prod(navigation_shape[1:])))
+    elif info.cut and frames == info.frames:
+        expected = f"{announced}" if info.frames < announced else f"{info.frames + 1} or more"
+        raise ValueError(
+            f"{name} is cut short: it holds {info.frames} complete frames of {expected}; pass "
+            f"navigation_shape=(columns, rows) with the complete rows, columns x rows <= "
+            f"{info.frames}, to load these"
+        )
+    elif scan_x * scan_y > 1:
+        shape = scan_x, scan_y
+    elif 1 < per_trigger < announced and announced % per_trigger == 0:  # one trigger for each row
+        shape = per_trigger, announced // per_trigger
+    elif paused is not None:
+        start, length = paused
+        return ScanRows(length, (last - start) // length, start, length)
+    else:
+        return None
+    columns, rows = shape
+    wanted = columns * rows
+    if wanted > frames:
+        if navigation_shape is None:  # a part of the scan
+            return None
+        complete = frames // columns
+        if rows == 1 or complete == 0:
+            advice = f"at most {frames} frames can be loaded"
+        else:
+            advice = f"pass navigation_shape=({columns}, {complete}) for the complete rows"
+        raise ValueError(
+            f"navigation_shape={tuple(navigation_shape)} needs {wanted} frames, {name} holds "
+            f"{frames}: {advice}"
+        )
+    if wanted == frames or (info.cut and navigation_shape is not None):
+        return ScanRows(columns, rows, first, columns)
+    # There are more frames than positions.
+    if paused is not None:
+        start, length = paused
+        # The last row may come without the frames of the flyback.
+        fits = start + (rows - 1) * length + columns <= last
+        more = navigation_shape is not None and (last - start) // length > rows
+        if length >= columns and fits and not more:
+            return ScanRows(columns, rows, start, length)
+        advice = (
+            f"By its time stamps it holds rows of {length}: load navigation_shape=({length}, "
+            f"{(frames - start) // length})" + (f", first_frame={start}" if start else "")
+        )
+    else:
+        length, extra = frames // rows, frames - wanted
+        if navigation_shape is None and frames % rows == 0 and length < 2 * columns:
+            return ScanRows(columns, rows, first, length)
+        advice = (
+            f"If {extra} were taken before the scan, add first_frame={extra}; if after it, "
+            f"last_frame={wanted}"
+        )
+        if frames % rows == 0:
+            advice += (
+                f"; if {length - columns} came after each row, load navigation_shape=({length}, "
+                f"{rows}) and take .inav[:{columns}]"
+            )
+    raise ValueError(
+        f"navigation_shape={shape} needs {wanted} frames, {name} holds {frames}: check (columns, "
+        f"rows). {advice}"
+    )
+
+
+def rows_by_pauses(info: MibInfo, first: int, last: int) -> tuple[int, int] | None:
+    """First frame and length of rows that are all separated by pauses, else None."""
+    read = min(last, first + _STAMPS)
+    waits = frame_waits(info, range(first + 1, read))
+    if waits is None or len(waits) < 2:
+        return None
+    usual = np.quantile(waits, 0.25)
+    level = float(waits.max() - usual) / 2
+    while level > _PAUSE / 2:
+        # A late frame may wait longer than the beam does after a row, so the level goes down.
+        level = max(level, _PAUSE)
+        found = regular_rows(1 + np.flatnonzero(waits - usual > level), read - first)
+        if found is not None:
+            start, length = first + found[0], found[1]
+            later = [row for row in range(start, last, length) if row >= read]
+            waited = frame_waits(info, later)
+            return (start, length) if waited is not None and (waited > usual).all() else None
+        level /= 2
+    return None
+
+
+def regular_rows(starts: NDArray[np.integer], frames: int) -> tuple[int, int] | None:
+    """First frame and length of equal rows, from the frames that follow a pause."""
+    if len(starts) == 0 or (length := int(np.bincount(np.diff(starts, prepend=0)).argmax())) < 2:
+        return None
+    first = int(np.bincount(starts % length).argmax())
+    # No pause need separate the first row from what came before the scan.
+    rows = np.arange(first + length, frames, length)
+    filled = first == 0 and frames % length == 0
+    if not np.isin(rows, starts).all() or len(starts) > 2 * len(rows):
+        return None
+    return (first, length) if filled or len(rows) >= _ROWS else None
+
+
+def frame_waits(info: MibInfo, frames: Iterable[int]) -> NDArray[np.int64] | None:
+    """Time in ns from the frame before to each of these, or None without valid time stamps."""
+    numbers = np.asarray(list(frames), np.int64)
+    ends = np.cumsum([count for _, count in info.parts])
+    wanted = np.unique(np.concatenate([numbers - 1, numbers]))
+    stamps = []
+    for number, (path, count) in enumerate(info.parts):
+        start = ends[number] - count
+        with path.open("rb") as stream:
+            for frame in wanted[(wanted >= start) & (wanted < ends[number])]:
+                stream.seek((frame - start) * info.frame_bytes)
+                fields = stream.read(info.header_bytes).split(b",")
+                # Older software writes only the local time.
+                stamp = fields[fields.index(b"MQ1A") + 1] if b"MQ1A" in fields else fields[9]
+                stamps.append(stamp.rstrip(b"Z").decode("ascii", errors="replace"))
+    try:
+        times = np.array(stamps, "datetime64[ns]").astype(np.int64)
+    except ValueError:
+        return None
+    return times[np.searchsorted(wanted, numbers)] - times[np.searchsorted(wanted, numbers - 1)]
 
 
 def load_mib(
@@ -400,19 +353,18 @@ def load_mib(
     chunks: object = "auto",
 ):
     """Load the positions of a scan, a series or one pattern as a signal of HyperSpy."""
-    from hyperspy.signals import Signal2D
+    from hyperspy.signals import LazySignal2D, Signal2D
 
     info = joined([inspect_mib(p) for p in paths]) if len(paths) > 1 else acquisition(paths[0])
     first, last, _ = slice(first_frame, last_frame).indices(info.frames)
     rows = scan_rows(info, navigation_shape, first, last)
     if rows is not None:
-        _tell_left_out(info, rows, first, last)
+        _warn_of_left_out(info, rows, first, last)
         data = _frames(info, rows, chunks)
     else:
         data = _frames(info, ScanRows(last - first, 1, first, last - first), chunks)[0]
         data = data if len(data) > 1 else data[0]
-    signal = Signal2D(data if lazy else data.compute())
-    signal = signal.as_lazy() if lazy else signal
+    signal = LazySignal2D(data) if lazy else Signal2D(data.compute())
     with info.path.open("rb") as stream:
         fields = stream.read(768).decode("ascii", errors="replace").split(",")
     date, _, time = fields[9].partition(" ")
@@ -454,7 +406,7 @@ def joined(parts: Sequence[MibInfo]) -> MibInfo:
                 f"{first.path.name} of {first.shape[::-1]} px ({first.pixels.name}): they are no "
                 "files of one scan. Load them one by one."
             )
-    # Where each file has a header of its own, that does not speak of all.
+    # Where each file has a header of its own, that does not describe them all.
     shared = first.announced is not None and first.announced > first.frames
     return replace(
         first,
@@ -488,19 +440,19 @@ def misread(path: Path, loaded: tuple[int, ...], first: int | None) -> str | Non
             f"{rows.length} from frame {rows.first} on, and the scan is sheared: {again}, "
             f"navigation_shape=({min(columns, rows.columns)}, {rows.rows}))."
         )
-    waits = frame_waits(info, range(1, min(info.frames, 10_000)))
+    waits = frame_waits(info, range(1, min(info.frames, _STAMPS)))
     # The reader ends a row at the first frame that comes later than the mean.
     late = [] if waits is None else np.flatnonzero(waits > waits.mean()).tolist()
     if not late or late[0] + 1 != loaded[0]:
         return None
     return (
-        f"nothing in {path.name} tells the shape of the scan: HyperSpy's reader took the jitter of "
+        f"nothing in {path.name} gives the shape of the scan: HyperSpy's reader took the jitter of "
         f"its time stamps for rows of {loaded[0]}. Give the shape, {again}, "
         "navigation_shape=(columns, rows))."
     )
 
 
-def _tell_left_out(info: MibInfo, rows: ScanRows, first: int, last: int) -> None:
+def _warn_of_left_out(info: MibInfo, rows: ScanRows, first: int, last: int) -> None:
     """Name frames that are no positions of the scan, and rows other than those of the pauses."""
     name, each = info.path.name, rows.length - rows.columns
     before, after = rows.first - first, last - rows.first - rows.rows * rows.length
@@ -516,7 +468,7 @@ def _tell_left_out(info: MibInfo, rows: ScanRows, first: int, last: int) -> None
         )
     elif not info.cut and (before or each or after > 0):
         counts = {"before the scan": before, "after each of its rows": each, "after it": after}
-        where = ", ".join(f"{n} {place}" for place, n in counts.items() if n > 0)
+        where = ", ".join(f"{n} {when}" for when, n in counts.items() if n > 0)
         warnings.warn(
             f"{name} holds {last - first} frames in rows of {rows.length}, more than the "
             f"{rows.columns} x {rows.rows} positions of its scan. Left out are {where}; "
@@ -529,8 +481,7 @@ def _frames(info: MibInfo, rows: ScanRows, chunks: object) -> da.Array:
     """Patterns (rows, columns, H, W) of a scan, upright."""
     from rsciio.utils.file import memmap_distributed
 
-    head = info.frame_bytes - int(np.prod(info.shape)) * info.pixels.itemsize
-    frame = np.dtype([("header", np.bytes_, head), ("data", info.pixels, info.shape)])
+    frame = np.dtype([("header", np.bytes_, info.header_bytes), ("data", info.pixels, info.shape)])
     if len(info.parts) == 1 and rows.first + rows.rows * rows.length <= info.frames:
         data = memmap_distributed(
             str(info.path),
@@ -547,32 +498,21 @@ def _frames(info: MibInfo, rows: ScanRows, chunks: object) -> da.Array:
     for row in range(0, rows.rows, at_once):
         number = min(at_once, rows.rows - row)
         begin = rows.first + row * rows.length
-        pieces = _pieces(info, begin, begin + (number - 1) * rows.length + rows.columns)
-        block = dask.delayed(_read)(pieces, frame, rows, number)
+        block = dask.delayed(_read_rows)(info.parts, frame, begin, number, rows)
         shape = (number, rows.columns, *info.shape)
         blocks.append(da.from_delayed(block, shape, info.pixels))
     return da.concatenate(blocks)
 
 
-def _pieces(info: MibInfo, first: int, last: int) -> list[tuple[str, int, int]]:
-    """File, first frame in it and number of frames, of frames that may lie in several files."""
-    pieces, start = [], 0
-    for path, count in info.parts:
-        begin, end = max(first - start, 0), min(last - start, count)
-        if begin < end:
-            pieces.append((str(path), begin, end - begin))
-        start += count
-    return pieces
-
-
-def _read(
-    pieces: list[tuple[str, int, int]], frame: np.dtype, rows: ScanRows, number: int
+def _read_rows(
+    parts: Sequence[tuple[Path, int]], frame: np.dtype, first: int, number: int, rows: ScanRows
 ) -> NDArray:
-    """Patterns of `number` rows of a scan, without what follows each row."""
-    read = [
-        np.fromfile(path, frame, count, offset=first * frame.itemsize)["data"]
-        for path, first, count in pieces
-    ]
-    patterns = np.concatenate(read)[:, ::-1]
-    starts = np.arange(number)[:, None] * rows.length
-    return patterns[starts + np.arange(rows.columns)]
+    """Patterns of `number` rows from the frame `first` on, which may lie in several files."""
+    wanted = np.arange(number)[:, None] * rows.length + np.arange(rows.columns)
+    pieces = []
+    for path, count in parts:
+        begin, end = max(first, 0), min(first + wanted.max() + 1, count)
+        if begin < end:
+            pieces.append(np.fromfile(path, frame, end - begin, offset=begin * frame.itemsize))
+        first -= count
+    return np.concatenate([piece["data"] for piece in pieces])[wanted, ::-1]

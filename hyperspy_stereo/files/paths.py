@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-# What reading a file raises that was cut, changed or written by something else; NotImplementedError
-# comes from zipfile, of a compression that it does not know.
+# Raised on reading a file that was truncated, edited or written by another program. zipfile raises
+# NotImplementedError for an unknown compression.
 DAMAGED = (
     ValueError,
     TypeError,
@@ -56,7 +56,7 @@ def path_to_read(path: str | Path, suffixes: tuple[str, ...]) -> tuple[Path, str
 
 @contextmanager
 def whole_file(path: Path, what: str) -> Iterator[None]:
-    """Say of a file that cannot be read inside that it is not a whole one of its kind."""
+    """Turn any failure to read a file inside this context into an error that names it."""
     try:
         yield
     except NewerFormatError as error:
@@ -68,8 +68,7 @@ def whole_file(path: Path, what: str) -> Iterator[None]:
 
 
 def check_format(metadata: Mapping[str, Any], form: str, version: int) -> None:
-    """Refuse metadata of another form or of a newer version; to be called before all else is
-    read."""
+    """Refuse metadata of another format or of a newer version, before anything else is read."""
     if metadata.get("format") != form:
         raise KeyError("format")
     if metadata["version"] > version:

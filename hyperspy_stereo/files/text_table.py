@@ -41,7 +41,7 @@ class TextTable:
             text = raw.decode("cp1252", errors="replace")
         self._separator = _separator(text)
         self._names: list[str] = []
-        self._rows: list[tuple[int, list[str]]] = []  # line and cells of what is below the names
+        self._rows: list[tuple[int, list[str]]] = []  # line and cells of the rows below the names
         self.description, blob = Description(), []
         reader = csv.reader(io.StringIO(text, newline=None), delimiter=self._separator)
         for row in reader:
@@ -85,8 +85,8 @@ class TextTable:
             if self._names.count(name) != 1:
                 how = "two columns" if name in self._names else "no column"
                 raise ValueError(f"it has {how} {name!r}; needed are {', '.join(names)}, each once")
-        places = [self._names.index(name) for name in names]
-        rows = [[row[at] if at < len(row) else "" for at in places] for _, row in self._rows]
+        indices = [self._names.index(name) for name in names]
+        rows = [[row[at] if at < len(row) else "" for at in indices] for _, row in self._rows]
         commas = [cell.strip() for row in rows for cell in row if "," in cell]
         points = [cell.strip() for row in rows for cell in row if "." in cell]
         grouped = self._separator != ";" and all(map(THOUSANDS.fullmatch, commas))
@@ -114,7 +114,7 @@ class TextTable:
 
 
 def _separator(text: str) -> str:
-    """What separates the cells: what makes names of columns of a line."""
+    """What separates the cells: the sign that splits some line into the names of columns."""
     for line in text.splitlines():
         for separator in ",;\t":
             if _has_names(next(csv.reader([line], delimiter=separator), [])):

@@ -7,10 +7,13 @@ __getattr__, __dir__, __all__ = lazy_loader.attach(
     submod_attrs={
         "dead_pixels": [
             "dead_for_moving_masks",
+            "describe_lost_frames",
             "filled",
             "find_dead_pixels",
+            "lost_frames",
             "odd_for_moving_masks",
             "odd_pixels",
+            "without_lost_frames",
         ],
         "descan": ["ScanParts", "fit_descan", "fit_moving_disc", "steady_mean", "sum_parts"],
         "detectors": [
@@ -23,7 +26,6 @@ __getattr__, __dir__, __all__ = lazy_loader.attach(
         ],
         "disc": ["Disc", "fit_disc"],
         "kikuchi": ["kikuchi_azimuth"],
-        "lost_frames": ["describe_lost_frames", "lost_frames", "without_lost_frames"],
         "projection": ["project"],
         "rectified": ["inside_scan", "rectified_frame", "rectify"],
         "rotation": ["RotationFit", "fit_rotation", "scan_rotation"],

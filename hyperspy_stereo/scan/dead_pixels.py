@@ -1,4 +1,4 @@
-"""Pixels of a detector that do not count as their neighbours do: dead, hot, and seams of chips."""
+"""What a detector fails to record: dead and hot pixels, seams between chips, lost frames."""
 
 from __future__ import annotations
 
@@ -13,11 +13,10 @@ _ROUGHNESS = np.outer([1, -2, 1], [1.0, -2, 1])  # blind to ramps and rims, not 
 
 
 def find_dead_pixels(pattern: np.ndarray) -> np.ndarray:
-    """Find the pixels of a mean pattern that would disturb what a virtual detector sees.
+    """Find the pixels of a mean pattern that would disturb a virtual detector.
 
-    Single pixels and small spots are compared with the pixels around them, rows and columns
-    with those on both of their sides. Only differences that are large compared
-    with the brightness of the disc count, so that dead pixels in the dark are not found.
+    Pixels and small spots are compared with those around them, rows and columns with those on both
+    sides. Only differences that are large compared with the brightness of the disc count.
 
     Parameters
     ----------
@@ -31,12 +30,10 @@ def find_dead_pixels(pattern: np.ndarray) -> np.ndarray:
 
     Examples
     --------
-    >>> y, x = np.mgrid[:64, :64]
-    >>> pattern = 100.0 * (np.hypot(x - 30, y - 33) < 20)
-    >>> pattern[25, 30], pattern[:, 31:33], pattern[60, 2] = 0, 0, 1e9
-    >>> odd = find_dead_pixels(pattern)
-    >>> bool(odd[25, 30]), bool(odd[:, 31:33].all()), bool(odd[60, 2]), int(odd.sum())
-    (True, True, True, 130)
+    >>> pattern = np.full((16, 16), 100.0)
+    >>> pattern[5, 9] = 0
+    >>> np.argwhere(find_dead_pixels(pattern))
+    array([[5, 9]])
     """
     image = np.asarray(pattern, dtype=np.float64)
     lost = ~np.isfinite(image)
@@ -65,18 +62,12 @@ def find_dead_pixels(pattern: np.ndarray) -> np.ndarray:
 
 
 def filled(pattern: np.ndarray, odd: np.ndarray) -> np.ndarray:
-    """A pattern whose dead pixels hold the mean of the good ones nearby.
+    """A pattern, as float64, whose dead pixels hold the mean of the good ones nearby.
 
     Parameters
     ----------
-    pattern
-        (H, W) counts.
-    odd
-        (H, W) bool, from `find_dead_pixels`.
-
-    Returns
-    -------
-    (H, W) float64
+    pattern, odd
+        (H, W) counts, and bool that is True at dead pixels.
 
     Examples
     --------
@@ -102,50 +93,38 @@ def filled(pattern: np.ndarray, odd: np.ndarray) -> np.ndarray:
 def dead_for_moving_masks(
     odd: np.ndarray, descan: np.ndarray | None, scan_shape: tuple[int, int]
 ) -> np.ndarray:
-    """Pixels of masks that come to lie on dead pixels somewhere in the scan.
+    """Pixels of masks, (H, W) bool, that meet a dead pixel somewhere in the scan.
 
-    Masks follow the disc over the detector while the dead pixels stay where they are. Leaving out
-    all that meet one keeps the sensitivity of a detector the same at each position.
+    Masks follow the disc while dead pixels stay where they are. Leaving out all that meet one keeps
+    the sensitivity of a detector the same at each position.
 
     Parameters
     ----------
     odd
-        (H, W) bool, in the pixels of the detector.
-    descan
-        (2, 3) plane along which the masks move, from `fit_descan`, or None.
-    scan_shape
-        (Ny, Nx).
-
-    Returns
-    -------
-    (H, W) bool
-        In the pixels of the masks.
+        (H, W) bool, True at the dead pixels of the detector.
+    descan, scan_shape
+        (2, 3) plane from `fit_descan` or None, and (Ny, Nx).
 
     Examples
     --------
-    >>> odd = np.arange(7)[None] == 3
-    >>> dead_for_moving_masks(odd, np.array([[0.5, 0, 0], [0, 0, 0]]), (1, 5)).astype(int)
+    >>> dead = np.arange(7)[None] == 3
+    >>> dead_for_moving_masks(dead, np.array([[0.5, 0, 0], [0, 0, 0]]), (1, 5)).astype(int)
     array([[0, 0, 1, 1, 1, 0, 0]])
     """
-    odd = np.asarray(odd, bool)
-    if descan is None or not odd.any():
-        return odd
+    dead = np.asarray(odd, bool)
+    if descan is None or not dead.any():
+        return dead
     iy, ix = np.indices(scan_shape)
-    place = np.stack([ix - (scan_shape[1] - 1) / 2, iy - (scan_shape[0] - 1) / 2], axis=-1)
-    shift = place.reshape(-1, 2) @ np.asarray(descan, float)[:, :2].T
-    # soft masks move by parts of a pixel and then spread over both neighbours
-    low, high = np.floor(shift + 0.01), np.ceil(shift - 0.01)
-    moves = np.unique(
-        np.concatenate(
-            [low, high, np.stack([low[:, 0], high[:, 1]], 1), np.stack([high[:, 0], low[:, 1]], 1)]
-        ),
-        axis=0,
-    )
-    rows, columns = np.nonzero(odd)
-    met = np.zeros(odd.shape, bool)
-    for dx, dy in moves.astype(int):
-        y, x = rows - dy, columns - dx
-        inside = (y >= 0) & (y < odd.shape[0]) & (x >= 0) & (x < odd.shape[1])
+    position = np.stack([ix - (scan_shape[1] - 1) / 2, iy - (scan_shape[0] - 1) / 2], axis=-1)
+    shift = position.reshape(-1, 2) @ np.asarray(descan, float)[:, :2].T
+    # soft masks move by fractions of a pixel and then spread over both neighbours
+    around = np.floor(shift + 0.01), np.ceil(shift - 0.01)
+    moves = np.unique([a[:, 0] + 1j * b[:, 1] for a in around for b in around])  # x + iy
+    rows, columns = np.nonzero(dead)
+    met = np.zeros(dead.shape, bool)
+    for move in moves:
+        y, x = rows - int(move.imag), columns - int(move.real)
+        inside = (y >= 0) & (y < dead.shape[0]) & (x >= 0) & (x < dead.shape[1])
         met[y[inside], x[inside]] = True
     return met
 
@@ -166,27 +145,93 @@ def bright_level(image: np.ndarray) -> float:
 
 def _dead_rows(image: np.ndarray, least: float) -> np.ndarray:
     """(H,) rows that count too few or too many over their whole length, up to WIDEST_SEAM."""
-    height = len(image)
-    found = np.zeros(height, bool)
+    found = np.zeros(len(image), bool)
     lit = image > least
     count = lit.sum(axis=1)
     for width in range(1, WIDEST_SEAM + 1):
-        for first in range(1, height - width):
-            above, below = first - 1, first + width
-            both = lit[above] & lit[below]
-            if both.sum() < max(8, 0.7 * max(count[above], count[below])):
-                continue
-            # between two discs that nearly touch, both widen away from the gap; a seam does not
-            outer = count[max(above - 3, 0)], count[min(below + 3, height - 1)]
-            if min(outer[0] - count[above], outer[1] - count[below]) > 0.1 * both.sum():
-                continue
-            ratio = image[first:below, both] / (0.5 * (image[above, both] + image[below, both]))
-            low = (ratio < 1 / _FACTOR).mean(axis=1) > 0.9
-            high = (ratio > _FACTOR).mean(axis=1) > 0.9
-            if low.all() or high.all():
-                found[first:below] = True
+        above = np.arange(len(image) - width - 1)
+        below = above + width + 1
+        both = lit[above] & lit[below]
+        shared = both.sum(axis=1)
+        possible = shared >= np.maximum(8, 0.7 * np.maximum(count[above], count[below]))
+        # between two discs that nearly touch, both widen away from the gap; a seam does not
+        outer = count.take(above - 3, mode="clip"), count.take(below + 3, mode="clip")
+        possible &= np.minimum(outer[0] - count[above], outer[1] - count[below]) <= 0.1 * shared
+        for a, b, used in zip(above[possible], below[possible], both[possible], strict=True):
+            ratio = image[a + 1 : b, used] / (0.5 * (image[a, used] + image[b, used]))
+            if any(
+                wrong.mean(axis=1).min() > 0.9 for wrong in (ratio < 1 / _FACTOR, ratio > _FACTOR)
+            ):
+                found[a + 1 : b] = True
     return found
 
 
-# As they were called before.
+def lost_frames(views: np.ndarray) -> np.ndarray:
+    """(Ny, Nx) bool: the positions at which all views (V, Ny, Nx) hold next to nothing."""
+    total = views.sum(axis=0, dtype=np.float64)
+    lost = total <= 0.02 * total.mean()
+    recorded = total[~lost]
+    if not lost.any() or recorded.size < 2:
+        return np.zeros(total.shape, bool)
+    # Where counts are within five standard deviations of none, frames are empty by chance.
+    noise = np.diff(recorded).std() / np.sqrt(2)
+    return lost & (np.median(recorded) > 5 * noise)
+
+
+def without_lost_frames(views: np.ndarray) -> np.ndarray:
+    """Fill lost frames of a scan from their neighbours, as their edges would be taken for lines.
+
+    Parameters
+    ----------
+    views
+        (V, Ny, Nx) sums of counts, from `project`; returned as they are if nothing is lost.
+
+    Examples
+    --------
+    >>> without_lost_frames(np.array([[[9.0, 0.0, 9.0]]])).round()
+    array([[[9., 9., 9.]]])
+    """
+    lost = lost_frames(views)
+    if not lost.any():
+        return views
+    return np.stack([filled(view, lost) for view in views]).astype(views.dtype, copy=False)
+
+
+def describe_lost_frames(lost: np.ndarray) -> str:
+    """Say which frames of a scan are empty, and how to crop them off where they end it.
+
+    Parameters
+    ----------
+    lost
+        (Ny, Nx) bool, from `lost_frames`.
+
+    Examples
+    --------
+    >>> describe_lost_frames(np.indices((6, 4))[0] >= 4)
+    'Empty patterns in the scan: 8 of 24 (rows: 4 to 5). Crop it, s.inav[:, :4].'
+    """
+    whole = np.all(lost, axis=1)
+    rows, single = np.flatnonzero(whole), np.argwhere(lost & ~whole[:, None])
+    where = []
+    if rows.size:
+        runs = np.split(rows, np.flatnonzero(np.diff(rows) > 1) + 1)
+        where.append(
+            "rows: " + listed([f"{r[0]} to {r[-1]}" if len(r) > 1 else r[0] for r in runs])
+        )
+    if len(single):
+        where.append("positions (x, y): " + listed([(int(x), int(y)) for y, x in single]))
+    text = f"Empty patterns in the scan: {lost.sum()} of {lost.size} ({'; '.join(where)})."
+    recorded = np.flatnonzero(~whole)
+    first, last = recorded[0], recorded[-1] + 1
+    if last - first == len(lost):
+        return text
+    return f"{text} Crop it, s.inav[:, {first or ''}:{last if last < len(lost) else ''}]."
+
+
+def listed(items: list) -> str:
+    """The first three items, for a message."""
+    return ", ".join(str(item) for item in items[:3]) + (" ..." if len(items) > 3 else "")
+
+
+# Their names in earlier versions.
 odd_pixels, odd_for_moving_masks = find_dead_pixels, dead_for_moving_masks

@@ -1,20 +1,30 @@
-"""How the bright-field disc wanders over the scan."""
+"""The disc of a whole scan, and how it wanders from position to position."""
 
 from __future__ import annotations
 
 import warnings
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+import dask
 import numpy as np
 from scipy import ndimage
 from threadpoolctl import threadpool_limits
 
-from hyperspy_stereo.scan.dead_pixels import filled, find_dead_pixels, without_hot_pixels
-from hyperspy_stereo.scan.direct_reading import lazy_total, untouched_file
+from hyperspy_stereo.scan.dead_pixels import (
+    describe_lost_frames,
+    filled,
+    find_dead_pixels,
+    listed,
+    lost_frames,
+    without_hot_pixels,
+)
+from hyperspy_stereo.scan.detectors import detector_masks
+from hyperspy_stereo.scan.direct_reading import sum_frames, untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
+from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.threads import in_threads
 
 if TYPE_CHECKING:
@@ -23,16 +33,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, eq=False)
 class ScanParts:
-    """Sums of the patterns of a scan over its parts: what the disc and its descan are found in.
+    """Sums of the patterns over parts of a scan, in which the disc and its descan are found.
 
     Attributes
     ----------
     places
         (n, 2) middle of each part, x and y, from -0.5 to 0.5 over the scan.
-    sums
-        (n, H, W) float64 sums of the patterns.
-    mean
-        (H, W) mean pattern of the whole scan.
+    sums, mean
+        (n, H, W) float64 sums of the patterns, and (H, W) mean pattern of the whole scan.
     shape
         Rows and columns of the scan.
     """
@@ -43,17 +51,88 @@ class ScanParts:
     shape: tuple[int, int]
 
 
+def disc_of_scan(
+    stack: np.ndarray | Array,
+    vacuum: np.ndarray | Array | None,
+    dead: np.ndarray | None,
+    descan: bool,
+) -> tuple[Disc, np.ndarray | None, np.ndarray, np.ndarray]:
+    """Disc, descan plane, mean pattern and further dead pixels of a scan, series or pattern."""
+    parts = sum_parts(stack) if descan and stack.ndim == 4 and max(stack.shape[:2]) >= 8 else None
+    mean = mean_pattern(stack) if parts is None else parts.mean
+    source = mean if vacuum is None else mean_pattern(vacuum)
+    # A NaN, which often marks a dead pixel, is in the mean if it is in any pattern.
+    lost = ~(np.isfinite(mean) & np.isfinite(source))
+    if lost.mean() > 0.5:  # not dead pixels, but whole patterns
+        frames = vacuum if vacuum is not None and np.isfinite(mean).all() else stack
+        if frames.ndim < 3:
+            raise ValueError("The pattern is NaN or infinite nearly everywhere: it shows no disc.")
+        finite = np.isfinite(np.asarray(frames.sum(axis=(-2, -1), dtype=np.float64)))
+        bad = [tuple(position[::-1]) for position in np.argwhere(~finite).tolist()]
+        raise ValueError(
+            f"{len(bad)} of {finite.size} patterns hold NaN or infinite values, at the scan "
+            f"positions (x, y) {listed(bad)}: give them the values of a neighbour, for example "
+            "s.data[y, x] = s.data[y, x - 1], or crop the scan by s.inav."
+        )
+    dead, mean = lost if dead is None else dead | lost, filled(mean, lost)
+    disc, plane = fit_disc(filled(source, dead)), None
+    if parts is not None and vacuum is not None and vacuum.ndim == 4:
+        disc, plane = fit_moving_disc(sum_parts(vacuum), disc, parts.shape)
+    if parts is not None and lost_frames(parts.sums.sum(axis=(1, 2))[None, None]).any():
+        # The scan was cut short (single lost frames are noticed in its views). Only now is it worth
+        # another pass over the data, to name the frames.
+        middle = detector_masks(mean.shape, [disc.centre], 0.5 * disc.radius)
+        empty = lost_frames(np.asarray(project(stack, middle)))
+        if empty.any():
+            warnings.warn(describe_lost_frames(empty), stacklevel=3)
+
+    # The disc of a vacuum pattern must agree with that of the scan, if the scan shows one.
+    own = _disc_if_any(filled(mean, dead)) if vacuum is not None and stack.ndim == 4 else None
+    if own is not None:
+        shift = np.hypot(*np.subtract(own.centre, disc.centre))
+        least, wider = max(1.0, 0.05 * disc.radius), abs(own.radius - disc.radius)
+        if wider > max(least, 2 * own.edge_width) and own.visible == 1:
+            warnings.warn(
+                f"The disc has a radius of {own.radius:.1f} px in the scan but of "
+                f"{disc.radius:.1f} px in the vacuum pattern, which is used: if that has another "
+                f"camera length, all depths are wrong by {wider / own.radius:.0%}. Give a vacuum "
+                "pattern of the scan's own camera length, or none.",
+                stacklevel=3,
+            )
+        if shift >= least >= wider:
+            warnings.warn(
+                f"The disc lies {shift:.1f} px away from that of the vacuum pattern: its position "
+                "is taken from the scan, its size and edge from the vacuum.",
+                stacklevel=3,
+            )
+            disc = replace(disc, centre=own.centre)
+
+    if parts is not None and plane is None:
+        sharpened, plane = fit_moving_disc(parts, disc)
+        disc = sharpened if vacuum is None else disc  # that of a vacuum pattern is sharp already
+    found = find_dead_pixels(mean) | lost
+    if parts is not None and plane is not None:
+        mean = steady_mean(parts, plane, dead | found)
+    return disc, plane, mean, found
+
+
+def mean_pattern(frames: np.ndarray | Array) -> np.ndarray:
+    """Mean over all navigation axes, without a float copy of the stack."""
+    if frames.ndim == 4 and hasattr(frames, "dask"):
+        return sum_parts(frames).mean  # straight from the file where there is one
+    total = frames.sum(axis=tuple(range(frames.ndim - 2)), dtype=np.float64)
+    return np.asarray(total) / (int(np.prod(frames.shape[:-2])) or 1)
+
+
 def fit_descan(
     frames: np.ndarray | Array, disc: Disc, scan_shape: tuple[int, int] | None = None
 ) -> np.ndarray:
-    """Fit the plane along which the disc wanders over the scan.
+    """Fit the plane along which the disc wanders: `sum_parts`, then `fit_moving_disc`.
 
     Parameters
     ----------
-    frames
-        As for `sum_parts`.
-    disc, scan_shape
-        As for `fit_moving_disc`.
+    frames, disc, scan_shape
+        As for these two functions, whose errors it raises.
 
     Returns
     -------
@@ -61,15 +140,10 @@ def fit_descan(
         centre(ix, iy) = disc.centre + D[:, :2] @ (ix - (Nx-1)/2, iy - (Ny-1)/2). The last column is
         0: `disc` is by definition the disc of the middle of the scan.
 
-    Raises
-    ------
-    ValueError
-        If `frames` is not a 4-D scan or the disc is found in too few parts of it.
-
     Examples
     --------
     >>> y, x = np.mgrid[:32, :32]
-    >>> still = np.broadcast_to(100.0 * (np.hypot(x - 15, y - 16) < 9), (8, 8, 32, 32))
+    >>> still = np.broadcast_to(100.0 * (np.hypot(x - 15, y - 16) < 9), (4, 4, 32, 32))
     >>> bool(np.abs(fit_descan(still, fit_disc(still[0, 0]))).max() < 1e-6)
     True
     """
@@ -77,19 +151,14 @@ def fit_descan(
 
 
 def sum_parts(frames: np.ndarray | Array, bins: int = 8) -> ScanParts:
-    """Sum a scan's patterns in `bins` x `bins` parts, in one pass over the data.
+    """Sum the patterns of a scan over `bins` x `bins` parts, in one pass over the data.
 
     Parameters
     ----------
     frames
         (Ny, Nx, H, W) patterns, NumPy or dask: the scan itself or a vacuum scan.
     bins
-        Parts along each side of the scan. 8 keeps enough counts in each part.
-
-    Returns
-    -------
-    ScanParts
-        Fewer and larger parts where there are few electrons.
+        Parts along each side of the scan; fewer are made where there are few electrons.
 
     Raises
     ------
@@ -98,9 +167,8 @@ def sum_parts(frames: np.ndarray | Array, bins: int = 8) -> ScanParts:
 
     Examples
     --------
-    >>> parts = sum_parts(np.ones((16, 16, 4, 4)))
-    >>> len(parts.sums), float(parts.mean[0, 0])
-    (4, 1.0)
+    >>> len(sum_parts(np.ones((16, 16, 4, 4))).sums)
+    4
     """
     if getattr(frames, "ndim", 0) != 4 or min(frames.shape) < 1:
         raise ValueError(
@@ -109,41 +177,26 @@ def sum_parts(frames: np.ndarray | Array, bins: int = 8) -> ScanParts:
             "skip this step, or reshape the series to its scan."
         )
     ny, nx = frames.shape[:2]
-    rows = np.linspace(0, ny, min(bins, ny) + 1).round().astype(int)
-    columns = np.linspace(0, nx, min(bins, nx) + 1).round().astype(int)
-    places = np.empty((len(rows) - 1, len(columns) - 1, 2))
-    lazy = not isinstance(frames, np.ndarray)
-    file = untouched_file(frames)
-    sums = []
-    for j, (y0, y1) in enumerate(pairwise(rows)):
-        for i, (x0, x1) in enumerate(pairwise(columns)):
-            places[j, i] = ((x0 + x1 - 1) / 2, (y0 + y1 - 1) / 2)
-            part = np.s_[y0:y1, x0:x1]
-            if file is None:
-                sums.append(frames[part].sum(axis=(0, 1), dtype=np.float64))
-            else:
-                sums.append(lazy_total(file, part))
-    if lazy:
-        import dask
-
-        # one pass: every block is read once and freed when its parts are summed
-        sums = dask.compute(*sums)
-    grid = np.stack([np.asarray(s) for s in sums]).reshape(*places.shape[:2], *frames.shape[2:])
+    rows, columns = (
+        list(pairwise(np.linspace(0, n, min(bins, n) + 1).round().astype(int))) for n in (ny, nx)
+    )
+    parts = [np.s_[y0:y1, x0:x1] for y0, y1 in rows for x0, x1 in columns]
+    if (file := untouched_file(frames)) is None:
+        sums = [frames[part].sum(axis=(0, 1), dtype=np.float64) for part in parts]
+    else:
+        sums = [dask.delayed(sum_frames, pure=False)(file, part) for part in parts]
+    if not isinstance(frames, np.ndarray):
+        sums = dask.compute(*sums)  # one pass: a block is freed when its parts are summed
+    grid = np.reshape(sums, (len(rows), len(columns), *frames.shape[2:]))
+    places = np.array([[(x0 + x1 - 1, y0 + y1 - 1) for x0, x1 in columns] for y0, y1 in rows]) / 2
     # fewer and larger parts where their counts are too few to find a rim in
-    while len(places) * len(places[0]) > 4 and grid.sum() / places[..., 0].size < 1e5:
-        halved = False
-        for axis in range(2):
-            n = grid.shape[axis]
-            if n > 2 and n % 2 == 0:
-                halved = True
-                places, grid = (
-                    merge(
-                        a.reshape(*a.shape[:axis], n // 2, 2, *a.shape[axis + 1 :]), axis=axis + 1
-                    )
-                    for merge, a in ((np.mean, places), (np.sum, grid))
-                )
-        if not halved:
+    while (count := len(grid) * len(grid[0])) > 4 and grid.sum() / count < 1e5:
+        down, across = (2 if n > 2 and n % 2 == 0 else 1 for n in grid.shape[:2])
+        if down == across == 1:
             break
+        merged = (len(grid) // down, down, len(grid[0]) // across, across)
+        places = places.reshape(*merged, 2).mean(axis=(1, 3))
+        grid = grid.reshape(*merged, *frames.shape[2:]).sum(axis=(1, 3))
     # in units of the whole scan, so that a coarse vacuum scan serves a fine one
     places = (places.reshape(-1, 2) + 0.5) / (nx, ny) - 0.5
     patterns = grid.reshape(-1, *frames.shape[2:])
@@ -155,25 +208,21 @@ def sum_parts(frames: np.ndarray | Array, bins: int = 8) -> ScanParts:
 def fit_moving_disc(
     parts: ScanParts, disc: Disc, scan_shape: tuple[int, int] | None = None
 ) -> tuple[Disc, np.ndarray]:
-    """Fit the descan, and the disc without the smear that the descan gives to the mean pattern.
-
-    The disc is located in the sum of each part of the scan, and a plane is fitted robustly.
+    """Locate the disc in each part of a scan, and fit a plane to its centres robustly.
 
     Parameters
     ----------
-    parts
-        From `sum_parts`.
-    disc
-        From `fit_disc` of the mean pattern.
+    parts, disc
+        From `sum_parts`, and from `fit_disc` of the mean pattern.
     scan_shape
-        Rows and columns of the scan that the plane is wanted for, if `parts` are of a coarser or
-        finer scan over the same field of view. Default: those of their own scan.
+        Rows and columns of the scan that the plane is for, if `parts` are of a coarser or finer
+        scan over the same field of view.
 
     Returns
     -------
     Disc
-        The disc of the middle of the scan: `disc` itself unless it moves by more than its rim is
-        wide, else that of the mean pattern after the parts were moved back.
+        That of the middle of the scan: `disc` itself unless it moves by more than its rim is wide,
+        else that of the mean pattern without the smear of the descan.
     (2, 3) float64
         The plane, see `fit_descan`.
 
@@ -185,12 +234,10 @@ def fit_moving_disc(
     Examples
     --------
     >>> y, x = np.mgrid[:64, :64]
-    >>> scan = np.stack([[100.0 * (np.hypot(x - 25 - i, y - 32) < 16)] * 8 for i in range(16)], 1)
-    >>> parts = sum_parts(scan)
-    >>> smeared = fit_disc(parts.mean)
-    >>> disc, plane = fit_moving_disc(parts, smeared)
-    >>> round(smeared.radius), round(disc.radius), float(plane[0, 0].round(1))
-    (17, 16, 1.0)
+    >>> scan = np.stack([[100.0 * (np.hypot(x - 25 - i, y - 32) < 16)] * 2 for i in range(16)], 1)
+    >>> disc, plane = fit_moving_disc(sum_parts(scan), fit_disc(scan.mean((0, 1))))
+    >>> round(disc.radius), float(plane[0, 0].round(1))
+    (16, 1.0)
     """
     rows, columns = parts.shape if scan_shape is None else scan_shape
     dead = find_dead_pixels(parts.sums.mean(axis=0))
@@ -216,19 +263,13 @@ def fit_moving_disc(
     moves = parts.places @ slopes.T
     if 2 * np.abs(moves).max() > disc.edge_width:
         # `disc` may be sharper than both: that of a vacuum pattern
-        found: list[Disc | None] = []
-        for pattern in (sums.mean(axis=0), _moved_back(sums, moves)):
-            try:
-                found.append(fit_disc(pattern))
-            except ValueError:  # no rim is clear
-                found.append(None)
-        before, after = found
+        before, after = _disc_if_any(sums.mean(axis=0)), _disc_if_any(_moved_back(sums, moves))
         width = np.inf if after is None else after.edge_width
         if before is not None and width > 1.2 * before.edge_width:
-            slopes = np.zeros((2, 2))  # so the disc never moved that way: few electrons made it up
+            slopes = np.zeros((2, 2))  # moving back blurs the disc: the motion was noise
         elif after is not None and all(width < d.edge_width for d in (disc, before) if d):
             disc = after
-    # What neighbouring parts share of their distance from the plane (rms): noise is their own.
+    # The residual that neighbouring parts share (rms); their noise is independent.
     rest = centres - places @ slopes.T
     rest -= np.median(rest, axis=0)
     distance = np.linalg.norm(places[:, None] - places, axis=2)
@@ -242,41 +283,37 @@ def fit_moving_disc(
             "part of the scan, s.inav[...], or place detectors far from the rim (positions=...).",
             stacklevel=5,
         )
-    plane = np.zeros((2, 3))
-    plane[:, :2] = slopes / (columns, rows)
-    return disc, plane
+    return disc, np.column_stack([slopes / (columns, rows), np.zeros(2)])
 
 
 def steady_mean(parts: ScanParts, plane: np.ndarray, odd: np.ndarray) -> np.ndarray:
-    """Mean pattern of a scan without the smear of its descan.
+    """Mean pattern of a scan without the smear of its descan, as in the middle of the scan.
 
     Parameters
     ----------
-    parts
-        From `sum_parts`.
-    plane
-        (2, 3), from `fit_moving_disc`.
+    parts, plane
+        From `sum_parts` and `fit_moving_disc`.
     odd
-        (H, W) bool, pixels to fill from their neighbours: they do not move with the disc.
-
-    Returns
-    -------
-    (H, W) float64
-        As the disc lies in the middle of the scan.
+        (H, W) bool, dead pixels: they do not move with the disc, and are filled first.
 
     Examples
     --------
     >>> y, x = np.mgrid[:32, :32]
     >>> scan = np.stack([[1e4 * (np.hypot(x - 8 - i, y - 16) < 6)] * 8 for i in range(16)], 1)
-    >>> parts = sum_parts(scan)
-    >>> dead = np.zeros((32, 32), bool)
-    >>> pattern = steady_mean(parts, np.array([[1.0, 0, 0], [0, 0, 0]]), dead)
-    >>> int((parts.mean[16] > 2e3).sum()), int((pattern[16] > 2e3).sum())
-    (20, 12)
+    >>> pattern = steady_mean(sum_parts(scan), np.array([[1.0, 0, 0], [0, 0, 0]]), x < 0)
+    >>> int((pattern[16] > 2e3).sum())
+    12
     """
     moves = parts.places @ (np.asarray(plane, float)[:, :2] * parts.shape[::-1]).T
     sums = np.stack([filled(pattern, odd) for pattern in np.nan_to_num(parts.sums)])
     return _moved_back(sums, moves) * len(sums) / np.prod(parts.shape)
+
+
+def _disc_if_any(pattern: np.ndarray) -> Disc | None:
+    try:
+        return fit_disc(pattern)
+    except ValueError:  # no rim is clear
+        return None
 
 
 def _moved_back(sums: np.ndarray, moves: np.ndarray) -> np.ndarray:
@@ -301,11 +338,11 @@ def _shifted_circle(pattern: np.ndarray, disc: Disc, dead: np.ndarray) -> np.nda
     near = bright & (np.hypot(columns - x, rows - y) < 1.5 * radius)
     start = np.array([x, y, radius, max(disc.edge_width, 0.3)])
     if near.any() and disc.visible == 1.0:
-        seen = np.array([columns[near].mean(), rows[near].mean()])
-        if np.hypot(*(seen - disc.centre)) < 0.5 * radius:
+        centroid = np.array([columns[near].mean(), rows[near].mean()])
+        if np.hypot(*(centroid - disc.centre)) < 0.5 * radius:
             # the mean over a disc that moves is larger than the disc
-            start[:3] = *seen, min(radius, np.sqrt(near.sum() / np.pi))
+            start[:3] = *centroid, min(radius, np.sqrt(near.sum() / np.pi))
     # noise moves the disc of a part by more than the tolerance
     fitted, _ = fit_rim(clean, start, dead, waves=4, most=6000, tolerance=3e-3)
-    near_by = np.hypot(*(fitted[:2] - start[:2])) < 0.3 * radius
-    return fitted if near_by and 0.7 < fitted[2] / start[2] < 1.4 else np.full(4, np.nan)
+    nearby = np.hypot(*(fitted[:2] - start[:2])) < 0.3 * radius
+    return fitted if nearby and 0.7 < fitted[2] / start[2] < 1.4 else np.full(4, np.nan)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -10,14 +11,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import NDArray
 
-from hyperspy_stereo.scan.kernels import (
-    BUFFER_BYTES,
-    Runs,
-    Window,
-    add_from_file,
-    sum_from_file,
-    window_of,
-)
+from hyperspy_stereo.scan.kernels import BUFFER_BYTES, Runs, add_from_file, sum_from_file, window_of
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -28,7 +22,6 @@ if TYPE_CHECKING:
 class FrameFile:
     """Where the frames of a scan lie in a file."""
 
-    # The file.
     path: str
     # Position of the data of the scan's first frame, bytes.
     offset: int
@@ -44,101 +37,61 @@ class FrameFile:
     corner: tuple[int, int]
     # Whether the rows of a pattern are in reverse order in the file.
     flipped: bool
-    # Size of the file in bytes when it was looked at.
+    # Size of the file in bytes when it was loaded.
     size: int
-
-    @property
-    def scan(self) -> tuple[int, int]:
-        """Rows and columns of the scan; a series is one row."""
-        rows, columns = (1, *self.shape[:-2])[-2:]
-        return rows, columns
-
-    def positions(self, frames: NDArray) -> NDArray[np.int64]:
-        """Where frames begin in the file, by their numbers in the scan, row by row."""
-        row, column = np.divmod(np.asarray(frames, np.int64), self.scan[1])
-        return self.offset + row * self.steps[0] + column * self.steps[1]
-
-    def rows_in_file(self, first: int, last: int) -> tuple[int, int]:
-        """The pattern rows from `first` to before `last` as rows of the file's frames."""
-        start = self.corner[0]
-        return (
-            (start + 1 - last, start + 1 - first) if self.flipped else (start + first, start + last)
-        )
 
 
 def untouched_file(stack: NDArray | Array) -> FrameFile | None:
     """The file behind a lazy stack, if the stack is that file or a part of it and nothing else."""
     if not (hasattr(os, "pread") and hasattr(stack, "dask") and len(stack.shape) in (3, 4)):
         return None
-    if (call := _reader_call(stack)) is None or (cut := _taken(stack, call)) is None:
+    # The arguments of rosettasciio's memory map are in the stack's graph.
+    maps = (layer for name, layer in stack.dask.layers.items() if name.startswith("slice_memmap"))
+    call = getattr(getattr(next(maps, None), "task", None), "kwargs", {})
+    if not {"file", "shape", "dtypes", "offset", "key", "order", "positions"} <= set(call):
         return None
-    dtype, key = call["dtypes"], call["key"]
-    field, place = (dtype, 0) if key is None else dtype.fields[key][:2]
-    pixels, stride = field.base, dtype.itemsize
+    dtype, key, path = call["dtypes"], call["key"], call["file"]
+    plain = isinstance(dtype, np.dtype) and isinstance(path, str | os.PathLike)
+    if not plain or call["order"] != "C" or call["positions"]:
+        return None
+    if (cut := _taken(stack, call)) is None:
+        return None
     *scan, rows, columns = cut
+    field, header = (dtype, 0) if key is None else dtype.fields[key][:2]
+    pixels, stride = field.base, dtype.itemsize
     whole = tuple(int(n) for n in call["shape"])
-    line = (field.shape or whole)[-1]
+    line = int((field.shape or whole)[-1])
     if not field.shape:  # one array of numbers, not an array of frames
         stride *= int(np.prod(whole[-2:]))
         whole = whole[:-2]
-    # Compiled code swaps the bytes of unsigned numbers alone.
-    known = pixels.itemsize <= 4 and (
-        pixels.kind == "u" or (pixels.kind in "if" and pixels.isnative)
-    )
-    if not (known and isinstance(rows, range) and isinstance(columns, range)):
+    # Compiled code swaps the bytes of unsigned numbers only.
+    readable = pixels.kind == "u" or (pixels.kind in "if" and pixels.isnative)
+    if not (readable and isinstance(rows, range) and isinstance(columns, range)):
         return None
-    if abs(rows.step) != 1 or columns.step != 1:
+    if pixels.itemsize > 4 or abs(rows.step) != 1 or columns.step != 1:
         return None
-    path = os.fspath(call["file"])
     try:
         size = Path(path).stat().st_size
     except OSError:
         return None
     if call["offset"] + int(np.prod(whole)) * stride > size:
         return None
-    offset, steps = int(call["offset"]) + place, [0, 0]
-    for taken, jump in zip(scan, _jumps(whole, stride), strict=True):
+    offset, steps = int(call["offset"]) + header, (0, 0)
+    for axis, taken in enumerate(scan):
+        jump = stride * int(np.prod(whole[axis + 1 :]))  # bytes between neighbours
         if isinstance(taken, range):
             offset += taken.start * jump
-            steps = [steps[1], taken.step * jump]
+            steps = (steps[1], taken.step * jump)
         else:
             offset += taken * jump
+    shape, corner = tuple(map(int, stack.shape)), (rows.start, columns.start)
     return FrameFile(
-        path=path,
-        offset=offset,
-        steps=(steps[0], steps[1]),
-        dtype=pixels,
-        shape=tuple(map(int, stack.shape)),
-        line=int(line),
-        corner=(rows.start, columns.start),
-        flipped=rows.step < 0,
-        size=size,
+        os.fspath(path), offset, steps, pixels, shape, line, corner, rows.step < 0, size
     )
 
 
-def _jumps(scan: tuple[int, ...], stride: int) -> list[int]:
-    """Bytes between neighbours along each axis of a scan."""
-    return [stride * int(np.prod(scan[axis + 1 :])) for axis in range(len(scan))]
-
-
-def _reader_call(stack) -> dict | None:
-    """Arguments of rosettasciio's memory map, from the stack's graph."""
-    for name, layer in stack.dask.layers.items():
-        if not name.startswith("slice_memmap"):
-            continue
-        call = getattr(getattr(layer, "task", None), "kwargs", None)
-        wanted = {"file", "shape", "dtypes", "offset", "key", "order", "positions"}
-        if call is None or not wanted <= set(call):
-            return None
-        plain = isinstance(call["dtypes"], np.dtype) and isinstance(
-            call["file"], (str, os.PathLike)
-        )
-        return dict(call) if plain and call["order"] == "C" and not call["positions"] else None
-    return None
-
-
 def _taken(stack, call: dict) -> list[range | int] | None:
-    """What of each axis of the file's array is in the stack, or None if it is something else."""
+    """The indices of each axis of the file's array in the stack; None if it is no plain slice."""
     from rsciio.utils.file import memmap_distributed
 
     layers = dict(stack.dask.layers)
@@ -189,14 +142,14 @@ def _index_of(layer, chunks: tuple[tuple[int, ...], ...]) -> tuple[slice | int, 
             continue
         if first.step < 0:
             first, last = last, first
-        # Dask names a cut up to the end so, wherever its steps end.
+        # In the names of dask, a slice that reaches the end has no stop.
         more = 0 <= last[-1] + last.step < edges[-1]
         index.append(slice(first.start, last.stop if more else None, first.step))
     return tuple(index)
 
 
 def _block_and_cut(task, axes: int) -> tuple[tuple, tuple] | None:
-    """Which block of an array a task of dask takes, and what of it."""
+    """Which block of an array a task of dask takes, and which slice of it."""
     if hasattr(task, "target"):  # a whole block under a new name
         return task.target[1:], (slice(None),) * axes
     args: tuple = getattr(task, "args", ())
@@ -206,7 +159,7 @@ def _block_and_cut(task, axes: int) -> tuple[tuple, tuple] | None:
     return (block.key[1:], cut) if all(isinstance(c, slice | int) for c in cut) else None
 
 
-# Rows that are cheaper to read along than to start another read for.
+# A gap of this many rows is cheaper to read than to skip.
 _GAP_ROWS = 16
 # Frames of one task: enough to hide its cost, few enough for all cores to end together.
 _TASK_BYTES = 2**26
@@ -216,19 +169,17 @@ def project_file(file: FrameFile, masks: list[tuple[Runs, NDArray]]) -> Array:
     """Lazy sums of a file's frames under masks, in one pass for all sets of them."""
     import dask.array as da
 
-    rows, columns = file.scan
+    scan = file.shape[:-2]
     frame = file.shape[-2] * file.line * file.dtype.itemsize
-    frames = max(1, min(_TASK_BYTES // frame, -(-rows * columns // 16)))
-    chunks: tuple[tuple[int, ...], ...]
-    if len(file.shape) == 3:
-        chunks = (_pieces(columns, frames),)
-    else:
-        chunks = _pieces(rows, max(1, frames // columns)), (columns,)
+    frames = min(_TASK_BYTES // frame, -(-int(np.prod(scan)) // 16))
+    # A task takes whole rows of a scan, or a piece of a series.
+    rows = max(1, frames // int(np.prod(scan[1:])))
+    shape = (sum(runs.n_views for runs, _ in masks), *scan)
     return da.map_blocks(
         _sum_piece,
-        chunks=((sum(runs.n_views for runs, _ in masks),), *chunks),
+        chunks=da.core.normalize_chunks({1: rows}, shape),
         dtype=np.float64,
-        meta=np.empty((0,) * (1 + len(chunks))),
+        meta=np.empty((0,) * len(shape)),
         file=file,
         masks=shared(masks),
     )
@@ -241,96 +192,52 @@ def shared(masks: list[tuple[Runs, NDArray]]) -> Delayed:
     return delayed(masks, pure=True, traverse=False)
 
 
-def _pieces(length: int, step: int) -> tuple[int, ...]:
-    return tuple(min(step, length - start) for start in range(0, length, step))
-
-
 def _sum_piece(file=None, masks=None, block_info=None) -> NDArray:
-    location = block_info[None]["array-location"][1:]
-    scan = file.scan
-    index = np.arange(scan[0] * scan[1]).reshape(scan)
-    (start, stop) = location[0]
-    part = (index[start:stop] if len(location) == 2 else index[:, start:stop]).ravel()
+    """Sums of the frames of one task under masks; only the rows under them are read."""
+    scan = file.shape[:-2]
+    start, stop = block_info[None]["array-location"][1]
+    frames = np.arange(np.prod(scan)).reshape(scan)[start:stop].ravel()
+    sums = []
     # One set after the other: frames that were just read come from memory.
-    sums = [read_sums(file, part, runs, moves.reshape(-1, 3)[part]) for runs, moves in masks]
-    return np.concatenate(sums, axis=1).T.reshape(-1, *(b - a for a, b in location))
+    for runs, all_moves in masks:
+        moves, out = all_moves.reshape(-1, 3)[frames], np.zeros((len(frames), runs.n_views))
+        window = window_of(runs, moves, gap=_GAP_ROWS)
+        rows = window.rows
+        if file.flipped:
+            rows = np.where(rows >= 0, rows.max() - rows, -1)
+        if window.spans:
+            where = rows, -file.corner[1], file.shape[-1], runs.table, runs.weights, moves
+            _read(file, frames, window.spans, sum_from_file, *where, out)
+        sums.append(out)
+    return np.concatenate(sums, axis=1).T.reshape(block_info[None]["chunk-shape"])
 
 
-def read_sums(file: FrameFile, frames: NDArray, runs: Runs, moves: NDArray) -> NDArray[np.float64]:
-    """Sums of frames of a file under masks, reading only the rows under them."""
-    out = np.zeros((len(frames), runs.n_views))
-    window = window_of(runs, moves, gap=_GAP_ROWS)
-    if not window.spans or len(frames) == 0:
-        return out
-    rows, spans = _as_in_file(window, file)
-    buffer = _buffer(file, window.height, len(frames))
-    with Path(file.path).open("rb", buffering=0) as stream:
-        read = sum_from_file(
-            stream.fileno(),
-            file.positions(frames),
-            spans,
-            buffer,
-            rows,
-            -file.corner[1],
-            file.shape[-1],
-            None if file.dtype.isnative else True,
-            runs.table,
-            runs.weights,
-            moves,
-            out,
-        )
-    _check_read(file, read, len(frames))
-    return out
-
-
-def lazy_total(file: FrameFile, part: tuple[slice, slice] = np.s_[:, :]) -> Delayed:
-    """Lazy sum of the patterns of a part of a scan, each byte of which is read once."""
-    from dask import delayed
-
-    frames = np.arange(np.prod(file.scan)).reshape(file.scan)[part].ravel()
-    return delayed(_total, pure=False)(file, frames)
-
-
-def _total(file: FrameFile, frames: NDArray) -> NDArray[np.float64]:
-    height, width = file.shape[-2:]
-    out = np.zeros((height, width))
-    with Path(file.path).open("rb", buffering=0) as stream:
-        read = add_from_file(
-            stream.fileno(),
-            file.positions(frames),
-            _in_bytes([file.rows_in_file(0, height)], file),
-            _buffer(file, height, len(frames)),
-            file.corner[1],
-            None if file.dtype.isnative else True,
-            out,
-        )
-    _check_read(file, read, len(frames))
+def sum_frames(file: FrameFile, part: tuple[slice, slice]) -> NDArray[np.float64]:
+    """Sum of the patterns of a part of a scan, each byte of which is read once."""
+    scan, out = file.shape[:2], np.zeros(file.shape[2:])
+    frames = np.arange(np.prod(scan)).reshape(scan)[part].ravel()
+    _read(file, frames, [(0, len(out))], add_from_file, file.corner[1], out)
     return out[::-1] if file.flipped else out
 
 
-def _buffer(file: FrameFile, height: int, frames: int) -> NDArray:
-    """Room for some rows of as many frames as the processor's cache holds."""
-    depth = BUFFER_BYTES // (height * file.line * file.dtype.itemsize)
-    return np.empty((min(max(1, depth), frames), height, file.line), file.dtype.newbyteorder("="))
-
-
-def _check_read(file: FrameFile, read: int, wanted: int) -> None:
-    if read < wanted:
+def _read(
+    file: FrameFile, frames: NDArray, spans: list[tuple[int, int]], kernel: Callable, *more: object
+) -> None:
+    """Run a kernel on intervals of pattern rows of some frames, which are numbered row by row."""
+    row, column = np.divmod(np.asarray(frames, np.int64), file.shape[-3])
+    positions = file.offset + row * file.steps[0] + column * file.steps[1]
+    rows = np.array(spans, np.int64)
+    first, last = (file.corner[0] + (1 - rows[::-1, ::-1] if file.flipped else rows)).T
+    height, row_bytes = int((last - first).sum()), file.line * file.dtype.itemsize
+    in_bytes = np.stack([first, last - first], axis=1) * row_bytes
+    # As many frames at a time as the processor's cache holds.
+    depth = min(max(1, BUFFER_BYTES // (height * row_bytes)), len(frames))
+    buffer = np.empty((depth, height, file.line), file.dtype.newbyteorder("="))
+    swap = None if file.dtype.isnative else True
+    with Path(file.path).open("rb", buffering=0) as stream:
+        read = kernel(stream.fileno(), positions, in_bytes, buffer, swap, *more)
+    if read < len(frames):
         raise ValueError(
             f"{file.path} ends before its last frame: it held {file.size} bytes when it was "
             "loaded; load it again"
         )
-
-
-def _as_in_file(window: Window, file: FrameFile) -> tuple[NDArray, NDArray[np.int64]]:
-    """Places of a window's rows as they are read, and its spans in bytes from a frame's start."""
-    rows, spans = window.rows, [file.rows_in_file(*span) for span in window.spans]
-    if file.flipped:
-        rows, spans = np.where(rows >= 0, window.height - 1 - rows, -1), spans[::-1]
-    return rows, _in_bytes(spans, file)
-
-
-def _in_bytes(spans: list[tuple[int, int]], file: FrameFile) -> NDArray[np.int64]:
-    """First byte and number of bytes of intervals of a frame's rows."""
-    first, last = np.array(spans, np.int64).T * file.line * file.dtype.itemsize
-    return np.stack([first, last - first], axis=1)

@@ -1,4 +1,4 @@
-"""Where the bright-field disc lies in the patterns, to a small part of a pixel."""
+"""Where the bright-field disc lies in the patterns, to a small fraction of a pixel."""
 
 from __future__ import annotations
 
@@ -31,14 +31,12 @@ class Disc:
     ----------
     centre
         (x, y), px: column and row; the middle of the first pixel is (0, 0).
-    radius
-        px, where the brightness of the rim has fallen to half.
-    edge_width
-        Standard deviation of the blurred rim, px.
+    radius, edge_width
+        px: where the brightness has fallen to half, and the standard deviation of the rim's blur.
     centre_sigma
         Standard error of either coordinate of the centre, px.
     visible
-        Share of the rim inside the frame, 0..1.
+        Share of the rim inside the frame, 0 to 1.
     """
 
     centre: tuple[float, float]
@@ -49,34 +47,26 @@ class Disc:
 
 
 def fit_disc(pattern: np.ndarray) -> Disc:
-    """Find the disc in a vacuum pattern or in the mean pattern of a scan.
+    """Find the `Disc` in a vacuum pattern or in the mean pattern of a scan.
 
-    A circle with a blurred rim is fitted to the pixels around the rim. The brightness inside may
-    vary smoothly (illumination, a Kikuchi band), the background may be a ramp, and hot or dead
-    pixels and the seams between the chips of a detector are given no weight. A disc that the
-    frame cuts is fitted on the rim that can be seen, as long as that is more than 40 % of it.
+    The brightness inside may vary smoothly (illumination, a Kikuchi band), and the background may
+    be a ramp. Hot and dead pixels and the seams between chips get no weight. A disc that the frame
+    cuts is fitted as long as more than 40 % of its rim is visible.
 
     Parameters
     ----------
     pattern
         (H, W) counts. A sum or mean over many frames is better than one frame.
 
-    Returns
-    -------
-    Disc
-
     Raises
     ------
-    ValueError
-        If the pattern is not 2-D, has NaN, is constant, is saturated or shows no disc.
-    TypeError
-        If the pattern is complex.
+    TypeError, ValueError
+        If the pattern is complex, not 2-D, constant or saturated, has NaN, or shows no disc.
 
     Notes
     -----
-    Model: background ramp + brightness times erfc((r - R) / (sqrt(2) e)) / 2, the brightness being
-    six waves around the rim, each linear in the radius; solved by Gauss-Newton with Cauchy
-    weights.
+    Model near the rim: background + brightness times erfc((r - R) / (sqrt(2) e)) / 2, with six
+    waves of brightness around it, each linear in the radius; Gauss-Newton with Cauchy weights.
 
     Examples
     --------
@@ -85,43 +75,6 @@ def fit_disc(pattern: np.ndarray) -> Disc:
     >>> np.allclose(disc.centre, (30.25, 33.5), atol=0.1), round(disc.radius)
     (True, 20)
     """
-    image = _checked(pattern)
-    dead = find_dead_pixels(image)
-    clean = without_hot_pixels(filled(image, dead))
-    x, y, radius = _first_circle(clean)
-    seen = visible_rim((x, y), radius, image.shape)
-    if seen < 0.4:
-        raise ValueError(
-            f"The frame of {image.shape} px cuts the disc: about {int(100 * seen)} % of its rim "
-            f"can be seen, 40 % are needed. {_WHOLE}"
-        )
-    fitted, covariance = fit_rim(clean, (x, y, radius, 1.0), dead)
-    plausible = (
-        np.isfinite(fitted).all()
-        and np.hypot(fitted[0] - x, fitted[1] - y) < max(0.25 * radius, 3)
-        and 0.7 < fitted[2] / radius < 1.4
-        and fitted[3] < 0.4 * fitted[2] < 0.8 * max(image.shape)
-    )
-    if not (plausible and _has_step(clean, fitted)):
-        raise ValueError(
-            "No disc with a clear rim was found. Pass a vacuum pattern or the mean over many "
-            f"frames. If it is bright up to the frame, the disc lies outside in part. {_WHOLE}"
-        )
-    sigma = float(np.sqrt(0.5 * (covariance[0, 0] + covariance[1, 1])))
-    x, y, radius, edge = (float(v) for v in fitted)
-    return Disc((x, y), radius, edge, sigma, visible_rim((x, y), radius, image.shape))
-
-
-def visible_rim(centre: tuple[float, float], radius: float, shape: tuple[int, int]) -> float:
-    """Share of a circle that lies inside a frame."""
-    angle = np.linspace(0, 2 * np.pi, 720, endpoint=False)
-    x, y = centre[0] + radius * np.cos(angle), centre[1] + radius * np.sin(angle)
-    inside = (x >= -0.5) & (x <= shape[1] - 0.5) & (y >= -0.5) & (y <= shape[0] - 0.5)
-    return float(inside.mean())
-
-
-def _checked(pattern: np.ndarray) -> np.ndarray:
-    """Return the pattern as float64, or say why it cannot be used."""
     raw = np.asarray(pattern)
     if raw.ndim != 2 or min(raw.shape) < 8:
         raise ValueError(
@@ -153,7 +106,39 @@ def _checked(pattern: np.ndarray) -> np.ndarray:
                 f"The pattern is saturated: {clipped:.0%} of the bright pixels read {top:g}, the "
                 "counter's full scale. The rim cannot be measured; use a shorter exposure."
             )
-    return image
+
+    dead = find_dead_pixels(image)
+    clean = without_hot_pixels(filled(image, dead))
+    x, y, radius = _first_circle(clean)
+    visible = visible_rim((x, y), radius, image.shape)
+    if visible < 0.4:
+        raise ValueError(
+            f"The frame of {image.shape} px cuts the disc: about {int(100 * visible)} % of its rim "
+            f"is visible, 40 % are needed. {_WHOLE}"
+        )
+    fitted, covariance = fit_rim(clean, (x, y, radius, 1.0), dead)
+    plausible = (
+        np.isfinite(fitted).all()
+        and np.hypot(fitted[0] - x, fitted[1] - y) < max(0.25 * radius, 3)
+        and 0.7 < fitted[2] / radius < 1.4
+        and fitted[3] < 0.4 * fitted[2] < 0.8 * max(image.shape)
+    )
+    if not (plausible and _has_step(clean, fitted)):
+        raise ValueError(
+            "No disc with a clear rim was found. Pass a vacuum pattern or the mean over many "
+            f"frames. If it is bright up to the frame, the disc lies partly outside. {_WHOLE}"
+        )
+    sigma = float(np.sqrt(0.5 * (covariance[0, 0] + covariance[1, 1])))
+    x, y, radius, edge = (float(v) for v in fitted)
+    return Disc((x, y), radius, edge, sigma, visible_rim((x, y), radius, image.shape))
+
+
+def visible_rim(centre: tuple[float, float], radius: float, shape: tuple[int, int]) -> float:
+    """Share of a circle that lies inside a frame."""
+    angle = np.linspace(0, 2 * np.pi, 720, endpoint=False)
+    x, y = centre[0] + radius * np.cos(angle), centre[1] + radius * np.sin(angle)
+    inside = (x >= -0.5) & (x <= shape[1] - 0.5) & (y >= -0.5) & (y <= shape[0] - 0.5)
+    return float(inside.mean())
 
 
 def _has_step(image, fitted) -> bool:
@@ -180,13 +165,11 @@ def _has_step(image, fitted) -> bool:
 
 
 def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
-    """Centre (x, y) and radius to a few per cent: a ring of slopes, or else a round outline.
-
-    An outline is what is left of a disc that the frame cuts.
-    """
+    """Centre (x, y) and radius to a few per cent: a ring of slopes, or else a round outline."""
     score, x, y, radius = _strongest_ring(image)
     if score > 0.65:  # a whole disc with diffracted ones over it; noise reaches 0.5
         return x, y, radius
+    # Of a disc that the frame cuts only an outline is left.
     smooth = ndimage.median_filter(image, size=3, mode="nearest")
     smooth = ndimage.gaussian_filter(smooth, 0.7)
     low, high = smooth.min(), bright_level(smooth)
@@ -210,13 +193,10 @@ def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
 
 
 def _strongest_ring(image: np.ndarray) -> tuple[float, float, float, float]:
-    """The circle all along which a pattern grows brighter inwards: score, centre, radius.
-
-    Unlike an outline at one brightness, it may run through a Kikuchi line or along diffracted discs
-    that touch or overlap it. The score is the mean cosine between the gradient, its strength
-    compressed, and the way to the centre. A Hough transform for circles, made by correlation; of
-    discs that are about as bright the one nearest to the middle of the frame is preferred.
-    """
+    """The circle along which a pattern grows brighter inwards: score, centre, radius."""
+    # A Hough transform by correlation. Unlike an outline at one brightness, the circle may cross a
+    # Kikuchi line or diffracted discs. Its score is the mean cosine between the gradient and the
+    # direction to the centre; among equals, the one nearest to the middle of the frame wins.
     step = int(np.ceil(max(image.shape) / 96))  # the circle is needed to some per cent
     height, width = (n // step for n in image.shape)
     small = image[: height * step, : width * step].reshape(height, step, width, step).mean((1, 3))
@@ -289,25 +269,21 @@ def fit_rim(
     most: int = 20_000,
     tolerance: float = 1e-4,
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Fit centre x, y, radius and edge width, px, and their covariance, near a first guess.
-
-    The brightness inside is `waves` waves around the rim, which follow a ramp and a Kikuchi band.
-    Dead pixels are left out; of more than `most` pixels each n-th is taken, which changes
-    the time of the fit alone. It ends at steps below `tolerance`, px.
-    """
+    """Fit centre x, y, radius and edge width, px, and their covariance, near a first guess."""
     p = np.array(start, float)
     rows, columns = np.indices(image.shape)
     out = np.hypot(columns - p[0], rows - p[1]) - p[2]
     near = (out > -max(0.25 * p[2], 4.0)) & (out < max(0.2 * p[2], 4.0)) & ~dead
+    # Of more than `most` pixels every n-th will do.
     chosen = np.flatnonzero(near)[:: int(np.ceil(near.sum() / most))]
     x, y, values = (axis.ravel()[chosen] for axis in (columns, rows, image))
-    # Each wave is linear in the radius: a free polynomial in x and y bends so fast across the rim
-    # that it takes the place of a larger radius.
+    # Waves around the rim follow a ramp and a Kikuchi band. Each is linear in the radius: a free
+    # polynomial in x and y bends so fast across the rim that it mimics a larger radius.
     rho, angle = np.hypot(x - p[0], y - p[1]) / p[2] - 1, np.arctan2(y - p[1], x - p[0])
-    turns = [wave(m * angle) for m in range(1, waves + 1) for wave in (np.cos, np.sin)]
-    basis = np.stack([w * f for w in (np.ones(len(x)), *turns) for f in (1.0, rho)], axis=1)
-    # around the disc lie others, or their glow: its surroundings vary as it does
-    ground = np.concatenate([basis[:, :2], basis[:, 2::2]], axis=1)
+    harmonics = [wave(m * angle) for m in range(1, waves + 1) for wave in (np.cos, np.sin)]
+    basis = np.stack([w * f for w in (np.ones(len(x)), *harmonics) for f in (1.0, rho)], axis=1)
+    # other discs or their glow lie around it, so that the background varies too
+    background = np.concatenate([basis[:, :2], basis[:, 2::2]], axis=1)
     n = basis.shape[1]
 
     def solved(matrix, right):
@@ -329,10 +305,12 @@ def fit_rim(
         q = (r - p[2]) / p[3]
         inside = 0.5 * erfc(q / np.sqrt(2))
         w = (weight * robust)[:, None]
-        linear = np.concatenate([basis * inside[:, None], ground * (1 - inside)[:, None]], axis=1)
+        linear = np.concatenate(
+            [basis * inside[:, None], background * (1 - inside)[:, None]], axis=1
+        )
         coefficients = solved(linear * w, values * w[:, 0])[0]
         residual = values - linear @ coefficients
-        step_up = basis @ coefficients[:n] - ground @ coefficients[n:]
+        step_up = basis @ coefficients[:n] - background @ coefficients[n:]
         slope = step_up * np.exp(-0.5 * q * q) / (np.sqrt(2 * np.pi) * p[3])
         jacobian = np.stack([slope * dx / r, slope * dy / r, slope, slope * q], axis=1)
         both = np.concatenate([linear, jacobian], axis=1) * w

@@ -19,8 +19,8 @@ class Runs:
     # (n, 5) int32, one row per run: view, row, first column, column after the last, position of
     # its weights.
     table: NDArray[np.int32]
-    # (M, S) float32 weights of all runs, one after the other, for each of M moves by less than a
-    # pixel; None where all are one.
+    # (M, S) float32 weights of all runs, one after the other, for each of M sub-pixel
+    # shifts; None where all are one.
     weights: NDArray[np.float32] | None
     # Number of masks.
     n_views: int
@@ -29,7 +29,7 @@ class Runs:
 
 
 def runs_of(masks: NDArray, fractions: ArrayLike = ((0.0, 0.0),)) -> Runs:
-    """Runs of detector masks."""
+    """Runs of detector masks, with weights for each shift (x, y) by a fraction of a pixel."""
     x, y = np.asarray(fractions, np.float32).T[..., None]
     tables, weights, position = [], [], 0
     # One at a time: hundreds of masks of a large detector would fill the memory.
@@ -38,17 +38,18 @@ def runs_of(masks: NDArray, fractions: ArrayLike = ((0.0, 0.0),)) -> Runs:
         if not rows.size:
             continue
         top, left = rows[0], columns[0]
-        part = mask[top : rows[-1] + 1, left : columns[-1] + 1].astype(np.float32)
+        part = mask[top : rows[-1] + 1, left : columns[-1] + 1]
         # The mask itself, and moved by a pixel right, down and both.
-        still, right, down, both = (
-            np.pad(part, ((j, 1 - j), (i, 1 - i))) for j in (0, 1) for i in (0, 1)
-        )
+        framed = np.zeros((len(part) + 2, len(part[0]) + 2), np.float32)
+        framed[1:-1, 1:-1] = part
+        still, right = framed[1:, 1:], framed[1:, :-1]
+        down, both = framed[:-1, 1:], framed[:-1, :-1]
         inside = still != 0
         if x.any():
             inside |= right != 0
         if y.any():
             inside |= (down != 0) | (x.any() & (both != 0))
-        edges = np.diff(np.pad(inside.astype(np.int8), ((0, 0), (1, 1))), axis=1)
+        edges = np.diff(inside, axis=1, prepend=0, append=0)
         row, first = np.nonzero(edges == 1)
         last = np.nonzero(edges == -1)[1]
         start = position + np.cumsum(last - first) - (last - first)
@@ -67,111 +68,69 @@ def runs_of(masks: NDArray, fractions: ArrayLike = ((0.0, 0.0),)) -> Runs:
     )
 
 
-def _run_sum(row, swap):
-    # Only the name: compiled code finds what it overloads to.
+def _native(pixel, swap):
+    # Only a name: compiled code calls the overload for its types. So are the next two.
     raise NotImplementedError
 
 
-@overload(_run_sum)
-def _run_sum_typed(row, swap):
-    """Sum of a contiguous piece of a row; the accumulator is as narrow as is exact."""
-    swapped = not isinstance(swap, types.NoneType)
-
-    def narrow(row, swap):
-        # 65536 pixels of 16 bits fit into 32 bits, and narrow lanes are the fast ones.
-        acc = np.uint32(0)
-        for i in range(row.size):
-            acc = np.uint32(acc + np.uint32(row[i]))
-        return float(acc)
-
-    def narrow_swapped(row, swap):
-        acc = np.uint32(0)
-        for i in range(row.size):
-            x = row[i]
-            acc = np.uint32(acc + np.uint32(np.uint16((x << 8) | (x >> 8))))
-        return float(acc)
-
-    def long_swapped(row, swap):
-        acc = np.int64(0)
-        for i in range(row.size):
-            x = row[i]
-            acc += np.int64(
-                np.uint32((x << 24) | ((x & 0xFF00) << 8) | ((x >> 8) & 0xFF00) | (x >> 24))
-            )
-        return float(acc)
-
-    def whole(row, swap):
-        acc = np.int64(0)
-        for i in range(row.size):
-            acc += np.int64(row[i])
-        return float(acc)
-
-    def real(row, swap):
-        acc = 0.0
-        for i in range(row.size):
-            acc += row[i]
-        return acc
-
-    if row.dtype in (types.uint8, types.uint16):
-        return narrow_swapped if swapped else narrow
-    if swapped:
-        return long_swapped
-    return whole if isinstance(row.dtype, types.Integer) else real
+def _plain_sum(row, swap):
+    raise NotImplementedError
 
 
 def _weighted_sum(row, weights, swap):
-    # As `_run_sum`.
     raise NotImplementedError
+
+
+@overload(_native)
+def _native_typed(pixel, swap):
+    """A pixel in the processor's byte order; `swap` is True, or None to compile no swap."""
+    if isinstance(swap, types.NoneType) or pixel == types.uint8:
+        return lambda pixel, swap: pixel
+    if pixel == types.uint16:
+        return lambda pixel, swap: np.uint16((pixel << 8) | (pixel >> 8))
+    return lambda pixel, swap: np.uint32(
+        (pixel << 24) | ((pixel & 0xFF00) << 8) | ((pixel >> 8) & 0xFF00) | (pixel >> 24)
+    )
+
+
+@overload(_plain_sum)
+def _plain_sum_typed(row, swap):
+    """Sum of a contiguous piece of a row, in the narrowest accumulator that is exact."""
+    kind = np.int64 if isinstance(row.dtype, types.Integer) else np.float64
+    if row.dtype in (types.uint8, types.uint16):
+        kind = np.uint32  # holds 65536 pixels of 16 bits, and narrow lanes are the fast ones
+
+    def summed(row, swap):
+        total = kind(0)
+        for i in range(row.size):
+            total = kind(total + kind(_native(row[i], swap)))
+        return float(total)
+
+    return summed
 
 
 @overload(_weighted_sum)
 def _weighted_sum_typed(row, weights, swap):
-    """Weighted sum of a piece of a row, in float32 where the numbers have at most 16 bits."""
-    swapped = not isinstance(swap, types.NoneType)
+    """Weighted sum of a piece of a row, in float32 where the counts have at most 16 bits."""
+    kind = np.float32 if row.dtype in (types.uint8, types.uint16) else np.float64
 
-    def narrow(row, weights, swap):
-        acc = np.float32(0)
+    def of_counts(row, weights, swap):
+        total = kind(0)
         for i in range(row.size):
-            acc += np.float32(row[i]) * weights[i]
-        return float(acc)
+            total += kind(_native(row[i], swap)) * weights[i]
+        return float(total)
 
-    def narrow_swapped(row, weights, swap):
-        acc = np.float32(0)
+    def of_floats(row, weights, swap):
+        total = 0.0
         for i in range(row.size):
-            x = row[i]
-            acc += np.float32(np.uint16((x << 8) | (x >> 8))) * weights[i]
-        return float(acc)
+            total += row[i] * weights[i] if weights[i] != 0 else 0.0  # unweighted pixels may be NaN
+        return total
 
-    def real(row, weights, swap):
-        # What has no weight may be NaN.
-        acc = 0.0
-        for i in range(row.size):
-            acc += row[i] * weights[i] if weights[i] != 0 else 0.0
-        return acc
-
-    def wide(row, weights, swap):
-        acc = 0.0
-        for i in range(row.size):
-            acc += float(row[i]) * weights[i]
-        return acc
-
-    def long_swapped(row, weights, swap):
-        acc = 0.0
-        for i in range(row.size):
-            x = row[i]
-            x = np.uint32((x << 24) | ((x & 0xFF00) << 8) | ((x >> 8) & 0xFF00) | (x >> 24))
-            acc += float(x) * weights[i]
-        return acc
-
-    if row.dtype in (types.uint8, types.uint16):
-        return narrow_swapped if swapped else narrow
-    if isinstance(row.dtype, types.Float):
-        return real
-    return long_swapped if swapped else wide
+    return of_floats if isinstance(row.dtype, types.Float) else of_counts
 
 
 @compiled(nogil=True, fastmath={"reassoc", "contract", "nsz"})
-def sum_under(frames, rows, left, width, swap, table, weights, moves, out):
+def sum_under(frames, swap, rows, left, width, table, weights, moves, out):
     """Add the sums of frames under runs to `out`."""
     height = rows.size
     start_column = max(-left, 0)
@@ -190,7 +149,7 @@ def sum_under(frames, rows, left, width, swap, table, weights, moves, out):
             # The row is sliced first: an index into a 3-D array keeps the loop from vectorising.
             row = frames[n, rows[y]][first:last]
             if weights is None:
-                out[n, table[k, 0]] += _run_sum(row, swap)
+                out[n, table[k, 0]] += _plain_sum(row, swap)
             else:
                 start = table[k, 4] + first - (table[k, 2] + dx)
                 part = weights[moves[n, 2]][start : start + last - first]
@@ -212,8 +171,8 @@ def _read_frames(descriptor, positions, spans, buffer):
         for k in range(spans.shape[0]):
             done = 0
             while done < spans[k, 1]:
-                place = positions[n] + spans[k, 0] + done
-                got = _pread(descriptor, target + done, spans[k, 1] - done, place)
+                offset = positions[n] + spans[k, 0] + done
+                got = _pread(descriptor, target + done, spans[k, 1] - done, offset)
                 if got <= 0:
                     return n
                 done += got
@@ -223,67 +182,33 @@ def _read_frames(descriptor, positions, spans, buffer):
 
 @compiled(nogil=True)
 def sum_from_file(
-    descriptor, positions, spans, buffer, rows, left, width, swap, table, weights, moves, out
+    descriptor, positions, spans, buffer, swap, rows, left, width, table, weights, moves, out
 ):
-    """Read rows of frames from a file into a buffer, a few frames at a time, and sum them."""
-    depth = buffer.shape[0]
-    for start in range(0, positions.size, depth):
-        stop = min(start + depth, positions.size)
-        read = _read_frames(descriptor, positions[start:stop], spans, buffer)
-        if read < stop - start:
+    """Read rows of frames from a file, a few frames at a time, and sum them under runs."""
+    for start in range(0, positions.size, len(buffer)):
+        batch = positions[start : start + len(buffer)]
+        read = _read_frames(descriptor, batch, spans, buffer)
+        if read < batch.size:
             return start + read
-        sum_under(
-            buffer[:read],
-            rows,
-            left,
-            width,
-            swap,
-            table,
-            weights,
-            moves[start:stop],
-            out[start:stop],
-        )
+        frames = buffer[:read]
+        sum_under(frames, swap, rows, left, width, table, weights, moves[start:], out[start:])
     return positions.size
 
 
-def _as_number(x, swap):
-    # As `_run_sum`.
-    raise NotImplementedError
-
-
-@overload(_as_number)
-def _as_number_typed(x, swap):
-    """A pixel as it counts, from either byte order."""
-
-    def same(x, swap):
-        return float(x)
-
-    def short_swapped(x, swap):
-        return float(np.uint16((x << 8) | (x >> 8)))
-
-    def long_swapped(x, swap):
-        return float(np.uint32((x << 24) | ((x & 0xFF00) << 8) | ((x >> 8) & 0xFF00) | (x >> 24)))
-
-    if isinstance(swap, types.NoneType) or x == types.uint8:
-        return same
-    return short_swapped if x == types.uint16 else long_swapped
-
-
 @compiled(nogil=True)
-def add_from_file(descriptor, positions, spans, buffer, left, swap, out):
-    """Read frames from a file into a buffer, a few at a time, and add them up."""
-    depth = buffer.shape[0]
+def add_from_file(descriptor, positions, spans, buffer, swap, left, out):
+    """Read frames from a file, a few at a time, and add them up."""
     height, width = out.shape
-    for start in range(0, positions.size, depth):
-        stop = min(start + depth, positions.size)
-        read = _read_frames(descriptor, positions[start:stop], spans, buffer)
-        if read < stop - start:
+    for start in range(0, positions.size, len(buffer)):
+        batch = positions[start : start + len(buffer)]
+        read = _read_frames(descriptor, batch, spans, buffer)
+        if read < batch.size:
             return start + read
         for n in range(read):
             for y in range(height):
                 row, total = buffer[n, y][left : left + width], out[y]
                 for x in range(width):
-                    total[x] += _as_number(row[x], swap)
+                    total[x] += float(_native(row[x], swap))
     return positions.size
 
 
@@ -299,17 +224,12 @@ class Window:
     spans: list[tuple[int, int]]
     # First column and the column after the last.
     columns: tuple[int, int]
-    # (H,) place of each pattern row among the rows that are read, -1 where it is not read.
+    # (H,) index of each pattern row among the rows that are read, -1 where it is not read.
     rows: NDArray[np.int64]
-
-    @property
-    def height(self) -> int:
-        """Number of rows that are read."""
-        return sum(last - first for first, last in self.spans)
 
 
 def window_of(runs: Runs, moves: NDArray, origin=(0, 0), shape=None, gap: int = 0) -> Window:
-    """Rows and columns under masks in any of their places."""
+    """Rows and columns under masks, in any of their positions; gaps up to `gap` rows are read."""
     height, width = runs.shape
     shape = runs.shape if shape is None else shape
     last_row, last_column = origin[0] + shape[0], origin[1] + shape[1]
@@ -337,40 +257,33 @@ def window_of(runs: Runs, moves: NDArray, origin=(0, 0), shape=None, gap: int = 
 def sum_block(block: NDArray, runs: Runs, moves: NDArray, origin=(0, 0)) -> NDArray[np.float64]:
     """Sums of a block of patterns, or of a part of each, under the masks."""
     out = np.zeros((len(block), runs.n_views))
+    swap: bool | None = None
     if block.dtype == bool:
         block = block.view(np.uint8)
-    swap, native, target = _reading_type(block.dtype)
-    if native is not None:
-        block = block.view(native)
-    masks = runs.table, runs.weights
+    elif block.dtype == np.dtype(np.uint16).newbyteorder():  # as Merlin saves: worth a kernel
+        block, swap = block.view(np.uint16), True
+    target = block.dtype.newbyteorder("=")
+    if target.kind == "f":
+        target = np.dtype(np.float32 if target.itemsize <= 4 else np.float64)
+    masks = runs.shape[1], runs.table, runs.weights
     if block.dtype == target and block.flags.c_contiguous and block.flags.writeable:
         rows = np.full(runs.shape[0], -1, np.int64)
         rows[origin[0] : origin[0] + block.shape[1]] = np.arange(block.shape[1])
-        sum_under(block, rows, origin[1], runs.shape[1], swap, *masks, moves, out)
+        sum_under(block, swap, rows, origin[1], *masks, moves, out)
         return out
+    # Any other block is copied in pieces, and only where the masks lie.
     window = window_of(runs, moves, origin, block.shape[1:])
-    if len(block) == 0 or not window.spans:
+    if not window.spans:
         return out
-    first, last = window.columns
-    depth = max(1, BUFFER_BYTES // (window.height * (last - first) * target.itemsize))
-    buffer = np.empty((min(depth, len(block)), window.height, last - first), target)
+    (first, last), height = window.columns, int(window.rows.max()) + 1
+    block = block[:, :, first - origin[1] : last - origin[1]]
+    depth = max(1, BUFFER_BYTES // (height * (last - first) * target.itemsize))
+    buffer = np.empty((min(depth, len(block)), height, last - first), target)
     for start in range(0, len(block), depth):
-        stop = min(start + depth, len(block))
-        piece, place = buffer[: stop - start], 0
+        source = block[start : start + depth]
+        piece = buffer[: len(source)]
         for a, b in window.spans:
-            part = block[start:stop, a - origin[0] : b - origin[0]]
-            piece[:, place : place + b - a] = part[:, :, first - origin[1] : last - origin[1]]
-            place += b - a
-        chosen = moves[start:stop]
-        sum_under(piece, window.rows, first, runs.shape[1], swap, *masks, chosen, out[start:stop])
+            row = window.rows[a]
+            piece[:, row : row + b - a] = source[:, a - origin[0] : b - origin[0]]
+        sum_under(piece, swap, window.rows, first, *masks, moves[start:], out[start:])
     return out
-
-
-def _reading_type(dtype: np.dtype):
-    """Whether the kernel swaps bytes (True or None), the view to take, the buffer's type."""
-    native = dtype.newbyteorder("=")
-    if not dtype.isnative and native == np.uint16:
-        return True, native, native
-    if dtype.kind == "f" and dtype.itemsize not in (4, 8):
-        return None, None, np.dtype(np.float32 if dtype.itemsize == 2 else np.float64)
-    return None, None, native

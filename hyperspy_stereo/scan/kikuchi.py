@@ -1,4 +1,4 @@
-"""Find the Kikuchi line in the bright-field disc, blind."""
+"""The Kikuchi line in the bright-field disc, found blind."""
 
 from __future__ import annotations
 
@@ -7,16 +7,19 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage, optimize
 
-from hyperspy_stereo.scan.cells import bin_patterns, square_cells
+from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.line_shifts import white_noise
+from hyperspy_stereo.scan.projection import project
 
 if TYPE_CHECKING:
     from dask.array import Array
 
 CELLS = 20  # across the disc, narrow enough for the band
-NOISY = 0.2  # relative noise of a cell, that of some twenty electrons: larger cells tell more
-SEEN = 12  # F of the band against an even map, from which there is one
+NOISY = (
+    0.2  # relative noise of a cell, that of some twenty electrons: above it, larger cells do better
+)
+SIGNIFICANT = 12  # least F of the band against an even map
 
 
 def kikuchi_azimuth(
@@ -25,22 +28,19 @@ def kikuchi_azimuth(
     descan: np.ndarray | None = None,
     odd: np.ndarray | None = None,
 ) -> tuple[float, dict]:
-    """Measure the direction and place of the Kikuchi line from where the contrast is.
+    """Measure the direction and position of the Kikuchi line from where the contrast is.
 
-    Dislocations are seen only in those parts of the disc that lie near the Bragg condition: the
-    contrast of the virtual images is constant along the Kikuchi line and falls off across it. The
-    disc is cut into cells; a Gaussian band is fitted to the map of their images' variance.
+    Dislocations show only in parts of the disc near the Bragg condition: their contrast is constant
+    along the Kikuchi line and falls off across it. The disc is cut into cells, and a Gaussian band
+    is fitted to the relative variance of their band-passed images. White noise is measured in each
+    image and subtracted, so that the gain of the detector need not be known.
 
     Parameters
     ----------
     stack
-        (Ny, Nx, H, W) counts, NumPy or dask (one pass, block by block); at least 16 x 16 positions.
-    disc
-        From `fit_disc`.
-    descan
-        (2, 3) plane from `fit_descan`.
-    odd
-        (H, W) bool, pixels that are left out, from `find_dead_pixels`.
+        (Ny, Nx, H, W) counts, NumPy or dask (one pass); at least 16 x 16 positions.
+    disc, descan, odd
+        From `fit_disc` and `fit_descan`, and (H, W) bool, dead pixels to leave out.
 
     Returns
     -------
@@ -48,21 +48,14 @@ def kikuchi_azimuth(
         Degrees in detector axes (x right, y down), in [0, 180).
     band : dict
         ``w0``: offset of the line from the disc centre along its normal (-sin, cos), px.
-        ``width``: standard deviation of the contrast across it, px.
-        ``azimuth_sigma``: standard error, degrees. ``w0_sigma``: px.
-        ``significance``: F of the band against an even map.
+        ``width``: standard deviation of the contrast across it, px. ``azimuth_sigma``,
+        ``w0_sigma``: standard errors. ``significance``: F of the band against an even map.
         ``modulation``: how much the contrast varies over the disc, 0 (even) to 1.
 
     Raises
     ------
     ValueError
-        If no band can be seen: give the azimuth, or g, instead.
-
-    Notes
-    -----
-    The map is the variance over the scan of the band-passed image of each cell, relative to its
-    mean, less the share of white noise; the noise is measured in each image, so that the gain of
-    the detector need not be known.
+        If there is no band: give the azimuth, or g, instead.
 
     References
     ----------
@@ -70,8 +63,8 @@ def kikuchi_azimuth(
 
     Examples
     --------
-    >>> from hyperspy_stereo.simulation.geometric.scan import simulate_scan
-    >>> from hyperspy_stereo.scan.disc import fit_disc
+    >>> from hyperspy_stereo.scan import fit_disc
+    >>> from hyperspy_stereo.simulation import simulate_scan
     >>> scan = simulate_scan((48, 48), (32, 32), seed=2)
     >>> azimuth, band = kikuchi_azimuth(scan.stack, fit_disc(scan.stack.sum((0, 1))))
     >>> abs(azimuth - scan.kikuchi_azimuth) < 3
@@ -82,13 +75,13 @@ def kikuchi_azimuth(
             "kikuchi_azimuth needs a scan (Ny, Nx, H, W) of at least 16 x 16 positions; got shape "
             f"{getattr(stack, 'shape', None)}. Give the azimuth instead."
         )
-    labels, _ = square_cells(disc, stack.shape[2:], CELLS, dead=odd)
+    labels, _ = square_cells(disc, stack.shape[2:], CELLS, odd)
     middle = tuple(slice(max(n // 2 - 16, 0), n // 2 + 16) for n in stack.shape[:2])
     some = bin_patterns(stack[middle], labels)
     noise = np.median([white_noise(v) / max(v.mean(), 1e-12) for v in some])
     fits = np.sqrt(2**28 / (12 * stack.shape[0] * stack.shape[1]))  # 256 MB of images at once
     across = int(np.clip(min(fits, CELLS * NOISY / max(noise, 1e-12)), 8, CELLS))
-    labels, places = square_cells(disc, stack.shape[2:], across, dead=odd)
+    labels, centres = square_cells(disc, stack.shape[2:], across, odd)
     maps = contrast_maps(bin_patterns(stack, labels, descan))
     used = np.isfinite(maps[0])
     if used.sum() < 20:
@@ -96,15 +89,19 @@ def kikuchi_azimuth(
             f"Only {used.sum()} cells of the disc have counts. Check the disc (centre "
             f"{disc.centre}, radius {disc.radius:.1f} px) against the mean pattern."
         )
-    azimuth, band = _fit_band(places[used], maps[0, used])
+    azimuth, band = _fit_band(centres[used], maps[0, used])
     # Neighbouring cells see the same lines, so that the formal error of the fit is too good: the
     # quarters of the scan see others. Those without any do not count.
-    quarters = [_fit_band(places[used], part) for part in maps[1:, used] if np.ptp(part) > 0]
-    off = [(a - azimuth + 90) % 180 - 90 for a, b in quarters if b["significance"] >= SEEN]
+    quarters = [_fit_band(centres[used], part) for part in maps[1:, used] if np.ptp(part) > 0]
+    off = [(a - azimuth + 90) % 180 - 90 for a, b in quarters if b["significance"] >= SIGNIFICANT]
     if off:
         spread = float(1.4826 * np.median(np.abs(off)) / np.sqrt(len(off)))
         band["azimuth_sigma"] = max(band["azimuth_sigma"], spread)
-    if band["significance"] < SEEN or band["modulation"] < 0.4 or not band["azimuth_sigma"] < 12:
+    if (
+        band["significance"] < SIGNIFICANT
+        or band["modulation"] < 0.4
+        or not band["azimuth_sigma"] < 12
+    ):
         raise ValueError(
             "No Kikuchi band can be seen: the contrast is about even over the disc (it varies by "
             f"{band['modulation']:.0%}, F = {band['significance']:.1f}, azimuth uncertain by "
@@ -116,14 +113,41 @@ def kikuchi_azimuth(
     return azimuth, band
 
 
-def contrast_maps(views: np.ndarray) -> np.ndarray:
-    """Relative variance of (n, Ny, Nx) images at the scale of dislocations, without white noise.
+def square_cells(
+    disc: Disc, shape: tuple[int, int], across: int, dead: np.ndarray | None = None
+) -> tuple[np.ndarray, np.ndarray]:
+    """Cut the disc into square cells: labels (H, W), -1 outside, and centres in disc radii."""
+    size = max(1, round(2 * disc.radius / across))
+    y, x = np.indices(shape)
+    u, v = (x - disc.centre[0]) / disc.radius, (y - disc.centre[1]) / disc.radius
+    column = np.floor((x - disc.centre[0]) / size + 0.5).astype(int)
+    row = np.floor((y - disc.centre[1]) / size + 0.5).astype(int)
+    inside = np.hypot(u, v) < 0.92
+    if dead is not None:
+        inside &= ~dead
+    labels = np.full(inside.shape, -1, np.int32)
+    keys = np.stack([row[inside], column[inside]])
+    _, index, counts = np.unique(keys, axis=1, return_inverse=True, return_counts=True)
+    kept = counts >= min(0.5 * size * size, counts.max())
+    labels[inside] = np.where(kept, np.cumsum(kept) - 1, -1)[index.ravel()]
+    cells = np.arange(labels.max() + 1)
+    return labels, np.stack([ndimage.mean(c, labels, cells) for c in (u, v)], axis=1)
 
-    Returns (1, n), or (5, n) where the quarters of the scan are large enough to count on their own.
-    May be below zero; NaN where an image is dark.
-    """
+
+def bin_patterns(
+    stack: np.ndarray | Array, labels: np.ndarray, descan: np.ndarray | None = None
+) -> np.ndarray:
+    """Sum every pattern over labelled groups of pixels, in one pass."""
+    # Masks of floats follow the descan by fractions of a pixel; float16 takes the least memory.
+    masks = (labels == np.arange(labels.max() + 1)[:, None, None]).astype(np.float16)
+    return without_lost_frames(np.asarray(project(stack, masks, descan)).astype(np.float32))
+
+
+def contrast_maps(views: np.ndarray) -> np.ndarray:
+    """Relative variance of images (n, Ny, Nx) at the scale of lines, less noise; NaN if dark."""
     height, width = (n // 2 for n in views.shape[1:])  # of images binned by two
     margin = 2 if min(height, width) >= 12 else 1
+    # The whole scan, and its quarters where they are large enough to count on their own.
     areas = [np.s_[margin:-margin, margin:-margin]]
     if min(height, width) >= 24:
         rows, columns = (
@@ -162,9 +186,9 @@ def contrast_maps(views: np.ndarray) -> np.ndarray:
     return maps
 
 
-def _fit_band(places: np.ndarray, variance: np.ndarray) -> tuple[float, dict]:
+def _fit_band(centres: np.ndarray, variance: np.ndarray) -> tuple[float, dict]:
     """Fit a Gaussian band and an even floor: azimuth in degrees, the band's figures in radii."""
-    x, y = places.T
+    x, y = centres.T
 
     def band(angle, w0, width):
         # square of the contrast's Gaussian: variance goes as contrast squared
@@ -199,10 +223,10 @@ def _fit_band(places: np.ndarray, variance: np.ndarray) -> tuple[float, dict]:
     even = float(rest @ rest) / scale**2
     gain = (even / left - max(len(variance) - 5, 1)) / 3 if amplitude > 0 else 0.0
     angle, w0, width = fit.x
-    turns = np.floor(np.rad2deg(angle) / 180)
+    half_turns = np.floor(np.rad2deg(angle) / 180)
     low, high = max(float(modelled.min()), 0.0), max(float(modelled.max()), 1e-300)
-    return float(np.rad2deg(angle) - 180 * turns), {
-        "w0": float(-w0 if turns % 2 else w0),  # the normal turns round with the line
+    return float(np.rad2deg(angle) - 180 * half_turns), {
+        "w0": float(-w0 if half_turns % 2 else w0),  # the normal reverses with the line
         "width": float(width),
         "azimuth_sigma": float(np.rad2deg(sigma[0])),
         "w0_sigma": float(sigma[1]),

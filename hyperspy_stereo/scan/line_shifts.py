@@ -9,7 +9,7 @@ from skimage.morphology import skeletonize
 
 from hyperspy_stereo.compiled import compiled
 
-MOST_POINTS = 1000  # on lines: more of them see the same lines again
+MOST_POINTS = 1000  # on lines: more would only sample the same lines again
 STEP = 0.5  # px, of the profiles across a line
 
 
@@ -17,8 +17,6 @@ STEP = 0.5  # px, of the profiles across a line
 class LineShifts:
     """Motion of points on lines, measured across the line."""
 
-    # (n, 2) x, y, scan px.
-    position: np.ndarray
     # (n, 2) unit normal of the line at the point.
     normal: np.ndarray
     # (n, 2) px per mrad: the line moves by rate @ incidence along `normal`, incidence in the
@@ -30,22 +28,14 @@ class LineShifts:
     chain: np.ndarray
 
 
-def measure_line_shifts(
-    views: np.ndarray, incidence: np.ndarray, max_shift: float = 12.0
-) -> LineShifts:
-    """Measure, point by point, how lines move with the incidence.
-
-    `views` are (V, Ny, Nx) virtual images, `incidence` (V, 2) is in mrad, in any frame. A line
-    moves by up to `max_shift` px over all incidences, either way.
-
-    Profiles across the lines of a reference image (views near the middle) are taken from all views,
-    and the rate is sought for which they line up best: first on a grid, then by Newton's method.
-    Views count by their contrast over their noise.
-    """
+def measure_line_shifts(views: np.ndarray, incidence: np.ndarray, max_shift: float) -> LineShifts:
+    """How points on lines move in views (V, Ny, Nx) with the incidence (V, 2), mrad."""
+    # Profiles across the lines of a reference image are taken from all views, which count by their
+    # contrast over their noise. The rate at which they line up best is sought on a grid of up to
+    # `max_shift` px either way, then by Newton's method.
     smooth, noise = np.empty(views.shape), np.empty(len(views))
     for v, view in enumerate(views):
-        local = ndimage.gaussian_filter(view.astype(np.float64), 8.0, mode="nearest")
-        relative = view / np.maximum(local, 0.05 * abs(view.mean()) + 1e-12) - 1
+        relative = relative_to_background(view) - 1
         noise[v] = white_noise(relative)
         smooth[v] = ndimage.gaussian_filter(relative, 1.0)
     contrast = np.sqrt(np.maximum(smooth.var(axis=(1, 2)) - 0.08 * noise**2, 0))
@@ -96,15 +86,13 @@ def measure_line_shifts(
     covariance = (inverse @ spread @ inverse)[:, 1:, 1:]
     good = arrived & (np.abs((found - start) @ design.T).max(axis=1) < 4)
     good &= (np.abs(found[:, 0]) < 2) & (np.abs(found[:, 1:]).max(axis=1) < largest)
-    return LineShifts(points[good], normals[good], found[good, 1:], covariance[good], chains[good])
+    return LineShifts(normals[good], found[good, 1:], covariance[good], chains[good])
 
 
 def common_motion(views: np.ndarray, theta: np.ndarray, max_shift: float) -> np.ndarray:
-    """(2, 2) px per mrad: shift of the whole image with the incidence, zero if it is small.
-
-    Only a large defocus needs this. A small one is left to the lines, each with its own depth.
-    """
-    # every second pixel of blurred images tells as much
+    """(2, 2) px per mrad: shift of the whole image with the incidence, zero if it is small."""
+    # Only a large defocus needs this. A small one is left to the lines, each with its own depth.
+    # Every second pixel of blurred images is enough.
     small = np.stack([ndimage.gaussian_filter(v.astype(float), 1.5)[::2, ::2] for v in views])
     flat = [v / np.maximum(ndimage.gaussian_filter(v, 5), 1e-12) - 1 for v in small]
     shape = np.array(small.shape[1:])
@@ -133,6 +121,17 @@ def common_motion(views: np.ndarray, theta: np.ndarray, max_shift: float) -> np.
     reach = np.linalg.norm(theta - theta.mean(axis=0), axis=1).max()
     mean_rate = np.sqrt(abs(np.linalg.det(matrix)))
     return matrix if mean_rate * reach > 0.6 * max_shift else np.zeros((2, 2))
+
+
+def relative_to_background(image: np.ndarray) -> np.ndarray:
+    """An image over its local mean (8 px), so that thick, dark parts count as much as thin ones."""
+    local = ndimage.gaussian_filter(image.astype(np.float64), 8.0, mode="nearest")
+    return image / np.maximum(local, 0.05 * abs(float(image.mean())) + 1e-300)
+
+
+def band_pass(image: np.ndarray, fine: float, coarse: float) -> np.ndarray:
+    """What lies between two Gaussian blurs, px."""
+    return ndimage.gaussian_filter(image, fine) - ndimage.gaussian_filter(image, coarse)
 
 
 def white_noise(image: np.ndarray) -> float:
@@ -190,7 +189,7 @@ def _line_points(image: np.ndarray, noise: float):
 
 @compiled(nogil=True)
 def _profiles(images, points, normals, reach):
-    """(n, V, 2 reach + 1) profiles across lines, the mean of three places along them."""
+    """(n, V, 2 reach + 1) profiles across lines, the mean of three points along them."""
     out = np.zeros((len(points), len(images), 2 * reach + 1))
     height, width = images.shape[1:]
     for t in range(len(points)):

@@ -6,22 +6,22 @@ along it nothing but parallax moves. Only views in one narrow row along the line
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-import numba
 import numpy as np
 from scipy import ndimage
+from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.scan.line_shifts import white_noise
+from hyperspy_stereo.scan.line_shifts import band_pass, relative_to_background, white_noise
+from hyperspy_stereo.threads import in_threads
 
 
 @dataclass(frozen=True)
 class ParallaxSettings:
     """How the direction is searched for; lengths in scan px. Limits are from simulated scans."""
 
-    # What is seen lies between these two blurs; no window lies near the rim of the scan.
+    # Images are band-passed between these two blurs; no window lies near the edge of the scan.
     blur: float = 1.6
     background: float = 8.0
     margin: int = 7
@@ -42,14 +42,14 @@ class ParallaxSettings:
     # Share of windows where something else moves, and the least spread of the windows' motion.
     outliers: float = 0.1
     slowest: float = 0.3
-    # In log likelihood: noise alone reaches 8, the poorest scan of lines seen 25.
+    # In log likelihood: noise alone reaches 8, the poorest scan of lines 25.
     least_gain: float = 12.0
     # In log likelihood, of the motion of the whole image: noise alone reaches 13.
     sure_motion: float = 30.0
     # Errors of ten simulated scans over what their own likelihood says.
     sigma_scale: float = 1.5
     # Where lines lie at an angle to the foil, their oscillating contrast slides along them when the
-    # beam turns. If all run alike (from 0 to 1), that passes for parallax where this is within
+    # beam tilts. If all are parallel (from 0 to 1), that passes for parallax where this is within
     # some degrees of the lines. Its error is then at least as many.
     mixed: float = 0.7
     parallel: float = 0.9
@@ -69,7 +69,7 @@ class ParallaxDirection:
     # Standard error, degrees: the larger of that of the posterior and of a bootstrap over the
     # windows, times SETTINGS.sigma_scale. Above 50 where nothing is known.
     sigma: float
-    # Median over the windows of their motion per incidence along `azimuth`, with its sign turned,
+    # Median over the windows of their motion per incidence along `azimuth`, negated,
     # so that positive is beyond focus; px per unit of the incidence.
     depth: float
     # Its standard error.
@@ -87,7 +87,7 @@ class FilteredRow:
     # (V, Ny, Nx) contrast at the scale of lines.
     images: np.ndarray
     # (V,) incidence along the row, from -1 to 1.
-    place: np.ndarray
+    position: np.ndarray
     # (V,) strength of the contrast, and one over the variance of its noise.
     gain: np.ndarray
     inverse: np.ndarray
@@ -99,37 +99,26 @@ def filtered_rows(rows: list[tuple[np.ndarray, np.ndarray]], reach: float) -> li
     for views, incidence in rows:
         if len(views) < 5:
             continue
-        filtered, noises = [], []
-        for view in np.asarray(views, float):
-            mean = abs(view.mean()) + 1e-300
-            local = np.maximum(ndimage.gaussian_filter(view, 8.0, mode="nearest"), 0.05 * mean)
-            relative = view / local - 1
-            noises.append(white_noise(relative))
-            sharp = ndimage.gaussian_filter(relative, SETTINGS.blur)
-            filtered.append(sharp - ndimage.gaussian_filter(relative, SETTINGS.background))
-        images = np.array(filtered)
-        # of white noise after the blur
-        noise = np.maximum(np.array(noises) / np.sqrt(4 * np.pi * SETTINGS.blur**2), 1e-4)
+        relative = [relative_to_background(view) - 1 for view in np.asarray(views, float)]
+        images = np.array([band_pass(r, SETTINGS.blur, SETTINGS.background) for r in relative])
+        noise = np.array([white_noise(r) for r in relative])
+        noise = np.maximum(noise / np.sqrt(4 * np.pi * SETTINGS.blur**2), 1e-4)  # after the blur
         inner = images[:, SETTINGS.margin : -SETTINGS.margin, SETTINGS.margin : -SETTINGS.margin]
         signal = np.sqrt(np.maximum(inner.var(axis=(1, 2)) - noise**2, 1e-12))
         gain = np.maximum(signal, 0.3 * signal.max())
         inverse = 1 / (noise**2 + (0.15 * signal) ** 2)
-        found.append(
-            (np.median(signal), FilteredRow(images, np.asarray(incidence) / reach, gain, inverse))
-        )
+        row = FilteredRow(images, np.asarray(incidence) / reach, gain, inverse)
+        found.append((np.median(signal), row))
     best = max((contrast for contrast, _ in found), default=0.0)
     return [row for contrast, row in found if contrast > max(0.25 * best, 1e-4)]
 
 
-def parallax_direction(
-    rows: list[tuple[np.ndarray, np.ndarray]], seed: int = 0
-) -> ParallaxDirection:
+def parallax_direction(rows: list[tuple[np.ndarray, np.ndarray]]) -> ParallaxDirection:
     """Find the one direction along which every part of the image moves, each by its own depth."""
     height, width = rows[0][0].shape[1:]
     if max(height, width) > (part := SETTINGS.part):  # the part with most contrast
         total = np.sum([views.mean(axis=0, dtype=np.float64) for views, _ in rows], axis=0)
-        lines = ndimage.gaussian_filter(total, SETTINGS.blur)
-        lines = (lines - ndimage.gaussian_filter(total, SETTINGS.background)) ** 2
+        lines = band_pass(total, SETTINGS.blur, SETTINGS.background) ** 2
         lines = ndimage.uniform_filter(lines, part, mode="constant")
         y, x = (int(at) for at in np.unravel_index(np.argmax(lines), lines.shape))
         y, x = (max(min(at - part // 2, n - part), 0) for at, n in ((y, height), (x, width)))
@@ -142,14 +131,13 @@ def parallax_direction(
         )
     start = _common_motion(used)
     grid = np.arange(-SETTINGS.largest, SETTINGS.largest + SETTINGS.step / 2, SETTINGS.step)
-    misfit = _misfit(used, start, grid, SETTINGS.window, SETTINGS.spacing)
-    density, pitch = _densities(misfit)
+    density, pitch = _densities(_misfit(used, start, grid, SETTINGS.window))
     curves = _likelihoods(density, pitch, start)
     overlap = max(4 * np.pi * SETTINGS.window**2 / SETTINGS.spacing**2, 1.0)
     gain = (curves.sum(axis=2, dtype=np.float64).max() - _at_rest(density, pitch, start)) / overlap
     if gain < SETTINGS.least_gain:
         raise ValueError(
-            f"Nothing is seen to move with the incidence (log likelihood {gain:.1f} above rest). "
+            f"Nothing moves with the incidence (log likelihood {gain:.1f} above rest). "
             "Give the scan rotation."
         )
     azimuth, sigma = _posterior(curves / overlap)
@@ -158,10 +146,10 @@ def parallax_direction(
         if alike > SETTINGS.parallel:
             raise ValueError(
                 f"All lines run in one direction ({along:.0f} degrees in the scan): how they move "
-                "along it is not seen. Give the scan rotation."
+                "along it cannot be measured. Give the scan rotation."
             )
         sigma = max(sigma, SETTINGS.along / SETTINGS.sigma_scale)
-    rng, n = np.random.default_rng(seed), curves.shape[2]
+    rng, n = np.random.default_rng(0), curves.shape[2]
     off = []
     for _ in range(50):
         # a share of the windows: neighbours overlap
@@ -169,8 +157,11 @@ def parallax_direction(
         other = _posterior(curves @ count.astype(np.float32))[0]
         off.append((other - azimuth + 90) % 180 - 90)
     sigma = SETTINGS.sigma_scale * max(sigma, float(np.sqrt(np.mean(np.square(off)))))
-    depth = _depths(density, pitch, start, azimuth)
-    depth = depth if azimuth == azimuth % 180 else -depth  # the direction is given turned round
+    # The motion of each window along that direction over half the disc; depth is its negative.
+    motion, index = _along(start, np.deg2rad(azimuth), pitch)
+    blurred = ndimage.gaussian_filter(density, (0, 0.2 / pitch, 0.2 / pitch))
+    depth = -motion[np.argmax(_sampled(blurred, index), axis=1)]
+    depth = depth if azimuth == azimuth % 180 else -depth  # the direction is reported reversed
     error = 1.25 * 1.48 * np.median(np.abs(depth - np.median(depth))) / np.sqrt(n / overlap)
     fits = curves.sum(axis=2, dtype=np.float64).max(axis=1) / overlap
     share = np.exp(fits - fits.max())
@@ -180,14 +171,8 @@ def parallax_direction(
             f"The parts of the image do not move along one direction: {residual:.1f} px stay "
             "unexplained at the rim of the disc. Give the scan rotation."
         )
-    return ParallaxDirection(
-        azimuth=azimuth % 180,
-        sigma=sigma,
-        depth=float(np.median(depth)) / reach,
-        depth_sigma=float(error) / reach,
-        residual=residual,
-        n_windows=n,
-    )
+    median = float(np.median(depth)) / reach
+    return ParallaxDirection(azimuth % 180, sigma, median, float(error) / reach, residual, n)
 
 
 def _common_line(rows) -> tuple[float, float]:
@@ -209,8 +194,8 @@ def _common_motion(rows) -> np.ndarray:
     grid = np.arange(-8.0, 8.25, 0.5)
     if min(small.shape[1:]) < 24:
         return np.zeros(2)
-    half = FilteredRow(small, row.place, row.gain, row.inverse)
-    total = _misfit([half], np.zeros(2), grid, 2 * SETTINGS.window, SETTINGS.spacing).sum(axis=2)
+    half = FilteredRow(small, row.position, row.gain, row.inverse)
+    total = _misfit([half], np.zeros(2), grid, 2 * SETTINGS.window).sum(axis=2)
     y, x = np.unravel_index(np.argmin(total), total.shape)
     middle = len(grid) // 2
     if total[middle, middle] - total[y, x] < SETTINGS.sure_motion:
@@ -218,37 +203,40 @@ def _common_motion(rows) -> np.ndarray:
     return 2 * np.array([grid[x], grid[y]])
 
 
-def _misfit(rows, start, grid, window, spacing) -> np.ndarray:
+@threadpool_limits.wrap(limits=1, user_api="blas")  # the cores are busy with a motion each
+def _misfit(rows, start, grid, window) -> np.ndarray:
     """(Vy, Vx, n) minus log likelihood of each motion in each window."""
     vy, vx = np.meshgrid(grid + start[1], grid + start[0], indexing="ij")
     motions = np.column_stack([vx.ravel(), vy.ravel()])
     # independent pixels of a window after the blur, half of them for the model's sake
     weight = 0.5 * window**2 / (2 * SETTINGS.blur**2)
-    cut = (slice(SETTINGS.margin, -SETTINGS.margin, spacing),) * 2
+    # The mean of each window as a product of matrices: most of a blurred image would go unused.
+    cut = slice(SETTINGS.margin, -SETTINGS.margin, SETTINGS.spacing)
+    down, across = (
+        ndimage.gaussian_filter1d(np.eye(n), window, axis=0)[cut] for n in rows[0].images.shape[1:]
+    )
 
     def one(motion):
         total = 0.0
         for row in rows:
-            rest = _residual(row.images, row.place, row.gain, row.inverse, motion[0], motion[1])
-            rest = ndimage.gaussian_filter(rest, window)[cut].ravel()
-            n = len(row.place)
+            rest = _residual(row.images, row.position, row.gain, row.inverse, motion[0], motion[1])
+            rest = (down @ rest @ across.T).ravel()
+            n = len(row.position)
             total = total + weight * (n - 1) * np.log(rest + 0.02 * n)
         return total
 
-    with ThreadPoolExecutor(numba.get_num_threads()) as pool:
-        costs = np.stack(list(pool.map(one, motions)))
-    return costs.reshape(len(grid), len(grid), -1)
+    return np.reshape(in_threads(one, motions), (len(grid), len(grid), -1))
 
 
 @compiled(nogil=True, fastmath=True)
-def _residual(images, place, gain, inverse, vx, vy):
+def _residual(images, position, gain, inverse, vx, vy):
     """(Ny, Nx) weighted squares that one image, moving with the incidence, leaves over."""
     n, height, width = images.shape
     cross, square = np.zeros((height, width)), np.zeros((height, width))
     norm = 0.0
     for k in range(n):
         norm += gain[k] * gain[k] * inverse[k]
-        dx, dy = vx * place[k], vy * place[k]
+        dx, dy = vx * position[k], vy * position[k]
         ix, iy = int(np.floor(dx)), int(np.floor(dy))
         fx, fy = dx - ix, dy - iy
         a, b, c, d = (1 - fx) * (1 - fy), fx * (1 - fy), (1 - fx) * fy, fx * fy
@@ -271,12 +259,13 @@ def _densities(misfit) -> tuple[np.ndarray, float]:
     chosen = np.sort(np.argsort(-spread)[: SETTINGS.most_windows])
     size = (misfit.shape[0] - 1) * SETTINGS.finer + 1
     pitch = SETTINGS.step / SETTINGS.finer
-    out = np.empty((len(chosen), size, size), np.float32)
-    for target, k in enumerate(chosen):
-        cost = ndimage.zoom(misfit[:, :, k], size / misfit.shape[0], order=3, mode="nearest")
-        likelihood = np.exp(cost.min() - cost)
-        out[target] = likelihood / (likelihood.sum() * pitch**2)
-    return out, pitch
+    # Cubic interpolation along one axis, as a matrix for all windows.
+    nodes = np.eye(len(misfit))
+    zoom = np.transpose([ndimage.zoom(node, size / len(node), mode="nearest") for node in nodes])
+    cost = zoom @ np.moveaxis(misfit, 2, 0)[chosen] @ zoom.T
+    likelihood = np.exp(cost.min(axis=(1, 2), keepdims=True) - cost)
+    density = likelihood / (likelihood.sum(axis=(1, 2), keepdims=True) * pitch**2)
+    return density.astype(np.float32), pitch
 
 
 def _along(start, azimuth, pitch):
@@ -288,11 +277,11 @@ def _along(start, azimuth, pitch):
     return motion, np.stack([y, x])
 
 
-def _sampled(density, place):
+def _sampled(density, index):
     """(n, m) bilinear samples of maps (n, Vy, Vx); zero outside."""
     size = density.shape[1]
-    low = np.floor(place).astype(int)
-    (fy, fx), inside = place - low, ((low >= 0) & (low < size - 1)).all(axis=0)
+    low = np.floor(index).astype(int)
+    (fy, fx), inside = index - low, ((low >= 0) & (low < size - 1)).all(axis=0)
     y, x = np.clip(low, 0, size - 2)
     value = density[:, y, x] * ((1 - fy) * (1 - fx)) + density[:, y, x + 1] * ((1 - fy) * fx)
     value += density[:, y + 1, x] * (fy * (1 - fx)) + density[:, y + 1, x + 1] * (fy * fx)
@@ -307,8 +296,8 @@ def _likelihoods(density, pitch, start) -> np.ndarray:
         blurred = ndimage.gaussian_filter(density, (0, error / pitch, error / pitch))
         middle, width = None, None
         for a, angle in enumerate(np.deg2rad(ANGLES)):
-            motion, place = _along(start, angle, pitch)
-            value = (1 - SETTINGS.outliers) * _sampled(blurred, place)
+            motion, index = _along(start, angle, pitch)
+            value = (1 - SETTINGS.outliers) * _sampled(blurred, index)
             if middle is None:
                 middle, width = motion.mean(), 2.0
             # the next direction starts from where this one ends
@@ -327,16 +316,12 @@ def _likelihoods(density, pitch, start) -> np.ndarray:
 
 def _at_rest(density, pitch, start) -> float:
     """Largest log likelihood of windows none of which moves by more than SETTINGS.slowest or so."""
-    place = ((SETTINGS.largest - start[::-1]) / pitch)[:, None]
-    found = []
+    index = ((SETTINGS.largest - start[::-1]) / pitch)[:, None]
+    floor, found = SETTINGS.outliers / (2 * SETTINGS.largest) ** 2, []
     for error in SETTINGS.model_errors:
         width = np.hypot(error, SETTINGS.slowest) / pitch
-        value = _sampled(ndimage.gaussian_filter(density, (0, width, width)), place)
-        found.append(
-            np.log(
-                (1 - SETTINGS.outliers) * value + SETTINGS.outliers / (2 * SETTINGS.largest) ** 2
-            ).sum()
-        )
+        value = _sampled(ndimage.gaussian_filter(density, (0, width, width)), index)
+        found.append(np.log((1 - SETTINGS.outliers) * value + floor).sum())
     return float(max(found))
 
 
@@ -349,10 +334,3 @@ def _posterior(curves) -> tuple[float, float]:
     off = (ANGLES - best + 90) % 180 - 90
     mean = float(share @ off)
     return float(best + mean), float(np.sqrt(share @ (off - mean) ** 2 + 4 / 12))
-
-
-def _depths(density, pitch, start, azimuth) -> np.ndarray:
-    """(n,) motion of each window along the direction over half the disc, its sign turned."""
-    motion, place = _along(start, np.deg2rad(azimuth), pitch)
-    blurred = ndimage.gaussian_filter(density, (0, 0.2 / pitch, 0.2 / pitch))
-    return -motion[np.argmax(_sampled(blurred, place), axis=1)]

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import os
+from collections import OrderedDict
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import pairwise
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -18,97 +19,110 @@ if TYPE_CHECKING:
     from dask.array import Array
 
 
-# Per pixel, in which masks with soft edges follow the descan, and what their weights may take.
-_MOST_STEPS = 16
+# Soft masks follow the descan in up to 16 steps per pixel, while their weights fit into this.
 _WEIGHT_BYTES = 2**27
+# Views of files that are cached: 80 detectors over a scan of 640 x 640.
+CACHE_BYTES = 2**27
+_cache: OrderedDict[str, NDArray] = OrderedDict()
 
 
 def project(
     stack: NDArray | Array, masks: ArrayLike, descan: ArrayLike | None = None
 ) -> NDArray | Array:
-    """Images of the scan that virtual detectors see, all of them in one pass over the data.
+    """Images of the scan through virtual detectors, all in one pass over the data.
 
-    Only the pixels under the detectors are read, each of them once per detector; the data are
-    never converted or copied as a whole. A lazy stack that is still the untouched file, or a part
-    cut out of it, is read from the file directly.
+    Only the pixels under the detectors are read, once per detector; the data are never converted or
+    copied as a whole. A lazy stack that is an untouched file, or a slice of one, is read directly.
 
     Parameters
     ----------
     stack : numpy.ndarray or dask.array.Array
-        (Ny, Nx, H, W) scan of patterns, (N, H, W) series or one (H, W) pattern, of a real type
-        and any byte order.
+        (Ny, Nx, H, W) scan, (N, H, W) series or (H, W) pattern, of any real type and byte order.
     masks : array_like
-        (V, H, W) detectors, bool, integers or weights.
+        (V, H, W) detectors: bool, integers or weights.
     descan : array_like, optional
-        (2, 3) motion of the disc over the scan: at the scan pixel (ix, iy) it lies at
+        (2, 3) motion of the disc: at the scan pixel (ix, iy) it lies
         ``D[:, :2] @ (ix - (Nx - 1) / 2, iy - (Ny - 1) / 2) + D[:, 2]`` px (x, y) from where the
-        masks expect it. The masks follow it: weights by parts of a pixel, by linear
-        interpolation; bool and integers in whole pixels, so that sums of counts stay whole. What
-        moves out of the pattern is lost. Default: the disc stays.
+        masks expect it. Weights follow it by linear interpolation; bool and integer masks in whole
+        pixels, so that sums of counts stay whole. What moves out of the pattern is lost.
 
     Returns
     -------
     numpy.ndarray or dask.array.Array
-        (V, Ny, Nx), (V, N) or (V,) sums. NumPy for NumPy; dask for dask, along the existing
-        chunks. float64 that hold exact whole numbers where integers are summed under masks of
-        zeros and ones, float64 for float64 data, else float32.
+        (V, Ny, Nx), (V, N) or (V,) sums; dask for dask, along the existing chunks. float64 for
+        float64 data and for integers under masks of zeros and ones (exact), else float32.
 
     Raises
     ------
-    TypeError
-        If the data or masks are not real numbers.
-    ValueError
-        If shapes do not fit, a mask is empty, or NaN or infinite numbers lie under a detector
-        (for dask arrays when it is computed).
+    TypeError, ValueError
+        If data or masks are not real, shapes do not fit, a mask is empty, or NaN or infinite
+        numbers lie under a detector (for dask arrays when they are computed).
 
     Examples
     --------
     >>> stack = np.arange(2 * 3 * 4 * 4, dtype=">u2").reshape(2, 3, 4, 4)
-    >>> masks = np.zeros((1, 4, 4), bool)
-    >>> masks[0, 1, 1:3] = True
-    >>> project(stack, masks)
-    array([[[ 11.,  43.,  75.],
-            [107., 139., 171.]]])
+    >>> project(stack, np.eye(4, dtype=bool)[None])
+    array([[[ 30.,  94., 158.],
+            [222., 286., 350.]]])
     """
-    lazy = hasattr(stack, "dask")
-    if not lazy:
+    if not hasattr(stack, "dask"):
         stack = np.asarray(stack)
-    masks = check_masks(masks, stack)
+    runs, moves, dtype = _placed(masks, stack, descan)
+    if (file := untouched_file(stack)) is not None:
+        sums = project_file(file, [(runs, moves)])
+        return sums.map_blocks(_finished, dtype, dtype=dtype)
     scan = stack.shape[:-2]
-    runs, moves = place_masks(masks, descan, scan)
-    dtype = _type_of_views(runs, stack.dtype)
-    if lazy:
-        file = untouched_file(stack)
-        sums = (
-            _project_lazy(stack, runs, moves)
-            if file is None
-            else project_file(file, [(runs, moves)])
-        )
-        return sums.map_blocks(_finish, out_type=dtype, dtype=dtype)
-    sums = _sum_eager(stack.reshape((1,) * (2 - len(scan)) + stack.shape), runs, moves)
-    return sums.reshape(runs.n_views, *scan).astype(dtype, copy=False)
+    stack = stack.reshape(moves.shape[:2] + stack.shape[-2:])
+    if isinstance(stack, np.ndarray):
+        return _finished(_sum_eager(stack, runs, moves).reshape(runs.n_views, *scan), dtype)
+    import dask.array as da
+
+    # Chunks may hold parts of the patterns: their partial sums get an axis each, to be added.
+    grid = stack.chunks
+    parts = da.map_blocks(
+        _sum_chunk,
+        stack,
+        masks=shared([(runs, moves)]),
+        dtype=np.float64,
+        meta=np.empty((0,) * 5),
+        new_axis=[0],
+        chunks=((runs.n_views,), grid[0], grid[1], (1,) * len(grid[2]), (1,) * len(grid[3])),
+    )
+    sums = parts.sum(axis=(-2, -1)) if len(grid[2]) * len(grid[3]) > 1 else parts[..., 0, 0]
+    return sums.reshape(runs.n_views, *scan).map_blocks(_finished, dtype, dtype=dtype)
 
 
-def project_together(
-    file: FrameFile, several: Sequence[ArrayLike], descan: ArrayLike | None = None
-) -> list[NDArray]:
-    """What `project` gives for several sets of masks, in one pass over a file."""
-    placed = [place_masks(check_masks(m, file), descan, file.shape[:-2]) for m in several]
-    sums = project_file(file, placed).compute()
-    ends = np.cumsum([runs.n_views for runs, _ in placed])[:-1]
-    return [
-        _finish(part, _type_of_views(runs, file.dtype))
-        for part, (runs, _) in zip(np.split(sums, ends), placed, strict=True)
-    ]
+def read_views(
+    stack: NDArray | Array,
+    masks: NDArray,
+    descan: ArrayLike | None = None,
+    also: Sequence[NDArray] = (),
+) -> NDArray:
+    """`project`, computed. Views of a file are cached, with those of `also` from the same pass."""
+    file = untouched_file(stack)
+    if file is None:
+        return np.asarray(project(stack, masks, descan))
+    from dask.base import tokenize
+
+    written = Path(file.path).stat().st_mtime_ns  # the same name may hold other data by now
+    wanted = {tokenize(file, written, each, descan): each for each in (masks, *also)}
+    asked = next(iter(wanted))
+    if asked not in _cache:
+        placed = [_placed(each, file, descan) for each in wanted.values()]
+        sums = project_file(file, [(runs, moves) for runs, moves, _ in placed]).compute()
+        for key, (runs, _, dtype) in zip(wanted, placed, strict=True):
+            _cache[key], sums = _finished(sums[: runs.n_views], dtype), sums[runs.n_views :]
+            _cache[key].flags.writeable = False
+    views = _cache[asked]
+    while sum(each.nbytes for each in _cache.values()) > CACHE_BYTES:
+        _cache.popitem(last=False)
+    return views
 
 
-def _type_of_views(runs: Runs, dtype: np.dtype) -> type:
-    exact = runs.weights is None and dtype.kind in "uib"
-    return np.float64 if dtype == np.float64 or exact else np.float32
-
-
-def check_masks(masks: ArrayLike, stack: NDArray | Array | FrameFile) -> NDArray:
-    """Masks as an array, checked against the stack that they are meant for."""
+def _placed(
+    masks: ArrayLike, stack: NDArray | Array | FrameFile, descan: ArrayLike | None
+) -> tuple[Runs, NDArray[np.int64], type]:
+    """Check masks; return their runs, their moves (Ny, Nx, 3), and the type of the views."""
     masks = np.asarray(masks)
     if stack.dtype.kind not in "uifb" or masks.dtype.kind not in "uifb":
         raise TypeError(
@@ -136,67 +150,50 @@ def check_masks(masks: ArrayLike, stack: NDArray | Array | FrameFile) -> NDArray
     empty = np.flatnonzero(~masks.any(axis=(1, 2)))
     if len(masks) == 0 or empty.size:
         raise ValueError(f"masks {empty.tolist()} of {len(masks)} cover no pixel")
-    return masks
+    # A move is x and y in whole pixels, and the index of the weights for the fraction that is left.
+    rows, columns = (1, 1, *stack.shape[:-2])[-2:]
+    moves, fractions = np.zeros((rows, columns, 3), np.int64), np.zeros((1, 2))
+    if descan is not None:
+        plane = np.asarray(descan, float)
+        if plane.shape != (2, 3) or not np.isfinite(plane).all():
+            raise ValueError(
+                f"descan must be a finite (2, 3) plane, as from fit_descan, not {plane.tolist()}"
+            )
+        iy, ix = np.mgrid[:rows, :columns].astype(float)
+        position = np.stack([ix - (columns - 1) / 2, iy - (rows - 1) / 2], axis=-1)
+        steps, pixels = 16 if masks.dtype.kind == "f" else 1, np.count_nonzero(masks)
+        while steps > 2 and 4 * pixels * steps**2 > _WEIGHT_BYTES:
+            steps //= 2
+        fine = np.rint((position @ plane[:, :2].T + plane[:, 2]) * steps).astype(np.int64)
+        moves[..., :2] = fine // steps
+        number = (fine % steps) @ (steps, 1)
+        used = np.flatnonzero(np.bincount(number.ravel()))
+        moves[..., 2] = np.searchsorted(used, number)
+        fractions = np.stack(np.divmod(used, steps), axis=1) / steps
+    runs = runs_of(masks, fractions)
+    exact = runs.weights is None and stack.dtype.kind in "uib"
+    return runs, moves, np.float64 if stack.dtype == np.float64 or exact else np.float32
 
 
-def place_masks(
-    masks: NDArray, descan: ArrayLike | None, scan: tuple[int, ...]
-) -> tuple[Runs, NDArray[np.int64]]:
-    """Runs of the masks, and where they lie at each scan position."""
-    rows, columns = (1,) * (2 - len(scan)) + tuple(scan)
-    moves = np.zeros((rows, columns, 3), np.int64)
-    if descan is None:
-        return runs_of(masks), moves
-    descan = np.asarray(descan, float)
-    if descan.shape != (2, 3) or not np.isfinite(descan).all():
-        raise ValueError(
-            f"descan must be a finite (2, 3) plane, as fit_descan gives it, not {descan.tolist()}"
-        )
-    iy, ix = np.mgrid[:rows, :columns].astype(float)
-    place = np.stack([ix - (columns - 1) / 2, iy - (rows - 1) / 2], axis=-1)
-    shift = place @ descan[:, :2].T + descan[:, 2]
-    steps = _finest_steps(int(np.count_nonzero(masks))) if masks.dtype.kind == "f" else 1
-    fine = np.rint(shift * steps).astype(np.int64)
-    moves[..., :2] = fine // steps
-    number = (fine % steps) @ (steps, 1)
-    used = np.flatnonzero(np.bincount(number.ravel()))
-    moves[..., 2] = np.searchsorted(used, number)
-    return runs_of(masks, np.stack(np.divmod(used, steps), axis=1) / steps), moves
-
-
-def _finest_steps(pixels: int) -> int:
-    """Steps per pixel in which masks follow the descan, as fine as their weights fit into
-    memory."""
-    steps = _MOST_STEPS
-    while steps > 2 and 4 * pixels * steps**2 > _WEIGHT_BYTES:
-        steps //= 2
-    return steps
-
-
-def _check_sums(sums: NDArray) -> NDArray:
-    """One bad pixel makes its sum bad, so that the sums tell without a pass over the data."""
+def _finished(sums: NDArray, dtype: type) -> NDArray:
+    """Sums as views. One bad pixel spoils its sum, so that no pass over the data is needed."""
     bad = ~np.isfinite(sums)
     if bad.any():
         raise ValueError(
-            f"NaN or infinite numbers lie under the detectors in {int(bad.any(axis=-1).sum())} "
+            f"NaN or infinite numbers lie under the detectors in {int(bad.any(axis=0).sum())} "
             "patterns: replace them first, as with numpy.nan_to_num"
         )
-    return sums
-
-
-def workers() -> int:
-    """Number of cores that this process may use."""
-    if hasattr(os, "sched_getaffinity"):
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
+    return sums.astype(dtype, copy=False)
 
 
 def _sum_eager(stack: NDArray, runs: Runs, moves: NDArray) -> NDArray[np.float64]:
     """(V, Ny, Nx) sums of a (Ny, Nx, H, W) array; the threads share its scan rows."""
+    from dask.system import CPU_COUNT
+
     rows, columns = stack.shape[:2]
     sums = np.empty((rows, columns, runs.n_views))
     # Pieces of a row let threads share a series too, and end together.
-    tasks = 8 * workers()
+    tasks = 8 * CPU_COUNT
     pieces = max(1, min(columns, -(-tasks // rows)))
     edges = np.linspace(0, columns, pieces + 1).astype(int)
     parts = [np.s_[row, a:b] for row in range(rows) for a, b in pairwise(edges)]
@@ -205,46 +202,17 @@ def _sum_eager(stack: NDArray, runs: Runs, moves: NDArray) -> NDArray[np.float64
         for part in parts[first::tasks]:
             sums[part] = sum_block(stack[part], runs, moves[part])
 
-    with ThreadPoolExecutor(workers()) as pool:
-        for _ in pool.map(fill, range(min(tasks, len(parts)))):
-            pass
-    return np.moveaxis(_check_sums(sums), -1, 0)
-
-
-def _project_lazy(stack, runs: Runs, moves: NDArray):
-    import dask.array as da
-
-    scan = stack.shape[:-2]
-    full = stack.reshape((1,) * (2 - len(scan)) + stack.shape) if len(scan) < 2 else stack
-    grid = full.chunks
-    # Partial sums of chunks that hold a part of the pattern get an axis each, to be added.
-    parts = da.map_blocks(
-        _sum_chunk,
-        full,
-        masks=shared([(runs, moves)]),
-        dtype=np.float64,
-        meta=np.empty((0,) * 5),
-        new_axis=[0],
-        chunks=((runs.n_views,), grid[0], grid[1], (1,) * len(grid[2]), (1,) * len(grid[3])),
-    )
-    sums = parts.sum(axis=(-2, -1)) if len(grid[2]) * len(grid[3]) > 1 else parts[..., 0, 0]
-    return sums.reshape(runs.n_views, *scan)
-
-
-def _finish(sums: NDArray, out_type=None) -> NDArray:
-    _check_sums(np.moveaxis(sums, 0, -1))
-    return sums.astype(out_type, copy=False)
+    with ThreadPoolExecutor(CPU_COUNT) as pool:
+        list(pool.map(fill, range(min(tasks, len(parts)))))
+    return np.moveaxis(sums, -1, 0)
 
 
 def _sum_chunk(chunk: NDArray, masks: list[tuple[Runs, NDArray]], block_info=None) -> NDArray:
     """(V, ny, nx, 1, 1) sums of one dask chunk."""
     ((runs, moves),) = masks
     (y0, y1), (x0, x1), (row, _), (column, _) = block_info[0]["array-location"]
-    chosen = moves[y0:y1, x0:x1]
-    sums = np.stack(
-        [
-            sum_block(patterns, runs, where, origin=(row, column))
-            for patterns, where in zip(chunk, chosen, strict=True)
-        ]
-    )
-    return np.moveaxis(sums, -1, 0)[..., None, None]
+    sums = [
+        sum_block(patterns, runs, where, origin=(row, column))
+        for patterns, where in zip(chunk, moves[y0:y1, x0:x1], strict=True)
+    ]
+    return np.moveaxis(np.stack(sums), -1, 0)[..., None, None]

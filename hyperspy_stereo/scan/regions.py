@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
+from scipy.special import softmax
 
 from hyperspy_stereo.scan.projection import project
 
@@ -34,10 +35,8 @@ class Regions:
 
     Attributes
     ----------
-    labels : (Ny, Nx) array of int
-        Number of the region of each position, the largest region is 0.
-    probability : (Ny, Nx) array
-        How sure that is.
+    labels, probability : (Ny, Nx) array
+        Number of the region of each position, 0 for the largest region, and how sure that is.
     patterns : (n, H, W) array
         Mean pattern of each region.
     """
@@ -71,40 +70,25 @@ def find_regions(
 ) -> Regions:
     """Divide a scan into regions whose patterns are alike.
 
+    Patterns are summed over blocks of the detector, so that counting noise is small; the square
+    root makes it even. Their principal components are clustered by a Gaussian mixture, and
+    neighbours in the scan vote (J. Besag, J. R. Stat. Soc. B 48 (1986) 259).
+
     Parameters
     ----------
     stack : numpy.ndarray or dask.array.Array
         (Ny, Nx, H, W) patterns.
     number : int
-        Of regions.
-    settings : RegionSettings, optional
-        How patterns are compared.
-    seed : int, default 0
-        Of the first guess.
-
-    Returns
-    -------
-    Regions
-
-    Raises
-    ------
-    ValueError
-        If `number` is below 2 or above 20.
-
-    Notes
-    -----
-    Patterns are summed over blocks of the detector, so that counting noise is small; the square
-    root makes it even. Their principal components are gathered by a Gaussian mixture, and
-    neighbours in the scan vote (J. Besag, J. R. Stat. Soc. B 48 (1986) 259).
+        Of regions, 2 to 20; else a ValueError.
+    settings, seed
+        How patterns are compared, and the seed of the first guess.
 
     Examples
     --------
-    >>> import numpy as np
     >>> stack = np.random.default_rng(0).poisson(2.0, (12, 12, 16, 16))
-    >>> stack[:, 6:, :, :8] *= 3
-    >>> regions = find_regions(stack, 2)
-    >>> int((regions.labels[:, :6] != regions.labels[0, 0]).sum())
-    0
+    >>> stack[:, 8:, :, :8] *= 3
+    >>> find_regions(stack, 2).labels[0]
+    array([0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1])
     """
     from sklearn.decomposition import PCA
     from sklearn.mixture import GaussianMixture
@@ -120,15 +104,15 @@ def find_regions(
     mixture = GaussianMixture(number, covariance_type="tied", n_init=4, random_state=seed)
     mixture.fit(kept)
     log = np.log(np.maximum(mixture.predict_proba(kept), 1e-9)).reshape(ny, nx, number)
-    chance = _softmax(log)
+    chance = softmax(log, axis=-1)
     for _ in range(settings.rounds):
         padded = np.pad(chance, ((1, 1), (1, 1), (0, 0)), mode="edge")
         around = padded[:-2, 1:-1] + padded[2:, 1:-1] + padded[1:-1, :-2] + padded[1:-1, 2:]
-        chance = _softmax(log + settings.smooth * around)
+        chance = softmax(log + settings.smooth * around, axis=-1)
     labels = chance.argmax(axis=-1)
     order = np.argsort(-np.bincount(labels.ravel(), minlength=number), kind="stable")
     labels = np.argsort(order)[labels]
-    patterns = np.stack([mean_pattern(stack, labels == k) for k in range(number)])
+    patterns = np.stack([region_mean(stack, labels == k) for k in range(number)])
     return Regions(labels, chance.max(axis=-1), patterns)
 
 
@@ -139,7 +123,7 @@ def block_sums(stack: NDArray | Array, blocks: int) -> NDArray:
     return np.asarray(project(stack, block == np.unique(block)[:, None, None]))
 
 
-def mean_pattern(stack: NDArray | Array, where: ArrayLike) -> NDArray:
+def region_mean(stack: NDArray | Array, where: ArrayLike) -> NDArray:
     """(H, W) mean of the patterns at some positions; zeros if there are none."""
     where = np.asarray(where, bool)
     if isinstance(stack, np.ndarray):
@@ -150,23 +134,20 @@ def mean_pattern(stack: NDArray | Array, where: ArrayLike) -> NDArray:
     return total / max(where.sum(), 1)
 
 
-def _softmax(log: NDArray) -> NDArray:
-    chance = np.exp(log - log.max(axis=-1, keepdims=True))
-    return chance / chance.sum(axis=-1, keepdims=True)
-
-
 @dataclass(frozen=True, eq=False)
 class BestDetector:
-    """Result of `best_detector`.
+    """The virtual detector that separates two mean patterns best against counting noise.
+
+    A pixel of mean counts a and b adds (a - b) w of signal and (a + b) w^2 / 2 of variance, so that
+    w = (a - b) / (a + b) is best: H. H. Barrett, K. J. Myers, Foundations of Image Science (2004).
 
     Attributes
     ----------
     mask : (H, W) array
         Weight of each pixel, -1 to 1: ``s.virtual_stereo(masks=found.mask)`` is the image.
-    contrast_to_noise : float
-        Difference of the two regions at one position, over its counting noise.
-    ring, disc : float
-        The same of the best ring and the best disc about the beam, to compare.
+    contrast_to_noise, ring, disc : float
+        Difference of the two regions at one position over its counting noise; the same for the best
+        ring and the best disc about the beam, to compare.
     """
 
     mask: NDArray
@@ -176,34 +157,7 @@ class BestDetector:
 
 
 def best_detector(one: ArrayLike, other: ArrayLike, centre: tuple[float, float]) -> BestDetector:
-    """The virtual detector that separates two mean patterns best against counting noise.
-
-    Parameters
-    ----------
-    one, other : (H, W) array
-        Mean patterns in electrons for each position.
-    centre : (float, float)
-        x and y of the undiffracted beam, px.
-
-    Returns
-    -------
-    BestDetector
-
-    Notes
-    -----
-    A pixel of mean counts a and b adds (a - b) w of signal and (a + b) w^2 / 2 of variance, so
-    that w = (a - b) / (a + b) is best: H. H. Barrett, K. J. Myers, Foundations of Image Science
-    (2004).
-
-    Examples
-    --------
-    >>> import numpy as np
-    >>> one, other = np.ones((16, 16)), np.ones((16, 16))
-    >>> one[:, :4] = 3
-    >>> found = best_detector(one, other, (7.5, 7.5))
-    >>> found.mask[0, [0, 8]].tolist(), found.contrast_to_noise > found.ring
-    ([1.0, 0.0], True)
-    """
+    """The `BestDetector` for two mean patterns in electrons; `centre` is that of the beam, px."""
     a, b = np.asarray(one, float), np.asarray(other, float)
     if a.shape != b.shape or a.ndim != 2 or min(a.min(), b.min()) < 0:
         raise ValueError(
@@ -218,10 +172,7 @@ def best_detector(one: ArrayLike, other: ArrayLike, centre: tuple[float, float])
     signal = np.concatenate([[0], np.cumsum(np.bincount(radius, difference.ravel()))])
     variance = np.concatenate([[0], np.cumsum(np.bincount(radius, noise.ravel()))])
     # of all rings from one radius to another; the first row are discs
-    rings = np.abs(signal - signal[:, None]) / np.sqrt(
-        np.maximum(np.abs(variance - variance[:, None]), 1e-30)
-    )
-    largest = np.abs(mask).max()
-    return BestDetector(
-        mask / largest if largest > 0 else mask, best, float(rings.max()), float(rings[0].max())
-    )
+    spread = np.sqrt(np.maximum(np.abs(variance - variance[:, None]), 1e-30))
+    rings = np.abs(signal - signal[:, None]) / spread
+    mask /= np.abs(mask).max() or 1.0
+    return BestDetector(mask, best, float(rings.max()), float(rings[0].max()))

@@ -10,15 +10,17 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.scan.cells import read_views, row_masks
+from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.line_shifts import (
     LineShifts,
+    band_pass,
     common_motion,
     measure_line_shifts,
+    relative_to_background,
 )
-from hyperspy_stereo.scan.lost_frames import without_lost_frames
 from hyperspy_stereo.scan.parallax import parallax_direction
+from hyperspy_stereo.scan.projection import read_views
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -26,6 +28,10 @@ if TYPE_CHECKING:
 
 LIKE = 0.9  # correlation over the band: 0.96 and more if only its strength varies, else below 0.6
 UNCERTAIN, UNKNOWN = 3.5, 20.0  # degrees
+# Rows along the Kikuchi line, disc radii: the excitation error is about even over their height.
+N_ROWS, ROW_HEIGHT = 7, 0.12
+# Views along the line, and the part of the disc that they fill, disc radii.
+N_COLUMNS, REACH = 11, 0.9
 
 
 @dataclass(frozen=True)
@@ -38,7 +44,7 @@ class RotationFit:
         Degrees: incidence in the scan = R(angle) @ incidence on the detector (its y negated first
         for a flipped scan). In (-180, 180] if the sign of the defocus was given, else (-90, 90].
     sigma
-        Standard error, degrees: from leaving out one line at a time, or of `parallax_direction`.
+        Standard error, degrees: from leaving out one line at a time, or from a bootstrap.
     defocus
         Median depth of the lines from the focus plane, in the unit of the pixel size; positive
         beyond the crossover of the probe (overfocus).
@@ -73,25 +79,21 @@ def scan_rotation(
 ) -> RotationFit:
     """Measure the rotation between scan and detector from a 4D-STEM scan of lines.
 
-    Where the picture is the same all over the band in which lines are seen, but for its contrast,
-    `fit_rotation` follows the lines over views from all of the band. Where it
-    changes across the band, as dynamical contrast does, only views along the Kikuchi line are
-    compared, by `parallax_direction`.
+    Where the picture keeps its shape all over the Kikuchi band, `fit_rotation` follows the lines
+    through views from the whole band. Where it changes across the band, as dynamical contrast does,
+    only views along the Kikuchi line are compared.
 
     Parameters
     ----------
     stack
         (Ny, Nx, H, W) counts, NumPy or dask.
-    disc, descan
-        From `fit_disc` and `fit_descan`.
+    disc, descan, odd
+        From `fit_disc` and `fit_descan`, and (H, W) bool, dead pixels to leave out.
     kikuchi_azimuth, band
-        From `kikuchi_azimuth`: direction of the Kikuchi line, degrees, and its ``w0`` and
-        ``width`` in px. Without `band` the line is taken to pass through the disc centre, and 0.35
-        disc radii to be the width.
-    convergence_angle
-        Semi-angle of the disc, mrad; scales `defocus` only.
-    pixel_size
-        Of the scan; scales `defocus` only.
+        From `kikuchi_azimuth`. Without `band` the line passes through the disc centre, and the
+        band is 0.35 disc radii wide.
+    convergence_angle, pixel_size
+        Semi-angle of the disc in mrad, and step of the scan; they scale `defocus` only.
     scan_flip
         True if the y axis of the detector is mirrored against the scan.
     defocus_sign
@@ -99,24 +101,17 @@ def scan_rotation(
         it. It decides between the angle and the angle + 180, which mirror depth.
     max_shift
         Largest motion of a line across the used part of the disc, either way, scan px.
-    odd
-        (H, W) bool, pixels that are left out, from `find_dead_pixels`.
-
-    Returns
-    -------
-    RotationFit
 
     Raises
     ------
     ValueError
-        If lines or parallax are missing, or the rotation stays uncertain by more than 20 degrees:
-        give it instead.
+        If lines or parallax are missing, or the rotation is uncertain by more than 20 degrees.
 
     Warns
     -----
     UserWarning
-        If the rotation is uncertain by more than 3.5 degrees, or `defocus_sign` is given but the
-        lines lie on both sides of the focus plane.
+        If it is uncertain by more than 3.5 degrees, or `defocus_sign` is given but the lines lie on
+        both sides of the focus plane.
     """
     centre = 0.0 if band is None else band["w0"] / disc.radius
     width = 0.35 if band is None else band["width"] / disc.radius
@@ -127,23 +122,23 @@ def scan_rotation(
             f"Only {stack.shape[1]} x {stack.shape[0]} positions: the rotation can be measured "
             "from 24 x 24. Give the scan rotation."
         )
-    masks, places, row = row_masks(disc, stack.shape[2:], kikuchi_azimuth, centre, odd)
+    masks, centres, row = row_masks(disc, stack.shape[2:], kikuchi_azimuth, centre, odd)
     if not len(masks):
         raise ValueError(
             f"The disc of radius {disc.radius:.1f} px at {disc.centre} holds no row of views along "
             "the Kikuchi line: check calibrate_disc and calibrate_kikuchi."
         )
     views = without_lost_frames(read_views(stack, masks, descan))
-    places = places * convergence_angle
-    rows = [(views[row == r], places[row == r, 0]) for r in np.unique(row)]
-    phi = np.deg2rad(kikuchi_azimuth)
+    incidence = centres * convergence_angle
+    rows = [(views[row == r], incidence[row == r, 0]) for r in np.unique(row)]
     unsure = None
     if likeness_across(rows) > LIKE:
-        seen = np.abs(places[:, 1] / convergence_angle - centre) < max(1.3 * width, 0.2)
+        in_band = np.abs(centres[:, 1] - centre) < max(1.3 * width, 0.2)
+        phi = np.deg2rad(kikuchi_azimuth)
         try:
             return fit_rotation(
-                views[seen],
-                places[seen] @ [[np.cos(phi), np.sin(phi)], [-np.sin(phi), np.cos(phi)]],
+                views[in_band],
+                incidence[in_band] @ [[np.cos(phi), np.sin(phi)], [-np.sin(phi), np.cos(phi)]],
                 kikuchi_azimuth,
                 pixel_size=pixel_size,
                 scan_flip=scan_flip,
@@ -154,34 +149,49 @@ def scan_rotation(
             unsure = too_few
     try:
         found = parallax_direction(rows)
-        return _settled(
-            RotationFit(
-                angle=found.azimuth - (-kikuchi_azimuth if scan_flip else kikuchi_azimuth),
-                sigma=found.sigma,
-                defocus=found.depth,
-                residual=found.residual,
-                n_points=found.n_windows,
-                n_lines=0,
-            ),
-            found.depth_sigma,
-            pixel_size,
-            defocus_sign,
-        )
+        angle = found.azimuth - (-kikuchi_azimuth if scan_flip else kikuchi_azimuth)
+        fit = RotationFit(angle, found.sigma, found.depth, found.residual, found.n_windows, 0)
+        return _settled(fit, found.depth_sigma, pixel_size, defocus_sign, stacklevel=4)
     except ValueError as nothing:
         raise unsure or nothing from None
 
 
+def row_masks(
+    disc: Disc,
+    shape: tuple[int, int],
+    azimuth: float,
+    offset: float,
+    dead: np.ndarray | None = None,
+) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+    """Detectors in rows along the Kikuchi line: masks, centres along and across it, and rows."""
+    # `offset` and centres are in disc radii. Masks hold shares of pixels: with whole ones the
+    # centres of a row would scatter about the line, each at an excitation error of its own.
+    phi, fine = np.deg2rad(azimuth), 6  # parts along each side of a pixel
+    part = (np.arange(fine) + 0.5) / fine - 0.5
+    u = ((np.arange(shape[1])[:, None] + part).ravel() - disc.centre[0]) / disc.radius
+    v = ((np.arange(shape[0])[:, None] + part).ravel() - disc.centre[1])[:, None] / disc.radius
+    along, across = u * np.cos(phi) + v * np.sin(phi), v * np.cos(phi) - u * np.sin(phi)
+    half = N_ROWS * ROW_HEIGHT / 2
+    column = np.floor((along + REACH) * N_COLUMNS / (2 * REACH)).astype(int)
+    row = np.floor((across - offset + half) / ROW_HEIGHT).astype(int)
+    inside = (np.hypot(u, v) < REACH) & (np.abs(across - offset) < half)
+    if dead is not None:
+        inside &= ~dead.repeat(fine, axis=0).repeat(fine, axis=1)
+    whole = 2 * REACH / N_COLUMNS * ROW_HEIGHT * (disc.radius * fine) ** 2
+    masks, centres, rows = [], [], []
+    for r, c in np.ndindex(N_ROWS, N_COLUMNS):
+        cell = inside & (row == r) & (column == c)
+        if cell.sum() >= 0.6 * whole:
+            masks.append(cell.reshape(shape[0], fine, shape[1], fine).mean((1, 3)))
+            centres.append((along[cell].mean(), across[cell].mean()))
+            rows.append(r)
+    return np.array(masks, np.float32), np.reshape(centres, (-1, 2)), np.array(rows)
+
+
 def likeness_across(rows: list[tuple[np.ndarray, np.ndarray]]) -> float:
-    """How much the picture stays the same from one row of views to the next, whatever its strength.
-
-    `rows` are (V, Ny, Nx) images and (V,) incidences along the line, in order across it. Returns
-    the median correlation of neighbouring rows at the best shift up to 5 px, corrected for noise: 1
-    if only the strength of the contrast varies, NaN where less than two rows show contrast.
-
-    The correction divides by what two halves of the same row agree by (C. Spearman, Am. J. Psychol.
-    15 (1904) 72).
-    """
-
+    """Median correlation of neighbouring rows of views: 1 if only their contrast differs."""
+    # It is corrected for noise by the correlation of two halves of the same row (C. Spearman, Am.
+    # J. Psychol. 15 (1904) 72), and NaN where fewer than two rows show contrast.
     shape = tuple(np.subtract(rows[0][0].shape[1:], 14))
 
     def covariance(image, other):
@@ -198,14 +208,11 @@ def likeness_across(rows: list[tuple[np.ndarray, np.ndarray]]) -> float:
         near = near[np.argsort(incidence[near])]
         spectra = []
         for half in (views[near[::2]], views[near[1::2]]):
-            image = half.mean(axis=0, dtype=np.float64)
-            local = ndimage.gaussian_filter(image, 8.0, mode="nearest")
-            image = image / np.maximum(local, 0.05 * abs(image.mean()) + 1e-300)
-            image = ndimage.gaussian_filter(image, 1.6) - ndimage.gaussian_filter(image, 8.0)
-            image = image[7:-7, 7:-7]
+            image = relative_to_background(half.mean(axis=0, dtype=np.float64))
+            image = band_pass(image, 1.6, 8.0)[7:-7, 7:-7]
             spectra.append(np.fft.rfft2(image - image.mean()))
         halves.append((spectra, covariance(*spectra)))
-    # of images whose contrast is far below the best one, noise is most
+    # images with far less contrast than the best are mostly noise
     least = max(1e-8, *(own / 16 for _, own in halves)) if halves else 0.0
     halves = [(spectra, own) for spectra, own in halves if own > least]
     found = [
@@ -227,36 +234,20 @@ def fit_rotation(
 ) -> RotationFit:
     """Measure the rotation between scan and detector from virtual images.
 
-    A line at depth z moves by -z R(psi) theta; only its motion along its own normal can be seen. At
-    each point of the lines in the images the rate of this motion is measured over all incidences,
-    a 2-vector in detector axes. It must point along R(-psi) n, whatever the depth: that gives psi.
-    Each line may add a rate of its own across the Kikuchi line (its contrast shifts with the
-    deviation from the Bragg condition), which points at various depths distinguish from parallax.
+    A line at depth z moves by -z R(psi) theta; only its motion along its own normal n is visible.
+    The rate of this motion over all incidences, a 2-vector in detector axes, must point along
+    R(-psi) n, whatever the depth: that gives psi. Each line may add a rate of its own across the
+    Kikuchi line (its contrast shifts with the excitation error), which points at various depths
+    distinguish from parallax.
 
     Parameters
     ----------
-    views
-        (V, Ny, Nx) virtual images, at least 6, spread over the disc in two dimensions.
-    incidence
-        (V, 2) mrad, detector axes.
+    views, incidence
+        (V, Ny, Nx) images, at least 6, and (V, 2) mrad in detector axes, spread in two dimensions.
     kikuchi_azimuth
         Degrees in detector axes; None if there is no shift of contrast across the disc.
     pixel_size, scan_flip, defocus_sign, max_shift
-        As for `scan_rotation`.
-
-    Returns
-    -------
-    RotationFit
-
-    Raises
-    ------
-    ValueError
-        If lines or parallax are missing: give the rotation instead.
-
-    Warns
-    -----
-    UserWarning
-        If `defocus_sign` is given but the lines lie on both sides of the focus plane.
+        As for `scan_rotation`; so are errors and warnings.
     """
     views, incidence = np.asarray(views), np.asarray(incidence, float)
     if views.ndim != 3 or min(views.shape[1:], default=0) < 24 or len(views) < 6:
@@ -299,17 +290,15 @@ def fit_rotation(
         across = np.array([-np.sin(phi), np.cos(phi)]) * mirror
     reach = float(np.linalg.norm(theta - theta.mean(axis=0), axis=1).max())
     fit, depth_sigma = _best_rotation(shifts, rate, across, reach)
-    return _settled(fit, depth_sigma, pixel_size, defocus_sign)
+    return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=5)
 
 
 def _best_rotation(
     shifts: LineShifts, rate: np.ndarray, across: np.ndarray, reach: float
 ) -> tuple[RotationFit, float]:
-    """Rotation at which the points' rates (px per mrad) agree best with their normals.
-
-    `across` is the direction in which contrast shifts, zero if it does not, and `reach` the largest
-    incidence, mrad. The depth is in px per mrad, as is its error, which is given, too.
-    """
+    """Rotation at which the rates agree best with the normals, and the error of the depth."""
+    # Rates and depths are in px per mrad. `across` is the direction in which contrast shifts, zero
+    # if it does not, and `reach` the largest incidence.
     _, chain = np.unique(shifts.chain, return_inverse=True)
     n = int(chain.max()) + 1
     # a hundredth of a pixel over the disc: no rate is known better, whatever the counts
@@ -353,19 +342,17 @@ def _best_rotation(
     sigma = max(np.sqrt((n - 1) / n * np.sum(others**2)), np.sqrt(2 / bend) if bend > 0 else np.inf)
     _, along, sideways, kappa = misfits(angle)
     depth = -(along * (rate - kappa[:, None] * across)).sum(axis=1)
-    fit = RotationFit(
-        angle=float(np.rad2deg(angle)),
-        sigma=float(sigma),
-        defocus=float(np.median(depth)),
-        residual=float(np.median(np.abs(sideways)) * reach),
-        n_points=len(rate),
-        n_lines=n,
-    )
+    defocus, residual = float(np.median(depth)), float(np.median(np.abs(sideways)) * reach)
+    fit = RotationFit(float(np.rad2deg(angle)), float(sigma), defocus, residual, len(rate), n)
     return fit, 1.25 * float(np.std(depth)) / np.sqrt(n)
 
 
 def _settled(
-    fit: RotationFit, depth_sigma: float, pixel_size: float, defocus_sign: int | None
+    fit: RotationFit,
+    depth_sigma: float,
+    pixel_size: float,
+    defocus_sign: int | None,
+    stacklevel: int,
 ) -> RotationFit:
     """Choose one of two opposite angles, scale the defocus, and refuse what is not known."""
     angle, sigma, depth = fit.angle, fit.sigma, fit.defocus
@@ -379,7 +366,7 @@ def _settled(
         warnings.warn(
             f"The rotation is uncertain by {sigma:.0f} degrees. Give it from a calibration "
             "specimen, or record with more defocus, more lines or more counts.",
-            stacklevel=5,
+            stacklevel=stacklevel,
         )
     degrees = (angle + 90) % 180 - 90
     if round((angle - degrees) / 180) % 2:
@@ -395,6 +382,6 @@ def _settled(
             f"({depth * 1e3 * pixel_size:.3g} +- {depth_sigma * 1e3 * pixel_size:.2g}): the sign "
             "of the defocus can hardly tell the rotation from its opposite. Check the sign of "
             "depth, or give the rotation.",
-            stacklevel=5,
+            stacklevel=stacklevel,
         )
     return replace(fit, angle=float(degrees), defocus=float(depth * 1e3 * pixel_size))

@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy.ndimage import gaussian_filter
 
-from hyperspy_stereo.scan.cells import read_views
+from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import detector_masks
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.lost_frames import without_lost_frames
+from hyperspy_stereo.scan.line_shifts import band_pass
+from hyperspy_stereo.scan.projection import read_views
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -38,8 +39,8 @@ class SlitSettings:
     coarse: float = 4.0
     local: float = 8.0
     margin: int = 6
-    # Positions on each side that are needed, and that are used: the middle of a larger scan tells
-    # as much. Up to the last number views for other steps are read in the same pass.
+    # Positions on each side that are needed, and that are used: the middle of a larger scan is
+    # enough. Up to the last number views for other steps are read in the same pass.
     least_scan: int = 32
     largest_scan: int = 256
     largest_together: int = 384
@@ -56,11 +57,11 @@ SETTINGS = SlitSettings()
 
 @dataclass(frozen=True)
 class Slit:
-    """Shape and place of a detector in the disc, px."""
+    """Shape and position of a detector in the disc, px."""
 
     # From the disc's centre along the normal (-sin, cos) of the Kikuchi line.
     offset: float
-    # (float, float): Along the Kikuchi line and across it.
+    # Along the Kikuchi line and across it.
     semi_axes: tuple[float, float]
 
 
@@ -79,39 +80,30 @@ def clearest_slit(
     circle = Slit(float(offset), (length, length))
     if min(stack.shape[:2]) < SETTINGS.least_scan:
         return circle
-    places = [
-        (offset + big * shift, big * width)
+    slits = [
+        Slit(float(offset + big * shift), (length, big * width))
         for width in SETTINGS.half_widths
         for shift in SETTINGS.offsets
         if abs(offset / big + shift) + width < 0.8
     ]
-    places.append((float(offset), length))
-    # one slit on either side of the disc's middle, for each place and width
-    turn = np.deg2rad(azimuth)
-    line, normal = np.array([np.cos(turn), np.sin(turn)]), np.array([-np.sin(turn), np.cos(turn)])
-    masks = np.concatenate(
-        [
-            detector_masks(
-                stack.shape[2:],
-                [disc.centre + side * length * line + place * normal for side in (1, -1)],
-                length,
-                "slit",
-                azimuth,
-                (length, width),
-            )
-            for place, width in places
-        ]
-    )
+    slits.append(circle)
+    # Each is tried twice, on either side of the disc's middle.
+    phi = np.deg2rad(azimuth)
+    line, normal = np.array([np.cos(phi), np.sin(phi)]), np.array([-np.sin(phi), np.cos(phi)])
+    sides = disc.centre + np.outer((1, -1), length * line)
+    masks = np.empty((len(slits), 2, *stack.shape[2:]), np.float32)
+    for pair, slit in zip(masks, slits, strict=True):
+        centres = sides + slit.offset * normal
+        pair[:] = detector_masks(stack.shape[2:], centres, length, "slit", azimuth, slit.semi_axes)
     if dead is not None:
-        masks[:, dead] = 0
-    seen = (masks.sum(axis=(1, 2)) > 0).reshape(-1, 2).all(axis=1)
-    if not seen.any():
+        masks[:, :, dead] = 0
+    usable = np.flatnonzero(masks.any(axis=(2, 3)).all(axis=1))
+    if not usable.size:
         return circle
-    places = [place for place, there in zip(places, seen, strict=True) if there]
-    # the middle of a large scan tells as much; the descan is the same about it
+    # the middle of a large scan is enough; the descan is the same about it
     cuts = [max((n - SETTINGS.largest_scan) // 2, 0) for n in stack.shape[:2]]
     middle = tuple(slice(cut, n - cut) for cut, n in zip(cuts, stack.shape[:2], strict=True))
-    masks, also = masks[np.repeat(seen, 2)], [m for m in also if len(m)]
+    masks, also = np.concatenate(masks[usable]), [m for m in also if len(m)]
     if also and max(stack.shape[:2]) <= SETTINGS.largest_together:  # others want the whole scan
         images = read_views(stack, masks, descan, also)[:, middle[0], middle[1]]
     else:
@@ -121,8 +113,7 @@ def clearest_slit(
     inner = np.prod([n - 2 * SETTINGS.margin for n in images.shape[1:]])
     if clear.max() < SETTINGS.chance * np.sqrt(4 * np.pi * SETTINGS.fine**2 / inner):
         return circle
-    place, width = places[int((clear - SETTINGS.bright * bright).argmax())]
-    return Slit(float(place), (length, float(width)))
+    return slits[usable[(clear - SETTINGS.bright * bright).argmax()]]
 
 
 def _agreement(left: np.ndarray, right: np.ndarray) -> tuple[float, float]:
@@ -133,15 +124,12 @@ def _agreement(left: np.ndarray, right: np.ndarray) -> tuple[float, float]:
         if mean <= 0:
             return 0.0, 0.0
         relative = image / np.maximum(gaussian_filter(image, SETTINGS.local), 0.05 * mean)
-        passed = gaussian_filter(relative, SETTINGS.fine) - gaussian_filter(
-            relative, SETTINGS.coarse
-        )
+        passed = band_pass(relative, SETTINGS.fine, SETTINGS.coarse)
         parts.append(passed[SETTINGS.margin : -SETTINGS.margin, SETTINGS.margin : -SETTINGS.margin])
     power = float(np.sqrt(np.mean(parts[0] ** 2) * np.mean(parts[1] ** 2)))
     both = (parts[0] + parts[1]) / 2
     if power <= 0 or not both.any():
         return 0.0, 0.0
     skewness = float(np.mean(both**3) / np.mean(both**2) ** 1.5)
-    return float(np.mean(parts[0] * parts[1])) / power, float(
-        np.clip(skewness / SETTINGS.skewed, 0, 1)
-    )
+    correlation = float(np.mean(parts[0] * parts[1])) / power
+    return correlation, float(np.clip(skewness / SETTINGS.skewed, 0, 1))

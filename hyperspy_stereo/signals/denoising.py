@@ -1,4 +1,4 @@
-"""Views cleaned of noise, with those that were recorded kept for measuring."""
+"""Denoised views, with the recorded ones kept for measuring."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.denoising import denoised, image_noise
-from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.detecting import plain
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
 
@@ -27,57 +27,44 @@ def denoised_views(
     if min(shape) < 32:
         raise ValueError(f"denoise() learns from images of 32 px or more; these are {shape} px.")
     images = recorded.reshape(-1, *shape)
-    _checks.finite_image(images, "the views")
-    scan_shape = views.metadata.get_item("Stereo.scan_shape")
-    scan_shape = None if scan_shape is None else (int(scan_shape[0]), int(scan_shape[1]))
-    transform, inside = views.view_transform, views._inside_scan()
-    known = None if mask is None else _in_images(views, np.asarray(mask), scan_shape)
-    drawn_in = known if inside is None else inside if known is None else inside & known
+    checks.finite_image(images, "the views")
+    scan_shape, transform, inside = views._scan_shape(), views.view_transform, views._inside_scan()
+    known = None
+    if mask is not None:
+        mask = np.asarray(mask)
+        if mask.shape == scan_shape and transform is not None:
+            # an interpolated pixel counts as recorded only if all its neighbours are
+            swapped = transform[::-1, [1, 0, 2]]
+            share = ndimage.affine_transform(
+                mask.astype(float), swapped[:, :2], swapped[:, 2], shape, order=1, mode="nearest"
+            )
+            mask = share > 0.99
+        if mask.shape != shape:
+            raise ValueError(
+                f"the mask has shape {mask.shape}; it must be that of the images, {shape}"
+                + (f", or of the scan, {scan_shape}." if scan_shape else ".")
+            )
+        if mask.mean() < 0.05:
+            raise ValueError(
+                f"the mask leaves {mask.mean():.1%} of the pixels, too few to learn from: True is "
+                "what was recorded."
+            )
+        known = mask.astype(bool)
+    with_noise = known if inside is None else inside if known is None else inside & known
     times = views.axes_manager.navigation_shape[1:]
     clean = denoised(
         images,
-        image_noise(images, transform, scan_shape, drawn_in),
+        image_noise(images, transform, scan_shape, with_noise),
         known,
         inside,
         int(np.prod(times, dtype=int)),
         steps,
-        _checks.wanted(show_progressbar),
+        checks.wanted(show_progressbar),
     )
-    result = views.__class__(
-        clean.reshape(recorded.shape),
-        axes=list(views.axes_manager.as_dictionary().values()),
-        metadata=views.metadata.as_dictionary(),
-        original_metadata=views.original_metadata.as_dictionary(),
-    )
+    result = views._deepcopy_with_new_data(clean.reshape(recorded.shape))
     axes = list(result.axes_manager.as_dictionary().values())
     # holes would be taken for contrast by whatever measures in these
     kept = recorded.copy() if known is None else np.where(known, recorded, result.data)
     result.metadata.set_item(RECORDED, plain(kept, axes))
     result.metadata.set_item("Stereo.Denoising.steps", int(steps))
     return result
-
-
-def _in_images(
-    views: ViewStack, mask: np.ndarray, scan_shape: tuple[int, int] | None
-) -> np.ndarray:
-    """Pixels of the images that were recorded, from a mask of them or of the scan."""
-    shape = views.axes_manager.signal_shape[::-1]
-    transform = views.view_transform
-    if mask.shape == scan_shape and transform is not None:
-        # a pixel between positions needs all around it
-        swapped = transform[::-1, [1, 0, 2]]
-        share = ndimage.affine_transform(
-            mask.astype(float), swapped[:, :2], swapped[:, 2], shape, order=1, mode="nearest"
-        )
-        mask = share > 0.99
-    if mask.shape != shape:
-        raise ValueError(
-            f"the mask has shape {mask.shape}; it must be that of the images, {shape}"
-            + (f", or of the scan, {scan_shape}." if scan_shape else ".")
-        )
-    if mask.mean() < 0.05:
-        raise ValueError(
-            f"the mask leaves {mask.mean():.1%} of the pixels, too few to learn from: True is what "
-            "was recorded."
-        )
-    return mask.astype(bool)

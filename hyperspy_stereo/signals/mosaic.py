@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import dask.array as da
 import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
 
@@ -17,15 +18,14 @@ def stitch(signals: Sequence[Signal2D]) -> Signal2D:
     Parameters
     ----------
     signals : sequence of Signal2D
-        Images, or scans of diffraction patterns, in any order, with pixels of one size, that
-        overlap by a tenth or more and are not rotated.
+        In any order, with pixels of one size, overlapping by a tenth or more and not rotated.
 
     Returns
     -------
     Signal2D
-        Of the class of the first, lazy if it is; zero where none of them reaches. Each place is
+        Of the class of the first, lazy if it is; zero where none of them reaches. Each pixel is
         taken from the one whose middle is nearest. ``metadata.Stereo.Mosaic`` holds `places` (x
-        and y of their first pixels, px) and `seams` (number of two neighbours, and how far their
+        and y of their first pixels, px) and `seams` (numbers of two neighbours, and how far their
         own shift is from that of the whole, px).
 
     Raises
@@ -35,8 +35,6 @@ def stitch(signals: Sequence[Signal2D]) -> Signal2D:
 
     Examples
     --------
-    >>> import numpy as np
-    >>> from hyperspy.signals import Signal2D
     >>> from scipy import ndimage as ndi
     >>> whole = ndi.gaussian_filter(np.random.default_rng(0).random((60, 100)), 1)
     >>> stitch([Signal2D(whole[:, :60]), Signal2D(whole[:, 45:])])
@@ -62,21 +60,25 @@ def stitch(signals: Sequence[Signal2D]) -> Signal2D:
     mosaic = place_images(_scan_images(signals) if scans else [np.asarray(s.data) for s in signals])
     corners = np.round(mosaic.places).astype(int)[:, ::-1]
     sizes = np.array([signal.data.shape[:2] for signal in signals])
-    height, width = (int(n) for n in (corners + sizes).max(axis=0))
-    shape = (height, width)
-    place = np.moveaxis(np.indices(shape), 0, -1)
-    gap = np.stack(
-        [
-            np.where(
-                ((place >= corner) & (place < corner + size)).all(axis=-1),
-                np.linalg.norm(place - corner - (size - 1) / 2, axis=-1),
-                np.inf,
-            )
-            for corner, size in zip(corners, sizes, strict=True)
-        ]
-    )
-    owner = np.where(np.isfinite(gap.min(axis=0)), gap.argmin(axis=0), -1)
-    data = _joined([signal.data for signal in signals], corners, owner)
+    shape = tuple((corners + sizes).max(axis=0).tolist())
+    # Each pixel belongs to the signal whose middle is nearest.
+    owner, nearest = np.full(shape, -1), np.full(shape, np.inf)
+    windows = [np.s_[y : y + h, x : x + w] for (y, x), (h, w) in zip(corners, sizes, strict=True)]
+    for number, (window, size) in enumerate(zip(windows, sizes, strict=True)):
+        distance = np.linalg.norm(np.indices(size) - (size[:, None, None] - 1) / 2, axis=0)
+        owner[window][distance < nearest[window]] = number
+        nearest[window] = np.minimum(nearest[window], distance)
+    pattern = first.data.shape[2:]
+    data = (da if first._lazy else np).zeros((*shape, *pattern), dtype=first.data.dtype)
+    for number, (signal, window) in enumerate(zip(signals, windows, strict=True)):
+        if first._lazy:
+            widths = [(int(w.start), int(n - w.stop)) for w, n in zip(window, shape, strict=True)]
+            padded = da.pad(da.asarray(signal.data), widths + [(0, 0)] * len(pattern))
+            own = da.from_array((owner == number).reshape(shape + (1,) * len(pattern)))
+            data = da.where(own, padded, data)
+        else:
+            own = owner[window] == number
+            data[window][own] = np.asarray(signal.data)[own]
 
     described = list(first.axes_manager.as_dictionary().values())
     for axis, size, corner in zip(described, shape, corners[0], strict=False):
@@ -90,11 +92,11 @@ def stitch(signals: Sequence[Signal2D]) -> Signal2D:
 
 
 def _scan_images(scans: Sequence[Signal2D]) -> list[np.ndarray]:
-    """Three virtual images of each scan: the parts of the patterns that change most from place to
-    place, but for what changes slowly, which is how the beam moves on the detector."""
+    """Three virtual images of each scan: the principal components of its patterns."""
     sums = []
     for scan in scans:
         own = np.sqrt(np.maximum(block_sums(scan.data, 8), 0) + 3 / 8)
+        # What changes slowly over the scan is the motion of the beam on the detector.
         y, x = np.meshgrid(*(np.linspace(-1, 1, n) for n in own.shape[1:]), indexing="ij")
         slow = np.column_stack([part.ravel() for part in (x**0, x, y, x * y, x**2, y**2)])
         values = own.reshape(len(own), -1).T
@@ -103,24 +105,3 @@ def _scan_images(scans: Sequence[Signal2D]) -> list[np.ndarray]:
     flat = np.concatenate([own.reshape(len(own), -1) for own in sums], axis=1)
     vectors = np.linalg.eigh(np.cov(flat))[1].T[-3:]
     return [np.tensordot(vectors, own, 1) for own in sums]
-
-
-def _joined(parts: list, corners: np.ndarray, owner: np.ndarray):
-    """The parts at their places; a dask array if the first part is one."""
-    import dask.array as da
-
-    more = (None,) * (parts[0].ndim - 2)
-    if isinstance(parts[0], np.ndarray):
-        total = np.zeros((*owner.shape, *parts[0].shape[2:]), parts[0].dtype)
-        for number, (part, (y, x)) in enumerate(zip(parts, corners, strict=True)):
-            window = (slice(y, y + part.shape[0]), slice(x, x + part.shape[1]))
-            own = owner[window] == number
-            total[window][own] = np.asarray(part)[own]
-        return total
-    total = da.zeros((*owner.shape, *parts[0].shape[2:]), dtype=parts[0].dtype)
-    for number, (part, (y, x)) in enumerate(zip(parts, corners, strict=True)):
-        after = (owner.shape[0] - y - part.shape[0], owner.shape[1] - x - part.shape[1])
-        widths = [(int(y), int(after[0])), (int(x), int(after[1])), *[(0, 0)] * len(more)]
-        own = da.from_array(owner == number)[(..., *more)]
-        total = da.where(own, da.pad(da.asarray(part), widths), total)
-    return total

@@ -10,22 +10,26 @@ from typing import TYPE_CHECKING
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
-from hyperspy_stereo.signals import calibrating as _calibrating
-from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals import projecting as _projecting
-from hyperspy_stereo.signals import scan_state as _disc_state
-from hyperspy_stereo.signals.scan_state import carry_binned, complete
+from hyperspy_stereo.scan.descan import disc_of_scan, mean_pattern
+from hyperspy_stereo.scan.detectors import Layout, segment_masks
+from hyperspy_stereo.scan.regions import (
+    BestDetector,
+    Regions,
+    best_detector,
+    find_regions,
+    region_mean,
+)
+from hyperspy_stereo.scan.rotation import scan_rotation
+from hyperspy_stereo.signals import checks, projecting, scan_state
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.scan.detectors import Layout
-    from hyperspy_stereo.scan.regions import BestDetector, Regions
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
 with warnings.catch_warnings():
-    # pyxem 0.21 asks HyperSpy 2.5 for a function by its old place; a user can do nothing about it.
+    # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
     from pyxem.signals import ElectronDiffraction2D
 
@@ -35,17 +39,14 @@ class Diffraction4DStereo(ElectronDiffraction2D):
 
     Everything of pyxem's :class:`~pyxem.signals.ElectronDiffraction2D` works on it too. What the
     ``calibrate_`` methods find lies in ``metadata.Stereo`` and follows slicing, copying, saving.
-    After ``map`` with a function that moves the disc, calibrate anew.
+    After ``map`` with a function that moves the disc, calibrate anew. In all methods
+    `show_progressbar` follows HyperSpy's preferences by default.
 
     Examples
     --------
     >>> from hyperspy_stereo.simulation import simulate_scan
-    >>> from hyperspy_stereo import Diffraction4DStereo
-    >>> scan = simulate_scan((24, 24), (32, 32), seed=1)
-    >>> s = Diffraction4DStereo(scan.stack)
-    >>> s.calibrate_disc(convergence_angle=60, vacuum=scan.vacuum)
-    <Diffraction4DStereo, title: , dimensions: (24, 24|32, 32)>
-    >>> s.virtual_stereo(direction=scan.kikuchi_azimuth, rotation=scan.scan_rotation).n_views
+    >>> s = Diffraction4DStereo(simulate_scan((6, 6), (32, 32)).stack).calibrate_disc(60)
+    >>> s.virtual_stereo(direction=37.0, rotation=-18.0).n_views
     2
     """
 
@@ -56,7 +57,7 @@ class Diffraction4DStereo(ElectronDiffraction2D):
 
     def __init__(self, *args, **kwargs):
         super().__init__(*args, **kwargs)
-        complete(self)
+        scan_state.complete(self)
 
     def calibrate_disc(
         self,
@@ -75,15 +76,14 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         vacuum : signal or array of shape (H, W) or (..., H, W), optional
             Patterns without the specimen, taken with the same camera length. By default the
             disc is fitted to the mean pattern of the scan.
-        descan : bool, default True
+        descan : bool
             Also fit how the centre moves over the scan (a plane).
         show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
 
         Returns
         -------
         self
-            With ``metadata.Stereo.Disc`` written: `centre` (x, y), `radius`, `edge_width` in px,
+            With ``metadata.Stereo.Disc``: `centre` (x, y), `radius`, `edge_width` in px,
             `descan` (2 x 3), `pattern`.
 
         Raises
@@ -93,15 +93,36 @@ class Diffraction4DStereo(ElectronDiffraction2D):
 
         Examples
         --------
-        >>> from hyperspy_stereo import Diffraction4DStereo
-        >>> from hyperspy_stereo.simulation import simulate_scan
-        >>> scan = simulate_scan((24, 24), (32, 32), seed=1)
-        >>> s = Diffraction4DStereo(scan.stack).calibrate_disc(60, vacuum=scan.vacuum)
-        >>> bool(abs(s.metadata.Stereo.Disc.radius - scan.disc_radius) < 0.1)
-        True
+        >>> pattern = 100.0 * (np.hypot(*np.indices((32, 32)) - 15.5) < 10)
+        >>> round(Diffraction4DStereo(pattern).calibrate_disc(60).metadata.Stereo.Disc.radius)
+        10
         """
-        _disc_state.check_scan(self, dimensions=(0, 1, 2))
-        _calibrating.disc(self, convergence_angle, vacuum, descan, show_progressbar)
+        scan_state.check_scan(self, dimensions=(0, 1, 2))
+        if convergence_angle is None:
+            convergence_angle = self.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
+        angle = _semi_angle(convergence_angle)
+        frames = None if vacuum is None else _vacuum(vacuum, self.data.shape[-2:])
+        dead = scan_state.dead_pixels(self)
+        with checks.progress(show_progressbar):
+            disc, plane, mean, found = disc_of_scan(self.data, frames, dead, descan)
+
+        axes = self.axes_manager.signal_axes
+        by_axes = disc.radius * float(np.mean([abs(axis.scale) for axis in axes]))
+        if all(axis.units == "mrad" for axis in axes) and abs(by_axes / angle - 1) >= 0.1:
+            hint = ": is that the full angle?" if abs(2 * by_axes / angle - 1) < 0.1 else "."
+            warnings.warn(
+                f"The radius of the disc is {by_axes:.3g} mrad by the scale of the detector axes, "
+                f"but the convergence semi-angle is given as {angle:g} mrad{hint} Depths follow "
+                f"the angle that is given: give convergence_angle={by_axes:.3g}, or correct the "
+                "scale of the axes.",
+                stacklevel=2,
+            )
+        self.metadata.set_item(scan_state.CONVERGENCE_ANGLE, angle)
+        scan_state.write_disc(self, disc.centre, radius=disc.radius, edge_width=disc.edge_width)
+        scan_state.write(self, scan_state.DISC, descan=plane, pattern=mean.astype(np.float32))
+        if found.any():
+            scan_state.write(self, dead_pixels=found if dead is None else found | dead)
+        self._calibrate_slit(show_progressbar)
         return self
 
     def calibrate_kikuchi(
@@ -120,15 +141,13 @@ class Diffraction4DStereo(ElectronDiffraction2D):
             The diffraction vector in detector axes, any length: the line is perpendicular to it.
             With neither given, the direction is found from the data, blind.
         show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
 
         Returns
         -------
         self
-            With ``metadata.Stereo.kikuchi_azimuth`` (degrees, 0 to 180) and `kikuchi_offset`
-            (px from the disc's centre along the line's normal) written. If the disc is calibrated,
-            also `kikuchi_slit_offset` and `kikuchi_slit_axes` (px): where lines are seen best, and
-            through which slit.
+            With ``metadata.Stereo.kikuchi_azimuth`` (degrees, 0 to 180) and `kikuchi_offset` (px
+            from the disc's centre along the line's normal). If the disc is calibrated, also
+            `kikuchi_slit_offset` and `kikuchi_slit_axes` (px) of the slit that shows lines best.
 
         Raises
         ------
@@ -137,15 +156,41 @@ class Diffraction4DStereo(ElectronDiffraction2D):
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import Diffraction4DStereo
         >>> s = Diffraction4DStereo(np.ones((4, 4, 16, 16))).calibrate_kikuchi(g=(0, 1))
         >>> s.metadata.Stereo.kikuchi_azimuth
         0.0
         """
-        _disc_state.check_scan(self)
-        _calibrating.kikuchi(self, azimuth, g, show_progressbar)
+        scan_state.check_scan(self)
+        if azimuth is not None and g is not None:
+            raise ValueError("give the azimuth of the Kikuchi line or g, not both.")
+        if g is not None:
+            vector = checks.number_array(g, "g")
+            if vector.shape != (2,) or not np.isfinite(vector).all() or not vector.any():
+                raise ValueError(f"g must be two numbers (gx, gy) in detector axes, got {g!r}.")
+            azimuth = float(np.rad2deg(np.arctan2(vector[1], vector[0]))) + 90
+        if azimuth is None:
+            azimuth, band = projecting.find_kikuchi(self, show_progressbar)
+        else:
+            azimuth, band = checks.real_number(azimuth, "azimuth", "degrees") % 180, {"w0": 0.0}
+        scan_state.write(
+            self,
+            kikuchi_azimuth=azimuth,
+            kikuchi_offset=band["w0"],
+            kikuchi_width=band.get("width"),
+            kikuchi_sigma=band.get("azimuth_sigma"),
+            kikuchi_slit_offset=None,
+            kikuchi_slit_axes=None,
+        )
+        self._calibrate_slit(show_progressbar)
         return self
+
+    def _calibrate_slit(self, show_progressbar: bool | None) -> None:
+        """Write the slit that shows lines best, once both disc and Kikuchi line are known."""
+        stereo = self.metadata.Stereo
+        if stereo.has_item("Disc") and stereo.has_item("kikuchi_azimuth"):
+            line = projecting.line_of_detectors(self, "auto", show_progressbar)
+            slit = projecting.clear_slit(self, line, show_progressbar)
+            stereo.kikuchi_slit_offset, stereo.kikuchi_slit_axes = slit.offset, list(slit.semi_axes)
 
     def calibrate_rotation(
         self,
@@ -159,23 +204,21 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         Parameters
         ----------
         rotation : float, optional
-            The rotation in degrees where it is known, for example from a calibration specimen:
-            direction in the scan = R(rotation) direction in the detector. By default measured.
+            In degrees, where it is known, for example from a calibration specimen: direction in
+            the scan = R(rotation) direction in the detector. By default measured.
         scan_flip : bool, optional
-            Whether the detector's y axis is mirrored against the scan's. By default what
-            ``metadata.Stereo.scan_flip`` says, else False. A wrong flip mirrors the depth.
+            Whether the detector's y axis is mirrored against the scan's. By default
+            ``metadata.Stereo.scan_flip``, else False. A wrong flip mirrors the depth.
         defocus_sign : {-1, 1}, optional
-            Sign of the mean depth of the specimen below (+1) or above (-1) the focus plane. It
-            tells a rotation from the same rotation plus 180 degrees, which data alone cannot;
-            without it the result lies in (-90, 90].
+            Whether the specimen lies mostly below (+1) or above (-1) the focus plane. Data alone
+            cannot tell a rotation from that plus 180 degrees; without it, it lies in (-90, 90].
         show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
 
         Returns
         -------
         self
             With ``metadata.Stereo.scan_rotation``, `scan_rotation_sigma` (degrees), `scan_flip`
-            and `defocus` (median depth of the lines from focus, in the scan's unit) written.
+            and `defocus` (median depth of the lines from focus, in the scan's unit).
 
         Raises
         ------
@@ -185,20 +228,55 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         Warns
         -----
         UserWarning
-            If the rotation is uncertain, or measured without `defocus_sign`: depths may then be
-            mirrored.
+            If the rotation is uncertain, or measured without `defocus_sign`: depth may be mirrored.
 
         Examples
         --------
-        >>> from hyperspy_stereo import Diffraction4DStereo
         >>> from hyperspy_stereo.simulation import simulate_scan
-        >>> scan = simulate_scan((24, 24), (32, 32), seed=1)
-        >>> s = Diffraction4DStereo(scan.stack).calibrate_disc(60, vacuum=scan.vacuum)
+        >>> s = Diffraction4DStereo(simulate_scan((6, 6), (32, 32)).stack).calibrate_disc(60)
         >>> s.calibrate_rotation(rotation=-18).metadata.Stereo.scan_rotation
         -18.0
         """
-        _disc_state.check_scan(self)
-        _calibrating.rotation(self, rotation, scan_flip, defocus_sign, show_progressbar)
+        scan_state.check_scan(self)
+        state, stereo = scan_state.read(self), self.metadata.Stereo
+        if scan_flip is not None and not isinstance(scan_flip, bool | np.bool_):
+            raise TypeError(f"scan_flip must be True or False, got {scan_flip!r}.")
+        flip = bool(stereo.get_item("scan_flip") if scan_flip is None else scan_flip)
+        if defocus_sign not in (None, -1, 1):
+            raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
+        sigma = defocus = band = None
+        if rotation is not None:
+            angle = checks.real_number(rotation, "rotation", "degrees")
+        else:
+            if not stereo.has_item("kikuchi_azimuth"):
+                self.calibrate_kikuchi(show_progressbar=show_progressbar)
+            if stereo.has_item("kikuchi_width"):  # measured and not given
+                band = {"w0": float(stereo.kikuchi_offset), "width": float(stereo.kikuchi_width)}
+            with checks.progress(show_progressbar):
+                fit = scan_rotation(
+                    self.data,
+                    state.disc,
+                    float(stereo.kikuchi_azimuth),
+                    band,
+                    descan=state.descan,
+                    convergence_angle=state.mrad_per_px * state.disc.radius,
+                    pixel_size=abs(float(self.axes_manager.navigation_axes[0].scale)),
+                    scan_flip=flip,
+                    defocus_sign=defocus_sign,
+                    odd=scan_state.dead_for_masks(self, state.descan),
+                )
+            angle, sigma, defocus = fit.angle, float(fit.sigma), fit.defocus
+            if defocus_sign is None:
+                warnings.warn(
+                    "The depth may be mirrored: the data fit this scan rotation and the opposite "
+                    "one alike. Give defocus_sign=1 if the specimen lies beyond the focus of the "
+                    "probe (overfocus), -1 if before it, or rotation=... from a calibration "
+                    "specimen.",
+                    stacklevel=2,
+                )
+        scan_state.write(
+            self, scan_rotation=angle, scan_flip=flip, scan_rotation_sigma=sigma, defocus=defocus
+        )
         return self
 
     def virtual_stereo(
@@ -218,32 +296,28 @@ class Diffraction4DStereo(ElectronDiffraction2D):
 
         Parameters
         ----------
-        layout : {"pair", "line", "band", "disc"}, default "pair"
+        layout : {"pair", "line", "band", "disc"}
             "pair": two detectors far apart along the Kikuchi line, where contrast is the same.
             "line": `n_views` along it. "band": small detectors in rows within 0.25 disc radii of
-            it, whose lines must agree: slower, and the best to measure with. "disc": the whole
-            disc.
+            it, whose lines must agree: slower, and best for measuring. "disc": the whole disc.
         n_views : int, optional
             Number of views of "line", or along the line for the others.
         radius : float, optional
-            Radius of a detector in px. By default 0.3 of the disc for "pair" and "line".
-        shape : {"auto", "circle", "slit"}, default "auto"
+            Of a detector in px. By default 0.3 of the disc for "pair" and "line".
+        shape : {"auto", "circle", "slit"}
             A slit along the Kikuchi line keeps contrast that changes quickly across it; with a
             radius it has the area of that circle. "auto": circles, but for "pair" and "line"
-            without radius and direction the slits that :meth:`calibrate_kikuchi` found to show
-            lines best.
-        direction : "auto" or float, default "auto"
+            without radius and direction the slits that :meth:`calibrate_kikuchi` found best.
+        direction : "auto" or float
             Azimuth of the line of detectors in degrees in detector axes; "auto" is the
             calibrated Kikuchi line, found blind if it is not calibrated yet.
         positions : sequence of (x, y), optional
             Centres of the detectors in px, instead of a layout.
         segments : int or (int, int), optional
-            A segmented detector over the disc instead of a layout: 2, 4, 8, 12 or 16 segments, or
-            (rings, segments in each ring).
+            Instead of a layout: 2, 4, 8, 12 or 16 segments, or (rings, segments in each ring).
         rotation : float, optional
             Scan rotation in degrees; 0.0 for none. By default the calibrated one.
         show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
         masks : array_like of shape (V, H, W) or (H, W), optional
             Detectors of your own instead of a layout: a weight for each detector pixel. A single
             one, such as ``best_detector(...).mask``, gives one image and needs no calibration.
@@ -251,10 +325,9 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         Returns
         -------
         StereoPair
-            One view for each detector, resampled so that the parallax of the first and the last
-            runs along rows; lazy if this scan is. Corners outside the turned scan hold
-            extrapolated values. ``metadata.Stereo`` holds incidences, stereo angle, detectors and
-            `view_transform` (px of the views -> px of the scan).
+            One view for each detector, rotated so that the parallax of the first and the last runs
+            along rows; lazy if this scan is. Corners outside the scan are extrapolated.
+            ``metadata.Stereo`` holds incidences, stereo angle, detectors and `view_transform`.
 
         Raises
         ------
@@ -268,20 +341,34 @@ class Diffraction4DStereo(ElectronDiffraction2D):
 
         Examples
         --------
-        >>> from hyperspy_stereo import Diffraction4DStereo
         >>> from hyperspy_stereo.simulation import simulate_scan
-        >>> scan = simulate_scan((24, 24), (32, 32), seed=1)
-        >>> s = Diffraction4DStereo(scan.stack).calibrate_disc(60, vacuum=scan.vacuum)
+        >>> s = Diffraction4DStereo(simulate_scan((6, 6), (32, 32)).stack).calibrate_disc(60)
         >>> s.virtual_stereo("line", n_views=5, direction=37.0, rotation=-18.0).n_views
         5
         """
-        _disc_state.check_scan(self)
+        scan_state.check_scan(self)
         if masks is not None and np.ndim(masks) == 2:
-            return _projecting.single_image(self, np.asarray(masks), show_progressbar)
-        request = _projecting.Request(
-            layout, n_views, radius, shape, direction, positions, segments, rotation, masks
-        )
-        return _projecting.virtual_views(self, request, show_progressbar)
+            return projecting.single_image(self, np.asarray(masks))
+        axes, disc = projecting.image_axes(self), scan_state.read(self).disc
+        rotation, flip = projecting.scan_rotation(self, rotation)
+        if sum(own is not None for own in (positions, segments, masks)) > 1:
+            raise ValueError("give one of positions, segments and masks, not several.")
+        details: dict
+        if masks is not None:
+            masks, details, kikuchi = np.asarray(masks), {"shape": "masks"}, None
+            if masks.ndim != 3 or len(masks) < 2 or masks.min() < 0:
+                raise ValueError(
+                    "masks are two or more detectors (V, H, W), weights of 0 or above, got an "
+                    f"array of shape {masks.shape}."
+                )
+        elif segments is not None:
+            masks = segment_masks(self.data.shape[2:], disc, segments)
+            details, kikuchi = {"shape": "segment", "segments": segments}, None
+        else:
+            masks, details, kikuchi = projecting.round_detectors(
+                self, layout, n_views, radius, shape, direction, positions, show_progressbar
+            )
+        return projecting.virtual_views(self, masks, details, kikuchi, rotation, flip, axes)
 
     def interactive_stereo(
         self,
@@ -297,40 +384,27 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         radius : float, optional
             Of the detectors at first, px. By default they are as large as those of
             :meth:`virtual_stereo`, and lie as far from the Kikuchi line.
-        direction : "auto" or float, default "auto"
-            Azimuth of the Kikuchi line in degrees in detector axes, onto which the detectors
-            snap; "auto" is the calibrated one, found blind if it is not calibrated yet. Where
-            none is found, there is none to snap to.
-        rotation : float, optional
-            Scan rotation in degrees; 0.0 for none. By default the calibrated one.
-        show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
+        direction, rotation, show_progressbar
+            As in :meth:`virtual_stereo`, with the same errors. The detectors snap to the Kikuchi
+            line, if one is given or found.
 
         Returns
         -------
         StereoExplorer
-            Shown at the end of a cell. Its `pair` is the StereoPair that is seen, `code` the call
+            Shown at the end of a cell. Its `pair` is the StereoPair on display, `code` the call
             of :meth:`virtual_stereo` that makes it, `set` moves the detectors without a mouse. Of
             a lazy scan a thumbnail follows the mouse; the whole one is computed on release.
 
-        Raises
-        ------
-        ValueError
-            If the disc or the rotation is not calibrated.
-
         Examples
         --------
-        >>> from hyperspy_stereo import Diffraction4DStereo
         >>> from hyperspy_stereo.simulation import simulate_scan
-        >>> scan = simulate_scan((24, 24), (32, 32), seed=1)
-        >>> s = Diffraction4DStereo(scan.stack).calibrate_disc(60, vacuum=scan.vacuum)
-        >>> explorer = s.interactive_stereo(direction=37.0, rotation=-18.0)
-        >>> explorer.set(radius=3.0).pair
-        <StereoPair, title: , dimensions: (2|31, 31), stereo angle 4.8°>
+        >>> s = Diffraction4DStereo(simulate_scan((6, 6), (32, 32)).stack).calibrate_disc(60)
+        >>> s.interactive_stereo(direction=37.0, rotation=-18.0).set(radius=3.0).pair.n_views
+        2
         """
         from hyperspy_stereo.widgets.live_scan import explorer
 
-        _disc_state.check_scan(self)
+        scan_state.check_scan(self)
         return explorer(self, radius, direction, rotation, show_progressbar)
 
     def regions(self, number: int, show_progressbar: bool | None = None) -> Regions:
@@ -339,34 +413,23 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         Parameters
         ----------
         number : int
-            Of regions, 2 to 20.
+            Of regions, 2 to 20; else a ValueError.
         show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
 
         Returns
         -------
         Regions
-            `labels`, how sure they are, and the mean `patterns`; ``regions[0]`` is where the
-            largest lies, ``regions.plot()`` shows them.
-
-        Raises
-        ------
-        ValueError
-            If the number is out of range.
+            ``regions[0]`` is where the largest lies, ``regions.plot()`` shows them.
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import Diffraction4DStereo
         >>> stack = np.random.default_rng(0).poisson(2.0, (12, 12, 16, 16))
         >>> stack[:, 6:, :, :8] *= 3
         >>> [int(region.sum()) for region in Diffraction4DStereo(stack).regions(2)]
         [72, 72]
         """
-        from hyperspy_stereo.scan.regions import find_regions
-
-        _disc_state.check_scan(self)
-        with _checks.progress(show_progressbar, minimum=2.0):
+        scan_state.check_scan(self)
+        with checks.progress(show_progressbar, minimum=2.0):
             return find_regions(self.data, number)
 
     def best_detector(
@@ -377,77 +440,55 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         Parameters
         ----------
         region, other : (Ny, Nx) array of bool
-            Where they are, such as ``regions[0]`` and ``regions[1]`` of :meth:`regions`.
+            Such as two of :meth:`regions`; a ValueError if one is empty or not of the scan's shape.
         show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
 
         Returns
         -------
         BestDetector
-            Its `mask` goes into :func:`hyperspy_stereo.scan.project` or pyxem's
-            ``get_virtual_image``; `contrast_to_noise` stands beside that of the best `ring` and
-            `disc`.
-
-        Raises
-        ------
-        ValueError
-            If a region is empty or of another shape than the scan.
+            Its `mask` goes into :meth:`virtual_stereo`, :func:`hyperspy_stereo.scan.project` or
+            pyxem's ``get_virtual_image``.
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import Diffraction4DStereo
-        >>> stack = np.random.default_rng(0).poisson(2.0, (12, 12, 16, 16))
-        >>> stack[:, 6:, :, :8] *= 3
-        >>> left = np.indices((12, 12))[1] < 6
+        >>> stack, left = np.ones((12, 12, 16, 16)), np.indices((12, 12))[1] < 6
+        >>> stack[left, :, :8] = 3
         >>> found = Diffraction4DStereo(stack).best_detector(left, ~left)
         >>> found.contrast_to_noise > found.ring
         True
         """
-        from hyperspy_stereo.scan.regions import best_detector, mean_pattern
-
-        _disc_state.check_scan(self)
-        places = [np.asarray(where, bool) for where in (region, other)]
-        if any(where.shape != self.data.shape[:2] or not where.any() for where in places):
+        scan_state.check_scan(self)
+        areas = [np.asarray(where, bool) for where in (region, other)]
+        if any(where.shape != self.data.shape[:2] or not where.any() for where in areas):
             raise ValueError(
                 f"regions are arrays of bool of the scan's shape {self.data.shape[:2]} with some "
-                f"positions in each; got {[(w.shape, int(w.sum())) for w in places]}."
+                f"positions in each; got {[(w.shape, int(w.sum())) for w in areas]}."
             )
-        with _checks.progress(show_progressbar, minimum=2.0):
-            one, two = (mean_pattern(self.data, where) for where in places)
-        disc = _disc_state.read(self).disc if self.metadata.has_item("Stereo.Disc") else None
+        with checks.progress(show_progressbar, minimum=2.0):
+            one, two = (region_mean(self.data, where) for where in areas)
+        disc = scan_state.read(self).disc if self.metadata.has_item("Stereo.Disc") else None
         height, width = one.shape
         centre = disc.centre if disc else ((width - 1) / 2, (height - 1) / 2)
         return best_detector(one, two, centre)
 
     def mean_pattern(self, show_progressbar: bool | None = None) -> np.ndarray:
-        """Mean pattern over the scan, in one pass over the data.
-
-        Parameters
-        ----------
-        show_progressbar : bool, optional
-            By default as in HyperSpy's preferences.
-
-        Returns
-        -------
-        ndarray of float64, shape (H, W)
+        """Mean pattern over the scan, (H, W) float64, in one pass over the data.
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import Diffraction4DStereo
         >>> float(Diffraction4DStereo(np.full((3, 4, 16, 16), 7)).mean_pattern()[0, 0])
         7.0
         """
-        return _calibrating.mean_pattern(self, show_progressbar)
+        with checks.progress(show_progressbar):
+            return mean_pattern(self.data)
 
     def _slicer(self, slices, isNavigation=None, out=None):
         # The disc is kept in detector px and the descan in scan px: both move with a crop.
         result = super()._slicer(slices, isNavigation, out=out)
         taken = self._get_array_slices(slices, isNavigation)
         if out is not None:
-            _disc_state.replace(self, out)
-        _disc_state.carry(self, result if out is None else out, taken)
+            scan_state.replace(self, out)
+        scan_state.carry(self, result if out is None else out, taken)
         return result
 
     def crop(self, axis, start=None, end=None, convert_units=False):
@@ -456,15 +497,59 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         taken = [slice(None)] * self.data.ndim
         taken[cut.index_in_array] = slice(cut._get_index(start), cut._get_index(end))
         super().crop(axis, start, end, convert_units)
-        _disc_state.carry(before, self, tuple(taken))
+        scan_state.carry(before, self, tuple(taken))
 
     def rebin(self, new_shape=None, scale=None, crop=True, dtype=None, out=None):
-        """Join pixels as HyperSpy's ``BaseSignal.rebin`` does; the calibration follows."""
+        """Bin pixels as HyperSpy's ``BaseSignal.rebin`` does; the calibration follows."""
         result = super().rebin(new_shape=new_shape, scale=scale, crop=crop, dtype=dtype, out=out)
         if out is not None:
-            _disc_state.replace(self, out)
-        carry_binned(self, result if out is None else out, crop)
+            scan_state.replace(self, out)
+        scan_state.carry_binned(self, result if out is None else out, crop)
         return result
+
+
+def _semi_angle(value: float | None) -> float:
+    """The probe's convergence semi-angle in mrad, checked for other units."""
+    if value is None:
+        raise ValueError(
+            "the probe's convergence semi-angle is not known: give convergence_angle=... in mrad."
+        )
+    angle = checks.real_number(value, "convergence_angle", "mrad")
+    if not 0 < angle < 500:
+        raise ValueError(f"convergence_angle must be a semi-angle in mrad above 0, got {angle:g}.")
+    if angle < 0.2:  # mrad
+        raise ValueError(
+            f"convergence_angle is a semi-angle in mrad, and no probe has as little as {angle:g} "
+            f"mrad; {angle:g} rad would be {1000 * angle:g} mrad."
+        )
+    if angle < 3:
+        warnings.warn(
+            f"A probe of {angle:g} mrad sees hardly any depth; {angle:g} degrees would be "
+            f"{np.deg2rad(angle) * 1000:.1f} mrad.",
+            stacklevel=3,
+        )
+    return angle
+
+
+def _vacuum(vacuum, shape: tuple[int, int]):
+    """Patterns without the specimen as an array (H, W) or (..., H, W)."""
+    if isinstance(vacuum, BaseSignal):
+        vacuum = vacuum.data
+    elif not hasattr(vacuum, "ndim"):
+        if not isinstance(vacuum, list | tuple):
+            raise TypeError(
+                f"vacuum must be a signal or an array, got {type(vacuum).__name__}; load a file "
+                "first, for example hs.load('vacuum.mib')."
+            )
+        vacuum = np.asarray(vacuum)
+    if vacuum.dtype.kind not in "buif":
+        raise TypeError(f"vacuum has dtype {vacuum.dtype}; give patterns of real counts.")
+    if vacuum.ndim < 2 or vacuum.shape[-2:] != shape:
+        raise ValueError(
+            f"vacuum patterns have shape {vacuum.shape[-2:]} but the scan's have {shape}: "
+            "take them with the same detector and camera length."
+        )
+    return vacuum
 
 
 def _forgetting(name: str, *lost: str):
@@ -475,8 +560,8 @@ def _forgetting(name: str, *lost: str):
     def method(self, *args, **kwargs):
         result = inherited(self, *args, **kwargs)
         changed = self if result is None else result
-        _disc_state.forget(changed, *lost)
-        complete(changed)
+        scan_state.forget(changed, *lost)
+        scan_state.complete(changed)
         return result
 
     method.__doc__ = (

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import warnings
 from itertools import pairwise
+from typing import Any
 
 import numpy as np
 from hyperspy.signals import BaseSignal
 
-from hyperspy_stereo.files.axes import mended, pixel_along
+from hyperspy_stereo.files.axes import pixel_along, restore_pixel_sizes
 from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
-from hyperspy_stereo.geometry.views import check_geometry
-from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.view_stack import ViewStack
+from hyperspy_stereo.signals import checks
 
 
 def as_list(images) -> list:
@@ -35,53 +34,59 @@ def as_list(images) -> list:
     return list(images)
 
 
-def stacked(images: dict, geometry: str, pixel_size: float | None, units: str | None) -> ViewStack:
-    """Check, stack and label single images as a StereoPair without directions."""
-    from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
-
-    check_geometry(geometry)
-    images = {n: mended(i) if isinstance(i, BaseSignal) else i for n, i in images.items()}
-    arrays, first = [], None
+def stacked(images: dict, pixel_size: float | None, units: str | None) -> dict[str, Any]:
+    """Check and stack named images: the arguments of a StereoPair without directions."""
+    arrays, signals = {}, {}
     for name, image in images.items():
-        is_signal = isinstance(image, BaseSignal)
-        if (
-            not is_signal
-            and not hasattr(image, "__array__")
-            and not isinstance(image, list | tuple)
-        ):
+        if isinstance(image, BaseSignal):
+            if image.axes_manager.signal_dimension != 2:
+                raise ValueError(f"{name} must be an image with two signal axes, got {image}.")
+            signals[name] = image._deepcopy_with_new_data(image.data)
+            restore_pixel_sizes(signals[name])
+            for axis in signals[name].axes_manager.signal_axes:
+                length_unit(axis.units, name)
+            array = image.data
+        elif hasattr(image, "dask") or isinstance(image, np.ma.MaskedArray):
+            array = image
+        elif hasattr(image, "__array__") or isinstance(image, list | tuple):
+            try:
+                array = np.asarray(image)
+            except ValueError as error:
+                raise ValueError(f"{name} is no image: its rows differ in length.") from error
+        else:
             raise TypeError(
                 f"{name} must be a signal or an array, got {type(image).__name__}; load a file "
                 "first, for example hs.load('a.dm4')."
             )
-        if is_signal and image.axes_manager.signal_dimension != 2:
-            raise ValueError(f"{name} must be an image with two signal axes, got {image}.")
-        for axis in image.axes_manager.signal_axes if is_signal else ():
-            length_unit(axis.units, name)
-        keep = is_signal or hasattr(image, "dask") or isinstance(image, np.ma.MaskedArray)
-        array = (image.data if is_signal else image) if keep else _as_array(image, name)
         while array.ndim > 2 and len(array) == 1:  # a series of one image, as many files hold
             array = array[0]
-        arrays.append(_checks.image_array(array, name))
+        arrays[name] = checks.image_array(array, name)
         if not hasattr(array, "dask"):
-            _checks.finite_image(array, name)
-        first = image if first is None and is_signal else first
-    _same_grid(images, arrays)
-    _tell_repeated(list(images), arrays)
-    lazy = any(hasattr(a, "dask") for a in arrays)
-    if lazy:
-        import dask.array as da
-
-        arrays = [a if hasattr(a, "dask") else da.from_array(a) for a in arrays]
-    data = (da if lazy else np).stack(arrays)
-    axes = _axes(first, data.shape, pixel_size, units)
+            checks.finite_image(array, name)
+    _same_grid({name: array.shape for name, array in arrays.items()}, signals)
+    for (name, image), (following, other) in pairwise(arrays.items()):
+        if hasattr(image, "dask") or hasattr(other, "dask"):  # not read, but known by their names
+            same = getattr(image, "name", None) == getattr(other, "name", "")
+        else:
+            same = np.array_equal(image, other) and image.min() < image.max()
+        if same:
+            warnings.warn(
+                f"{name} and {following} are the same image, and the same view twice holds no "
+                "depth: is a file loaded twice?",
+                stacklevel=3,
+            )
+    data = np.stack(list(arrays.values()))  # a dask array if any of them is one
+    first = next(iter(signals.values()), None)
     metadata = {} if first is None else first.metadata.as_dictionary()
     for own in ("_HyperSpy", "Stereo"):  # of that image alone, such as how it was registered
         metadata.pop(own, None)
-    metadata.setdefault("Signal", {})["signal_type"] = StereoPair._signal_type
-    pair = (LazyStereoPair if lazy else StereoPair)(data, axes=axes, metadata=metadata)
-    if first is not None:
-        pair.original_metadata.add_dictionary(first.original_metadata.as_dictionary())
-    return pair
+    return {
+        "data": data,
+        "axes": _axes(first, data.shape, pixel_size, units),
+        "metadata": metadata,
+        "original_metadata": {} if first is None else first.original_metadata.as_dictionary(),
+        "attributes": {"_lazy": hasattr(data, "dask")},
+    }
 
 
 def length_unit(units: object, name: str, axes: str = "image.axes_manager.signal_axes") -> str:
@@ -99,39 +104,29 @@ def length_unit(units: object, name: str, axes: str = "image.axes_manager.signal
     return length
 
 
-def _as_array(image, name: str) -> np.ndarray:
-    try:
-        return np.asarray(image)
-    except ValueError as error:
-        raise ValueError(f"{name} is no image: its rows differ in length.") from error
-
-
-def _tell_repeated(names: list[str], arrays: list) -> None:
-    """Warn of an image that is given twice in a row; lazy ones are not read, but known by name."""
-    for (name, image), (following, other) in pairwise(zip(names, arrays, strict=True)):
-        if hasattr(image, "dask") or hasattr(other, "dask"):
-            same = getattr(image, "name", None) == getattr(other, "name", "")
-        else:
-            same = np.array_equal(image, other) and image.min() < image.max()
-        if same:
-            warnings.warn(
-                f"{name} and {following} are the same image, and the same view twice holds no "
-                "depth: is a file loaded twice?",
-                stacklevel=4,
-            )
-
-
-def _same_grid(images: dict, arrays: list) -> None:
+def _same_grid(shapes: dict[str, tuple], signals: dict[str, BaseSignal]) -> None:
     """Refuse images that differ in size or calibration."""
     scales = {
-        name: [pixel_along(axis) for axis in image.axes_manager.signal_axes]
-        for name, image in images.items()
-        if isinstance(image, BaseSignal)
+        name: [pixel_along(axis) for axis in signal.axes_manager.signal_axes]
+        for name, signal in signals.items()
     }
-    shapes = {name: array.shape for name, array in zip(images, arrays, strict=True)}
     if len(set(shapes.values())) > 1:
+        large, small = (most(shapes, key=lambda n: np.prod(shapes[n])) for most in (max, min))
+        times = np.divide(shapes[large], shapes[small])
+        pixels = scales.get(large, []) + scales.get(small, [])
+        known = [size * METRES[unit] for size, unit in pixels if unit != "px"]
+        same_pixels = len(scales) > 1 and known and np.isclose(min(known), max(known), atol=0)
+        advice = (
+            "bring them to one pixel size by rebin(), where they differ in it, and then crop them "
+            "to the area that both show."
+        )
+        if times[0] == times[1] == round(times[0]) and not same_pixels:
+            advice = (
+                f"if both show the same area, {large} was binned less. Bin it as well: "
+                f"{large}.rebin(scale=({times[0]:.0f}, {times[0]:.0f})) of a signal."
+            )
         listed = ", ".join(f"{n}: {s[1]} x {s[0]}" for n, s in shapes.items())
-        raise ValueError(f"the images differ in size ({listed} px): {_to_one_size(shapes, scales)}")
+        raise ValueError(f"the images differ in size ({listed} px): {advice}")
     reference = next(iter(scales.values()), [])
     for name, scale in scales.items():
         for (size, unit), (size0, unit0) in zip(scale, reference, strict=True):
@@ -141,28 +136,6 @@ def _same_grid(images: dict, arrays: list) -> None:
                     f"{name}: {size:g} {unit} per px): give both the same magnification or "
                     "calibration before pairing them."
                 )
-
-
-def _to_one_size(shapes: dict, scales: dict) -> str:
-    """What to do with images of different sizes."""
-    large, small = (most(shapes, key=lambda n: np.prod(shapes[n])) for most in (max, min))
-    times = np.divide(shapes[large], shapes[small])
-    known = {
-        size * METRES[unit]
-        for axes in (scales.get(large, []), scales.get(small, []))
-        for size, unit in axes
-        if unit != "px"
-    }
-    same_pixels = len(scales) > 1 and len(known) > 0 and np.isclose(min(known), max(known), atol=0)
-    if times[0] == times[1] == round(times[0]) and not same_pixels:
-        return (
-            f"if both show the same area, {large} was binned less. Bin it as well: "
-            f"{large}.rebin(scale=({times[0]:.0f}, {times[0]:.0f})) of a signal."
-        )
-    return (
-        "bring them to one pixel size by rebin(), where they differ in it, and then crop them to "
-        "the area that both show."
-    )
 
 
 def _ratio(unit: str, other: str) -> float:
@@ -177,7 +150,21 @@ def _axes(
     if units is not None and (not isinstance(units, str) or not units):
         raise TypeError(f"units must be text such as 'nm', got {units!r}.")
     units = None if units is None else length_unit(units, "the pair")
-    size = None if pixel_size is None else _told_size(pixel_size, units)
+    size = None
+    if pixel_size is not None:
+        size = checks.real_number(pixel_size, "pixel_size", "units of `units` per px")
+        if size <= 0:
+            raise ValueError(f"pixel_size must be above 0, got {size:g}.")
+        if units is None:
+            raise ValueError(
+                f'pixel_size={size:g} needs its unit: give units="nm" or another length as well, '
+                'or units="px".'
+            )
+        if units != "px" and not known_pixel_size(size, units):
+            raise ValueError(
+                f"pixel_size={size:g} {units} cannot be the size of a pixel in an image of a foil: "
+                "check the unit, and give for example pixel_size=2.5, units='nm'."
+            )
     scale, offset = (size or 1.0, size or 1.0), (0.0, 0.0)
     image_axes = [] if first is None else list(first.axes_manager.signal_axes[::-1])  # y, x
     known = [pixel_along(axis)[1] for axis in image_axes]
@@ -201,31 +188,12 @@ def _axes(
             scale = (scales[0], scales[1])
         else:
             warnings.warn(
-                f"The images do not tell the size of a pixel, and 1 {units} is taken: give "
+                f"The images have no pixel size, and 1 {units} is taken: give "
                 f'pixel_size=..., units="{units}".',
                 stacklevel=4,
             )
-    names, units = ("y", "x"), units or "px"
     image = [
-        {"name": n, "size": shape[i + 1], "scale": scale[i], "offset": offset[i], "units": units}
-        for i, n in enumerate(names)
+        {"name": name, "size": n, "scale": step, "offset": start, "units": units or "px"}
+        for name, n, step, start in zip("yx", shape[1:], scale, offset, strict=True)
     ]
     return [{"name": "view", "size": shape[0], "navigate": True}, *image]
-
-
-def _told_size(pixel_size: float, units: str | None) -> float:
-    """Check what a user says of the size of a pixel."""
-    size = _checks.real_number(pixel_size, "pixel_size", "units of `units` per px")
-    if size <= 0:
-        raise ValueError(f"pixel_size must be above 0, got {size:g}.")
-    if units is None:
-        raise ValueError(
-            f'pixel_size={size:g} needs its unit: give units="nm" or another length as well, or '
-            'units="px".'
-        )
-    if units != "px" and not known_pixel_size(size, units):
-        raise ValueError(
-            f"pixel_size={size:g} {units} cannot be the size of a pixel in an image of a foil: "
-            "check the unit, and give for example pixel_size=2.5, units='nm'."
-        )
-    return size

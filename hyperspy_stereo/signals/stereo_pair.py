@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Sequence
 from functools import partial
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
@@ -14,11 +13,11 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
 from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
-from hyperspy_stereo.geometry.views import incidence_pair, rotate_incidence
+from hyperspy_stereo.geometry.views import check_geometry, incidence_pair, rotate_incidence
 from hyperspy_stereo.image.burnt_in import without_text
-from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.detecting import DEFAULT_METHOD, detected
-from hyperspy_stereo.signals.projecting import with_same_contrast
+from hyperspy_stereo.signals.segments import segment_angles, segment_incidence, with_same_contrast
 from hyperspy_stereo.signals.stacking import as_list, stacked
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
@@ -28,143 +27,6 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.particle_map import ParticleMap
-
-
-def aligned(views: ViewStack, tilt_axis: float | None, min_inliers: int) -> ViewStack:
-    """Return the views on a common grid with the parallax along rows."""
-    from hyperspy_stereo.registration.pair import align_tilted
-    from hyperspy_stereo.registration.series import align_series
-
-    if not isinstance(min_inliers, int | np.integer) or min_inliers < 3:
-        raise ValueError(
-            f"min_inliers must be a whole number of at least 3, got {min_inliers!r}: two features "
-            "fit any similarity."
-        )
-    # Direction from the view farthest from the first one to that, degrees.
-    incidence = views.incidence
-    step = incidence[0] - incidence
-    x, y = step[np.hypot(*step.T).argmax()]
-    azimuth = float(np.degrees(np.arctan2(y, x)))
-    if tilt_axis is None:
-        # Within a degree of the vertical it is the usual axis, which nobody may have set.
-        tilt_axis = azimuth if abs(90 - (90 - azimuth) % 180) > 1 else None
-    else:
-        tilt_axis = _checks.real_number(tilt_axis, "tilt_axis", "degrees")
-    if tilt_axis is not None:  # an axis has no sense: above -90 and up to 90 degrees
-        tilt_axis = 90 - (90 - tilt_axis) % 180
-    images = without_text(np.asarray(views._views_array()))
-
-    doubts = []
-    if views.n_views == 2:
-        pair = align_tilted(images[0], images[1], tilt_axis, min_inliers)
-        stack, to_input = np.stack([pair.left, pair.right]), invert_affine(pair.left_to_aligned)
-        report: dict[str, Any] = {
-            "matrix": np.asarray(pair.matrix_left_to_right, dtype=float),
-            "tilt_axis": float(pair.tilt_axis),
-            "tilt_axis_known": bool(pair.tilt_axis_known),
-            "n_inliers": int(pair.n_inliers),
-            "n_matches": int(pair.n_matches),
-            "residual": float(pair.residual),
-            "parallax": float(pair.parallax),
-            "left_to_aligned": np.asarray(pair.left_to_aligned, dtype=float),
-            "right_to_aligned": np.asarray(pair.right_to_aligned, dtype=float),
-        }
-        moved = [("the right image", "the left one", pair.matrix_left_to_right)]
-        if pair.residual > 0.008 * max(pair.left.shape):
-            doubts.append(
-                f"features still lie {pair.residual:.1f} px from each other across the parallax "
-                "after the alignment: look at plot_anaglyph() before you trust a depth."
-            )
-    else:
-        # Along the tilt's own direction, whichever it has in the images.
-        tilts = rotate_incidence(incidence, -azimuth)
-        series = align_series(images, tilts, tilt_axis, min_inliers)
-        stack, to_input = series.views, invert_affine(series.to_aligned[series.reference])
-        names = ("tilt_axis", "tilt_axis_known", "reference", "moved", "to_aligned", "residual")
-        report = {name: getattr(series, name) for name in (*names, "residual_along")}
-        moved = [
-            (
-                f"view {view}",
-                f"view {series.reference}",
-                compose_affine(invert_affine(matrix), invert_affine(to_input)),
-            )
-            for view, matrix in enumerate(series.to_aligned)
-        ]
-    if not report["tilt_axis_known"]:
-        warnings.warn(
-            "the images do not tell the direction of the tilt axis; it is taken as vertical, and "
-            "depths are wrong where it is not. Give it if you know it: align(tilt_axis=...).",
-            UserWarning,
-            stacklevel=3,
-        )
-    # Two tilts at one magnification never differ by 1.8 % in scale, and are hardly turned.
-    for view, other, matrix in moved:
-        a, b = matrix[:, 0]
-        scale, turn = float(np.hypot(a, b)), float(np.degrees(np.arctan2(b, a)))
-        if abs(scale - 1) > 0.018 or abs(turn) > 3.0:
-            doubts.append(
-                f"{view} was turned by {-turn:.1f} degrees and scaled by {1 / scale:.3f} to fit "
-                f"{other}. If magnification and scan rotation were the same for both, this and "
-                "all depths are wrong: few lines whose depth changes along the tilt axis look "
-                "turned. Go on without align() where the images are registered already."
-            )
-    for doubt in doubts:
-        warnings.warn(doubt, UserWarning, stacklevel=3)
-
-    axes = [axis.get_axis_dictionary() for axis in views.axes_manager._axes]
-    for axis, size in zip(axes[1:], stack.shape[1:], strict=True):
-        axis.update(size=size, offset=0.0)
-    result = StereoPair(stack, axes=axes)
-    result.metadata.add_dictionary(views.metadata.as_dictionary())
-    result.original_metadata.add_dictionary(views.original_metadata.as_dictionary())
-    if views.view_transform is not None:
-        to_input = compose_affine(views.view_transform, to_input)
-    result._write_view_transform(to_input)
-    for key, value in report.items():
-        result.metadata.set_item(f"Stereo.Alignment.{key}", value)
-    result.metadata.set_item("Stereo.epipolar_angle", 0.0)
-    # In images that were turned until the parallax runs along rows.
-    opposite = np.cos(np.radians(azimuth - report["tilt_axis"])) < -0.1
-    turned = rotate_incidence(incidence, (180 if opposite else 0) - azimuth)
-    return result.set_incidence(turned.round(9))
-
-
-TOOLKEY = "hyperspy_stereo.StereoPair"
-TOOLKIT = "ipywidgets"
-WIDGET = {
-    "module": "hyperspy_stereo.widgets.reconstruction_panel",
-    "function": "panel_widget",
-}
-
-
-def gui(self, display: bool = True, toolkit: str | Iterable[str] | None = None, **knobs: Any):
-    """Show a panel that goes from these views to lines in 3D and their crystal."""
-    from hyperspy.ui_registry import get_gui
-
-    self._check_images(2)
-    with _registered():
-        shown = get_gui(self, TOOLKEY, display=False, toolkit=toolkit, **knobs)
-    if not display:
-        return shown
-    panel = shown[TOOLKIT]["panel"]
-    panel.show()
-    return panel
-
-
-@contextmanager
-def _registered() -> Iterator[None]:
-    """The panel in HyperSpy's registry, and its toolkit while the panel is asked for."""
-    from hyperspy import ui_registry
-
-    known = TOOLKIT in ui_registry.TOOLKIT_REGISTRY
-    if find_spec(TOOLKIT) is not None:
-        ui_registry.UI_REGISTRY[TOOLKEY].setdefault(TOOLKIT, WIDGET)
-        ui_registry.TOOLKIT_REGISTRY.add(TOOLKIT)
-    try:
-        yield
-    finally:
-        if not known:
-            ui_registry.TOOLKIT_REGISTRY.discard(TOOLKIT)
 
 
 class StereoPair(ViewStack):
@@ -183,7 +45,6 @@ class StereoPair(ViewStack):
 
     _signal_type = "StereoPair"
     _alias_signal_types = ["stereo_pair"]  # noqa: RUF012 (HyperSpy's own form)
-    gui = gui
 
     @classmethod
     def from_images(
@@ -195,60 +56,44 @@ class StereoPair(ViewStack):
         pixel_size: float | None = None,
         units: str | None = None,
     ) -> StereoPair:
-        """Make a pair from two images.
+        """Make a pair from two images; it is lazy if either of them is.
 
         Parameters
         ----------
         left, right : signal or array of shape (H, W)
-            The two images, of the same size and calibration. Left is the one with the larger
-            incidence along x: with the images swapped, the depth comes out mirrored. Two series
-            over time, (T, H, W), make a series of pairs.
+            Of the same size and calibration. Left is the one with the larger incidence along x:
+            swapped, they mirror the depth. Two series over time, (T, H, W), make a series of pairs.
         stereo_angle : float
-            Angle between the two viewing directions in degrees, above 0.
-        geometry : {"tilt", "tiltless"}, default "tilt"
+            Angle between the two viewing directions in degrees, above 0 and below 90.
+        geometry : {"tilt", "tiltless"}
             "tilt": the specimen was tilted about the vertical of the images between two
             exposures (call :meth:`align` where they are not registered). "tiltless": apertures,
             segments or virtual detectors saw one exposure.
         pixel_size : float, optional
-            Size of a pixel in `units`. By default that of the images' axes, else 1 px. Axes that
-            say 0, -1 or another number that no pixel has tell no size.
+            In `units`. By default that of the images' axes, else 1 px. A scale of 0, -1 or another
+            impossible size counts as unknown.
         units : str, optional
-            Unit of `pixel_size`, of all lengths and of the depth: "px" or a length such as "nm";
+            Of `pixel_size`, of all lengths and of the depth: "px" or a length such as "nm";
             needed with `pixel_size`. By default that of the images' axes, else "px".
-
-        Returns
-        -------
-        StereoPair
-            (2 | W, H); lazy if either image is.
 
         Raises
         ------
         TypeError, ValueError
-            If the images are not two real 2-D images of the same size and calibration, are
-            calibrated in something that is no length, hold NaN, the angle is not between 0 and
-            90 degrees, or `pixel_size` is given without `units`.
+            If the arguments are not as above, or the images are not real or hold NaN.
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import StereoPair
         >>> left, right = np.random.default_rng(0).random((2, 64, 64))
-        >>> pair = StereoPair.from_images(left, right, stereo_angle=8, pixel_size=2.5, units="nm")
-        >>> pair
+        >>> StereoPair.from_images(left, right, stereo_angle=8, pixel_size=2.5, units="nm")
         <StereoPair, title: , dimensions: (2|64, 64), stereo angle 8°, 2.5 nm/px>
         """
         if is_series((left, right)):
-            each = partial(
-                cls.from_images,
-                stereo_angle=stereo_angle,
-                geometry=geometry,
-                pixel_size=pixel_size,
-                units=units,
-            )
-            return over_time(each, (left, right))
-        incidence = incidence_pair(_checks.stereo_angle(stereo_angle))
-        images = {"left": left, "right": right}
-        return stacked(images, geometry, pixel_size, units).set_incidence(incidence, geometry)
+            settings = stereo_angle, geometry, pixel_size, units
+            return over_time(lambda a, b: cls.from_images(a, b, *settings), (left, right))
+        incidence = incidence_pair(*checks.stereo_angles([stereo_angle], stacklevel=3))
+        check_geometry(geometry)
+        pair = StereoPair(**stacked({"left": left, "right": right}, pixel_size, units))
+        return pair.set_incidence(incidence, geometry)
 
     @classmethod
     def from_segments(
@@ -272,34 +117,23 @@ class StereoPair(ViewStack):
         Parameters
         ----------
         images : sequence of signals or arrays of shape (H, W), or one stack (N, H, W)
-            One image for each segment, all of one exposure. A list of series over time, each
-            (T, H, W), makes a series of views.
+            One for each segment, of one exposure. A list of series (T, H, W) makes a series.
         stereo_angle : float or sequence of float, optional
-            Angle in degrees between the mean directions of two opposite segments: every view
-            is inclined by half of it. For a detector of several rings one angle for each image,
-            that of its ring. By default from the radii.
+            Degrees between the mean directions of two opposite segments: every view is inclined by
+            half of it. For several rings one angle for each image, that of its ring.
         azimuths : sequence of float
-            Azimuth of each segment in degrees in the image's axes (x right, y down), scan
-            rotation included. Two azimuths may be any two different directions; in different
-            rings they may be the same.
+            Of each segment in degrees in the image's axes (x right, y down), scan rotation
+            included. Any directions will do, as long as they differ within a ring.
         pixel_size, units
             As for :meth:`from_images`.
-        convergence_angle : float, optional
-            Semi-angle of the probe in mrad, the radius of the bright-field disc.
-        inner, outer : float or sequence of float, optional
-            Radii of the segments in mrad, of all or of each.
+        convergence_angle, inner, outer : float, optional
+            In mrad: semi-angle of the probe, and radii of the segments (of all, or one for each).
         width : float, optional
-            Angle that a segment spans in degrees. By default neighbours in a ring touch; needed for
-            two of them that do not.
+            Degrees that a segment spans. By default neighbours in a ring touch.
         kikuchi : float, optional
             Azimuth of the Kikuchi line in degrees in the image's axes: that of g plus 90. Only
             segments along it show dislocations with the same contrast, and only these are used
-            for them; particles are seen by all. By default found from the images.
-
-        Returns
-        -------
-        StereoPair
-            (N | W, H).
+            for them; particles use all. By default found from the images.
 
         Raises
         ------
@@ -309,67 +143,58 @@ class StereoPair(ViewStack):
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import StereoPair
         >>> images, quadrants = np.random.default_rng(0).random((4, 64, 64)), [45, 135, 225, 315]
-        >>> views = StereoPair.from_segments(
-        ...     images, azimuths=quadrants, convergence_angle=28, inner=8, outer=28, kikuchi=30
-        ... )
-        >>> round(views.stereo_angle, 2)
+        >>> radii = {"convergence_angle": 28, "inner": 8, "outer": 28}
+        >>> round(StereoPair.from_segments(images, azimuths=quadrants, **radii).stereo_angle, 2)
         2.05
-
-        Two rings of two segments:
-
-        >>> StereoPair.from_segments(images, [1, 1, 3, 3], [0, 180, 0, 180]).incidence.round(1)
-        array([[  8.7,   0. ],
-               [ -8.7,   0. ],
-               [ 26.2,   0. ],
-               [-26.2,   0. ]])
+        >>> two_rings = StereoPair.from_segments(images, [1, 1, 3, 3], [0, 180, 0, 180])
+        >>> two_rings.incidence[:, 0].round(1).tolist()
+        [8.7, -8.7, 26.2, -26.2]
         """
         items = as_list(images)
         if len(items) < 2:
             raise ValueError(f"at least two images are needed, got {len(items)}.")
         if is_series(items):
-
-            def each(*frames: Any) -> StereoPair:
-                return cls.from_segments(
-                    frames, stereo_angle, azimuths, pixel_size, units, inner=inner, outer=outer,
-                    convergence_angle=convergence_angle, width=width, kikuchi=kikuchi,
-                )  # fmt: skip
-
-            return over_time(each, items)
+            settings = stereo_angle, azimuths, pixel_size, units
+            each = partial(
+                cls.from_segments,
+                convergence_angle=convergence_angle,
+                inner=inner,
+                outer=outer,
+                width=width,
+                kikuchi=kikuchi,
+            )
+            return over_time(lambda *frames: each(frames, *settings), items)
         if stereo_angle is None:
-            stereo_angle = _checks.segment_angles(azimuths, convergence_angle, inner, outer, width)
+            stereo_angle = segment_angles(azimuths, convergence_angle, inner, outer, width)
         elif any(radius is not None for radius in (convergence_angle, inner, outer, width)):
             raise ValueError(
                 "give either stereo_angle or convergence_angle, inner and outer: it follows from "
                 "them."
             )
-        incidence = _checks.segment_incidence(stereo_angle, azimuths, len(items))
+        incidence = segment_incidence(stereo_angle, azimuths, len(items))
         named = {f"images[{i}]": item for i, item in enumerate(items)}
-        views = stacked(named, "tiltless", pixel_size, units).set_incidence(incidence, "tiltless")
+        views = StereoPair(**stacked(named, pixel_size, units)).set_incidence(incidence, "tiltless")
         if kikuchi is not None:
-            views._write_kikuchi(_checks.real_number(kikuchi, "kikuchi", "degrees"))
+            views._write_kikuchi(checks.real_number(kikuchi, "kikuchi", "degrees"))
         return views
 
     def align(self, tilt_axis: float | None = None, min_inliers: int = 8) -> StereoPair:
-        """Register images of a tilted specimen and turn the tilt axis to the vertical.
+        """Register images of a tilted specimen and rotate the tilt axis to the vertical.
 
-        SIFT features matched by RANSAC give a similarity, or where they are few, the lines that
-        both views show, be they dark or bright; what is left over runs along the parallax, which
-        is turned into rows; the vertical disparity is then driven to zero. Data strips, scale bars
-        and text do not count: a strip below the images is cut off, the rest is painted over. Of
-        three tilts or more, the lines of all are laid onto one another at once; views that lie in
-        their places stay as they are.
+        A similarity is found from SIFT features matched by RANSAC or, where these are few, from the
+        dark or bright lines that both views show. What is left over is parallax: it is rotated into
+        the rows, and the vertical disparity driven to zero. A data strip below the images is cut
+        off; scale bars and text are painted over. Of three tilts or more, the lines of all are
+        registered at once; views that are in position already stay as they are.
 
         Parameters
         ----------
         tilt_axis : float, optional
             Angle of the tilt axis from the vertical of the left image in degrees (positive from
-            down towards left) where the microscope tells it. By default that of the incidences
-            where they do not lie along x, else read from the data. Where it is horizontal, 90,
-            the left view is the one with the larger incidence along y.
-        min_inliers : int, default 8
+            down towards left), if known. By default that of the incidences where they do not lie
+            along x, else measured. At 90, the left view has the larger incidence along y.
+        min_inliers : int
             Fewest features that must agree on one transform; chance gives 3 to 5. With fewer the
             lines must fit in one way only.
 
@@ -394,14 +219,14 @@ class StereoPair(ViewStack):
 
         Examples
         --------
-        >>> import numpy as np
         >>> from scipy.ndimage import gaussian_filter
-        >>> from hyperspy_stereo import StereoPair
-        >>> scene = gaussian_filter(np.random.default_rng(0).normal(size=(300, 300)), 3)
-        >>> pair = StereoPair.from_images(scene[10:266, 10:266], scene[4:260, 30:286], 8)
-        >>> pair.align().metadata.Stereo.Alignment.matrix.round()[:, 2]
+        >>> scene = gaussian_filter(np.random.default_rng(0).normal(size=(150, 150)), 3)
+        >>> pair = StereoPair.from_images(scene[10:138, :128], scene[4:132, 20:148], 8)
+        >>> pair.align(tilt_axis=0).metadata.Stereo.Alignment.matrix.round()[:, 2]
         array([-20.,   6.])
         """
+        from hyperspy_stereo.registration.pair import align_tilted
+        from hyperspy_stereo.registration.series import align_series
 
         self._check_images(2)
         if self.metadata.has_item(RECORDED):
@@ -409,7 +234,88 @@ class StereoPair(ViewStack):
                 "these views were cleaned by denoise(), and those recorded must be aligned with "
                 "them: call align() first, then denoise()."
             )
-        return aligned(self, tilt_axis, min_inliers)
+        if not isinstance(min_inliers, int | np.integer) or min_inliers < 3:
+            raise ValueError(
+                f"min_inliers must be a whole number of at least 3, got {min_inliers!r}: two "
+                "features fit any similarity."
+            )
+        # Direction of the parallax, degrees: towards the first view from the farthest one.
+        incidence = self.incidence
+        step = incidence[0] - incidence
+        x, y = step[np.hypot(*step.T).argmax()]
+        azimuth = float(np.degrees(np.arctan2(y, x)))
+        if tilt_axis is None:
+            # Within a degree of the vertical it is the usual axis, which nobody may have set.
+            tilt_axis = azimuth if abs(90 - (90 - azimuth) % 180) > 1 else None
+        else:
+            tilt_axis = checks.real_number(tilt_axis, "tilt_axis", "degrees")
+        if tilt_axis is not None:  # an axis has no sign: above -90 and up to 90 degrees
+            tilt_axis = 90 - (90 - tilt_axis) % 180
+        images = without_text(np.asarray(self._views_array()))
+
+        doubts = []
+        if self.n_views == 2:
+            pair = align_tilted(images[0], images[1], tilt_axis, min_inliers)
+            stack, to_input = np.stack([pair.left, pair.right]), invert_affine(pair.left_to_aligned)
+            names = ["tilt_axis", "tilt_axis_known", "n_inliers", "n_matches", "residual"]
+            names += ["parallax", "left_to_aligned", "right_to_aligned"]
+            report = {name: getattr(pair, name) for name in names}
+            report["matrix"] = pair.matrix_left_to_right
+            moved = [("the right image", "the left one", pair.matrix_left_to_right)]
+            if pair.residual > 0.008 * max(pair.left.shape):
+                doubts.append(
+                    f"features still lie {pair.residual:.1f} px from each other across the "
+                    "parallax after the alignment: look at plot_anaglyph() before you trust depths."
+                )
+        else:
+            # Along the tilt's own direction, whichever it has in the images.
+            tilts = rotate_incidence(incidence, -azimuth)
+            series = align_series(images, tilts, tilt_axis, min_inliers)
+            stack, to_input = series.views, invert_affine(series.to_aligned[series.reference])
+            names = ["tilt_axis", "tilt_axis_known", "reference", "moved", "to_aligned", "residual"]
+            report = {name: getattr(series, name) for name in (*names, "residual_along")}
+            reference, back = f"view {series.reference}", invert_affine(to_input)
+            moved = [
+                (f"view {view}", reference, compose_affine(invert_affine(matrix), back))
+                for view, matrix in enumerate(series.to_aligned)
+            ]
+        if not report["tilt_axis_known"]:
+            warnings.warn(
+                "the images do not show the direction of the tilt axis; it is taken as vertical, "
+                "and depths are wrong where it is not. Give it if you know it: "
+                "align(tilt_axis=...).",
+                stacklevel=2,
+            )
+        # Two tilts at one magnification never differ by 1.8 % in scale, and are hardly rotated.
+        for view, other, matrix in moved:
+            a, b = matrix[:, 0]
+            scale, turn = float(np.hypot(a, b)), float(np.degrees(np.arctan2(b, a)))
+            if abs(scale - 1) > 0.018 or abs(turn) > 3.0:
+                doubts.append(
+                    f"{view} was turned by {-turn:.1f} degrees and scaled by {1 / scale:.3f} to "
+                    f"fit {other}. If magnification and scan rotation were the same for both, this "
+                    "and all depths are wrong: a few lines whose depth changes along the tilt axis "
+                    "look rotated. Go on without align() where the images are registered already."
+                )
+        for doubt in doubts:
+            warnings.warn(doubt, stacklevel=2)
+
+        axes = [axis.get_axis_dictionary() for axis in self.axes_manager._axes]
+        for axis, size in zip(axes[1:], stack.shape[1:], strict=True):
+            axis.update(size=size, offset=0.0)
+        result = StereoPair(stack, axes=axes)
+        result.metadata.add_dictionary(self.metadata.as_dictionary())
+        result.original_metadata.add_dictionary(self.original_metadata.as_dictionary())
+        if self.view_transform is not None:
+            to_input = compose_affine(self.view_transform, to_input)
+        result._write_view_transform(to_input)
+        for key, value in report.items():
+            result.metadata.set_item(f"Stereo.Alignment.{key}", value)
+        result.metadata.set_item("Stereo.epipolar_angle", 0.0)
+        # In images that were rotated until the parallax runs along rows.
+        opposite = np.cos(np.radians(azimuth - report["tilt_axis"])) < -0.1
+        rotated = rotate_incidence(incidence, (180 if opposite else 0) - azimuth)
+        return result.set_incidence(rotated.round(9))
 
     def denoise(
         self,
@@ -417,44 +323,33 @@ class StereoPair(ViewStack):
         steps: int = 600,
         show_progressbar: bool | None = None,
     ) -> StereoPair:
-        """Clean views of few electrons by a network that learns from these views alone.
+        """Denoise views of few electrons by a network that learns from these views alone.
 
-        The views to look at and to detect lines in. Depths are still fitted to the views as
-        recorded, which travel along in ``metadata.Stereo.Denoising``; so are round particles.
+        The result, in memory, is for display and for detecting lines. Depths and round particles
+        are still fitted to the recorded views, which are kept in ``metadata.Stereo.Denoising``.
+        One network serves all frames of a series over time. Noise is taken to be independent from
+        position to position: images that were blurred or compressed keep theirs.
+        :func:`hyperspy_stereo.image.denoising.denoised` says how it works.
 
         Parameters
         ----------
         mask : array_like of bool, optional
-            Positions that were recorded, of the shape of the images or of the scan: those that a
-            sparse scan left out are filled.
-        steps : int, default 600
-            Of the training. They take a minute on two cores, whatever the size of the images.
+            Recorded positions of a sparse scan, in the images or the scan; the others are filled.
+        steps : int
+            Of the training. 600 take a minute on two cores, whatever the size of the images.
         show_progressbar : bool, optional
             By default HyperSpy's preference.
-
-        Returns
-        -------
-        StereoPair
-            In memory. Of a series over time all frames are cleaned by one network.
 
         Raises
         ------
         ValueError
-            If the mask has another shape or leaves less than a twentieth, the images are smaller
-            than 32 px, or were cleaned before.
-
-        Notes
-        -----
-        It takes the noise to be independent in each position of the scan. Images that were blurred
-        or compressed keep what they have.
-        :func:`hyperspy_stereo.image.denoising.denoised` says how it works.
+            If the mask has another shape or leaves less than a twentieth, or the images are smaller
+            than 32 px or were denoised before.
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import StereoPair
-        >>> left, right = np.random.default_rng(0).poisson(20, (2, 64, 64)) * 1.0
-        >>> clean = StereoPair.from_images(left, right, 8).denoise(steps=50)
+        >>> left, right = np.random.default_rng(0).poisson(20, (2, 32, 32)) * 1.0
+        >>> clean = StereoPair.from_images(left, right, 8).denoise(steps=5)
         >>> bool(clean.data.std() < 0.5 * left.std())
         True
         """
@@ -478,40 +373,34 @@ class StereoPair(ViewStack):
             bright lines of any usual width. "ridge": oriented line filters with automatic scale
             and threshold; needs no weights.
         weights : str or path, optional
-            For "unet": the name of shipped weights or a ``.safetensors`` file of your own. By
-            default the shipped ones.
+            For "unet": the name of shipped weights or a ``.safetensors`` file of your own.
         show_progressbar : bool, optional
-            Whether to show a bar if it takes longer than two seconds. By default HyperSpy's
-            preference.
+            Whether to show a bar after two seconds. By default HyperSpy's preference.
         **settings
-            Of the method. "unet", to
-            :func:`hyperspy_stereo.lines.network_detector.unet_probability`:
-            ``augment=True`` looks more often, slower and a little better; ``scales``,
+            "unet", to :func:`hyperspy_stereo.lines.network_detector.unet_probability`:
+            ``augment=True`` makes more passes, slower and a little better; ``scales``,
             ``device``. "ridge", to :func:`hyperspy_stereo.lines.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
 
         Returns
         -------
         DislocationMap, or MapSeries of a series over time
-            Probability of a line in each view; lazy if this is. The images and the map of
-            boundaries travel in ``metadata.Stereo.Detection``, with the method, its settings,
-            the name, version and SHA-256 of its weights, and the threshold.
+            Probability of a line in each view; lazy if this is. ``metadata.Stereo.Detection`` holds
+            the images, the map of boundaries, the method and its settings, the name, version and
+            SHA-256 of its weights, and the threshold.
 
         Raises
         ------
-        ValueError
-            If the method is unknown, an option belongs to the other method, the weights cannot be
-            used, or a view holds NaN or is too small.
-        TypeError
-            If there is no such option.
+        TypeError, ValueError
+            If the method or an option is unknown, an option belongs to the other method, the
+            weights cannot be used, or a view holds NaN or is too small.
 
         Notes
         -----
-        Dozens of views of one scan (``virtual_stereo(layout="band")``) are noisy one by one. They
-        are looked at in groups of neighbours, whose means show the same lines: views of a group
-        share a map. So take single views out before, not after. Rows of them at different
-        distances from the Kikuchi line show other lines each, and ``reconstruct()`` keeps what
-        several rows agree on.
+        Dozens of views of one scan (``virtual_stereo(layout="band")``) are noisy one by one. Lines
+        are detected in the means of neighbours, and the views of such a group share a map: take
+        single views out before, not after. Each row of views along the Kikuchi line shows other
+        lines, and ``reconstruct()`` keeps what several rows agree on.
 
         Of the segments of an annular detector only those along the Kikuchi line show dislocations
         alike. The map then has two views, the means of the segments at either end of that line; a
@@ -519,14 +408,10 @@ class StereoPair(ViewStack):
 
         Examples
         --------
-        >>> import numpy as np
-        >>> from hyperspy_stereo import StereoPair
-        >>> image = np.full((64, 64), 100.0)
-        >>> image[:, 30:33] = 60
-        >>> image += np.random.default_rng(0).normal(0, 2, image.shape)
+        >>> image = np.random.default_rng(0).normal(100, 2, (64, 64))
+        >>> image[:, 30:33] -= 40
         >>> pair = StereoPair.from_images(image, np.roll(image, 3, axis=1), stereo_angle=5)
-        >>> maps = pair.detect_dislocations()
-        >>> maps.mask().shape
+        >>> pair.detect_dislocations(show_progressbar=False).mask().shape
         (2, 64, 64)
         """
         if weights is not None:
@@ -551,25 +436,23 @@ class StereoPair(ViewStack):
         Parameters
         ----------
         diameter : float, optional
-            About, in the unit of the images. By default found from the first view.
+            Approximate, in the unit of the images. By default found from the first view.
         method : {"matched", "hough", "contours", "outlines"}
             "matched": matched filter and a joint fit of all particles, which separates overlapping
             ones. "outlines": particles of any shape, such as rods and cubes. "hough" and
-            "contours": blur, edges and circles, or threshold and regions, with
-            thresholds of their own.
+            "contours": blur, edges and circles, or threshold and regions, each with a threshold.
         show_progressbar : bool, optional
-            Whether to show a bar if it takes longer than two seconds. By default HyperSpy's
-            preference.
+            As in :meth:`detect_dislocations`.
         **settings
             ``polarity="auto"`` ("bright", "dark"). "matched": ``false_alarms=0.01``, the share
-            of the particles found that may be of noise alone. "hough", "contours": ``threshold``,
+            of the particles found that may be noise. "hough", "contours": ``threshold``,
             ``blur`` (px); see :mod:`hyperspy_stereo.particles.classical`.
 
         Returns
         -------
         ParticleMap, or MapSeries of a series over time
-            Where the particles are is found at once, also in lazy views, of which only as many
-            are in memory as there are threads. The responses and images of lazy views stay lazy.
+            Positions are computed at once, also of lazy views, of which only as many are in memory
+            as there are threads. Their responses and images stay lazy.
 
         Raises
         ------
@@ -579,11 +462,10 @@ class StereoPair(ViewStack):
 
         Examples
         --------
-        >>> from hyperspy_stereo import StereoPair
         >>> from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
         >>> made = particle_views([[20, 18, 0]], 2.4, segment_incidence(3.0), (96, 96), noise=0.1)
         >>> views = StereoPair.from_segments(made.images, 3.0, [45, 135, 225, 315], 0.4, "nm")
-        >>> len(views.detect_particles(diameter=5).particles)
+        >>> len(views.detect_particles(diameter=5, show_progressbar=False).particles)
         4
         """
         from hyperspy_stereo.signals.particle_map import particle_map
@@ -597,27 +479,42 @@ class StereoPair(ViewStack):
         self._check_images(1)
         return particle_map(self, diameter, method, settings, show_progressbar)
 
+    def gui(self, display: bool = True, toolkit: str | Iterable[str] | None = None, **knobs: Any):
+        """Show a panel that goes from these views to lines in 3D and their crystal."""
+        from hyperspy.ui_registry import TOOLKIT_REGISTRY, UI_REGISTRY, get_gui
+
+        self._check_images(2)
+        key, known = "hyperspy_stereo.StereoPair", "ipywidgets" in TOOLKIT_REGISTRY
+        # The toolkit is in HyperSpy's registry only while the panel is asked for.
+        if find_spec("ipywidgets") is not None:
+            module = "hyperspy_stereo.widgets.reconstruction_panel"
+            UI_REGISTRY[key].setdefault(
+                "ipywidgets", {"module": module, "function": "panel_widget"}
+            )
+            TOOLKIT_REGISTRY.add("ipywidgets")
+        try:
+            shown = get_gui(self, key, display=False, toolkit=toolkit, **knobs)
+        finally:
+            if not known:
+                TOOLKIT_REGISTRY.discard("ipywidgets")
+        if not display:
+            return shown
+        panel = shown["ipywidgets"]["panel"]
+        panel.show()
+        return panel
+
     def plot_anaglyph(
         self, left: int | None = None, right: int | None = None, **kwargs: Any
     ) -> Axes:
-        """Show two views as one red-cyan picture for stereo glasses.
+        """Show two views as one red-cyan picture for stereo glasses, and return the axes.
 
         Parameters
         ----------
         left, right : int, optional
-            The views for the left (red) and the right (cyan) eye. By default the outermost ones;
-            of dense views, which are noisy one by one, the means of those at either end.
+            The views for the left (red) and the right (cyan) eye; a ValueError if there is none. By
+            default the outermost ones; of dense, noisy views the means of those at either end.
         **kwargs
             Passed to :func:`hyperspy_stereo.plotting.overlay.plot_anaglyph`.
-
-        Returns
-        -------
-        matplotlib.axes.Axes
-
-        Raises
-        ------
-        ValueError
-            If there is no such view.
         """
         self._check_images(2)
         views = self._views_array()
@@ -632,17 +529,12 @@ class StereoPair(ViewStack):
         return plot_anaglyph(views[0], views[1], pixel_size=pixel_size, units=units, **kwargs)
 
     def plot_detectors(self, **kwargs: Any) -> Axes:
-        """Show the disc with the virtual detectors that these views were seen through.
+        """Show the mean pattern with the detectors, the Kikuchi line and the incidences in mrad.
 
         Parameters
         ----------
         **kwargs
             ``ax``, or others of :func:`hyperspy_stereo.plotting.detector_chart.plot_detectors`.
-
-        Returns
-        -------
-        matplotlib.axes.Axes
-            Mean pattern, detectors, Kikuchi line, incidences in mrad.
 
         Raises
         ------
@@ -653,16 +545,29 @@ class StereoPair(ViewStack):
         --------
         >>> from hyperspy_stereo import Diffraction4DStereo
         >>> from hyperspy_stereo.simulation import simulate_scan
-        >>> scan = simulate_scan((24, 24), (32, 32), seed=1)
-        >>> s = Diffraction4DStereo(scan.stack).calibrate_disc(60, vacuum=scan.vacuum)
+        >>> s = Diffraction4DStereo(simulate_scan((6, 6), (32, 32)).stack).calibrate_disc(60)
         >>> ax = s.virtual_stereo(direction=37.0, rotation=-18.0).plot_detectors()
-        >>> len(ax.patches) > 2
-        True
         """
         from hyperspy_stereo.plotting.detector_chart import plot_detectors
-        from hyperspy_stereo.signals.scan_state import detector_picture
 
-        return plot_detectors(**{**detector_picture(self), **kwargs})
+        detector, disc = (self.metadata.get_item(f"Stereo.{node}") for node in ("Detector", "Disc"))
+        if detector is None or disc is None or not detector.has_item("centres"):
+            raise ValueError(
+                "these views do not know round or slit-shaped virtual detectors: make them by "
+                "Diffraction4DStereo.virtual_stereo(); images and segments have none."
+            )
+        slit, azimuth = detector.get_item("semi_axes"), disc.get_item("kikuchi_azimuth")
+        known: dict[str, Any] = {
+            "centre": tuple(disc.centre),
+            "radius": float(disc.radius),
+            "mrad_per_px": float(disc.mrad_per_px),
+            "detectors": np.asarray(detector.centres, dtype=float),
+            "incidence": np.asarray(detector.incidence, dtype=float),
+            "detector_radius": float(detector.radius) if slit is None else tuple(slit),
+            "pattern": disc.get_item("pattern"),
+            "kikuchi": None if azimuth is None else (float(azimuth), float(disc.kikuchi_offset)),
+        }
+        return plot_detectors(**{**known, **kwargs})
 
 
 class LazyStereoPair(LazySignal2D, StereoPair):

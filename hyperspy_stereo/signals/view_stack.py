@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import warnings
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -10,12 +11,12 @@ from typing import Any
 import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
 
-from hyperspy_stereo.files.axes import calibrate, mend_pixel_sizes
+from hyperspy_stereo.files.axes import calibrate, restore_pixel_sizes
 from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import ViewGeometry, check_geometry, stereo_angle
 from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
-from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals import checks
 
 
 def grid_of(signal) -> dict:
@@ -52,11 +53,6 @@ def pixel_map(before: dict, after: dict) -> np.ndarray:
     return result
 
 
-def same_pixels(stored: dict, now: dict) -> bool:
-    """Whether nothing but the calibration of the axes has changed."""
-    return all(list(stored[name]) == list(now[name]) for name in ("names", "size"))
-
-
 def reduced(signal: BaseSignal) -> tuple:
     """What ``__reduce__`` returns: a signal is made anew, as by ``deepcopy()``."""
     return partial(signal.__class__, **signal._to_dictionary()), ()
@@ -70,10 +66,10 @@ def shallow_copy(signal: BaseSignal) -> BaseSignal:
 
 
 INCIDENCE = "Stereo.incidence"
-# In the metadata of views that were cleaned: the views as recorded, to which depths are fitted.
+# In the metadata of views that were denoised: the views as recorded, to which depths are fitted.
 RECORDED = "Stereo.Denoising.images"
-# In the metadata: from where the lines of each view were seen, (N, 2), mrad, where they were
-# detected in means of neighbouring views.
+# In the metadata: the incidence (N, 2), mrad, that holds for the lines of each view, where they
+# were detected in means of neighbouring views.
 SEEN_FROM = "Stereo.Detection.seen_from"
 # In the metadata: (x, y) of the Kikuchi line in the images, (N, 2), the same for all views.
 KIKUCHI = "Stereo.kikuchi_direction"
@@ -103,7 +99,7 @@ class ViewStack(Signal2D):
             kwds = {**args[0]._to_dictionary(add_learning_results=False), **kwds}
             args = (kwds.pop("data"), *args[1:])
         super().__init__(*args, **kwds)
-        mend_pixel_sizes(self)
+        restore_pixel_sizes(self)
         for axis in self.axes_manager.signal_axes:
             if axis.is_uniform:
                 calibrate(axis)
@@ -126,7 +122,7 @@ class ViewStack(Signal2D):
     @property
     def incidence(self) -> np.ndarray:
         """Incidences of the views, (N, 2), in mrad; :ref:`conventions <conventions>`."""
-        incidence = self.metadata.get_item("Stereo.incidence")
+        incidence = self.metadata.get_item(INCIDENCE)
         if incidence is None:
             raise ValueError(
                 f"This {type(self).__name__} does not know from where its views look: call "
@@ -152,7 +148,7 @@ class ViewStack(Signal2D):
         return stereo_angle(self.incidence)
 
     def set_incidence(self, incidence: np.ndarray, geometry: str | None = None) -> ViewStack:
-        """Say from where the views look; written into the metadata in place.
+        """Set the directions of the views in the metadata, and return this signal.
 
         Parameters
         ----------
@@ -163,10 +159,6 @@ class ViewStack(Signal2D):
         geometry : {"tilt", "tiltless"}, optional
             How the views were made. By default what the metadata says, else "tiltless".
 
-        Returns
-        -------
-        self
-
         Raises
         ------
         ValueError
@@ -174,25 +166,38 @@ class ViewStack(Signal2D):
 
         Examples
         --------
-        >>> import numpy as np
         >>> from hyperspy_stereo import StereoPair
-        >>> pair = StereoPair(np.random.default_rng(0).random((2, 32, 32)))
-        >>> pair.set_incidence([[40, 0], [-40, 0]]).stereo_angle  # doctest: +ELLIPSIS
-        4.58...
-
-        Tilts of the stage in degrees:
-
-        >>> pair.set_incidence([4, -4], "tilt").incidence.round(1)
-        array([[ 69.8,   0. ],
-               [-69.8,   0. ]])
+        >>> pair = StereoPair(np.zeros((2, 32, 32)))
+        >>> round(pair.set_incidence([[40, 0], [-40, 0]]).stereo_angle, 2)
+        4.58
+        >>> pair.set_incidence([4, -4], "tilt").incidence.round(1).tolist()
+        [[69.8, 0.0], [-69.8, 0.0]]
         """
-        rows = _checks.number_array(incidence, "incidence")
+        rows = checks.number_array(incidence, "incidence")
         known = geometry or self.metadata.get_item("Stereo.geometry")
+        largest = np.abs(rows).max(initial=0)
         if rows.shape == (self.n_views,):
             known = check_geometry(known or "tilt")
-            rows = _checks.tilted_incidence(rows, known)
-        elif known == "tilt":
-            _checks.tell_of_degrees(rows)
+            if known != "tilt":
+                raise ValueError(
+                    "one number for each view is the tilt of a specimen in degrees, but these "
+                    'views are of one exposure (geometry="tiltless"): give rows (theta_x, theta_y) '
+                    'in mrad, or set_incidence(tilts, "tilt").'
+                )
+            if not largest <= 85:  # a foil seen edge-on shows nothing
+                raise ValueError(
+                    f"tilts are in degrees, between -85 and 85, got {rows.tolist()}. Rows "
+                    "(theta_x, theta_y) are in mrad."
+                )
+            rows = np.column_stack([1000 * np.deg2rad(rows), np.zeros(len(rows))])
+        elif known == "tilt" and 0 < largest <= 30 and np.allclose(rows, rows.round(1)):
+            # Small round numbers are most likely the degrees of a stage.
+            warnings.warn(
+                "rows (theta_x, theta_y) are in mrad, and the largest tilt is only "
+                f"{np.rad2deg(largest / 1000):.2g} degrees: if they were meant in degrees, give "
+                'one number for each view, set_incidence([-4, 0, 4], "tilt").',
+                stacklevel=2,
+            )
         if rows.shape != (self.n_views, 2) or not np.isfinite(rows).all():
             raise ValueError(
                 f"incidence must be {self.n_views} finite rows (theta_x, theta_y) in mrad, one for "
@@ -204,7 +209,7 @@ class ViewStack(Signal2D):
         return self
 
     def _write_incidence(self, rows: np.ndarray) -> None:
-        self.metadata.set_item("Stereo.incidence", rows)
+        self.metadata.set_item(INCIDENCE, rows)
         if len(rows) > 1:
             self.metadata.set_item("Stereo.angle", stereo_angle(rows))
         elif self.metadata.has_item("Stereo.angle"):
@@ -213,20 +218,18 @@ class ViewStack(Signal2D):
     def plot(self, *args: Any, **kwargs: Any) -> None:
         """Show the views side by side; any argument asks for HyperSpy's plot with its navigator.
 
+        Of more than four views the outermost two are shown, or the means of the outer ones where
+        they are dense. Zooming into one view zooms into all.
+
         Parameters
         ----------
         *args, **kwargs
             Those of ``hyperspy.api.signals.Signal2D.plot``, such as ``navigator="slider"``.
 
-        Notes
-        -----
-        Of more than four views the outermost two are shown, or the means of the outer ones where
-        they are dense. What is enlarged in one view is enlarged in all.
-
         Examples
         --------
-        >>> from hyperspy_stereo.datasets import stereo_pair
-        >>> stereo_pair().plot()
+        >>> from hyperspy_stereo import StereoPair
+        >>> StereoPair(np.random.default_rng(0).random((2, 32, 32))).plot()
         """
         # Markers, regions and other tools of HyperSpy draw on its own plot, and ask for it so.
         wanted_by = sys._getframe(1).f_globals.get("__name__", "")
@@ -260,8 +263,8 @@ class ViewStack(Signal2D):
         if node is None:
             return None
         matrix, now = np.asarray(node, dtype=float), grid_of(self)
-        if grid is None or same_pixels(grid.as_dictionary(), now):
-            return matrix
+        if grid is None or all(list(grid[key]) == now[key] for key in ("names", "size")):
+            return matrix  # at most the calibration of the axes has changed
         return compose_affine(matrix, pixel_map(grid.as_dictionary(), now))
 
     def _write_frame(self, name: str, grid_name: str, matrix: np.ndarray) -> None:
@@ -285,7 +288,7 @@ class ViewStack(Signal2D):
         return result
 
     def crop(self, axis, start=None, end=None, convert_units=False):
-        """Crop in place as in HyperSpy; directions, and places in the scan, stay known."""
+        """Crop in place as in HyperSpy; directions, and positions in the scan, stay known."""
         cut, directions = self.axes_manager[axis], self._directions()
         kept = slice(cut._get_index(start), cut._get_index(end)) if cut.navigate else slice(None)
         for name in self._additional_slicing_targets:
@@ -340,32 +343,34 @@ class ViewStack(Signal2D):
         self.metadata.set_item(KIKUCHI, line)
 
     def transpose(self, *args, **kwargs):
-        """Transpose as in HyperSpy; the result forgets from where its views looked."""
+        """Transpose as in HyperSpy; the result forgets its incidences."""
         return _without_directions(super().transpose(*args, **kwargs))
 
     def swap_axes(self, *args, **kwargs):
-        """Swap axes as in HyperSpy; the result forgets from where its views looked."""
+        """Swap axes as in HyperSpy; the result forgets its incidences."""
         return _without_directions(super().swap_axes(*args, **kwargs))
 
     def rollaxis(self, *args, **kwargs):
-        """Roll an axis as in HyperSpy; the result forgets from where its views looked."""
+        """Roll an axis as in HyperSpy; the result forgets its incidences."""
         return _without_directions(super().rollaxis(*args, **kwargs))
 
     @property
     def view_geometry(self) -> ViewGeometry:
         """How the views show the specimen, and where their pixels lie in the scan."""
-        shape, scan_shape = (
-            self.axes_manager.signal_shape,
-            self.metadata.get_item("Stereo.scan_shape"),
-        )
+        shape = self.axes_manager.signal_shape
         return ViewGeometry(
             self.incidence,
             self.geometry,
             (int(shape[1]), int(shape[0])),
             *self._image_axes(),
             self.view_transform,
-            None if scan_shape is None else (int(scan_shape[0]), int(scan_shape[1])),
+            self._scan_shape(),
         )
+
+    def _scan_shape(self) -> tuple[int, int] | None:
+        """Rows and columns of the scan that the views were made from, if any."""
+        shape = self.metadata.get_item("Stereo.scan_shape")
+        return None if shape is None else (int(shape[0]), int(shape[1]))
 
     def _image_axes(self) -> tuple[float, str]:
         """Pixel size and unit of the images; the same in x and y or an error."""
@@ -398,7 +403,7 @@ class ViewStack(Signal2D):
             )
 
     def _check_view(self, view: int, name: str = "view") -> int:
-        """Refuse the number of a view that there is not."""
+        """Refuse the index of a view that does not exist."""
         whole = isinstance(view, int | np.integer) and not isinstance(view, bool)
         if not whole or not -self.n_views <= view < self.n_views:
             raise ValueError(
@@ -408,16 +413,14 @@ class ViewStack(Signal2D):
         return int(view)
 
     def _inside_scan(self) -> np.ndarray | None:
-        """Where a turned view holds data and not the fill of its corners, (H, W), or None."""
-        node = self.metadata.get_item("Stereo")
-        transform = self.view_transform
-        if transform is None or not node.has_item("scan_shape"):
+        """Where a rotated view holds data and not the fill of its corners, (H, W), or None."""
+        transform, scan_shape = self.view_transform, self._scan_shape()
+        if transform is None or scan_shape is None:
             return None
-        rows, columns = (int(n) for n in node.scan_shape)
-        return inside_scan(transform, self.axes_manager.signal_shape[::-1], (rows, columns))
+        return inside_scan(transform, self.axes_manager.signal_shape[::-1], scan_shape)
 
     def _shown(self, images: np.ndarray) -> np.ndarray:
-        """Images for a picture: NaN outside the scan, where turned views hold no data."""
+        """Images for a picture: NaN outside the scan, where rotated views hold no data."""
         inside = self._inside_scan()
         if inside is None or inside.all():
             return images
@@ -425,12 +428,12 @@ class ViewStack(Signal2D):
 
     def _for_both_eyes(self, images: np.ndarray) -> np.ndarray:
         """The outermost left and right of images (V, H, W), one for each view; (2, H, W)."""
-        if not self.metadata.has_item("Stereo.incidence"):
+        if not self.metadata.has_item(INCIDENCE):
             return np.asarray(images[[0, -1]])
         eyes = np.asarray(outer_views(self.incidence, self.geometry))
         chosen = np.flatnonzero(eyes.any(axis=0))
-        seen = np.asarray(images[chosen])  # both at once: each may be a pass over a lazy scan
-        return np.stack([seen[own[chosen]].mean(axis=0) for own in eyes])
+        needed = np.asarray(images[chosen])  # at once: each may be a pass over a lazy scan
+        return np.stack([needed[own[chosen]].mean(axis=0) for own in eyes])
 
     def _views_array(self) -> np.ndarray:
         """The views as (V, H, W), NumPy or dask."""
@@ -438,7 +441,7 @@ class ViewStack(Signal2D):
         return self.data.reshape((self.n_views, *shape))
 
     def _recorded(self) -> np.ndarray:
-        """The data as recorded, where these views were cleaned; else the data."""
+        """The data as recorded, where these views were denoised; else the data."""
         signal = self.metadata.get_item(RECORDED)
         if signal is None:
             return self.data
@@ -450,8 +453,7 @@ class ViewStack(Signal2D):
         return signal.data
 
     def _attached(self, name: str, maker: str) -> np.ndarray | None:
-        """What `maker` put into the metadata of a map for each of its pixels, (V, H, W), or
-        None."""
+        """What `maker` attached to each pixel of a map, (V, H, W), or None."""
         signal = self.metadata.get_item(f"Stereo.Detection.{name}")
         if signal is None:
             return None
@@ -466,7 +468,7 @@ class ViewStack(Signal2D):
 
 
 def _without_directions(signal):
-    """Drop incidences and transform, which belong to image axes that changed places."""
+    """Drop incidences and transform, which belong to image axes that were exchanged."""
     for name in ("incidence", "angle", "kikuchi_direction", "view_transform", "view_grid"):
         if signal.metadata.has_item(f"Stereo.{name}"):
             delattr(signal.metadata.Stereo, name)

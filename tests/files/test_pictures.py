@@ -32,7 +32,7 @@ def test_grey_picture_is_grey_however_it_was_saved(tmp_path, mode, ending):
     assert signal.axes_manager.signal_shape == (48, 32)
 
 
-def test_colours_are_told(tmp_path):
+def test_colours_are_refused(tmp_path):
     Image.fromarray(RNG.integers(0, 255, (32, 48, 3)).astype("u1")).save(tmp_path / "a.tif")
     picture = hyperspy_stereo.load(tmp_path / "a.tif")
     with pytest.raises(TypeError, match="colour picture"):
@@ -75,14 +75,14 @@ def test_files_of_one_image_each_are_a_series_whatever_they_call_it(tmp_path):
     np.testing.assert_array_equal(np.asarray(series.data), [GREY + number for number in range(3)])
 
 
-def test_series_in_memory_is_told_how_to_become_a_scan(tmp_path, patterns):
+def test_series_in_memory_is_shown_how_to_become_a_scan(tmp_path, patterns):
     series = hyperspy_stereo.load(str(tmp_path / "scan_*.tif"))
     series.set_signal_type("Diffraction4D-Stereo")
     with pytest.raises(ValueError, match=r"navigation_shape=.*s\.data\.reshape\(rows, columns"):
         series.virtual_stereo()
 
 
-def test_files_that_do_not_go_together_are_told(tmp_path, patterns):
+def test_files_that_do_not_go_together_are_refused(tmp_path, patterns):
     tifffile.imwrite(tmp_path / "other.tif", GREY)
     with pytest.raises(ValueError, match=r"other\.tif holds \(48, 32\) px"):
         hyperspy_stereo.load([tmp_path / "scan_1.tif", tmp_path / "other.tif"], lazy=False)
@@ -93,7 +93,7 @@ def test_files_that_do_not_go_together_are_told(tmp_path, patterns):
 
 
 COMPANIONS = [
-    ("a.emi", b"emi", r"they are in a_1\.ser, which is not beside it"),
+    ("a.emi", b"emi", r"they are in a_1\.ser, which is not next to it"),
     ("a.rpl", b"key\tvalue\n", r"they are in a\.raw"),
     ("a.xml", b'<root><raw_file filename="scan_x4_y4.raw"/></root>', r"scan_x4_y4\.raw"),
     ("a_master.h5", b"", r"a_data_000001\.h5"),

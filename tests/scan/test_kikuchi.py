@@ -4,9 +4,8 @@ import dask.array as da
 import numpy as np
 import pytest
 
-from hyperspy_stereo.scan.cells import bin_patterns, square_cells
 from hyperspy_stereo.scan.disc import Disc, fit_disc
-from hyperspy_stereo.scan.kikuchi import contrast_maps, kikuchi_azimuth
+from hyperspy_stereo.scan.kikuchi import bin_patterns, contrast_maps, kikuchi_azimuth, square_cells
 from hyperspy_stereo.simulation.geometric.scan import simulate_scan
 
 
@@ -14,18 +13,25 @@ def off(angle, truth):
     return (angle - truth + 90) % 180 - 90
 
 
+def test_contrast_map_has_no_noise_left():
+    rng = np.random.default_rng(0)
+    flat = rng.poisson(30, (12, 96, 96)).astype(np.float32)
+    # the noise itself would read about 0.002
+    assert abs(contrast_maps(flat)[0].mean()) < 1e-4
+
+
 @pytest.mark.parametrize(
     ("azimuth", "centre", "dose"), [(37.0, 0.06, 60_000), (2.0, -0.3, 60_000), (121.0, 0.2, 8_000)]
 )
 def test_azimuth_offset_and_width(azimuth, centre, dose):
     scan = simulate_scan(
-        (64, 64), (48, 48), seed=3, dose=dose, kikuchi_azimuth=azimuth, band_centre=centre
+        (64, 64), (32, 32), seed=3, dose=dose, kikuchi_azimuth=azimuth, band_centre=centre
     )
     disc = fit_disc(scan.stack.mean((0, 1)))
     found, band = kikuchi_azimuth(scan.stack, disc)
     assert 0 <= found < 180
     assert abs(off(found, azimuth)) < 1.5
-    # near 0 and 180 the normal, and with it the sign of the offset, turns round
+    # near 0 and 180 the normal, and with it the sign of the offset, reverses
     side = 1 if abs(found - azimuth) < 90 else -1
     assert side * band["w0"] / disc.radius == pytest.approx(centre, abs=0.04)
     assert band["width"] / disc.radius == pytest.approx(0.35, abs=0.06)
@@ -78,13 +84,6 @@ def test_noise_alone_is_refused():
 def test_too_small_a_scan_is_refused(shape):
     with pytest.raises(ValueError, match="16 x 16"):
         kikuchi_azimuth(np.ones(shape), Disc((15.5, 15.5), 12.0, 0.6))
-
-
-def test_contrast_map_has_no_noise_left():
-    rng = np.random.default_rng(0)
-    flat = rng.poisson(30, (12, 96, 96)).astype(np.float32)
-    # the noise itself would read about 0.002
-    assert abs(contrast_maps(flat)[0].mean()) < 1e-4
 
 
 def test_binning_is_exact_and_follows_the_descan():

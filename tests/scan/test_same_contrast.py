@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from scipy.ndimage import gaussian_filter
 
-from hyperspy_stereo.scan.same_contrast import seen_kikuchi_line, sides_alike
+from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
 
 
 def ring(count, start=0.0, radius=20.0):
@@ -50,16 +50,16 @@ def lines(incidence, azimuth, noise=0.05):
 @pytest.mark.parametrize("incidence", [ring(4, 20), ring(4, 45), ring(8, 5), ring(3)])
 @pytest.mark.parametrize("azimuth", [10, 75, 140])
 def test_images_show_the_kikuchi_line(incidence, azimuth):
-    found, _ = seen_kikuchi_line(lines(incidence, azimuth), incidence)
+    found, _ = kikuchi_from_images(lines(incidence, azimuth), incidence)
     assert (found - azimuth + 90) % 180 - 90 == pytest.approx(0, abs=20)
 
 
-def test_no_line_is_seen_in_noise_or_where_all_views_are_alike():
+def test_no_line_is_found_in_noise_or_where_all_views_are_alike():
     noise = np.random.default_rng(0).random((4, 96, 96))
-    azimuth, likeness = seen_kikuchi_line(noise, ring(4))
+    azimuth, likeness = kikuchi_from_images(noise, ring(4))
     assert azimuth is None
     assert likeness < 0.25
     same = lines(np.zeros((4, 2)), 0)
-    azimuth, likeness = seen_kikuchi_line(same, ring(4))
+    azimuth, likeness = kikuchi_from_images(same, ring(4))
     assert azimuth is None
     assert likeness > 0.9

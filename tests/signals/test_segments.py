@@ -14,6 +14,14 @@ RADII = {"convergence_angle": 28, "inner": 8, "outer": 28}
 NOISE = np.random.default_rng(0).random((8, 64, 64))
 
 
+def test_two_segments_need_their_width():
+    with pytest.warns(UserWarning, match="width=90 if they are quadrants"):
+        halves = StereoPair.from_segments(NOISE[:2], azimuths=[0, 180], **RADII)
+    quadrants = StereoPair.from_segments(NOISE[:2], azimuths=[0, 180], width=90, **RADII)
+    assert halves.stereo_angle == pytest.approx(1.45, abs=0.01)
+    assert quadrants.stereo_angle == pytest.approx(2.05, abs=0.01)
+
+
 @pytest.mark.parametrize(
     ("azimuths", "rings"),
     [
@@ -45,14 +53,6 @@ def test_directions_follow_from_the_radii(azimuths, rings):
     np.testing.assert_allclose(views.incidence, np.concatenate(truth), atol=0.2)
 
 
-def test_two_segments_tell_their_width():
-    with pytest.warns(UserWarning, match="width=90 if they are quadrants"):
-        halves = StereoPair.from_segments(NOISE[:2], azimuths=[0, 180], **RADII)
-    quadrants = StereoPair.from_segments(NOISE[:2], azimuths=[0, 180], width=90, **RADII)
-    assert halves.stereo_angle == pytest.approx(1.45, abs=0.01)
-    assert quadrants.stereo_angle == pytest.approx(2.05, abs=0.01)
-
-
 @pytest.mark.parametrize(
     ("about", "error", "message"),
     [
@@ -65,7 +65,7 @@ def test_two_segments_tell_their_width():
         ({**RADII, "kikuchi": "x"}, TypeError, "kikuchi must be a number"),
     ],
 )
-def test_wrong_directions_are_told(about, error, message):
+def test_wrong_directions_are_refused(about, error, message):
     with pytest.raises(error, match=message):
         StereoPair.from_segments(NOISE[:4], azimuths=QUADRANTS, **about)
 
@@ -85,10 +85,10 @@ def quadrants():
     for image, azimuth in zip(images, np.radians(AZIMUTHS), strict=True):
         slope = np.tan(np.radians(5)) * np.array([np.cos(azimuth), np.sin(azimuth)])
         error = np.sin(azimuth - np.radians(AZIMUTHS[0]))
-        for place, deepest in zip((35, 80, 125), DEEPEST, strict=True):
+        for column, deepest in zip((35, 80, 125), DEEPEST, strict=True):
             depth = deepest * rows / 159
-            wandering = 3.5 * error * np.sin(rows / 9 + place)
-            off = columns - place - 0.1 * rows + (slope[0] - 0.1 * slope[1]) * depth - wandering
+            wandering = 3.5 * error * np.sin(rows / 9 + column)
+            off = columns - column - 0.1 * rows + (slope[0] - 0.1 * slope[1]) * depth - wandering
             image -= 30 * np.exp(-(off**2) / 5)
     return images
 
@@ -98,8 +98,8 @@ def test_dislocations_are_measured_along_the_kikuchi_line(quadrants, kikuchi):
     views = StereoPair.from_segments(quadrants, 10, AZIMUTHS, kikuchi=kikuchi)
     with pytest.warns(UserWarning, match="views 1, 3 are left out"):
         maps = views.detect_dislocations("ridge")
-    told = maps.metadata.Stereo.Segments.as_dictionary()
-    assert told == {"left": [0], "right": [2], "left_out": [1, 3]}
+    used = maps.metadata.Stereo.Segments.as_dictionary()
+    assert used == {"left": [0], "right": [2], "left_out": [1, 3]}
     np.testing.assert_allclose(maps.incidence, views.incidence[[0, 2]])
     x, y, z = maps.reconstruct().points.T
     line = np.rint((x - 0.1 * y - 35) / 45).astype(int)
@@ -134,7 +134,7 @@ def test_segments_across_the_line_are_doubted():
 
 def test_images_without_a_sign_of_the_line_use_all_views():
     views = StereoPair.from_segments(NOISE[:4], 2, QUADRANTS)
-    with pytest.warns(UserWarning, match=r"do not tell where it runs.*kikuchi="):
+    with pytest.warns(UserWarning, match=r"do not show where it runs.*kikuchi="):
         assert views.detect_dislocations("ridge").n_views == 4
     scene = gaussian_filter(NOISE[0], 2)
     same = StereoPair.from_segments([scene + 0.001 * i * NOISE[i] for i in range(4)], 2, QUADRANTS)
@@ -143,7 +143,7 @@ def test_images_without_a_sign_of_the_line_use_all_views():
         assert same.detect_dislocations("ridge").n_views == 4
 
 
-def test_particles_are_seen_by_all_segments():
+def test_particles_are_detected_in_all_segments():
     views = StereoPair.from_segments(NOISE[:4], 2, QUADRANTS, kikuchi=45)
     with warnings.catch_warnings():
         warnings.filterwarnings("error", message=".*Kikuchi")
