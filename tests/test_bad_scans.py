@@ -1,5 +1,7 @@
 """A table of bad scans and settings: each gives an error that says what to do."""
 
+from functools import cache
+
 import numpy as np
 import pytest
 
@@ -17,8 +19,13 @@ def scan(pattern=None, shape=(8, 8)):
     return Diffraction4DStereo(stack.astype(np.uint16))
 
 
-def calibrated():
+@cache
+def calibrated_once():
     return scan().calibrate_disc(60)
+
+
+def calibrated():
+    return calibrated_once().deepcopy()
 
 
 TABLE = {
@@ -33,7 +40,7 @@ TABLE = {
         ValueError,
         r"1 of \d+ patterns hold NaN .* \(3, 1\): give",
     ),
-    "a pattern without numbers beside a good vacuum": (
+    "a pattern without numbers, with a good vacuum": (
         lambda: _without_pattern(scan()).calibrate_disc(60, vacuum=disc_pattern()),
         ValueError,
         r"1 of \d+ patterns hold NaN .* \(3, 1\): give",
@@ -244,7 +251,7 @@ def test_degrees_are_suspected():
 
 
 @pytest.mark.parametrize("lazy", [False, True])
-def test_lost_frames_are_told_and_leave_no_line(lazy):
+def test_lost_frames_are_reported_and_leave_no_line(lazy):
     whole, holed = scan(shape=(16, 16)), scan(shape=(16, 16))
     holed.data[7], holed.data[3, 2] = 0, 0
     options = {"direction": 0.0, "rotation": 0.0, "show_progressbar": False}
@@ -255,7 +262,7 @@ def test_lost_frames_are_told_and_leave_no_line(lazy):
     np.testing.assert_allclose(views, expected, rtol=0.05)
 
 
-def test_a_scan_that_was_cut_short_is_told():
+def test_a_scan_that_was_cut_short_is_reported():
     short = scan(shape=(16, 16))
     short.data[11:] = 0
     with pytest.warns(UserWarning, match=r"\(rows: 11 to 15\)\. Crop it, s\.inav\[:, :11\]"):
@@ -271,7 +278,7 @@ def test_frames_that_few_electrons_leave_empty_are_not_lost(recwarn):
     assert not [w for w in recwarn if "Empty" in str(w.message)]
 
 
-def test_a_vacuum_of_another_camera_length_is_told():
+def test_a_vacuum_of_another_camera_length_is_reported():
     with pytest.warns(UserWarning, match=r"10\.\d px in the scan but of 8\.\d px .* camera length"):
         scan().calibrate_disc(60, vacuum=disc_pattern(radius=8.0))
 
@@ -279,7 +286,7 @@ def test_a_vacuum_of_another_camera_length_is_told():
 @pytest.mark.parametrize(
     ("scale", "message"), [(3.0, "is that the full angle"), (4.0, r"is 40\.?\d* mrad by the scale")]
 )
-def test_an_angle_that_the_detector_axes_contradict_is_told(scale, message, recwarn):
+def test_an_angle_that_the_detector_axes_contradict_is_reported(scale, message, recwarn):
     signal = scan()
     for axis in signal.axes_manager.signal_axes:
         axis.scale, axis.units = scale, "mrad"

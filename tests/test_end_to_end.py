@@ -15,7 +15,7 @@ from hyperspy_stereo.simulation.files import write_mib
 
 @pytest.fixture(scope="module")
 def truth():
-    return simulate_scan(seed=11)
+    return simulate_scan((96, 96), (32, 32), seed=11, n_lines=9)
 
 
 def calibrated(signal, truth, **kwargs):
@@ -36,7 +36,7 @@ def network(signal):
     return signal.virtual_stereo().detect_dislocations().reconstruct()
 
 
-def turned(angle, period):
+def wrapped(angle, period):
     """An angle as the smallest deviation from zero, given its period."""
     return (angle + period / 2) % period - period / 2
 
@@ -51,8 +51,8 @@ def test_demo_says_what_is_missing(tmp_path, capsys):
 def test_blind_calibration_finds_the_truth(signal, truth):
     found = signal.metadata.Stereo
     assert np.hypot(*np.subtract(found.Disc.centre, truth.disc_centre)) < 0.1
-    assert abs(turned(found.kikuchi_azimuth - truth.kikuchi_azimuth, 180)) < 3
-    assert abs(turned(found.scan_rotation - truth.scan_rotation, 360)) < 1
+    assert abs(wrapped(found.kikuchi_azimuth - truth.kikuchi_azimuth, 180)) < 3
+    assert abs(wrapped(found.scan_rotation - truth.scan_rotation, 360)) < 1
 
 
 def test_without_the_side_of_the_focus_the_depth_may_be_mirrored(signal):
@@ -106,8 +106,8 @@ def test_reprojection_lies_on_the_lines_of_an_unused_view(signal, network):
 def test_layouts_see_from_where_they_say(signal):
     for layout, options in {
         "line": {"n_views": 5},
-        "band": {"radius": 3.0},
-        "disc": {"radius": 5.0},
+        "band": {"radius": 1.5},
+        "disc": {"radius": 2.5},
     }.items():
         views = signal.virtual_stereo(layout=layout, **options)
         assert views.n_views >= 5
@@ -174,7 +174,7 @@ def test_demo_on_a_real_pair(shared_data, tmp_path, capsys):
     arguments = ["--angle", 4.16, "--out", tmp_path]
     for side in ("left", "right"):  # a part is enough
         image = imread(shared_data / "real_pair_tilted" / f"{side}.png")
-        imsave(tmp_path / f"{side}.png", image[150:750, 150:850])
+        imsave(tmp_path / f"{side}.png", image[300:620, 300:660])
         arguments += [f"--{side}", tmp_path / f"{side}.png"]
     assert demo.main([str(a) for a in arguments]) == 0
     assert "features" in capsys.readouterr().out

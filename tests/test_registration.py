@@ -35,14 +35,14 @@ def wheel_python(tmp_path_factory) -> Path:
     _run([sys.executable, "-m", "venv", "--without-pip", environment])
     python = environment / "bin" / "python"
     (site,) = environment.glob("lib/python*/site-packages")
-    # A line in a .pth adds the dependencies without running the .pth files beside them, so the
+    # A line in a .pth adds the dependencies without running the .pth files next to them, so the
     # checkout's editable install stays unseen.
     (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
     _run([*pip, "--python", python, "install", "--no-deps", wheel])
     return python
 
 
-def _run(command: list, **kwargs) -> str:
+def _run(command: list, **kwargs) -> subprocess.CompletedProcess:
     # PYTHONPATH may lead to the checkout
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     done = subprocess.run(
@@ -54,12 +54,12 @@ def _run(command: list, **kwargs) -> str:
         **kwargs,
     )
     assert done.returncode == 0, done.stderr
-    return done.stdout
+    return done
 
 
 def _ask(python: Path, code: str):
     """Run code far from the checkout and return what it prints last, as JSON."""
-    return json.loads(_run([python, "-c", code], cwd=python.parent).splitlines()[-1])
+    return json.loads(_run([python, "-c", code], cwd=python.parent).stdout.splitlines()[-1])
 
 
 def test_yaml_of_the_root_is_the_package_s():
@@ -70,15 +70,32 @@ def test_yaml_of_the_root_is_the_package_s():
     assert all(isinstance(entry["lazy"], bool) for entry in entries.values())
 
 
-def test_wheel_registers_every_class_and_its_lazy_twin(wheel_python):
+@pytest.fixture(scope="module")
+def first_session(wheel_python):
+    """What HyperSpy registers and makes, and what is printed to stderr; imports take seconds."""
     code = """
-import json, pathlib, hyperspy_stereo
+import json, numpy as np, hyperspy.api as hs
 from hyperspy.extensions import ALL_EXTENSIONS
 found = {n: s for n, s in ALL_EXTENSIONS["signals"].items() if "hyperspy_stereo" in s["module"]}
-print(json.dumps([found, str(pathlib.Path(hyperspy_stereo.__file__).parent)]))
+made = []
+for kind in ("Diffraction4D-Stereo", "diffraction4d_stereo", "StereoPair", "stereo_pair",
+             "DislocationMap", "dislocation_map", "ParticleMap", "particle_map",
+             "AtomicImage", "atomic_image", "ColumnMap", "column_map"):
+    for lazy in (False, True):
+        s = hs.signals.Signal2D(np.zeros((2, 3, 16, 16)))
+        s = s.as_lazy() if lazy else s
+        s.set_signal_type(kind)
+        made.append((type(s).__name__, type(s).__module__, s.metadata.Signal.signal_type))
+import hyperspy_stereo
+print(json.dumps({"found": found, "made": made, "where": hyperspy_stereo.__file__}))
 """
-    found, where = _ask(wheel_python, code)
-    assert str(ROOT) not in where
+    done = _run([wheel_python, "-c", code], cwd=wheel_python.parent)
+    return {**json.loads(done.stdout.splitlines()[-1]), "stderr": done.stderr}
+
+
+def test_wheel_registers_every_class_and_its_lazy_twin(first_session):
+    found = first_session["found"]
+    assert str(ROOT) not in first_session["where"]
     eager = {
         *("Diffraction4DStereo", "StereoPair", "DislocationMap", "ParticleMap"),
         *("AtomicImage", "ColumnMap"),
@@ -90,21 +107,12 @@ print(json.dumps([found, str(pathlib.Path(hyperspy_stereo.__file__).parent)]))
         assert found[name]["signal_type_aliases"] == lazy["signal_type_aliases"] != []
 
 
-def test_wheel_signals_are_made_by_hyperspy(wheel_python):
-    code = """
-import json, numpy as np, hyperspy.api as hs
-made = []
-for kind in ("Diffraction4D-Stereo", "diffraction4d_stereo", "StereoPair", "stereo_pair",
-             "DislocationMap", "dislocation_map", "ParticleMap", "particle_map",
-             "AtomicImage", "atomic_image", "ColumnMap", "column_map"):
-    for lazy in (False, True):
-        s = hs.signals.Signal2D(np.zeros((2, 3, 16, 16)))
-        s = s.as_lazy() if lazy else s
-        s.set_signal_type(kind)
-        made.append((type(s).__name__, type(s).__module__, s.metadata.Signal.signal_type))
-print(json.dumps(made))
-"""
-    made = _ask(wheel_python, code)
+def test_the_first_import_warns_of_nothing(first_session):
+    assert "Warning" not in first_session["stderr"]
+
+
+def test_wheel_signals_are_made_by_hyperspy(first_session):
+    made = first_session["made"]
     names = ["Diffraction4DStereo", "StereoPair", "DislocationMap", "ParticleMap"]
     names += ["AtomicImage", "ColumnMap"]
     expected = [prefix + name for name in names for _ in range(2) for prefix in ("", "Lazy")]
@@ -134,9 +142,3 @@ print(json.dumps([m.version("hyperspy_stereo"), hyperspy_stereo.__version__]))
 """
     installed, said = _ask(wheel_python, code)
     assert installed == said
-
-
-def test_the_first_import_warns_of_nothing(wheel_python):
-    code = "import hyperspy_stereo; hyperspy_stereo.Diffraction4DStereo"
-    done = subprocess.run([wheel_python, "-c", code], capture_output=True, text=True, check=True)
-    assert "Warning" not in done.stderr

@@ -102,7 +102,7 @@ def exchanged(scan="nm", pattern="1/nm"):
 
 
 @pytest.mark.parametrize("units", [("nm", "1/nm"), ("µm", "mrad"), ("nm", "nm^-1"), ("Å", "1 / Å")])
-def test_patterns_in_place_of_the_scan_are_told(units):
+def test_patterns_in_place_of_the_scan_are_refused(units):
     signal = exchanged(*units)
     assert patterns_first(signal)
     with pytest.raises(ValueError, match=r"exchanged.*s = s\.T"):

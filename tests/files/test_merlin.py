@@ -118,7 +118,7 @@ def test_frames_before_the_scan_are_left_out(tmp_path, first):
         assert same(hyperspy_stereo.load(path))
 
 
-def test_frames_that_nothing_places_are_named_with_the_call(tmp_path):
+def test_frames_of_unknown_position_are_named_with_the_call(tmp_path):
     frames = np.concatenate([np.zeros((2, 16, 20), int), SCAN.reshape(-1, 16, 20)])
     path = written(tmp_path / "a.mib", frames, np.full(len(frames) - 1, 10**6))
     with pytest.raises(ValueError, match=r"first_frame=2; if after it, last_frame=180"):
@@ -126,7 +126,7 @@ def test_frames_that_nothing_places_are_named_with_the_call(tmp_path):
     assert same(hyperspy_stereo.load(path, navigation_shape=(COLUMNS, ROWS), first_frame=2))
 
 
-def test_header_tells_the_scan(tmp_path):
+def test_header_gives_the_scan(tmp_path):
     path = written(tmp_path / "a.mib", SCAN, header={"ScanX": COLUMNS, "ScanY": ROWS})
     assert same(hyperspy_stereo.load(path))
     assert hyperspy_stereo.load(path).original_metadata.hdr_file.ScanX == str(COLUMNS)
@@ -149,7 +149,7 @@ def test_numbered_files_are_one_scan(tmp_path, names, lazy):
         hs.load(first, signal_type=SCAN_TYPE, navigation_shape=(10, 5)).calibrate_disc(20)
 
 
-def test_numbered_scans_of_their_own_stay_apart(tmp_path):
+def test_numbered_scans_of_their_own_stay_separate(tmp_path):
     for name in ("scan1.mib", "scan2.mib"):
         write_mib(tmp_path / name, SCAN, (ROWS, COLUMNS))
     assert same(hyperspy_stereo.load(tmp_path / "scan1.mib"))
@@ -176,7 +176,7 @@ def test_scan_that_hyperspy_sheared_is_refused(tmp_path):
     assert not right.inav[:COLUMNS].metadata.has_item("Stereo.misread")
 
 
-def test_scan_whose_shape_hyperspy_made_up_is_refused(tmp_path):
+def test_scan_whose_shape_hyperspy_guessed_is_refused(tmp_path):
     path = written(tmp_path / "a.mib", SCAN)
     with pytest.raises(ValueError, match="jitter"):
         hs.load(path, lazy=True, signal_type=SCAN_TYPE).calibrate_disc(20)

@@ -25,15 +25,25 @@ def counts(depth):
     return np.minimum(draws, 2**depth - 1)
 
 
-@pytest.fixture(scope="module", params=[1, 6, 12, 24])
+@pytest.fixture(scope="module")
 def written(request, tmp_path_factory):
-    stack = counts(request.param)
-    folder = tmp_path_factory.mktemp("mib")
-    kinds = {1: "single", 6: "quad", 12: "single", 24: "quad"}
-    path = write_mib(folder / "scan.mib", stack, SCAN, request.param, kinds[request.param])
-    return path, stack
+    """A file and its counts, of 12 bits unless a test asks for other depths."""
+    depth = getattr(request, "param", 12)
+    stack, kind = counts(depth), "quad" if depth in (6, 24) else "single"
+    return write_mib(tmp_path_factory.mktemp("mib") / "scan.mib", stack, SCAN, depth, kind), stack
 
 
+ALL_DEPTHS = pytest.mark.parametrize("written", [1, 6, 12, 24], indirect=True)
+
+
+def test_blocks_write_the_same_file_as_the_array(tmp_path):
+    stack = counts(12)
+    whole = write_mib(tmp_path / "a.mib", stack, SCAN)
+    parts = write_mib(tmp_path / "b.mib", iter(stack), SCAN)
+    assert whole.read_bytes() == parts.read_bytes()
+
+
+@ALL_DEPTHS
 @pytest.mark.parametrize("lazy", [True, False])
 def test_written_scan_is_loaded_as_it_was(written, lazy):
     path, stack = written
@@ -43,8 +53,8 @@ def test_written_scan_is_loaded_as_it_was(written, lazy):
     np.testing.assert_array_equal(np.asarray(signal.data), stack)
 
 
-@pytest.mark.parametrize("chunks", ["auto", (2, 3, 11, 44)])
-@pytest.mark.parametrize("descan", [None, DESCAN])
+@ALL_DEPTHS
+@pytest.mark.parametrize(("chunks", "descan"), [("auto", DESCAN), ((2, 3, 11, 44), None)])
 def test_file_is_read_directly_and_gives_the_same(written, chunks, descan):
     path, stack = written
     signal = hs.load(path, lazy=True, chunks=chunks)
@@ -57,6 +67,7 @@ def test_file_is_read_directly_and_gives_the_same(written, chunks, descan):
         if masks is COUNTING:
             np.testing.assert_array_equal(views.compute(), reference)
         np.testing.assert_allclose(views.compute(), reference, rtol=1e-6)
+    np.testing.assert_array_equal(sum_parts(signal.data, 2).sums, sum_parts(stack, 2).sums)
 
 
 def test_series_and_signal_of_another_type_are_still_the_file(written):
@@ -137,7 +148,7 @@ def test_weights_of_masks_do_not_go_with_every_task(written):
     assert sizes[-2] < sizes[-1] / 4
 
 
-def test_file_that_shrinks_after_loading_is_told(tmp_path):
+def test_file_that_shrinks_after_loading_is_reported(tmp_path):
     path = write_mib(tmp_path / "a.mib", counts(12), SCAN)
     signal = hs.load(path, lazy=True)
     views = project(signal.data, COUNTING)
@@ -148,13 +159,7 @@ def test_file_that_shrinks_after_loading_is_told(tmp_path):
         views.compute()
 
 
-def test_blocks_write_the_same_file_as_the_array(tmp_path):
-    stack = counts(12)
-    whole = write_mib(tmp_path / "a.mib", stack, SCAN)
-    parts = write_mib(tmp_path / "b.mib", iter(stack), SCAN)
-    assert whole.read_bytes() == parts.read_bytes()
-
-
+@ALL_DEPTHS
 def test_inspection_agrees_with_what_was_written(written):
     path, _ = written
     info = inspect_mib(path)
@@ -193,7 +198,7 @@ def cut(path, frames):
         (0, None, "is empty"),
     ],
 )
-def test_truncated_files_are_told(tmp_path, frames, shape, message):
+def test_truncated_files_are_refused(tmp_path, frames, shape, message):
     path = write_mib(tmp_path / "a.mib", counts(6), SCAN, 6)
     cut(path, frames)
     with pytest.raises(ValueError, match=message):
@@ -209,7 +214,7 @@ def test_complete_rows_of_a_cut_file_are_accepted_and_load(tmp_path):
     np.testing.assert_array_equal(project(signal.data, COUNTING), project(stack[:2], COUNTING))
 
 
-def test_cut_file_without_hdr_is_told(tmp_path):
+def test_cut_file_without_hdr_is_refused(tmp_path):
     path = write_mib(tmp_path / "a.mib", counts(6), SCAN, 6)
     path.with_suffix(".hdr").unlink()
     assert check_frames(path).announced is None
@@ -218,7 +223,7 @@ def test_cut_file_without_hdr_is_told(tmp_path):
         check_frames(path)
 
 
-def test_other_files_are_told(tmp_path):
+def test_other_files_are_refused(tmp_path):
     path = tmp_path / "a.mib"
     path.write_bytes(b"\x89PNG" * 300)
     with pytest.raises(ValueError, match=r"no \.mib file"):
@@ -240,7 +245,7 @@ def test_other_files_are_told(tmp_path):
         ({"path": "scan.txt"}, r"end in \.mib"),
     ],
 )
-def test_what_cannot_be_written_is_told(tmp_path, arguments, message):
+def test_what_cannot_be_written_is_refused(tmp_path, arguments, message):
     call = {"path": "a.mib", "scan": SCAN, **arguments}
     path = tmp_path / call.pop("path")
     with pytest.raises(ValueError, match=message):

@@ -1,4 +1,4 @@
-"""Dead and hot pixels and seams of chips are told from everything else in a mean pattern."""
+"""Dead and hot pixels and seams of chips are distinguished from all else in a mean pattern."""
 
 import numpy as np
 import pytest
@@ -23,13 +23,13 @@ def test_seams_and_single_pixels_are_found(value):
     pattern[46:50] *= value
     pattern[:, 47:49] *= value
     pattern[30, 60], pattern[3, 4] = 0, 2**31 - 1
-    odd = find_dead_pixels(np.random.default_rng(0).poisson(100 * pattern))
-    assert odd[46:50].all() and odd[:, 47:49].all() and odd[30, 60] and odd[3, 4]
-    assert odd.sum() == 4 * 96 + 2 * 92 + 2
+    dead = find_dead_pixels(np.random.default_rng(0).poisson(100 * pattern))
+    assert dead[46:50].all() and dead[:, 47:49].all() and dead[30, 60] and dead[3, 4]
+    assert dead.sum() == 4 * 96 + 2 * 92 + 2
 
 
 @pytest.mark.parametrize("azimuth", [0.0, 90.0, 20.0])
-def test_discs_that_nearly_touch_and_kikuchi_lines_are_not_odd(azimuth):
+def test_discs_that_nearly_touch_and_kikuchi_lines_are_not_dead(azimuth):
     phi = np.deg2rad(azimuth)
     away = 51.0 * np.array([-np.sin(phi), np.cos(phi)])
     pattern = discs([(48, 48), 48 + away, 48 - away], levels=(100, 100, 100))
@@ -50,17 +50,17 @@ def test_a_disc_cut_by_seams_is_found_among_others():
 
 def test_filling_keeps_a_ramp():
     ramp = np.add.outer(np.arange(20.0), 2 * np.arange(20.0))
-    odd = np.zeros(ramp.shape, bool)
-    odd[9:11], odd[4, 4] = True, True
-    spoilt = np.where(odd, 1e9, ramp)
-    np.testing.assert_allclose(filled(spoilt, odd)[:, 3:-3], ramp[:, 3:-3], atol=1.5)
+    dead = np.zeros(ramp.shape, bool)
+    dead[9:11], dead[4, 4] = True, True
+    spoilt = np.where(dead, 1e9, ramp)
+    np.testing.assert_allclose(filled(spoilt, dead)[:, 3:-3], ramp[:, 3:-3], atol=1.5)
 
 
-def test_masks_that_follow_the_disc_never_meet_an_odd_pixel():
-    odd = np.zeros((12, 12), bool)
-    odd[5, 6] = True
+def test_masks_that_follow_the_disc_never_meet_a_dead_pixel():
+    dead = np.zeros((12, 12), bool)
+    dead[5, 6] = True
     plane = np.array([[0.4, 0, 0], [0, -0.3, 0]])
-    left_out = dead_for_moving_masks(odd, plane, (5, 6))
+    left_out = dead_for_moving_masks(dead, plane, (5, 6))
     for y, x in np.ndindex(5, 6):
         shift = plane[:, :2] @ (x - 2.5, y - 2)
         for dx in (np.floor(shift[0]), np.ceil(shift[0])):
@@ -76,11 +76,11 @@ def test_many_stuck_pixels_are_no_saturation():
     assert fit_disc(pattern).centre == pytest.approx((50, 44), abs=0.05)
 
 
-@pytest.mark.parametrize("apart", [1.7, 2.02])
-def test_the_disc_is_found_where_others_touch_or_overlap_it(apart):
+@pytest.mark.parametrize("distance", [1.7, 2.02])
+def test_the_disc_is_found_where_others_touch_or_overlap_it(distance):
     rng = np.random.default_rng(4)
     around = np.deg2rad(20 + 60 * np.arange(6))
-    away = apart * 20 * np.column_stack([np.cos(around), np.sin(around)])
+    away = distance * 20 * np.column_stack([np.cos(around), np.sin(around)])
     pattern = discs([(45, 50), *np.add((45, 50), away)], 20, levels=(100, *[85, 50, 70] * 2))
     disc = fit_disc(rng.poisson(30 * pattern))
     assert disc.centre == pytest.approx((45, 50), abs=0.5)

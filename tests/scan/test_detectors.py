@@ -218,6 +218,6 @@ def test_segments_that_are_no_whole_numbers(segments):
         ),
     ],
 )
-def test_bad_input_is_told(call, message):
+def test_bad_input_is_refused(call, message):
     with pytest.raises(ValueError, match=message):
         call()

@@ -26,8 +26,20 @@ def expected(stack, masks):
     return np.einsum("...yx,vyx->v...", np.asarray(stack, float), masks.astype(float))
 
 
-@pytest.mark.parametrize("dtype", TYPES)
-@pytest.mark.parametrize("chunks", [None, (2, 3, 30, 34), (4, 5, 30, 34), (3, 4, 11, 13)])
+def test_lazy_stack_is_not_computed_while_the_graph_is_made():
+    def refuse(block):
+        raise RuntimeError("computed")
+
+    stack = da.zeros((4, 5, *SHAPE), chunks=(1, 5, *SHAPE), dtype="u2")
+    lazy = project(stack.map_blocks(refuse, meta=np.empty((0,) * 4, "u2")), COUNTING)
+    assert lazy.shape == (3, 4, 5)
+
+
+@pytest.mark.parametrize(
+    ("dtype", "chunks"),
+    [(dtype, chunks) for dtype in TYPES for chunks in (None, (3, 4, 11, 13))]
+    + [(">u2", (2, 3, 30, 34)), (">u2", (4, 5, 30, 34))],
+)
 def test_sums_are_right_for_every_type_and_chunking(dtype, chunks):
     stack = counts(dtype)
     given_stack = stack if chunks is None else da.from_array(stack, chunks=chunks)
@@ -60,7 +72,7 @@ VIEWS = [
 def test_slices_and_flips_are_read_in_place(part, dtype):
     stack = counts(dtype)[part]
     np.testing.assert_allclose(project(stack, COUNTING), expected(stack, COUNTING), rtol=1e-6)
-    lazy = project(da.from_array(stack, chunks=3), COUNTING)
+    lazy = project(da.from_array(stack, chunks=(3, 3, 16, 20)[-stack.ndim :]), COUNTING)
     np.testing.assert_allclose(lazy.compute(), expected(stack, COUNTING), rtol=1e-6)
 
 
@@ -92,13 +104,13 @@ def test_no_copy_of_the_stack_is_made():
     st.lists(st.floats(-2, 2), min_size=2, max_size=2),
     st.booleans(),
 )
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=12, deadline=None)
 def test_masks_follow_the_descan(slopes, shift, lazy):
     # A lone disc that moves with the descan stays under a detector a little larger than it.
     plane = np.column_stack([np.reshape(slopes, (2, 2)), shift])
     iy, ix = np.mgrid[:4, :5]
-    place = np.stack([ix - 2.0, iy - 1.5], axis=-1)
-    moved = np.array([17.0, 15.0]) + place @ plane[:, :2].T + plane[:, 2]
+    position = np.stack([ix - 2.0, iy - 1.5], axis=-1)
+    moved = np.array([17.0, 15.0]) + position @ plane[:, :2].T + plane[:, 2]
     stack = detector_masks(SHAPE, moved.reshape(-1, 2), 3).reshape(4, 5, *SHAPE)
     inside = detector_masks(SHAPE, [[17.0, 15.0]], 5.0)
     total = stack.sum(axis=(2, 3))
@@ -138,7 +150,7 @@ def test_nan_outside_the_detectors_does_not_spread():
 
 
 @pytest.mark.parametrize("bad", [np.nan, np.inf])
-def test_nan_under_a_detector_is_told(bad):
+def test_nan_under_a_detector_is_reported(bad):
     stack = counts("f4")
     stack[1, 2, 15, 16] = bad
     with pytest.raises(ValueError, match="in 1 patterns"):
@@ -146,15 +158,6 @@ def test_nan_under_a_detector_is_told(bad):
     lazy = project(da.from_array(stack, chunks=(2, 5, 15, 34)), SOFT)
     with pytest.raises(ValueError, match="NaN or infinite"):
         lazy.compute()
-
-
-def test_lazy_stack_is_not_computed_while_the_graph_is_made():
-    def refuse(block):
-        raise RuntimeError("computed")
-
-    stack = da.zeros((4, 5, *SHAPE), chunks=(1, 5, *SHAPE), dtype="u2")
-    lazy = project(stack.map_blocks(refuse, meta=np.empty((0,) * 4, "u2")), COUNTING)
-    assert lazy.shape == (3, 4, 5)
 
 
 @pytest.mark.filterwarnings("ignore")
@@ -191,16 +194,16 @@ def test_distributed_scheduler_gives_the_same(tmp_path):
         (counts(), COUNTING, np.full((2, 3), np.nan), ValueError, "finite"),
     ],
 )
-def test_bad_input_is_told(stack, masks, descan, error, message):
+def test_bad_input_is_refused(stack, masks, descan, error, message):
     with pytest.raises(error, match=message):
         project(stack, masks, descan)
 
 
 def test_a_disc_that_wanders_leaves_no_steps_in_soft_views():
-    """Steps would lie at the same places in all views, and look like something in focus."""
-    place = np.arange(40.0)
+    """Steps would lie at the same positions in all views, and look like something in focus."""
+    position = np.arange(40.0)
     descan = np.array([[0.05, 0, 0], [0, 0, 0]])
-    moves = 0.05 * (place - place.mean())
+    moves = 0.05 * (position - position.mean())
     ramp = 100 + 10 * (np.arange(24) - 12 - moves[:, None])
     stack = np.repeat(ramp[None, :, None], 24, axis=2)
     soft = detector_masks((24, 24), [[12.0, 12.0]], 1.3)

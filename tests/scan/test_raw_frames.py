@@ -35,7 +35,7 @@ def test_what_cannot_be_read_directly_gives_the_same(tmp_path, dtype):
     np.testing.assert_array_equal(project(lazy, MASKS).compute(), project(stack, MASKS))
 
 
-def test_nan_in_a_file_is_told(tmp_path):
+def test_nan_in_a_file_is_reported(tmp_path):
     stack = np.ones((5, 6, 16, 20), np.float32)
     stack[1, 2, 3, 4] = np.nan
     views = project(saved(tmp_path, stack), np.ones((1, 16, 20)))

@@ -16,8 +16,8 @@ def blob(shape, x, y, sigma=2.0):
 
 def test_zero_returns_the_input_itself():
     views = np.random.default_rng(0).random((2, 9, 12))
-    turned, to_scan = rectify(views, 0.0)
-    assert turned is views
+    rotated, to_scan = rectify(views, 0.0)
+    assert rotated is views
     assert np.array_equal(to_scan, [[1, 0, 0], [0, 1, 0]])
 
 
@@ -26,8 +26,8 @@ def test_the_direction_becomes_plus_x(azimuth):
     a = np.deg2rad(azimuth)
     step = 12 * np.array([np.cos(a), np.sin(a)])
     views = np.stack([blob((60, 80), 40, 28), blob((60, 80), *(np.array([40, 28]) + step))])
-    turned, to_scan = rectify(views, azimuth)
-    first, second = (np.array(ndimage.center_of_mass(t * (t > 0.05)))[::-1] for t in turned)
+    rotated, to_scan = rectify(views, azimuth)
+    first, second = (np.array(ndimage.center_of_mass(t * (t > 0.05)))[::-1] for t in rotated)
     assert second - first == pytest.approx((12, 0), abs=0.05)
     assert to_scan @ (*first, 1) == pytest.approx((40, 28), abs=0.05)
 
@@ -50,10 +50,10 @@ def test_the_canvas_holds_the_whole_scan_and_keeps_scale(azimuth, height, width)
 @pytest.mark.parametrize("azimuth", [90, 180, 270, -90, 360])
 def test_quarter_turns_only_move_pixels(azimuth):
     views = np.random.default_rng(1).random((2, 7, 11)).astype(np.float32)
-    turned, to_scan = rectify(views, azimuth)
-    assert np.array_equal(turned, np.rot90(views, azimuth // 90, axes=(1, 2)))
-    assert turned.dtype == np.float32
-    assert inside_scan(to_scan, turned.shape[1:], (7, 11)).all()
+    rotated, to_scan = rectify(views, azimuth)
+    assert np.array_equal(rotated, np.rot90(views, azimuth // 90, axes=(1, 2)))
+    assert rotated.dtype == np.float32
+    assert inside_scan(to_scan, rotated.shape[1:], (7, 11)).all()
 
 
 def test_there_and_back_keeps_a_fine_line():
@@ -72,11 +72,11 @@ def test_there_and_back_keeps_a_fine_line():
 def test_corners_are_smooth_and_finite():
     views = np.full((1, 50, 70), 5.0)
     views[0, :, 30:33] = 1.0  # a line that ends at the border
-    turned, to_scan = rectify(views, 33.0)
-    mask = inside_scan(to_scan, turned.shape[1:], (50, 70))
+    rotated, to_scan = rectify(views, 33.0)
+    mask = inside_scan(to_scan, rotated.shape[1:], (50, 70))
     assert 0.4 < mask.mean() < 0.9
-    filled = turned[0][~mask]
-    assert np.isfinite(turned).all()
+    filled = rotated[0][~mask]
+    assert np.isfinite(rotated).all()
     # no streak as dark as the line goes on into the corner
     assert filled.min() > 2.5
     assert filled.max() < 5.5

@@ -27,6 +27,13 @@ def grains():
     return rng.poisson(np.array(patterns)[truth]).astype(np.uint16), truth
 
 
+def test_numbers_and_patterns_are_checked(grains):
+    with pytest.raises(ValueError, match="2 to 20 regions"):
+        Diffraction4DStereo(grains[0]).regions(1)
+    with pytest.raises(ValueError, match="of one shape"):
+        best_detector(np.ones((4, 4)), np.ones((5, 4)), (2, 2))
+
+
 @pytest.mark.parametrize("lazy", [False, True])
 def test_grains_are_told_apart_in_few_electrons(grains, lazy):
     stack, truth = grains
@@ -53,20 +60,15 @@ def test_the_best_detector_beats_rings(grains):
         signal.best_detector(truth == 0, truth == 7)
 
 
-def test_numbers_and_patterns_are_checked(grains):
-    with pytest.raises(ValueError, match="2 to 20 regions"):
-        Diffraction4DStereo(grains[0]).regions(1)
-    with pytest.raises(ValueError, match="of one shape"):
-        best_detector(np.ones((4, 4)), np.ones((5, 4)), (2, 2))
-
-
-def test_a_scan_is_seen_through_masks_of_one_s_own():
+def test_a_scan_is_projected_through_custom_masks():
     scan = simulate_scan((24, 24), (32, 32), seed=1)
     s = Diffraction4DStereo(scan.stack)
     first = np.arange(576).reshape(24, 24) < 288
     found = s.best_detector(first, ~first, show_progressbar=False)
     image = s.virtual_stereo(masks=found.mask)
-    np.testing.assert_allclose(image.data[0], (scan.stack * found.mask).sum((2, 3)), rtol=1e-5)
+    expected = (scan.stack * found.mask).sum((2, 3))
+    # Weights of both signs cancel at some positions, their float32 rounding errors do not.
+    np.testing.assert_allclose(image.data[0], expected, rtol=1e-5, atol=1e-7 * expected.max())
     assert image.axes_manager.signal_shape == (24, 24)
     halves = np.stack([np.arange(32) > 16, np.arange(32) < 16])[:, None, :] * np.ones((2, 32, 32))
     with pytest.raises(ValueError, match="not several"):

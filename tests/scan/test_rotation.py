@@ -12,6 +12,9 @@ from hyperspy_stereo.simulation import Microscope, random_specimen
 from hyperspy_stereo.simulation.geometric.scan import simulate_scan
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
 
+VIEWS = np.ones((8, 32, 32))
+INCIDENCE = np.random.default_rng(0).normal(size=(8, 2))
+
 
 def difference(a, b):
     return (a - b + 180) % 360 - 180
@@ -19,7 +22,7 @@ def difference(a, b):
 
 @pytest.fixture(scope="module")
 def scan():
-    return simulate_scan((96, 96), (48, 48), seed=1)
+    return simulate_scan((96, 96), (32, 32), seed=1)
 
 
 @pytest.fixture(scope="module")
@@ -39,6 +42,23 @@ def measure(scan, stack=None, **changes):
     disc = fit_disc(scan.vacuum.sum((0, 1)))
     stack = scan.stack if stack is None else stack
     return scan_rotation(stack, disc, scan.kikuchi_azimuth, band, **{**settings, **changes})
+
+
+@pytest.mark.parametrize(
+    ("views", "incidence", "sign", "words"),
+    [
+        (VIEWS[:4], INCIDENCE[:4], None, "at least 6"),
+        (VIEWS[:, :8], INCIDENCE, None, "24 x 24"),
+        (VIEWS, INCIDENCE[:5], None, "one .x, y. in mrad"),
+        (VIEWS, INCIDENCE * (1, 0), None, "one line"),
+        (VIEWS, INCIDENCE, 0, "defocus_sign"),
+        (np.where(INCIDENCE[:, :1, None] > 0, np.nan, VIEWS), INCIDENCE, None, "NaN"),
+        (VIEWS, INCIDENCE, None, "Give the scan"),
+    ],
+)
+def test_bad_input_is_named(views, incidence, sign, words):
+    with pytest.raises(ValueError, match=words):
+        fit_rotation(views, incidence, defocus_sign=sign)
 
 
 def test_rotation_and_defocus(scan, fit):
@@ -61,10 +81,10 @@ def test_sign_of_defocus_chooses_between_opposite_angles(scan, fit):
     ("rotation", "flip", "azimuth"), [(130.0, False, 100.0), (-75.0, True, 5.0)]
 )
 def test_any_rotation_and_a_flip(rotation, flip, azimuth):
-    turned = simulate_scan(
+    rotated = simulate_scan(
         (96, 96), (32, 32), seed=0, scan_rotation=rotation, scan_flip=flip, kikuchi_azimuth=azimuth
     )
-    assert abs(difference(measure(turned).angle, rotation)) < 1.5
+    assert abs(difference(measure(rotated).angle, rotation)) < 1.5
 
 
 def test_shift_of_contrast_does_not_pull_it():
@@ -72,16 +92,16 @@ def test_shift_of_contrast_does_not_pull_it():
     assert abs(difference(measure(shifting).angle, shifting.scan_rotation)) < 2
 
 
-def test_turning_the_patterns_turns_the_result(scan, fit):
+def test_rotating_the_patterns_rotates_the_result(scan, fit):
     # a quarter turn of the patterns (x, y) -> (-y, x) is a rotation of the detector by 90 degrees
     stack = np.rot90(scan.stack, -1, axes=(2, 3))
     disc = fit_disc(np.rot90(scan.vacuum.sum((0, 1)), -1))
     plane = np.array([[0.0, -1], [1, 0]]) @ scan.descan
     band = {"w0": scan.band_centre * disc.radius, "width": scan.band_width * disc.radius}
-    turned = scan_rotation(
+    rotated = scan_rotation(
         stack, disc, scan.kikuchi_azimuth + 90, band, descan=plane, defocus_sign=1
     )
-    assert difference(turned.angle, fit.angle - 90) == pytest.approx(0, abs=0.5)
+    assert difference(rotated.angle, fit.angle - 90) == pytest.approx(0, abs=0.5)
 
 
 def test_large_defocus():
@@ -92,7 +112,7 @@ def test_large_defocus():
 
 
 def test_dask_agrees(scan, fit):
-    lazy = da.from_array(scan.stack, chunks=(30, 96, 48, 48))
+    lazy = da.from_array(scan.stack, chunks=(30, 96, 32, 32))
     assert measure(scan, lazy).angle == pytest.approx(fit.angle, abs=1e-6)
 
 
@@ -130,32 +150,11 @@ def test_dynamical_contrast_that_moves_across_the_kikuchi_line():
         pixel_size=2.5,
         defocus_sign=1,
     )
-    # no line is followed over the whole disc: its contrast does not keep its place
+    # no line is followed over the whole disc: its contrast does not stay in position
     assert fit.n_lines == 0
     assert abs(difference(fit.angle, 65.0)) < min(8, 3 * fit.sigma)
     assert fit.sigma < 10
     assert fit.defocus == pytest.approx(60, abs=40)
-
-
-VIEWS = np.ones((8, 32, 32))
-PLACES = np.random.default_rng(0).normal(size=(8, 2))
-
-
-@pytest.mark.parametrize(
-    ("views", "incidence", "sign", "words"),
-    [
-        (VIEWS[:4], PLACES[:4], None, "at least 6"),
-        (VIEWS[:, :8], PLACES, None, "24 x 24"),
-        (VIEWS, PLACES[:5], None, "one .x, y. in mrad"),
-        (VIEWS, PLACES * (1, 0), None, "one line"),
-        (VIEWS, PLACES, 0, "defocus_sign"),
-        (np.where(PLACES[:, :1, None] > 0, np.nan, VIEWS), PLACES, None, "NaN"),
-        (VIEWS, PLACES, None, "Give the scan"),
-    ],
-)
-def test_bad_input_is_named(views, incidence, sign, words):
-    with pytest.raises(ValueError, match=words):
-        fit_rotation(views, incidence, defocus_sign=sign)
 
 
 def test_contrast_that_slides_along_parallel_lines_is_no_parallax():

@@ -1,4 +1,4 @@
-"""Where detectors see lines best: known answers on scans whose contrast is made by hand."""
+"""Where detectors see lines best: known answers on scans whose contrast is constructed."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ def scan(contrast, dose=60, side=48, seed=0, sparse=False):
     lines /= lines.std()
     if sparse:
         lines = np.maximum(lines - 1, 0)
-    inside, beside = coordinates()
-    mean = dose * inside * (1 + contrast(beside) * lines[..., None, None])
+    inside, across = coordinates()
+    mean = dose * inside * (1 + contrast(across) * lines[..., None, None])
     return rng.poisson(np.maximum(mean, 0)).astype(np.uint16)
 
 
-@pytest.mark.parametrize("place", [-4.0, 0.0, 3.2])
-def test_it_lies_where_the_contrast_is(place):
-    stack = scan(lambda w: -0.25 * np.exp(-0.5 * ((w - place) / 1.2) ** 2), sparse=True)
+@pytest.mark.parametrize("offset", [-4.0, 0.0, 3.2])
+def test_it_lies_where_the_contrast_is(offset):
+    stack = scan(lambda w: -0.25 * np.exp(-0.5 * ((w - offset) / 1.2) ** 2), sparse=True)
     slit = clearest_slit(stack, DISC, AZIMUTH)
-    assert slit.offset == pytest.approx(place, abs=1.0)
+    assert slit.offset == pytest.approx(offset, abs=1.0)
     assert slit.semi_axes[1] < 0.15 * DISC.radius
 
 
@@ -45,7 +45,7 @@ def test_contrast_that_changes_sign_is_not_averaged_away():
 
 
 @pytest.mark.parametrize("side", [-1, 1])
-def test_lines_are_looked_at_where_they_are_dark(side):
+def test_lines_are_viewed_where_they_are_dark(side):
     stack = scan(lambda w: -0.25 * side * np.tanh(w / 2), sparse=True)
     assert clearest_slit(stack, DISC, AZIMUTH).offset * side > 0
 
@@ -62,7 +62,7 @@ def test_without_lines_it_is_a_circle_on_the_kikuchi_line(side):
     assert slit.semi_axes[0] == slit.semi_axes[1]
 
 
-def test_dead_pixels_are_not_looked_at():
+def test_dead_pixels_are_ignored():
     stack = scan(lambda w: 0.15 * np.exp(-0.5 * (w / 1.2) ** 2))
     dead = np.zeros((42, 42), bool)
     dead[21] = True
@@ -79,7 +79,7 @@ def test_lazy_scans_give_the_same():
     assert clearest_slit(lazy, DISC, AZIMUTH) == clearest_slit(stack, DISC, AZIMUTH)
 
 
-def test_of_a_large_scan_the_middle_tells(monkeypatch):
+def test_of_a_large_scan_the_middle_is_used(monkeypatch):
     monkeypatch.setattr(slit, "SETTINGS", slit.SlitSettings(largest_scan=40))
     stack = scan(lambda w: -0.25 * np.exp(-0.5 * ((w + 4) / 1.2) ** 2), side=56, sparse=True)
     expected = clearest_slit(stack[8:48, 8:48], DISC, AZIMUTH)

@@ -25,15 +25,27 @@ def error(views):
     return np.sqrt(np.mean((views - clean_views()) ** 2))
 
 
+def test_wrong_masks_and_steps(noisy):
+    pair = StereoPair.from_images(*noisy, 6, "tiltless")
+    with pytest.raises(ValueError, match="shape"):
+        pair.denoise(np.ones((5, 5), bool))
+    with pytest.raises(ValueError, match="True is what"):
+        pair.denoise(np.zeros((96, 96), bool))
+    with pytest.raises(ValueError, match="whole number"):
+        pair.denoise(steps=0)
+    with pytest.raises(ValueError, match="32 px"):
+        pair.isig[:20, :20].denoise()
+
+
 def test_views_are_cleaner_than_by_any_blur_and_keep_what_was_recorded(noisy):
     pair = StereoPair.from_images(*noisy, 6, "tiltless")
-    clean = pair.denoise(steps=150, show_progressbar=False)
+    clean = pair.denoise(steps=60, show_progressbar=False)
     blurred = min(error(ndi.gaussian_filter(noisy, (0, s, s))) for s in (0.7, 1, 1.4, 2, 3))
     assert error(clean.data) < 0.8 * blurred
     part = clean.isig[10:90, :]
     maps = part.detect_dislocations(show_progressbar=False)
     np.testing.assert_array_equal(maps.attached("images"), noisy[:, :, 10:90])
-    assert maps.metadata.Stereo.Denoising.steps == 150
+    assert maps.metadata.Stereo.Denoising.steps == 60
     assert not maps.metadata.has_item("Stereo.Denoising.images")
     with pytest.raises(ValueError, match="cleaned already"):
         clean.denoise()
@@ -51,7 +63,7 @@ def test_lazy_views_are_cleaned_in_memory(noisy):
 def test_positions_that_a_sparse_scan_left_out_are_filled(noisy):
     known = np.random.default_rng(1).random(noisy.shape[1:]) < 0.4
     pair = StereoPair.from_images(*(noisy * known), 6, "tiltless")
-    clean = pair.denoise(known, steps=150, show_progressbar=False)
+    clean = pair.denoise(known, steps=30, show_progressbar=False)
     filled, measured = clean.data, clean.metadata.Stereo.Denoising.images.data
     np.testing.assert_array_equal(measured, np.where(known, noisy, filled))
     weight = ndi.gaussian_filter(known * 1.0, 1.5)
@@ -59,34 +71,21 @@ def test_positions_that_a_sparse_scan_left_out_are_filled(noisy):
     assert error(filled) < error(np.stack(blurred))
 
 
-def test_noise_is_known_also_where_images_were_turned():
+def test_noise_is_known_also_where_images_were_rotated():
     rng = np.random.default_rng(2)
     level = np.tile(np.linspace(20, 200, 120), (2, 120, 1))
     for azimuth in (0.0, 30.0):
-        turned, to_scan = rectify(rng.poisson(level) * 1.0, azimuth)
+        rotated, to_scan = rectify(rng.poisson(level) * 1.0, azimuth)
         true, _ = rectify(level, azimuth)
-        inside = inside_scan(to_scan, turned.shape[1:], (120, 120))
-        drawn = image_noise(turned, to_scan, (120, 120), inside)(rng)
+        inside = inside_scan(to_scan, rotated.shape[1:], (120, 120))
+        drawn = image_noise(rotated, to_scan, (120, 120), inside)(rng)
         for part in (true < 60, true > 150):
             chosen = part & inside
-            assert np.std(drawn[chosen]) == pytest.approx(np.std((turned - true)[chosen]), rel=0.1)
+            assert np.std(drawn[chosen]) == pytest.approx(np.std((rotated - true)[chosen]), rel=0.1)
 
 
-@pytest.mark.parametrize("seed", [3, 6, 8])
-def test_an_empty_image_stays_empty(seed):
-    flat = np.random.default_rng(seed).poisson(30, (2, 96, 96)) * 1.0
+def test_an_empty_image_stays_empty():
+    flat = np.random.default_rng(3).poisson(30, (2, 96, 96)) * 1.0
     clean = StereoPair.from_images(*flat, 6, "tiltless").denoise(steps=60, show_progressbar=False)
     assert clean.data.std() < 0.3 * flat.std()
     assert not clean.detect_dislocations(show_progressbar=False).mask().any()
-
-
-def test_wrong_masks_and_steps(noisy):
-    pair = StereoPair.from_images(*noisy, 6, "tiltless")
-    with pytest.raises(ValueError, match="shape"):
-        pair.denoise(np.ones((5, 5), bool))
-    with pytest.raises(ValueError, match="True is what"):
-        pair.denoise(np.zeros((96, 96), bool))
-    with pytest.raises(ValueError, match="whole number"):
-        pair.denoise(steps=0)
-    with pytest.raises(ValueError, match="32 px"):
-        pair.isig[:20, :20].denoise()

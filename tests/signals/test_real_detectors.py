@@ -21,6 +21,13 @@ def calibrated(stack, scan):
     return signal.calibrate_rotation(scan.scan_rotation)
 
 
+def test_a_dead_pixel_is_recorded_in_the_metadata():
+    pattern = 100.0 * (np.hypot(*np.indices((32, 32)) - 15.5) < 10)
+    pattern[14, 18] = 0
+    stereo = Diffraction4DStereo(pattern).calibrate_disc(60).metadata.Stereo
+    assert np.argwhere(stereo.dead_pixels).tolist() == [[14, 18]]
+
+
 def test_hot_pixels_and_seams_do_not_show_in_views(scan):
     good = calibrated(scan.stack, scan).virtual_stereo("disc", show_progressbar=False)
     stack = scan.stack.astype(np.int32)

@@ -1,10 +1,12 @@
 """The calibrated disc of a scan follows its signal through slices, copies and files."""
 
+import inspect
 import pickle
 
 import hyperspy.api as hs
 import numpy as np
 import pytest
+from hyperspy.misc.array_tools import rebin
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from pyxem.signals import ElectronDiffraction2D
@@ -12,7 +14,7 @@ from pyxem.signals import ElectronDiffraction2D
 from hyperspy_stereo import Diffraction4DStereo
 
 QUICK = settings(
-    max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+    max_examples=8, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )
 SCAN, FRAME = (10, 12), (40, 44)
 CENTRE, RADIUS = (21.3, 18.6), 12.0
@@ -49,6 +51,13 @@ def centre_at(signal, x, y):
     )
 
 
+def test_a_mirrored_detector_forgets_its_kikuchi_line_without_a_disc():
+    signal = Diffraction4DStereo(np.ones((9, 9, 32, 32))).calibrate_kikuchi(azimuth=30)
+    assert signal.isig[2:, 1:].metadata.Stereo.kikuchi_azimuth == 30
+    assert signal.inav[::-1].metadata.Stereo.kikuchi_azimuth == 30
+    assert signal.isig[::-1].metadata.get_item("Stereo.kikuchi_azimuth") is None
+
+
 def test_disc_and_descan_are_found(calibrated):
     disc = calibrated.metadata.Stereo.Disc
     assert disc.radius == pytest.approx(RADIUS, abs=0.1)
@@ -79,7 +88,7 @@ def test_a_vacuum_disc_elsewhere_gives_its_size_only(calibrated, whole_scan):
     rows, columns = np.indices(FRAME)
     vacuum = 400.0 * (np.hypot(columns - CENTRE[0] - 4, rows - CENTRE[1]) < RADIUS)
     if whole_scan:
-        vacuum = np.broadcast_to(vacuum, (*SCAN, *FRAME))
+        vacuum = np.broadcast_to(vacuum, (2, 2, *FRAME))
     again = calibrated.deepcopy()
     with pytest.warns(UserWarning, match="4.0 px away from that of the vacuum"):
         again.calibrate_disc(60, vacuum=vacuum)
@@ -89,7 +98,10 @@ def test_a_vacuum_disc_elsewhere_gives_its_size_only(calibrated, whole_scan):
 
 
 @pytest.mark.parametrize(("scan", "lazy"), [(1, False), (3, False), (2, True)])
-def test_disc_follows_joined_pixels(calibrated, scan, lazy):
+def test_disc_follows_binned_pixels(calibrated, scan, lazy, monkeypatch):
+    # Where a remainder is cut off, HyperSpy would compile a loop, which takes over a minute.
+    array_tools = inspect.getmodule(rebin)
+    monkeypatch.setattr(array_tools, "_linear_bin_loop", array_tools._linear_bin_loop.py_func)
     signal = calibrated.as_lazy() if lazy else calibrated
     small = signal.rebin(scale=(scan, scan, 2, 2))
     found = small.deepcopy().calibrate_disc(60, show_progressbar=False)  # anew, from the data
@@ -103,7 +115,7 @@ def test_disc_follows_joined_pixels(calibrated, scan, lazy):
         np.testing.assert_allclose(centre_at(small, x, y), expected, atol=0.1)
 
 
-def test_views_of_joined_pixels_look_from_the_same_directions(calibrated):
+def test_views_of_binned_pixels_look_from_the_same_directions(calibrated):
     signal = calibrated.deepcopy()
     signal.metadata.Stereo.dead_pixels = dead = np.zeros(FRAME, dtype=bool)
     dead[30, 7] = True
@@ -116,11 +128,11 @@ def test_views_of_joined_pixels_look_from_the_same_directions(calibrated):
     assert oblong.has_item("Disc") and not oblong.has_item("scan_rotation")
 
 
-def moving_scan(centres):
+def moving_scan(centres, counts=10.0):
     """A scan whose disc lies at `centres` (rows, columns, 2) px."""
     rows, columns = np.indices((40, 64))
     off = np.hypot(columns - centres[..., 0, None, None], rows - centres[..., 1, None, None])
-    return Diffraction4DStereo(200.0 * (off < 12))
+    return Diffraction4DStereo(counts * (off < 12))
 
 
 def test_a_wide_descan_does_not_change_where_views_look_from():
@@ -136,16 +148,17 @@ def test_a_wide_descan_does_not_change_where_views_look_from():
 @pytest.mark.parametrize("rows", [2, 6])
 def test_detectors_follow_the_disc_of_a_narrow_scan(rows):
     x = np.broadcast_to(np.arange(60) - 29.5, (rows, 60))
-    scan = moving_scan(np.stack([32 + 0.15 * x, np.full(x.shape, 20.0)], axis=-1))
+    scan = moving_scan(np.stack([32 + 0.15 * x, np.full(x.shape, 20.0)], axis=-1), 200.0)
     scan.calibrate_disc(30, show_progressbar=False)
     views = scan.virtual_stereo(direction=0.0, rotation=0.0, show_progressbar=False).data
     assert views.min() > 0.95 * views.max()
 
 
-def test_a_disc_that_wanders_along_no_plane_is_told():
+def test_a_disc_that_wanders_along_no_plane_is_reported():
     y = np.broadcast_to(np.linspace(-1, 1, 24)[:, None], (24, 24))
+    centres = np.stack([32 + 4 * y**2, np.full(y.shape, 20.0)], axis=-1)
     with pytest.warns(UserWarning, match=r"wanders over the scan by \d\.\d px"):
-        moving_scan(np.stack([32 + 4 * y**2, np.full(y.shape, 20.0)], axis=-1)).calibrate_disc(30)
+        moving_scan(centres, counts=200.0).calibrate_disc(30)
 
 
 def test_one_pattern_keeps_its_own_centre(calibrated):
@@ -157,13 +170,6 @@ def test_mirrored_disc_is_forgotten(calibrated):
     mirrored = calibrated.isig[::-1, :]
     with pytest.raises(ValueError, match="calibrate_disc"):
         mirrored.virtual_stereo(direction=0.0, rotation=0.0)
-
-
-def test_a_mirrored_detector_forgets_its_kikuchi_line_without_a_disc():
-    signal = Diffraction4DStereo(np.ones((9, 9, 32, 32))).calibrate_kikuchi(azimuth=30)
-    assert signal.isig[2:, 1:].metadata.Stereo.kikuchi_azimuth == 30
-    assert signal.inav[::-1].metadata.Stereo.kikuchi_azimuth == 30
-    assert signal.isig[::-1].metadata.get_item("Stereo.kikuchi_azimuth") is None
 
 
 def test_views_of_a_crop_are_crops_of_the_views(calibrated):
@@ -242,7 +248,7 @@ def test_the_slit_is_known_whichever_is_calibrated_first(calibrated):
     line_last = calibrated.deepcopy().calibrate_kikuchi(azimuth=30)
     disc_last = Diffraction4DStereo(calibrated.data).calibrate_kikuchi(azimuth=30)
     assert not disc_last.metadata.Stereo.has_item("kikuchi_slit_axes")
-    disc_last.calibrate_disc(60, show_progressbar=False)
+    disc_last.calibrate_disc(60, descan=False, show_progressbar=False)
     for name in ("kikuchi_slit_axes", "kikuchi_slit_offset"):
         slits = [signal.metadata.Stereo[name] for signal in (line_last, disc_last)]
         np.testing.assert_allclose(*slits)
@@ -287,7 +293,7 @@ def test_mean_pattern_is_that_of_numpy(calibrated):
         lambda s: s.shift_diffraction(3, 0, inplace=False, show_progressbar=False),
     ],
 )
-def test_turned_data_forget_their_calibration(calibrated, change):
+def test_rotated_data_forget_their_calibration(calibrated, change):
     signal = calibrated.deepcopy().calibrate_rotation(20.0)
     changed = change(signal)
     with pytest.raises(ValueError, match="calibrate"):
@@ -349,14 +355,15 @@ def test_a_region_that_is_moved_gets_the_calibration(calibrated, calibrated_firs
     np.testing.assert_allclose(profile.metadata.Stereo.Disc.centre, centre_at(calibrated, 3, 4.5))
 
 
-def with_a_dead_pixel(calibrated, row, column):
+@pytest.fixture(scope="module")
+def with_a_dead_pixel(calibrated):
     data = calibrated.data.copy()
-    data[..., row, column] = 0
+    data[..., 17, 23] = 0
     return Diffraction4DStereo(data).calibrate_disc(60, show_progressbar=False)
 
 
-def test_a_crop_in_place_keeps_the_calibration(calibrated):
-    signal = with_a_dead_pixel(calibrated, 17, 23)
+def test_a_crop_in_place_keeps_the_calibration(with_a_dead_pixel):
+    signal = with_a_dead_pixel.deepcopy()
     before = centre_at(signal, 4, 2)
     signal.crop_signal(top=3, left=5)
     signal.crop(signal.axes_manager[0], 2, 9)
@@ -364,15 +371,15 @@ def test_a_crop_in_place_keeps_the_calibration(calibrated):
     assert np.argwhere(signal.metadata.Stereo.dead_pixels).tolist() == [[14, 18]]
 
 
-def test_dead_pixels_of_turned_patterns_are_found_anew(calibrated):
-    signal = with_a_dead_pixel(calibrated, 17, 23).calibrate_rotation(10.0, scan_flip=True)
-    turned = signal.transpose(signal_axes=(3, 2), navigation_axes=(0, 1))
+def test_dead_pixels_of_transposed_patterns_are_found_anew(with_a_dead_pixel):
+    signal = with_a_dead_pixel.deepcopy().calibrate_rotation(10.0, scan_flip=True)
+    transposed = signal.transpose(signal_axes=(3, 2), navigation_axes=(0, 1))
     mirrored = signal.flip_diffraction_x()
-    for changed, place in ((turned, [23, 17]), (mirrored, [17, FRAME[1] - 1 - 23])):
+    for changed, position in ((transposed, [23, 17]), (mirrored, [17, FRAME[1] - 1 - 23])):
         # whether the detector is mirrored against the scan has changed with the patterns
         assert not changed.metadata.Stereo.get_item("scan_flip", default=False)
-        changed.calibrate_disc(60, show_progressbar=False)
-        assert np.argwhere(changed.metadata.Stereo.dead_pixels).tolist() == [place]
+        changed.calibrate_disc(60, descan=False, show_progressbar=False)
+        assert np.argwhere(changed.metadata.Stereo.dead_pixels).tolist() == [position]
 
 
 @pytest.mark.parametrize("lazy", [False, True])

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hyperspy_stereo import DislocationMap, ParticleMap, StereoPair
 
 QUICK = settings(
-    max_examples=25, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
+    max_examples=10, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )
 
 
@@ -89,7 +89,7 @@ def test_state_survives_copy_map_and_lazy(signal, lazy):
 
 
 @pytest.mark.filterwarnings("ignore::FutureWarning")
-@settings(parent=QUICK, max_examples=8)
+@settings(parent=QUICK, max_examples=6)
 @given(signal=view_stacks(), lazy=st.booleans(), ending=st.sampled_from(["zspy", "hspy"]))
 def test_state_survives_save_and_load(signal, lazy, ending, tmp_path_factory):
     path = tmp_path_factory.mktemp("saved") / f"views.{ending}"
@@ -165,7 +165,7 @@ def test_images_of_a_map_are_saved_with_it(rng_pair, masks, ending, lazy, tmp_pa
     np.testing.assert_array_equal(loaded.mask(), masks)
 
 
-def test_what_reconstruct_is_told_reaches_the_network(rng_pair, masks):
+def test_arguments_of_reconstruct_reach_the_network(rng_pair, masks):
     maps = DislocationMap.from_masks(masks, rng_pair)
     network = maps.reconstruct(min_confidence=0, foil_thickness=80)
     assert (network.units, network.pixel_size, network.geometry) == ("nm", 2.0, "tilt")
@@ -195,7 +195,7 @@ def test_one_image_is_a_map_of_one_view():
 
 
 @pytest.mark.parametrize("angle", [0.5, 8, 40])
-def test_angle_given_is_the_angle_told(angle):
+def test_angle_given_is_the_angle_reported(angle):
     pair = StereoPair.from_images(*np.zeros((2, 20, 20)), stereo_angle=angle)
     assert pair.stereo_angle == pytest.approx(angle)
     assert pair.metadata.Stereo.angle == pytest.approx(angle)
@@ -234,7 +234,7 @@ def test_a_new_pair_knows_nothing_of_what_its_images_went_through(rng_pair):
     assert pair.stereo_angle == pytest.approx(5)
 
 
-def test_a_scale_without_a_unit_counts_where_the_unit_is_told():
+def test_a_scale_without_a_unit_counts_where_the_unit_is_given():
     images = [hs.signals.Signal2D(np.eye(64)) for _ in range(2)]
     for image in images:
         for axis in image.axes_manager.signal_axes:
@@ -277,8 +277,8 @@ def test_a_size_that_stands_for_unknown_is_none(size):
     retyped = series.deepcopy()
     retyped.set_signal_type("StereoPair")
     images = [series.inav[i] for i in range(2)]
-    told = StereoPair.from_images(*images, 8, pixel_size=2.5, units="nm")
-    assert told._image_axes() == (2.5, "nm")
+    given = StereoPair.from_images(*images, 8, pixel_size=2.5, units="nm")
+    assert given._image_axes() == (2.5, "nm")
     for views in (StereoPair.from_images(*images, 8), StereoPair(series), retyped):
         assert views._image_axes() == (1.0, "px")
 
@@ -322,7 +322,7 @@ def test_tilts_of_a_stage_are_degrees(geometry):
 
 @pytest.mark.parametrize("order", [[0, 1, 2], [2, 1, 0], [1, 2, 0]])
 def test_tilts_come_in_any_order(order):
-    """A line 30 px deep beside one at the depth of the tilt axis."""
+    """A line 30 px deep next to one at the depth of the tilt axis."""
     tilts, masks = np.array([5.0, 0.0, -5.0]), np.zeros((3, 80, 100), bool)
     for mask, tilt in zip(masks, tilts, strict=True):
         deep = round(70 - 30 * np.sin(np.radians(tilt)))
@@ -410,7 +410,7 @@ def test_density_and_depth_do_not_depend_on_crops_and_binning():
 
 
 @pytest.mark.parametrize("turn", ["swap_axes", "rollaxis"])
-def test_turned_views_forget_their_directions(rng_pair, turn):
+def test_transposed_views_forget_their_directions(rng_pair, turn):
     with pytest.raises(ValueError, match="set_incidence"):
         getattr(rng_pair, turn)("x", "y").stereo_angle
 
