@@ -1,1 +1,1 @@
-"""Work on single images that every kind of specimen needs."""
+"""Filters for single images, used for every kind of specimen."""

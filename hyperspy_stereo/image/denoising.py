@@ -1,4 +1,4 @@
-"""Cleaner images of few electrons, by a network that learns from the images themselves."""
+"""Denoising of low-dose images by a network that learns from the images themselves."""
 
 from __future__ import annotations
 
@@ -21,26 +21,25 @@ Noise = Callable[[np.random.Generator], NDArray[np.float32]]
 class DenoisingSettings:
     """How the network learns; chosen on simulated pairs of 15 and 300 electrons per pixel."""
 
-    # px, of the blurs that the network may begin with.
+    # px, the blurs that the network may start from.
     blurs: tuple[float, ...] = (0.5, 0.7, 1.0, 1.4, 2.0, 2.8, 4.0, 5.6, 8.0, 11.0)
-    # Crops in a step, and their side, px: in larger ones it learns the noise by heart.
+    # Crops per step, and their side, px: on larger ones the network memorises the noise.
     batch: int = 16
     side: int = 48
     # Channels at 1/2, 1/4 and 1/8 of the resolution.
     widths: tuple[int, ...] = (32, 48, 64)
     rate: float = 3e-3
-    # Views that the network is given at once: each shows the specimen once more.
+    # Views that the network is given at once: each adds information on the specimen.
     together: int = 4
-    # Noise that is added to what the network is given, over that of the images.
+    # Noise that is added to the input, relative to that of the images.
     added: float = 0.5
-    # Share of the known pixels that are hidden from it, where others are missing.
+    # Share of the known pixels that are hidden from the network if others are missing.
     hidden: float = 0.3
-    # Side (px) and share of the tiles that are not learned from: every so many steps they tell how
-    # good the network is.
+    # Side (px) and share of the tiles that are held out to test the network every so many steps.
     tile: int = 12
     tested: float = 0.15
     test_every: int = 50
-    # How often they are looked at, each time with other noise; less often above 256 x 256 px.
+    # Noise draws per test; fewer above 256 x 256 px.
     tests: int = 4
 
 
@@ -56,59 +55,42 @@ def denoised(
     steps: int = 600,
     show_progressbar: bool = False,
 ) -> NDArray[np.float32]:
-    """Blur images as far as that helps, and train a network on them to correct the blur.
+    """Blur (V, H, W) images as far as that helps, and train a network to correct the blur.
 
-    Noise z like that of the images y is added: from y + a z it has to guess y - z / a, whose noise
-    is independent, so that all it can learn is the specimen (T. Pang et al., CVPR (2021) 2043,
-    "Recorrupted-to-recorrupted"). The width of the blur is found in the same way.
+    Noise z like that of the images y is added. From y + a z the network predicts y - z / a, whose
+    noise is independent, so all it can learn is the specimen (T. Pang et al., CVPR (2021) 2043,
+    "Recorrupted-to-recorrupted"). The width of the blur is chosen in the same way, and the best of
+    all `steps` is kept, which may be the plain blur.
 
-    Parameters
-    ----------
-    views : (V, H, W) ndarray
-        Images of one specimen; those of each frame after one another.
-    noise : callable
-        ``noise(rng)`` draws the noise of all views once more, (V, H, W); see `image_noise`.
-    known : (H, W) ndarray of bool, optional
-        Pixels that were recorded; the others are filled.
-    inside : (H, W) ndarray of bool, optional
-        Pixels that show the specimen: only they are learned from.
-    frames : int
-        Recordings of V / frames views each. Default 1.
-    steps : int
-        Of the training; 600 take a minute on two cores. The best one counts.
-    show_progressbar : bool
-
-    Returns
-    -------
-    (V, H, W) float32 ndarray
-        Where the network finds no more than the blur, what the blur leaves.
+    Pixels outside the (H, W) mask `known` are filled in; only those `inside` are learned from. The
+    views are those of `frames` recordings, one recording after the other.
     """
     import torch
 
     from hyperspy_stereo.lines.unet import ResidualUNet
 
     shape = views.shape[1:]
-    seen = np.ones(shape, bool) if known is None else known
-    counted = seen if inside is None else seen & inside
-    smooth = blurred(views, seen, 2)[:, counted]
-    middle, spread = np.float32(smooth.mean()), float(max(smooth.std(), 1e-12))
-    scaled = ((views - middle) / spread).astype(np.float32)
+    recorded = np.ones(shape, bool) if known is None else known
+    counted = recorded if inside is None else recorded & inside
+    smooth = blurred(views, recorded, 2)[:, counted]
+    offset, spread = np.float32(smooth.mean()), float(max(smooth.std(), 1e-12))
+    scaled = ((views - offset) / spread).astype(np.float32)
     rng = np.random.default_rng(0)
 
     def recorrupted() -> tuple[NDArray, NDArray]:
-        """Images with more noise, and such whose noise is independent of that."""
+        """Images with added noise, and targets whose noise is independent of theirs."""
         drawn = noise(rng) / np.float32(spread)
         return scaled + SETTINGS.added * drawn, scaled - drawn / SETTINGS.added
 
-    own = len(views) // frames
-    together = min(SETTINGS.together, own)
+    per_frame = len(views) // frames
+    together = min(SETTINGS.together, per_frame)
     groups = [
-        np.arange(together) + frame * own + min(first, own - together)
+        np.arange(together) + frame * per_frame + min(first, per_frame - together)
         for frame in range(frames)
-        for first in range(0, own, together)
+        for first in range(0, per_frame, together)
     ]
-    # several times, as their own noise hides how good an answer is
-    draws = int(np.ceil(SETTINGS.tests * min(256**2 / seen.size, 1)))
+    # several draws, because the noise of the targets hides how good a prediction is
+    draws = int(np.ceil(SETTINGS.tests * min(256**2 / recorded.size, 1)))
     tests = [
         (noisy[group], truth[group])
         for noisy, truth in (recorrupted() for _ in range(draws))
@@ -116,7 +98,7 @@ def denoised(
     ]
 
     def error(width: float) -> float:
-        found = [(blurred(noisy, seen, width) - truth)[:, counted] for noisy, truth in tests]
+        found = [(blurred(noisy, recorded, width) - truth)[:, counted] for noisy, truth in tests]
         return float(np.mean(np.square(found)))
 
     width = min(SETTINGS.blurs, key=error)
@@ -124,16 +106,20 @@ def denoised(
         torch.manual_seed(0)
         network = ResidualUNet(SETTINGS.widths, 2 * together + 1, together)
     network.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
-    for parameter in network.head.parameters():  # the blur is what it begins with
+    for parameter in network.head.parameters():  # it starts as the plain blur
         torch.nn.init.zeros_(parameter)
 
     def corrected(noisy: NDArray, down: int = 0, right: int = 0) -> NDArray:
-        """What blur and network make of views that belong together, moved by some pixels."""
-        fit, (rows, columns) = network.multiple, shape
-        smooth = blurred(noisy, seen, width)
-        given = np.concatenate([noisy * seen, smooth, seen[None]]).astype(np.float32)
-        rim = ((0, 0), (down, -(rows + down) % fit), (right, -(columns + right) % fit))
-        given = np.pad(given, rim, mode="reflect")
+        """Denoise one group of views, with the network's grid shifted by some pixels."""
+        multiple, (rows, columns) = network.multiple, shape
+        smooth = blurred(noisy, recorded, width)
+        given = np.concatenate([noisy * recorded, smooth, recorded[None]]).astype(np.float32)
+        padding = (
+            (0, 0),
+            (down, -(rows + down) % multiple),
+            (right, -(columns + right) % multiple),
+        )
+        given = np.pad(given, padding, mode="reflect")
         network.eval()
         with torch.no_grad():
             change = network(torch.from_numpy(given)[None])[0].numpy()
@@ -144,19 +130,19 @@ def denoised(
     tested = tiles.repeat(SETTINGS.tile, 0).repeat(SETTINGS.tile, 1)[: shape[0], : shape[1]]
     learned, tested = counted & ~tested, counted & tested
 
-    def left() -> float:
-        """Mean square of what is wrong where nothing was learned."""
+    def test_loss() -> float:
+        """Mean squared error on the held-out tiles."""
         found = [(corrected(noisy) - truth)[:, tested] for noisy, truth in tests]
         return float(np.mean(np.square(found)))
 
-    best, state = left(), deepcopy(network.state_dict())
+    best, state = test_loss(), deepcopy(network.state_dict())
     optimiser = torch.optim.AdamW(network.parameters(), SETTINGS.rate, foreach=True)
     rates = torch.optim.lr_scheduler.OneCycleLR(optimiser, SETTINGS.rate, total_steps=steps)
-    lessons = _lessons(
-        recorrupted, groups, seen, learned, width, 0 if known is None else SETTINGS.hidden, rng
+    batches = _batches(
+        recorrupted, groups, recorded, learned, width, 0 if known is None else SETTINGS.hidden, rng
     )
     for step in tqdm(range(steps), "denoising", disable=not show_progressbar):
-        batch = torch.from_numpy(next(lessons))
+        batch = torch.from_numpy(next(batches))
         x, y, weight = batch.split([network.inputs, together, 1], dim=1)
         loss = (weight * (network(x) - y) ** 2).mean()
         optimiser.zero_grad()
@@ -164,49 +150,49 @@ def denoised(
         optimiser.step()
         rates.step()
         if (step + 1) % SETTINGS.test_every == 0 or step + 1 == steps:
-            now = left()
+            now = test_loss()
             if now < best:
                 best, state = now, deepcopy(network.state_dict())
 
     network.load_state_dict(state)
     clean = np.zeros(views.shape, np.float32)
-    # each pixel once in each corner of the 2 x 2 px that the network makes at once
+    # each pixel once in each corner of the 2 x 2 px that the network predicts at once
     for corner in ((0, 0), (0, 1), (1, 0), (1, 1)):
         noisy, _ = recorrupted()
         for group in groups:
             clean[group] = clean[group] + corrected(noisy[group], *corner)
-    often = 4 * np.bincount(np.concatenate(groups), minlength=len(views))[:, None, None]
-    return np.asarray(clean * (spread / often) + middle, np.float32)
+    repeats = 4 * np.bincount(np.concatenate(groups), minlength=len(views))[:, None, None]
+    return np.asarray(clean * (spread / repeats) + offset, np.float32)
 
 
-def _lessons(
+def _batches(
     recorrupted: Callable[[], tuple[NDArray, NDArray]],
     groups: list[NDArray],
-    seen: NDArray[np.bool_],
+    recorded: NDArray[np.bool_],
     learned: NDArray[np.bool_],
     width: float,
     hidden: float,
     rng: np.random.Generator,
 ) -> Iterator[NDArray[np.float32]]:
-    """Crops: what the network is given, what it has to guess, and where that counts."""
-    shape = seen.shape
-    # such as any network of three levels can take
+    """Batches of crops: inputs, targets, and the mask of the loss."""
+    shape = recorded.shape
+    # multiples of 8, as a network of three levels needs
     sides = [min(SETTINGS.side, n // 8 * 8) for n in shape]
-    crops = len(groups) * seen.size / (sides[0] * sides[1])
+    crops = len(groups) * recorded.size / (sides[0] * sides[1])
     while True:
         noisy, target = recorrupted()
-        shown = seen & (rng.random(shape) >= hidden)
+        shown = recorded & (rng.random(shape) >= hidden)
         smooth = blurred(noisy, shown, width)
-        # each pixel is seen about once with the same noise
+        # each pixel is used about once per noise draw
         for _ in range(max(round(crops / SETTINGS.batch), 1)):
             batch = []
             for _ in range(SETTINGS.batch):
-                # left and right change places together with the views from there
+                # mirroring left and right also reverses the order of the views
                 down, across = rng.choice([-1, 1], 2)
                 group = groups[rng.integers(len(groups))][::across]
                 rows, columns = (
-                    (rng.integers(n - side + 1) + np.arange(side))[::turn]
-                    for n, side, turn in zip(shape, sides, (down, across), strict=True)
+                    (rng.integers(n - side + 1) + np.arange(side))[::flip]
+                    for n, side, flip in zip(shape, sides, (down, across), strict=True)
                 )
                 crop, plane = np.ix_(group, rows, columns), np.ix_(rows, columns)
                 given = [noisy[crop] * shown[plane], smooth[crop], shown[plane][None]]
@@ -228,49 +214,27 @@ def image_noise(
     scan_shape: tuple[int, int] | None = None,
     known: NDArray[np.bool_] | None = None,
 ) -> Noise:
-    """Learn the noise of images: how strong it is at each level, and how pixels share it.
-
-    Parameters
-    ----------
-    views : (V, H, W) ndarray
-        The images.
-    to_scan : (2, 3) ndarray, optional
-        From their pixels to those of the scan that they were interpolated from; by default they
-        are as recorded, with noise of its own in each pixel.
-    scan_shape : (int, int), optional
-        Of that scan.
-    known : (H, W) ndarray of bool, optional
-        Pixels that were recorded; the others have no noise.
-
-    Returns
-    -------
-    callable
-        ``noise(rng)`` draws it for all views, (V, H, W) float32.
-
-    Examples
-    --------
-    >>> rng = np.random.default_rng(0)
-    >>> noise = image_noise(rng.poisson(100, (2, 128, 128)))
-    >>> bool(abs(noise(rng).std() - 10) < 0.5)
-    True
-    """
+    """Estimate the noise of (V, H, W) images at each intensity; return a function that draws it."""
     shape = views.shape[1:]
-    places = None
-    if to_scan is not None and scan_shape is not None and not _on_pixels(to_scan):
+    positions = None
+    # Views that were interpolated from a scan have noise that neighbouring pixels share.
+    if to_scan is not None and scan_shape and not np.allclose(to_scan, to_scan.round(), atol=1e-3):
         pixels = np.indices(shape)[::-1].reshape(2, -1).T
-        places = apply_affine(to_scan, pixels).T[::-1].reshape(2, *shape)
+        positions = apply_affine(to_scan, pixels).T[::-1].reshape(2, *shape)
 
     def unit(rng: np.random.Generator) -> NDArray[np.float32]:
-        if places is None:
+        if positions is None:
             return rng.standard_normal(views.shape, dtype=np.float32)
         fields = rng.standard_normal((len(views), *(scan_shape or shape)))
-        turned = [ndimage.map_coordinates(f, places, order=3, mode="grid-wrap") for f in fields]
-        return np.array(turned, np.float32)
+        resampled = [
+            ndimage.map_coordinates(f, positions, order=3, mode="grid-wrap") for f in fields
+        ]
+        return np.array(resampled, np.float32)
 
-    # Filters that slow changes do not pass: the second one needs but two known neighbours.
-    seen = np.ones(shape, bool) if known is None else known
+    # High-pass filters; the second needs only two known neighbours.
+    recorded = np.ones(shape, bool) if known is None else known
     for kernel in (np.outer([1, -2, 1], [1, -2, 1]), np.array([[0, 1, -1]])):
-        whole = ndimage.binary_erosion(seen, kernel != 0)
+        whole = ndimage.binary_erosion(recorded, kernel != 0)
         if whole.sum() > 500:
             break
 
@@ -278,17 +242,12 @@ def image_noise(
         filtered = [ndimage.correlate(np.asarray(image, float), kernel) for image in images]
         return np.abs(np.stack(filtered)[:, whole])
 
-    smooth = blurred(views, seen, 2)
+    smooth = blurred(views, recorded, 2)
     levels, rest = smooth[:, whole], fine(views)
     own = float(np.median(fine(unit(np.random.default_rng(0)))))
     edges = np.quantile(levels, np.linspace(0, 1, 9))
     bins = np.clip(np.searchsorted(edges, levels, "right") - 1, 0, 7)
     centres = np.array([np.median(levels[bins == k]) for k in np.unique(bins)])
     strength = np.array([np.median(rest[bins == k]) for k in np.unique(bins)]) / own
-    sigma = np.where(seen, np.interp(smooth, centres, strength), 0).astype(np.float32)
+    sigma = np.where(recorded, np.interp(smooth, centres, strength), 0).astype(np.float32)
     return lambda rng: sigma * unit(rng)
-
-
-def _on_pixels(to_scan: NDArray) -> bool:
-    """Whether pixels lie on those of the scan, so that nothing was interpolated."""
-    return bool(np.allclose(to_scan, np.round(to_scan), atol=1e-3))

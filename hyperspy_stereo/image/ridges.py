@@ -1,10 +1,9 @@
-"""Elongated, oriented line filters at several widths, in units of the picture's own noise.
+"""Elongated, oriented line filters of several widths, in units of the image's own noise.
 
-A line is darker than *both* of its sides. The filter averages the picture along a short piece of
-line, compares its middle with the two sides, and keeps the smaller of the two differences: the
-flank of a step (a lamella's edge) has a side without contrast and gives nothing, which a second
-derivative (Sato, Frangi) cannot tell from a faint line. Averaging along the line gains the square
-root of its length against noise.
+A line is darker than *both* of its sides. The filter averages along a short piece of line, compares
+its middle with each side, and keeps the smaller difference. The flank of a step (a lamella's edge)
+therefore gives no response, whereas a second derivative (Sato, Frangi) takes it for a faint line.
+Averaging along the line gains the square root of its length in signal-to-noise ratio.
 """
 
 from __future__ import annotations
@@ -15,6 +14,9 @@ import numpy as np
 from scipy import fft
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.image.ground import high_pass
+from hyperspy_stereo.image.tiles import binned
+
 
 @dataclass(frozen=True)
 class RidgeFilter:
@@ -23,25 +25,28 @@ class RidgeFilter:
     side: float = 2.5  # distance of the sides from the middle, in sigmas of the line
     smooth: float = 0.7  # smoothing across the line, in sigmas of the line
     block: int = 48  # px, block of the local noise estimate
-    # In a crowded picture more than half of all pixels feel some line, so that the median absolute
-    # response tells of lines and not of noise; the smaller responses are still those of noise.
+    # In a crowded image more than half of the pixels respond to some line, so the median absolute
+    # response measures lines, not noise; the smaller responses are still those of noise.
     quiet: float = 0.25  # quantile of the absolute response
     quiet_to_sigma: float = 1.1 * 3.1383  # Gaussian, with a margin for its larger scatter
-    clearings: int = 3  # rounds in which lines are left out of the estimate of noise
-    clear: float = 0.03  # share of the picture that must be left to tell the noise
+    rounds: int = 3  # in which lines are excluded from the noise estimate
+    clear: float = 0.03  # share of the image that must remain for the noise estimate
 
 
 FILTER = RidgeFilter()
 
 
 MAD = 1.4826  # median absolute value to standard deviation, Gaussian
-SURE = 8.0  # score of what is surely a line
+SURE = 8.0  # score above which a response is certainly a line
 
 
-def _noise_level(responses: np.ndarray, axis: int | None = None) -> np.ndarray:
-    """Standard deviation of a filter's responses in noise, although lines are among them."""
-    quiet, middle = np.quantile(np.abs(responses), (FILTER.quiet, 0.5), axis=axis)
-    return np.minimum(FILTER.quiet_to_sigma * quiet, MAD * middle)
+def _noise_level(responses: np.ndarray) -> np.ndarray:
+    """Standard deviation of a filter's responses to noise (last axis), robust against lines."""
+    # Sorting is ten times faster than np.quantile on the many small blocks.
+    ordered = np.sort(np.abs(responses))
+    below, share = np.divmod(np.array([FILTER.quiet, 0.5]) * (ordered.shape[-1] - 1), 1)
+    low, high = (ordered.take(below.astype(int) + k, axis=-1, mode="clip") for k in (0, 1))
+    return ((low + share * (high - low)) * (FILTER.quiet_to_sigma, MAD)).min(axis=-1)
 
 
 @dataclass(frozen=True)
@@ -51,24 +56,24 @@ class OrientedResponse:
     score: np.ndarray
     angle: np.ndarray
     sigma: np.ndarray
-    step: np.ndarray
+    step: np.ndarray | None = None
 
 
 def flatten(image: np.ndarray, width: float) -> np.ndarray:
-    """Subtract the local mean (Gaussian of sigma ``width`` px) and set the spread to 1."""
-    detail = image - ndi.gaussian_filter(image, width, mode="nearest")
+    """Subtract the local mean (over a sigma of ``width`` px) and scale the spread to 1."""
+    detail = high_pass(image, width)
     spread = MAD * float(np.median(np.abs(detail)))
     return detail / (spread if spread > 0 else 1.0)
 
 
-def level_rows(image: np.ndarray, piece: int = 129) -> np.ndarray:
-    """Take out scan-line noise: long pieces of rows that are too bright or too dark."""
+def level_rows(image: np.ndarray) -> np.ndarray:
+    """Remove scan-line noise: long stretches of rows that are too bright or too dark."""
     image = np.asarray(image, dtype=np.float32)
     offsets = []
     for axis in (0, 1):
         detail = image - ndi.median_filter(image, size=(9, 1) if axis == 0 else (1, 9))
         limit = 2.5 * MAD * float(np.median(np.abs(detail))) or 1.0
-        size = min(piece, image.shape[1 - axis])
+        size = min(129, image.shape[1 - axis])
         offsets.append(
             ndi.uniform_filter1d(np.clip(detail, -limit, limit), size, axis=1 - axis, mode="mirror")
         )
@@ -78,7 +83,7 @@ def level_rows(image: np.ndarray, piece: int = 129) -> np.ndarray:
 
 
 def _local_noise(even: np.ndarray, total: float, live: np.ndarray) -> np.ndarray:
-    """Map of the noise of a filter, from blocks, smoothed; never below a third of all."""
+    """Noise of a filter at each pixel, smoothed over blocks; at least a third of the total."""
     height, width = even.shape[-2:]
     ny, nx = max(1, round(height / FILTER.block)), max(1, round(width / FILTER.block))
     rows = np.linspace(0, height, ny + 1).astype(int)
@@ -88,18 +93,18 @@ def _local_noise(even: np.ndarray, total: float, live: np.ndarray) -> np.ndarray
         for j in range(nx):
             block = slice(rows[i], rows[i + 1], 2), slice(cols[j], cols[j + 1], 2)
             here = even[(slice(None), *block)][:, live[block]]
-            grid[i, j] = _noise_level(here) if here.shape[1] > 20 else total
+            grid[i, j] = _noise_level(here.ravel()) if here.shape[1] > 20 else total
     grid = ndi.gaussian_filter(grid, 1.0, mode="nearest")
     return np.maximum(_stretched(grid, (height, width)), total / 3)
 
 
 def _stretched(grid: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
-    """Values of cells that fill a picture, linear between their middles, at each pixel."""
+    """Interpolate a coarse grid of cells linearly between their centres, at each pixel."""
     parts = []
     for n, cells in zip(shape, grid.shape, strict=True):
-        place = np.clip((np.arange(n) + 0.5) * cells / n - 0.5, 0, cells - 1)
-        apart = np.abs(place[:, None] - np.arange(cells))
-        parts.append(np.maximum(1 - apart, 0).astype(np.float32))
+        position = np.clip((np.arange(n) + 0.5) * cells / n - 0.5, 0, cells - 1)
+        distance = np.abs(position[:, None] - np.arange(cells))
+        parts.append(np.maximum(1 - distance, 0).astype(np.float32))
     return parts[0] @ grid @ parts[1].T
 
 
@@ -133,7 +138,7 @@ def filter_bank(
 
 def _noise_scale(even: np.ndarray, live: np.ndarray) -> np.ndarray:
     """Standard deviation of each filter in noise: (T, H, W)."""
-    per_angle = _noise_level(even[:, ::3, ::3][:, live[::3, ::3]], axis=1)
+    per_angle = _noise_level(even[:, ::3, ::3][:, live[::3, ::3]])
     total = float(np.median(per_angle)) or 1.0
     noise = _local_noise(even, total, live)
     # orientations along which the noise itself is aligned (scan lines) need more contrast
@@ -142,86 +147,52 @@ def _noise_scale(even: np.ndarray, live: np.ndarray) -> np.ndarray:
 
 def _one_width(
     image: np.ndarray, sigma: float, length: float, live: np.ndarray
-) -> OrientedResponse:
+) -> tuple[np.ndarray, np.ndarray]:
+    """Score and angle of the best orientation at each pixel."""
     even, odd, angles = filter_bank(image, sigma, length)
     strength = even - np.abs(odd)
     scale = _noise_scale(even, live)
-    for _ in range(FILTER.clearings):
-        # What is surely a line, and its surroundings, says nothing about the noise.
-        lines = (strength > SURE * scale).any(axis=0)
-        reach = int(np.ceil(FILTER.side * sigma + length / 2))
+    reach = int(np.ceil(FILTER.side * sigma + length / 2))
+    lines = np.zeros(image.shape, bool)
+    for _ in range(FILTER.rounds):
+        # Clear lines and their surroundings say nothing about the noise.
+        before, lines = lines, (strength > SURE * scale).any(axis=0)
+        if np.array_equal(lines, before):
+            break
         clear = live & (ndi.distance_transform_edt(~lines) > reach)
-        if not lines.any() or clear.sum() < max(400, FILTER.clear * live.sum()):
+        if clear.sum() < max(400, FILTER.clear * live.sum()):
             break
         scale = np.minimum(scale, _noise_scale(even, clear))
-    step = (np.abs(odd) / scale).max(axis=0)
     score = strength / scale
-    best = score.argmax(axis=0)
-    return OrientedResponse(
-        np.take_along_axis(score, best[None], 0)[0],
-        angles[best].astype(np.float32),
-        np.full(image.shape, sigma, np.float32),
-        step,
-    )
+    return score.max(axis=0), angles[score.argmax(axis=0)].astype(np.float32)
 
 
 def oriented_response(
-    image: np.ndarray,
-    sigmas: tuple[float, ...],
-    elongation: tuple[float, float] = (6.0, 2.5),
-    live: np.ndarray | None = None,
+    image: np.ndarray, sigmas: tuple[float, ...], live: np.ndarray | None = None
 ) -> OrientedResponse:
-    """Best response over widths and orientations to dark lines on a brighter ground."""
+    """Best response over widths and orientations to dark lines on a brighter background."""
+    if len(sigmas) == 0:
+        raise ValueError("sigmas is empty; give at least one line width in px, such as (1.5,).")
     live = np.ones(image.shape, bool) if live is None or live.sum() < 400 else live
-    best: OrientedResponse | None = None
+    inner = tuple(slice(n) for n in image.shape)  # binning may have padded the border
+    best = OrientedResponse(*np.full((3, *image.shape), -np.inf, np.float32))
     for sigma in sigmas:
         factor = 1 if sigma < 2 else 2 if sigma < 4 else 4
         factor = factor if min(image.shape) >= 24 * factor else 1
-        length = max(elongation[0], elongation[1] * sigma)
-        small = binned(image, factor)
-        data = binned(live.astype(np.float32), factor) > 0.5
-        found = _one_width(small, sigma / factor, length / factor, data)
-        found = _enlarged(found, factor, image.shape)
-        if best is None:
-            best = found
-            continue
-        better = found.score > best.score
-        best = OrientedResponse(
-            np.where(better, found.score, best.score),
-            np.where(better, found.angle, best.angle),
-            np.where(better, found.sigma, best.sigma),
-            np.maximum(found.step, best.step),
-        )
-    if best is None:
-        raise ValueError("sigmas is empty; give at least one line width in px, such as (1.5,).")
+        length = max(6.0, 2.5 * sigma)
+        valid = binned(live.astype(np.float32), factor) > 0.5
+        score, angle = _one_width(binned(image, factor), sigma / factor, length / factor, valid)
+        if factor > 1:
+            angle = angle.repeat(factor, axis=0).repeat(factor, axis=1)
+            score, angle = _stretched(score, angle.shape)[inner], angle[inner]
+        better = score > best.score
+        best.score[better], best.angle[better] = score[better], angle[better]
+        best.sigma[better] = sigma
     return best
 
 
-def binned(image: np.ndarray, factor: int) -> np.ndarray:
-    """Means of ``factor`` x ``factor`` px; the rim is repeated where it does not divide."""
-    if factor == 1:
-        return image
-    pad = [(0, -n % factor) for n in image.shape]
-    image = np.pad(image, pad, mode="edge")
-    height, width = image.shape
-    return image.reshape(height // factor, factor, width // factor, factor).mean(axis=(1, 3))
-
-
-def _enlarged(found: OrientedResponse, factor: int, shape: tuple[int, int]) -> OrientedResponse:
-    if factor == 1:
-        return found
-    whole = tuple(factor * n for n in found.score.shape)  # the rim may be one of part of a cell
-    inner = tuple(slice(n) for n in shape)
-    return OrientedResponse(
-        _stretched(found.score, whole)[inner],
-        found.angle.repeat(factor, axis=0).repeat(factor, axis=1)[inner],
-        np.full(shape, found.sigma[0, 0] * factor, np.float32),
-        _stretched(found.step, whole)[inner],
-    )
-
-
 def thin_ridges(found: OrientedResponse, low: float) -> np.ndarray:
-    """Pixels whose score is the largest across their line and at least ``low``: (H, W) bool."""
+    """(H, W) mask of pixels whose score is at least ``low`` and maximal across their line."""
     score = ndi.gaussian_filter(found.score, 0.7)
     ys, xs = np.nonzero(found.score >= low)
     angle = found.angle[ys, xs]

@@ -8,19 +8,20 @@ from hyperspy_stereo.compiled import compiled
 
 
 def gaussian(image: np.ndarray, sigma: float, truncate: float = 4.0) -> np.ndarray:
-    """Smooth a view; what lies beyond its rim is like the rim."""
-    # Four weights at once: zeros fill up to a multiple of four.
+    """Gaussian filter in float32; the border is repeated (SciPy's mode "nearest")."""
+    # Weights are applied four at a time, so they are padded with zeros.
     reach = int(truncate * sigma + 0.5)
     x = np.arange(reach + 1)
     weights = np.exp(-0.5 / (sigma * sigma) * x**2)
     weights /= weights[0] + 2 * weights[1:].sum()
     weights = np.pad(weights, (0, -reach % 4)).astype(np.float32)
-    return _smoothed(np.ascontiguousarray(image, np.float32), weights)
+    vertical = _columns(np.ascontiguousarray(image, np.float32), weights)
+    return _columns(vertical.T.copy(), weights).T.copy()
 
 
 @compiled(nogil=True, fastmath=True)
 def _four(total, rows, at, weights, k):
-    """Add what lies k, .., k + 3 px before and after."""
+    """Add the rows k to k + 3 above and below."""
     a, b = at - k, at + k
     w0, w1, w2, w3 = weights[k], weights[k + 1], weights[k + 2], weights[k + 3]
     a0, a1, a2, a3 = rows[a], rows[a - 1], rows[a - 2], rows[a - 3]
@@ -49,15 +50,11 @@ def _columns(image, weights):
     return out
 
 
-def _smoothed(image: np.ndarray, weights: np.ndarray) -> np.ndarray:
-    return _columns(_columns(image, weights).T.copy(), weights).T.copy()
-
-
 @compiled(nogil=True)
 def squared_distance(mask: np.ndarray) -> np.ndarray:
     """Squared distance of every pixel to the nearest one of a mask."""
     height, width = mask.shape
-    # Along the columns first: each row needs but the one before it.
+    # Along the columns first: each row needs only the one before it.
     away = np.empty((height, width), np.int64)
     for r in range(height):
         for c in range(width):
@@ -67,25 +64,25 @@ def squared_distance(mask: np.ndarray) -> np.ndarray:
         for c in range(width):
             away[r, c] = min(away[r, c], away[r + 1, c] + 1)
     out = np.empty((height, width), np.int64)
-    place, start = np.empty(width, np.int64), np.empty(width + 1)
+    apex, start = np.empty(width, np.int64), np.empty(width + 1)
     for r in range(height):
         top = -1
         for c in range(width):
             here = away[r, c] ** 2 + c * c
             at = -np.inf
             while top >= 0:
-                p = place[top]
+                p = apex[top]
                 at = (here - away[r, p] ** 2 - p * p) / (2.0 * (c - p))
                 if at > start[top]:
                     break
                 top -= 1
                 at = -np.inf
             top += 1
-            place[top], start[top] = c, at
+            apex[top], start[top] = c, at
         start[top + 1] = np.inf
         k = 0
         for c in range(width):
             while start[k + 1] < c:
                 k += 1
-            out[r, c] = (c - place[k]) ** 2 + away[r, place[k]] ** 2
+            out[r, c] = (c - apex[k]) ** 2 + away[r, apex[k]] ** 2
     return out

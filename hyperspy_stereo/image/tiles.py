@@ -1,9 +1,10 @@
-"""Images of any size in tiles and at another scale."""
+"""Images of any size in tiles, binned, or at another scale."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import reduce
 
 import numpy as np
 from scipy import ndimage as ndi
@@ -14,12 +15,12 @@ from skimage.morphology import skeletonize
 class TileLimits:
     """How large tiles are, and how they are blended."""
 
-    side: int = 768  # px, the largest tile: what a tile needs stays within a CPU's larger caches
+    side: int = 768  # px, the largest tile: its working memory fits into a CPU's larger caches
     # px that neighbours share: 48 px of context on each side, and 64 px of blending
     overlap: int = 160
     context: float = 0.3  # of the overlap, on each side, that is computed but not used
-    faintest: float = 0.1  # probability below which no centre line is drawn anew
-    coarse: float = 0.75  # scale below which lines come back too wide, and are drawn anew
+    faintest: float = 0.1  # probability below which no centre line is redrawn
+    coarse: float = 0.75  # scale below which lines come back too wide, and are redrawn
 
 
 LIMITS = TileLimits()
@@ -39,7 +40,8 @@ def in_tiles(
             "more than twice its overlap."
         )
     height, width = channels.shape[-2:]
-    padded = _padded(channels, multiple)
+    beyond = [(0, 0), (0, -height % multiple), (0, -width % multiple)]
+    padded = np.pad(channels, beyond, mode="symmetric")
     rows, columns = (_starts(n, side, overlap, multiple) for n in padded.shape[-2:])
     if len(rows) == len(columns) == 1:
         return np.asarray(function(padded), np.float32)[..., :height, :width]
@@ -60,14 +62,8 @@ def in_tiles(
     return (total / weight)[..., :height, :width]
 
 
-def _padded(channels: np.ndarray, multiple: int) -> np.ndarray:
-    """Mirrored at the lower and right border up to the next multiple."""
-    beyond = [(0, -n % multiple) for n in channels.shape[-2:]]
-    return np.pad(channels, [(0, 0), *beyond], mode="symmetric")
-
-
 def _starts(size: int, side: int, overlap: int, multiple: int) -> list[tuple[int, int]]:
-    """Begin and end of tiles along one axis: as few as needed, all of about one size."""
+    """Start and end of the tiles along one axis: as few as needed, of about equal size."""
     if size <= side:
         return [(0, size)]
     n = -(-(size - overlap) // (side - overlap))
@@ -92,17 +88,30 @@ def _fade(start: int, stop: int, size: int, overlap: int) -> np.ndarray:
         fade *= rise(where)
     if stop < size:
         fade *= rise(where[::-1])
-    return np.maximum(fade, 1e-9)  # never nothing at all, whatever the rounding of the starts
+    return np.maximum(fade, 1e-9)  # never zero, however the starts were rounded
+
+
+def binned(image: np.ndarray, factor: int, crop: bool = False) -> np.ndarray:
+    """Means of `factor` x `factor` px; an incomplete last cell is padded, or dropped by `crop`."""
+    if factor == 1:
+        return image
+    if crop:
+        image = image[tuple(slice(n - n % factor) for n in image.shape)]
+    else:
+        image = np.pad(image, [(0, -n % factor) for n in image.shape], mode="edge")
+    # Sums of strided views are several times faster than a mean over two short axes.
+    rows = reduce(np.add, (image[k::factor] / factor**2 for k in range(factor)))
+    return reduce(np.add, (rows[:, k::factor] for k in range(factor)))
 
 
 def resized(image: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
-    """The image on another grid over the same area, smoothed first where that is coarser."""
+    """Resample an image over the same area, with antialiasing."""
     import torch
     from torch.nn.functional import interpolate
 
     if image.shape == tuple(shape):
         return np.asarray(image, np.float32)
-    # Values far from zero lose their last digits in float32 sums; a view's offset says nothing.
+    # Values far from zero lose their last digits in float32 sums, so the offset is set aside.
     offset = float(np.mean(image))
     given = torch.from_numpy(np.asarray(image - offset, np.float32))[None, None]
     found = interpolate(given, size=tuple(shape), mode="bilinear", antialias=True)
@@ -110,7 +119,7 @@ def resized(image: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
 
 
 def lines_back(line: np.ndarray, shape: tuple[int, int], factor: float) -> np.ndarray:
-    """A map of lines 3 px wide at another scale, as one with lines 3 px wide at this scale."""
+    """Resample a map of lines 3 px wide so that they are again 3 px wide."""
     if factor > 1:
         # Averaged over larger pixels, a thin line would lose its probability.
         width = 2 * round((3 * factor - 3) / 2) + 1

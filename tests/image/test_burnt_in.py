@@ -1,4 +1,4 @@
-"""Data strips, scale bars and text are told from the specimen, and leave ground behind."""
+"""Data strips, scale bars and text are distinguished from the specimen, and painted over."""
 
 from io import BytesIO
 
@@ -50,7 +50,7 @@ def test_a_data_bar_is_found_and_lines_are_not():
     assert not found[:130].any()
 
 
-STRIPS = {  # rows, ground, ink, text, its size
+STRIPS = {  # rows, background, ink, text, its size
     "white": (30, 255, 0, "HAADF 200 kV x120k", 14),
     "black": (30, 0, 255, "HAADF 200 kV x120k", 14),
     "grey, as bright as the picture": (30, 120, 255, "50 nm  HV 200 kV", 14),
@@ -64,9 +64,9 @@ STRIPS = {  # rows, ground, ink, text, its size
 @pytest.mark.parametrize("above", [False, True], ids=["below", "above"])
 @pytest.mark.parametrize("made", ["8 bit", "float", "JPEG"])
 def test_data_strips_are_found_to_the_row(case, above, made):
-    height, ground, ink, text, size = STRIPS[case]
+    height, background, ink, text, size = STRIPS[case]
     picture = np.random.default_rng(0).normal(120, 12, (203, 240)).clip(0, 255)
-    strip = written(np.full((height, 240), ground), text, ink, (8, (height - size) // 3), size)
+    strip = written(np.full((height, 240), background), text, ink, (8, (height - size) // 3), size)
     page = np.concatenate([strip, picture] if above else [picture, strip]).astype(np.uint8)
     if made == "JPEG":
         page = compressed(page)
@@ -76,7 +76,7 @@ def test_data_strips_are_found_to_the_row(case, above, made):
     assert np.count_nonzero(found != right) <= (2 if made == "JPEG" else 0)
 
 
-def test_what_is_black_or_white_along_the_frame_is_no_strip():
+def test_a_black_or_white_border_is_not_a_strip():
     picture = np.random.default_rng(0).normal(120, 12, (200, 240)).clip(0, 255).round()
     y, x = np.mgrid[:200, :240]
     vacuum = np.where(y > 160, 0, picture)
@@ -107,8 +107,8 @@ def test_a_box_with_text_is_found_as_a_whole():
     assert found[150:180, 20:110].all() and found.mean() < 0.1
 
 
-def test_short_lines_side_by_side_are_no_text():
-    """As of a pile-up, whose lines end at both surfaces, and so in the same rows."""
+def test_short_lines_side_by_side_are_not_text():
+    """As in a pile-up, whose lines end at both surfaces, and so in the same rows."""
     views = np.random.default_rng(0).normal(150, 4, (2, 200, 240))
     for view, shift in zip(views, (0, 1), strict=True):
         for start in range(40, 200, 14):
@@ -117,12 +117,12 @@ def test_short_lines_side_by_side_are_no_text():
     assert not burnt_in(*views.round(), saturated=False).any()
 
 
-def test_a_drawing_in_black_and_white_is_no_data_bar():
+def test_a_drawing_in_black_and_white_is_not_a_data_bar():
     drawing = np.random.default_rng(1).random((80, 80)) > 0.5
     assert not burnt_in(drawing, drawing).any()
 
 
-def test_drawings_are_painted_over_with_ground_and_noise():
+def test_drawings_are_painted_over_with_background_and_noise():
     view = pair(bar=True)[0]
     drawn = np.zeros(view.shape, bool)
     drawn[136:] = True
@@ -153,7 +153,7 @@ def test_text_with_smooth_letters_is_found_and_a_line_in_place_is_not(noise):
 
 
 @pytest.mark.parametrize("name", ["real_pair_annotated", "real_pair_tilted"])
-def test_real_pairs_bear_nothing(shared_data, name):
+def test_real_pairs_have_no_drawings(shared_data, name):
     from skimage.io import imread
 
     views = [imread(shared_data / name / f"{side}.png") for side in ("left", "right")]
