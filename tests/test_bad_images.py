@@ -195,7 +195,7 @@ TABLE = {
     "anaglyph of view 5": (lambda: pair().plot_anaglyph(right=5), ValueError, "there are 2 views"),
     "align one view": (lambda: pair().inav[0].align(), ValueError, "one view"),
     "align unrelated images": (
-        lambda: StereoPair.from_images(*RNG.random((2, 128, 128)), 8).align(),
+        lambda: StereoPair.from_images(*RNG.random((2, 80, 80)), 8).align(),
         ValueError,
         "agree|features",
     ),
@@ -358,7 +358,7 @@ def deep_maps(tilt):
     return DislocationMap(slanted).set_incidence([[tilt, 0], [-tilt, 0]])
 
 
-TOLD = {
+WARNED = {
     "angle in radians": (lambda: pair(stereo_angle=np.deg2rad(8)), r"in radians, give 8\."),
     "angle of a pair in mrad": (lambda: pair(stereo_angle=70), r"in mrad, give 4\.01"),
     "rows in degrees": (
@@ -383,14 +383,14 @@ TOLD = {
 }
 
 
-@pytest.mark.parametrize("name", TOLD)
-def test_likely_mistake_is_told(name):
-    act, message = TOLD[name]
+@pytest.mark.parametrize("name", WARNED)
+def test_a_likely_mistake_gives_a_warning(name):
+    act, message = WARNED[name]
     with pytest.warns(UserWarning, match=message):
         act()
 
 
-def test_right_units_and_images_are_not_doubted():
+def test_correct_units_and_images_give_no_warning():
     with warnings.catch_warnings():
         warnings.simplefilter("error", UserWarning)
         StereoPair.from_segments(RNG.random((4, 20, 20)), [1, 1, 3, 3], [0, 180, 0, 180])
@@ -429,12 +429,12 @@ def test_boolean_and_integer_masks_are_taken():
     assert len(network.points) > 0
 
 
-@pytest.mark.parametrize(("turn", "told"), [(0.0, False), (6.0, True)])
-def test_an_alignment_that_turns_much_is_doubted(turn, told):
-    scene = ndimage.gaussian_filter(np.random.default_rng(0).normal(size=(300, 300)), 3)
-    other = ndimage.rotate(scene, turn, reshape=False, mode="nearest")
-    images = StereoPair.from_images(scene[40:260, 40:260], other[40:260, 40:260], stereo_angle=8)
+@pytest.mark.parametrize(("angle", "warned"), [(0.0, False), (6.0, True)])
+def test_an_alignment_with_a_large_rotation_gives_a_warning(angle, warned):
+    scene = ndimage.gaussian_filter(np.random.default_rng(0).normal(size=(150, 150)), 2)
+    other = ndimage.rotate(scene, angle, reshape=False, mode="nearest")
+    images = StereoPair.from_images(scene[20:130, 20:130], other[20:130, 20:130], stereo_angle=8)
     with warnings.catch_warnings(record=True) as found:
         warnings.simplefilter("always")
         images.align(tilt_axis=0)
-    assert any("registered already" in str(one.message) for one in found) == told
+    assert any("registered already" in str(one.message) for one in found) == warned

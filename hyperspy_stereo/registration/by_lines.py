@@ -1,4 +1,4 @@
-"""Two views registered by their lines, where corners are few or change with the tilt."""
+"""Registration of two views by their lines, where corners are few or change with the tilt."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from typing import NamedTuple
 import numpy as np
 from scipy import fft, sparse
 from scipy import ndimage as ndi
+from scipy.linalg import block_diag
 from scipy.spatial import cKDTree
 from skimage.measure import label
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.geometry.affine import apply_affine
+from hyperspy_stereo.geometry.affine import apply_affine, rotation_affine
 from hyperspy_stereo.registration.similarity import (
     Displacements,
     feature_matches,
@@ -24,48 +25,55 @@ from hyperspy_stereo.registration.similarity import (
 
 @dataclass(frozen=True)
 class LineLimits:
-    """How views are laid onto one another by their lines; chosen on simulated pairs."""
+    """How the lines of two views are overlaid; chosen on simulated pairs."""
 
     step: int = 2  # px of the views per pixel of the grid that is correlated
-    blur: float = 2.0  # of its pixels, by which parallax and a coarse rotation may part lines
+    blur: float = 2.0  # px of that grid by which parallax and a coarse rotation may separate lines
     farthest: float = 0.4  # of the frame, largest shift
     # share of the lines that must meet: single lines cross somewhere in any two views
     least: float = 0.3
-    apart: int = 16  # px of the grid, beyond which a second best shift is another one
+    separation: int = 16  # px of the grid, beyond which the second-best shift is a rival
     block: int = 128  # px, longest piece of line with one affine disparity
     shift_prior: float = 20.0  # px, spread of disparity
     slope_prior: float = 0.1  # spread of the disparity's gradient along a line
-    tolerance: float = 0.012  # of the frame: parallax that one rigid fit of the features must bear
+    tolerance: float = (
+        0.012  # of the frame: parallax that one rigid fit of the features must tolerate
+    )
     feature_sigma: float = 1.0  # px of the working grid, error of a SIFT position
-    elsewhere: float = 0.04  # of the frame: features so far from the lines follow something else
+    elsewhere: float = 0.04  # of the frame: features this far from the lines' fit are misleading
 
 
 LIMITS = LineLimits()
 
 
-DIRECTIONS = 4  # maps between which the directions of lines are shared out
+DIRECTIONS = 4  # maps over which lines are distributed by their direction
 ROTATIONS = np.arange(-10.0, 10.1, 1.0)  # degrees
 DISTINCT = 1.5  # overlap over the next best, above which lines fit in one way only
+DEEP = 0.07  # of the frame, largest horizontal parallax in a deep scene
+VARIANCE = 4 * 0.8**2  # px² of a point of a centre line: four neighbours share an error of 0.8 px
+
+# Points (N, 2) of centre lines, their normals (N, 2), and the piece of line that each belongs to.
+Lines = tuple[np.ndarray, np.ndarray, np.ndarray]
 
 
 class Overlay(NamedTuple):
-    """How lines lie best on one another."""
+    """The best overlay of two sets of lines."""
 
     # (2, 3): Rotation and shift, left to right, px.
     matrix: np.ndarray
-    # Overlap over that at the next best, different shift: near 1 for views of different areas,
-    # above `DISTINCT` where lines fit in one way only. 0 where few of the lines meet at all.
+    # Overlap relative to that at the best rival shift: near 1 for views of different areas, above
+    # `DISTINCT` where the fit is unique, 0 where few of the lines meet at all.
     distinct: float
-    # Overlap over the best one without a rotation.
-    by_turning: float
+    # Overlap relative to the best one without a rotation.
+    rotation_gain: float
 
 
 def overlay_lines(
     left: tuple[np.ndarray, ...], right: tuple[np.ndarray, ...], shape: tuple[int, int]
 ) -> Overlay:
-    """Find the rotation and shift that lay the lines of one view onto those of the other."""
+    """Find the rotation and shift that map the lines of one view onto those of the other."""
     if not (len(left[0]) and len(right[0])):
-        return Overlay(np.eye(3)[:2], 0.0, 1.0)
+        return Overlay(np.eye(2, 3), 0.0, 1.0)
     size = fft.next_fast_len(
         int(np.ceil((1 + LIMITS.farthest) * max(shape) / LIMITS.step)), real=True
     )
@@ -81,8 +89,8 @@ def overlay_lines(
     weight = np.where(allowed, 1 / np.sqrt(np.maximum(common, 0.3)), 0)
     best, most, found, upright = np.zeros((size, size)), 0.0, (0.0, 0, 0), 1e-9
     for degrees in ROTATIONS:
-        turn = _rotation(degrees)
-        maps = _drawn(left[0] @ turn.T - turn @ centre, left[1] @ turn.T, size)
+        rotation = rotation_affine(degrees)[:, :2]
+        maps = _drawn(left[0] @ rotation.T - rotation @ centre, left[1] @ rotation.T, size)
         overlap = fft.irfft2((np.conj(fft.rfft2(maps)) * there).sum(axis=0), s=(size, size))
         overlap *= weight / (norm * np.linalg.norm(maps))
         top = np.unravel_index(int(overlap.argmax()), overlap.shape)
@@ -92,63 +100,66 @@ def overlay_lines(
         if degrees == 0:
             upright = max(float(overlap.max()), upright)
     if most < LIMITS.least:
-        return Overlay(np.eye(3)[:2], 0.0, 1.0)
+        return Overlay(np.eye(2, 3), 0.0, 1.0)
     degrees, row, column = found
-    far = (_around(row, size)[:, None] > LIMITS.apart) | (_around(column, size) > LIMITS.apart)
-    turn = _rotation(degrees)
-    shift = centre - turn @ centre + (shifts[column], shifts[row])
+    far = np.maximum(_around(row, size)[:, None], _around(column, size)) > LIMITS.separation
+    rotation = rotation_affine(degrees)[:, :2]
+    shift = centre - rotation @ centre + (shifts[column], shifts[row])
     second = max(float(best[far].max()), 1e-9)
-    return Overlay(np.c_[turn, shift], most / second, most / upright)
+    return Overlay(np.c_[rotation, shift], most / second, most / upright)
 
 
-def _rotation(degrees: float) -> np.ndarray:
-    c, s = np.cos(np.radians(degrees)), np.sin(np.radians(degrees))
-    return np.array([[c, -s], [s, c]])
-
-
-def _around(place: int, size: int) -> np.ndarray:
-    """Distance of all places of a periodic axis from one of them."""
-    away = np.abs(np.arange(size) - place)
+def _around(index: int, size: int) -> np.ndarray:
+    """Distance of all indices of a periodic axis from one of them."""
+    away = np.abs(np.arange(size) - index)
     return np.minimum(away, size - away)
 
 
 def _drawn(points: np.ndarray, normals: np.ndarray, size: int) -> np.ndarray:
     """Blurred maps (DIRECTIONS, size, size) of points, one for each range of directions."""
     x, y = np.round(points.T / LIMITS.step).astype(int) % size
-    place = np.arctan2(normals[:, 1], normals[:, 0]) % np.pi / np.pi * DIRECTIONS
-    lower = np.floor(place).astype(int)
+    direction = np.arctan2(normals[:, 1], normals[:, 0]) % np.pi / np.pi * DIRECTIONS
+    lower = np.floor(direction).astype(int)
     maps = np.zeros((DIRECTIONS, size, size), np.float32)
-    for channel, share in ((lower, 1 + lower - place), (lower + 1, place - lower)):
+    for channel, share in ((lower, 1 + lower - direction), (lower + 1, direction - lower)):
         np.add.at(maps, (channel % DIRECTIONS, y, x), share.astype(np.float32))
     return ndi.gaussian_filter(maps, (0, LIMITS.blur, LIMITS.blur), mode="wrap")
 
 
-SIGMA = 0.8  # px, error of a centre line
-CORRELATED = 4.0  # neighbouring points of a line share their error
-
-
 class LineFit(NamedTuple):
-    """A similarity from lines: ``matrix`` (2, 3); ``azimuth`` of the parallax in the right view
-    and its ``sigma``, deg; ``agreement`` of the lines, 0 (none, nothing was fitted) to 1;
-    ``misfit`` of each piece of line, (P,), which tells whether many or one make the difference."""
+    """A similarity that was fitted to lines."""
 
-    matrix: np.ndarray
-    azimuth: float
-    sigma: float
-    agreement: float
-    misfit: np.ndarray = np.zeros(1)
+    matrix: np.ndarray  # (2, 3)
+    azimuth: float  # of the parallax in the right view, degrees
+    agreement: float  # of the lines, from 0 (nothing was fitted) to 1
+    misfit: np.ndarray = np.zeros(1)  # of each piece of line
 
 
-def thinned(
-    lines: tuple[np.ndarray, np.ndarray, np.ndarray], n_points: int
-) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+def thinned(lines: Lines, n_points: int) -> Lines:
     """Every n-th point, so that about ``n_points`` are left."""
     step = max(1, len(lines[0]) // n_points)
     points, normals, piece = (values[::step] for values in lines)
     return points, normals, np.unique(piece, return_inverse=True)[1].ravel()
 
 
-def line_points(mask: np.ndarray, shortest: int = 10) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+class Pieces:
+    """Sums over the points of each piece of line."""
+
+    def __init__(self, piece: np.ndarray) -> None:
+        self.piece, self.size = piece, np.bincount(piece)[piece]
+        self._sums = sparse.csr_array((np.ones(len(piece)), (piece, np.arange(len(piece)))))
+
+    def summed(self, values: np.ndarray) -> np.ndarray:
+        """(P, ...) from (N, ...)."""
+        return (self._sums @ values.reshape(len(values), -1)).reshape(-1, *values.shape[1:])
+
+    def affine_terms(self, points: np.ndarray) -> np.ndarray:
+        """(N, 3): 1, and x and y from the centre of the point's piece."""
+        centres = self.summed(points)[self.piece] / self.size[:, None]
+        return np.column_stack([np.ones(len(points)), points - centres])
+
+
+def line_points(mask: np.ndarray) -> Lines:
     """Centre-line points of a mask, their normals, and the piece each belongs to."""
     centre = skeletonize(mask)
     neighbours = ndi.convolve(centre.astype(int), np.ones((3, 3), int), mode="constant") - 1
@@ -159,7 +170,7 @@ def line_points(mask: np.ndarray, shortest: int = 10) -> tuple[np.ndarray, np.nd
         np.c_[pieces[ys, xs], block], axis=0, return_inverse=True, return_counts=True
     )
     piece = piece.ravel()
-    keep = count[piece] >= shortest
+    keep = count[piece] >= 10
     points, piece = np.c_[xs, ys][keep].astype(float), piece[keep]
     if len(points) == 0:
         return points, points.copy(), piece
@@ -172,86 +183,58 @@ def line_points(mask: np.ndarray, shortest: int = 10) -> tuple[np.ndarray, np.nd
     return points, normals, piece
 
 
-def _solved(points, from_middle, targets, normals, weight, sums, shifts, azimuth, priors):
-    """The linearised problem: a, b, tx, ty and the turn of the parallax; the variance of that
-    turn; shift and slopes of each piece, (P, 3)."""
-    along = np.array([np.cos(azimuth), np.sin(azimuth)])
-    across = np.array([-along[1], along[0]])
-    (x, y), (nx, ny) = points.T, normals.T
-    shared = [nx * x + ny * y, -nx * y + ny * x, nx, ny, shifts * (normals @ across)]
-    own = (normals @ along)[:, None] * np.c_[np.ones(len(points)), from_middle]
-    rows = np.column_stack([*shared, own, np.sum(targets * normals, axis=1)])
-    products = (weight[:, None, None] * rows[:, :, None] * rows[:, None, :]).reshape(-1, 81)
-    moments = (sums @ products).reshape(-1, 9, 9)
-    normal, right = moments[:, :5, :5].sum(axis=0), moments[:, :5, 8].sum(axis=0)
-    normal[:4, :4] += priors["information"]
-    right[:4] += priors["information"] @ priors["start"]
-    normal[4, 4] += 1 / priors["turn"] ** 2
-    within = moments[:, 5:8, 5:8] + np.diag(
-        [LIMITS.shift_prior**-2, LIMITS.slope_prior**-2, LIMITS.slope_prior**-2]
-    )
-    # columns: what the pieces' unknowns take from the five others, and what remains without them
-    parts = np.linalg.solve(within, moments[:, 5:8, [0, 1, 2, 3, 4, 8]])
-    coupling = moments[:, :5, 5:8]
-    left = np.sum(coupling @ parts, axis=0)
-    covariance = np.linalg.inv(normal - left[:, :5])
-    value = covariance @ (right - left[:, 5])
-    return value, covariance[4, 4], parts[:, :, 5] - parts[:, :, :5] @ value
-
-
 def refine_by_lines(
-    left: tuple[np.ndarray, np.ndarray, np.ndarray],
-    right: tuple[np.ndarray, np.ndarray, np.ndarray],
+    left: Lines,
+    right: Lines,
     matrix: np.ndarray,
     azimuth: float,
     information: np.ndarray,
-    turn_prior: float = 1e-3,
+    azimuth_sigma: float = 1e-3,
     judged: np.ndarray | None = None,
-    reach: tuple[float, ...] = (14, 14, 10, 10, 8, 8, 6, 6, 5, 5, 4, 4, 4, 4, 3, 3, 3, 3),
 ) -> LineFit:
-    """Iterated closest lines with a free parallax for each piece of line."""
+    """Iterative closest point fit, with a free affine parallax for each piece of line."""
     points, normals, piece = left
-    start = np.array([matrix[0, 0], matrix[1, 0], matrix[0, 2], matrix[1, 2]])
+    nothing = LineFit(np.asarray(matrix, float), azimuth, 0.0)
     if min(len(points), len(right[0])) < 30:
-        return LineFit(np.asarray(matrix, float), azimuth, turn_prior, 0.0)
-    tree, angle = cKDTree(right[0]), np.radians(azimuth)
-    priors = {"information": information, "start": start, "turn": np.radians(turn_prior)}
-    value, shift, sigma = start, np.zeros(len(points)), priors["turn"]
-    sums = sparse.csr_array((np.ones(len(points)), (piece, np.arange(len(points)))))
-    from_middle = points - ((sums @ points) / sums.sum(axis=1)[:, None])[piece]
-    for limit in reach:
-        a, b, tx, ty = value
-        moved = points @ np.array([[a, b], [-b, a]]) + (tx, ty)
-        moved += shift[:, None] * (np.cos(angle), np.sin(angle))
+        return nothing
+    tree, pieces, angle = cKDTree(right[0]), Pieces(piece), np.radians(azimuth)
+    terms, (x, y), parallax = pieces.affine_terms(points), points.T, np.zeros(len(points))
+    a, b, tx, ty = start = np.array([matrix[0, 0], matrix[1, 0], matrix[0, 2], matrix[1, 2]])
+    # Five unknowns are shared: a, b, tx, ty and the change of the azimuth. Each piece has three.
+    shared_prior = block_diag(information, np.radians(azimuth_sigma) ** -2)
+    own_prior = np.diag([LIMITS.shift_prior**-2, LIMITS.slope_prior**-2, LIMITS.slope_prior**-2])
+    for limit in (14, 14, 10, 10, 8, 8, 6, 6, 5, 5, 4, 4, 4, 4, 3, 3, 3, 3):  # px
+        along, linear = np.array([np.cos(angle), np.sin(angle)]), np.array([[a, b], [-b, a]])
+        moved = points @ linear + (tx, ty) + parallax[:, None] * along
         distance, index = tree.query(moved)
-        turned = normals @ np.array([[a, b], [-b, a]])
-        other = right[1][index]
-        facing = np.abs(np.sum(turned * other, axis=1))
-        off = np.sum((moved - right[0][index]) * other, axis=1)
-        found = (distance < limit) & (facing > 0.85)
+        target, normal = right[0][index], right[1][index]
+        facing = np.abs(np.sum(normals @ linear * normal, axis=1)) > 0.85
+        off = np.sum((moved - target) * normal, axis=1)
+        found = (distance < limit) & facing
         if found.sum() < 30:
-            return LineFit(np.asarray(matrix, float), azimuth, turn_prior, 0.0)
-        weight = found / (1 + (off / (0.25 * limit)) ** 2) / (CORRELATED * SIGMA**2)
-        solution, variance, parts = _solved(
-            points, from_middle, right[0][index], other, weight, sums, shift, angle, priors
-        )
-        value, sigma = solution[:4], float(np.sqrt(variance))
-        angle += float(np.clip(solution[4], -0.1, 0.1))
-        shift = parts[piece, 0] + np.sum(parts[piece, 1:] * from_middle, axis=1)
-    a, b, tx, ty = value
+            return nothing
+        weight = found / (1 + (off / (0.25 * limit)) ** 2) / VARIANCE
+
+        nx, ny = normal.T
+        by_azimuth = parallax * (normal @ (-along[1], along[0]))
+        shared = [nx * x + ny * y, -nx * y + ny * x, nx, ny, by_azimuth]
+        own = (normal @ along)[:, None] * terms
+        rows = np.column_stack([*shared, np.sum(target * normal, axis=1)])
+        # The unknowns of the pieces are eliminated from the normal equations (Schur complement).
+        weighted = (weight[:, None] * own)[:, :, None]
+        mixed = pieces.summed(weighted * rows[:, None])
+        parts = np.linalg.solve(pieces.summed(weighted * own[:, None]) + own_prior, mixed)
+        system = (weight * rows.T) @ rows - mixed.reshape(-1, 6).T @ parts.reshape(-1, 6)
+        right_side = system[:5, 5] + shared_prior @ (*start, 0)
+        value = np.linalg.solve(system[:5, :5] + shared_prior, right_side)
+        a, b, tx, ty, change = value
+        angle += float(np.clip(change, -0.1, 0.1))
+        parallax = np.sum((parts[:, :, 5] - parts[:, :, :5] @ value)[piece] * terms, axis=1)
     refined = np.array([[a, -b, tx], [b, a, ty]])
-    loss = np.where(facing > 0.85, np.minimum(np.hypot(off, distance / 4) / 2, 1), 1.0)
+    loss = np.where(facing, np.minimum(np.hypot(off, distance / 4) / 2, 1), 1.0)
     counts = np.ones(len(points)) if judged is None or not judged.any() else judged.astype(float)
-    return LineFit(
-        refined,
-        float(np.degrees(angle)),
-        float(np.degrees(sigma)),
-        float(1 - np.average(loss, weights=counts)),
-        np.bincount(piece, loss * counts),
-    )
-
-
-DEEP = 0.07  # of the frame, largest horizontal parallax in a deep scene
+    agreement = float(1 - np.average(loss, weights=counts))
+    return LineFit(refined, float(np.degrees(angle)), agreement, np.bincount(piece, loss * counts))
 
 
 def first_fit(
@@ -261,7 +244,7 @@ def first_fit(
     min_inliers: int,
     seed: int,
 ) -> tuple[np.ndarray, Displacements, int]:
-    """Rotation, scale and shift that features agree on, or that lay lines onto lines."""
+    """The similarity that features agree on, or else lines; its features, and all matches."""
     points, targets = feature_matches(left, right)
     size = max(left.shape)
     matrix, inliers = similarity_by_ransac(
@@ -272,13 +255,15 @@ def first_fit(
     )
     if deep_inliers.sum() > 1.2 * inliers.sum() + 2:
         matrix, inliers = deep, deep_inliers
-    laid, distinct, _ = overlay_lines(lines[0][:2], lines[1][:2], left.shape)
+    overlay, distinct, _ = overlay_lines(lines[0][:2], lines[1][:2], left.shape)
     centre = (np.array(left.shape[::-1]) - 1) / 2
-    apart = np.hypot(*(apply_affine(matrix, centre) - apply_affine(laid, centre)))
+    distance = np.hypot(*(apply_affine(matrix, centre) - apply_affine(overlay, centre)))
     few = inliers.sum() < min_inliers
-    if distinct > DISTINCT and (few or apart > LIMITS.elsewhere * size):
-        matrix = laid
-        inliers = np.hypot(*(targets - apply_affine(laid, points)).T) < 2 * LIMITS.tolerance * size
+    if distinct > DISTINCT and (few or distance > LIMITS.elsewhere * size):
+        matrix = overlay
+        inliers = (
+            np.hypot(*(targets - apply_affine(overlay, points)).T) < 2 * LIMITS.tolerance * size
+        )
     elif few:
         raise ValueError(
             f"The two images could not be aligned: of {len(points)} feature matches only "

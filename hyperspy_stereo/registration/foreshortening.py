@@ -1,8 +1,8 @@
-"""Tilted views as inclined rays would show the level specimen.
+"""Foreshortening of tilted views, and its removal.
 
-A tilted specimen is foreshortened across the tilt axis, by the cosine of the tilt. Two views of the
-same tilt, one to each side, are so alike. Of three, the middle one shows a feature elsewhere than
-half way between the others, and no disparity tells where.
+A tilted specimen is foreshortened across the tilt axis by the cosine of the tilt. Two opposite
+tilts are foreshortened equally. With three, a feature in the middle view does not lie halfway
+between its positions in the others, so no single disparity describes it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from hyperspy_stereo.geometry.views import projection_matrices
 
 
 def foreshortening(incidence: ArrayLike, shape: tuple[int, int]) -> float:
-    """By how much views disagree at the edge of the frame for being foreshortened, px."""
+    """Disagreement between the views at the edge of the frame that foreshortening causes, px."""
     shorten = _shortening(incidence)
     edge = (np.array(shape[::-1]) - 1) / 2
     return float(np.abs((shorten - shorten[0]) @ edge).max())

@@ -1,4 +1,4 @@
-"""Two views whose lines lie apart, or are turned, by more than depth explains."""
+"""Two views whose lines are shifted or rotated by more than depth explains."""
 
 from __future__ import annotations
 
@@ -10,45 +10,44 @@ from numpy.typing import ArrayLike
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.registration.by_lines import DISTINCT, line_points, overlay_lines
+from hyperspy_stereo.registration.similarity import rotation_of
 
 
 @dataclass(frozen=True)
 class MisplacedLimits:
-    """When views are called misplaced; chosen on simulated pairs."""
+    """When views count as misplaced; chosen on simulated pairs."""
 
-    line: float = 0.35  # probability above which a pixel counts as one of a line
-    turned: float = 1.5  # degrees
-    # overlap over the best one without a rotation, for a rotation to be believed
-    by_turning: float = 1.1
-    beside: float = 0.12  # of the width; disparities are looked for up to 0.16 of the longer side
+    line: float = 0.35  # probability above which a pixel belongs to a line
+    rotation: float = 1.5  # degrees
+    rotation_gain: float = 1.1  # overlap relative to the best unrotated one, to accept a rotation
+    offset: float = 0.12  # of the width; disparities are searched up to 0.16 of the longer side
     fewest: int = 100  # px of centre line in each view
-    largest: float = 1024.0  # px; larger views are looked at in this size
+    largest: float = 1024.0  # px; larger views are scaled down to this size
     most_vertical: float = 0.75  # px between the views, across the direction of the parallax
-    certain: float = 0.8  # correlation from which a view is moved; below it there is only a warning
+    certain: float = 0.8  # correlation above which a view is moved; below it there is a warning
     sure: float = 0.5  # correlation of the views' rows above which their shift can be determined
-    parts: int = 4  # of the width of the views, whose shifts are compared
-    sure_of_part: float = 0.4  # the same for a part of the views, in which there are fewer lines
-    reach: int = 8  # px of vertical shift that are looked at
-    far: float = 6.0  # px of it from which lines as a whole tell it better than rows
+    parts: int = 4  # vertical strips of the views whose shifts are compared
+    sure_of_part: float = 0.4  # `sure` for one strip, which holds fewer lines
+    reach: int = 8  # px of vertical shift that are searched
+    far: float = 6.0  # px of vertical shift above which whole lines measure it better than rows
 
 
 LIMITS = MisplacedLimits()
 
 
 class Placement(NamedTuple):
-    """Where the second view shows what the first does."""
+    """Shift and rotation of the second view relative to the first."""
 
     # How far to the right and down the middle of the first view lies in the second, px, to about
     # 3 px (0.3 % of larger views) and the parallax.
     across: float
     below: float
-    # By which the second view is turned, to about one degree; 0 where lines fit nearly as well
-    # without.
+    # Rotation of the second view, to about one degree; 0 if lines fit nearly as well without it.
     degrees: float
 
 
 def placement(probability: np.ndarray) -> Placement | None:
-    """Tell from the lines how two views lie to one another.
+    """Estimate from their lines how two views are shifted and rotated relative to each other.
 
     Parameters
     ----------
@@ -58,12 +57,10 @@ def placement(probability: np.ndarray) -> Placement | None:
     Returns
     -------
     Placement or None
-        None where lines are few, or fit in several ways.
+        None if lines are few, or fit in several ways.
 
     Examples
     --------
-    >>> import numpy as np
-    >>> from hyperspy_stereo.registration.misplaced import placement
     >>> y, x = np.mgrid[:160, :160]
     >>> ring = abs(np.hypot(x - 70, y - 70) - 40) < 2
     >>> found = placement(np.array([ring, np.roll(ring, 30, axis=0)], float))
@@ -76,17 +73,17 @@ def placement(probability: np.ndarray) -> Placement | None:
     scale = max(1.0, max(np.shape(probability)) / LIMITS.largest)
     height, width = (int(np.ceil(n / scale)) for n in np.shape(probability)[1:])
     lines = [(points / scale, normals) for points, normals in lines]
-    matrix, distinct, by_turning = overlay_lines(lines[0], lines[1], (height, width))
+    matrix, distinct, gain = overlay_lines(lines[0], lines[1], (height, width))
     if distinct < DISTINCT:
         return None
     middle = (np.array([width, height]) - 1) / 2
     across, below = scale * (matrix[:, :2] @ middle + matrix[:, 2] - middle)
-    turned = np.degrees(np.arctan2(matrix[1, 0], matrix[0, 0])) * (by_turning > LIMITS.by_turning)
-    return Placement(float(across), float(below), float(turned))
+    degrees = rotation_of(matrix) if gain > LIMITS.rotation_gain else 0.0
+    return Placement(float(across), float(below), degrees)
 
 
 def placement_warnings(found: Placement | None, width: int) -> list[str]:
-    """Say that two views are turned, or farther apart along the rows than matches are looked for.
+    """Messages, with remedies, if views are rotated or offset beyond the search for matches.
 
     Parameters
     ----------
@@ -94,11 +91,6 @@ def placement_warnings(found: Placement | None, width: int) -> list[str]:
         From `placement`.
     width : int
         Of the views, px.
-
-    Returns
-    -------
-    list of str
-        One sentence for each reason, with what can be done; empty if there is none.
 
     Examples
     --------
@@ -108,16 +100,16 @@ def placement_warnings(found: Placement | None, width: int) -> list[str]:
     if found is None:
         return []
     messages = []
-    if abs(found.degrees) > LIMITS.turned:
+    if abs(found.degrees) > LIMITS.rotation:
         messages.append(
-            f"the second view seems turned by about {found.degrees:+.0f} degrees against the "
+            f"the second view seems rotated by about {found.degrees:+.0f} degrees from the "
             "first. Unless the images are registered, call align() on the pair first, or depths "
-            "are wrong; few lines whose depth changes along the tilt axis look turned, too."
+            "are wrong; a few lines whose depth changes along the tilt axis also look rotated."
         )
-    if abs(found.across) > LIMITS.beside * width:
+    if abs(found.across) > LIMITS.offset * width:
         messages.append(
             f"the lines of the second view lie about {found.across:+.0f} px from those of the "
-            "first, farther than matches are looked for. Call align() on the pair first, or give "
+            "first, beyond the search range for matches. Call align() on the pair first, or give "
             "disparity_range=(smallest, largest) in px."
         )
     return messages
@@ -126,8 +118,8 @@ def placement_warnings(found: Placement | None, width: int) -> list[str]:
 def vertical_shift(probability: ArrayLike) -> tuple[float, float]:
     """How far the second view lies below the first.
 
-    Parallax moves lines along the rows only, so that each row holds as much of lines in one view
-    as in the other, wherever they lie in it.
+    Parallax moves lines along the rows only, so that each row holds as much line in one view
+    as in the other, whatever the depths.
 
     Parameters
     ----------
@@ -161,7 +153,7 @@ def vertical_shift(probability: ArrayLike) -> tuple[float, float]:
         )
     profiles = ndi.gaussian_filter1d(probability.sum(axis=2, dtype=float), 1.0, axis=1)
     least = 1e-12 * float((profiles**2).sum())  # lines from top to bottom leave rounding errors
-    # the coarse course of the rows says nothing about a few px
+    # slow changes over the rows say nothing about a shift of a few px
     profiles = profiles - ndi.gaussian_filter1d(profiles, 12.0, axis=1)
     reach = min(LIMITS.reach, profiles.shape[1] // 4)
     inner = profiles[0, reach : profiles.shape[1] - reach]
@@ -174,25 +166,20 @@ def vertical_shift(probability: ArrayLike) -> tuple[float, float]:
     offset = 0.0
     if 0 < best < len(values) - 1:
         before, at, after = values[best - 1 : best + 2]
-        bend = before - 2 * at + after
-        offset = 0.5 * (before - after) / bend if bend < 0 else 0.0
+        curvature = before - 2 * at + after
+        offset = 0.5 * (before - after) / curvature if curvature < 0 else 0.0
     return best - reach + float(offset), float(values[best])
 
 
 def pair_warnings(probability: ArrayLike, placed: Placement | None = None) -> list[str]:
-    """Tell why the match of two views should not be trusted.
+    """Messages, with remedies, on why the match of two views should not be trusted.
 
     Parameters
     ----------
     probability : (2, H, W) array_like
         Of lines, in two views whose parallax is along the rows.
     placed : Placement, optional
-        How views that were never registered lie to one another, from `placement`.
-
-    Returns
-    -------
-    list of str
-        One sentence for each reason, with what can be done; empty if there is none.
+        For views that were never registered, from `placement`.
 
     Examples
     --------
@@ -212,24 +199,15 @@ def pair_warnings(probability: ArrayLike, placed: Placement | None = None) -> li
     return [
         f"the second view lies {shift:+.1f} px below the first, across the direction of the "
         f"parallax (at most {LIMITS.most_vertical:g} px do no harm). {done} Call align() on the "
-        "pair "
-        "first, with tilt_axis=... where you know it, or check the scan rotation.",
+        "pair first, with tilt_axis=... where you know it, or check the scan rotation.",
         *others,
     ]
 
 
 def vertical_misfit(probability: ArrayLike, placed: Placement | None = None) -> float:
-    """How far the second view lies below the first, where that does harm and is certain.
+    """Shift of the second view below the first, px; 0 if it is uncertain or below 0.75 px.
 
-    Parameters
-    ----------
-    probability, placed
-        As for `pair_warnings`.
-
-    Returns
-    -------
-    float
-        px; 0 where it is less than 0.75 px, or cannot be determined for certain.
+    Parameters as in :func:`pair_warnings`.
 
     Examples
     --------
@@ -241,35 +219,21 @@ def vertical_misfit(probability: ArrayLike, placed: Placement | None = None) -> 
 
 
 def _misfit(probability: ArrayLike, placed: Placement | None) -> tuple[float, bool]:
-    """Vertical shift that does harm, 0 if there is none, and whether it is certain."""
-    shift, correlation = vertical_shift(probability)
+    """Harmful vertical shift, 0 if there is none, and whether it is certain."""
+    views = np.asarray(probability, np.float32)
+    shift, correlation = vertical_shift(views)
     if correlation < LIMITS.certain and placed is not None and abs(placed.below) > LIMITS.far:
-        return _far_below(probability, round(placed.below)), True
-    if (
-        correlation < LIMITS.sure
-        or abs(shift) <= LIMITS.most_vertical
-        or not _all_over(probability, shift)
-    ):
+        # Refine the rough shift that the lines give, on the rows that both views show.
+        rough, height = round(placed.below), views.shape[1]
+        first = views[0, max(-rough, 0) : height - max(rough, 0)]
+        second = views[1, max(rough, 0) : height + min(rough, 0)]
+        shift, correlation = vertical_shift([first, second])
+        return rough + (shift if correlation >= LIMITS.sure else 0.0), True
+    if correlation < LIMITS.sure or abs(shift) <= LIMITS.most_vertical:
+        return 0.0, False
+    # Vertical strips of the views must agree on the shift, as far as they can measure one.
+    strips = [vertical_shift(part) for part in np.array_split(views, LIMITS.parts, axis=2)]
+    own = np.array([each for each, quality in strips if quality >= LIMITS.sure_of_part])
+    if len(own) >= 2 and own.mean() * np.sign(shift) <= 2 * own.std(ddof=1) / np.sqrt(len(own)):
         return 0.0, False
     return shift, correlation >= LIMITS.certain
-
-
-def _far_below(probability: ArrayLike, rough: int) -> float:
-    """Vertical shift near one that lines gave roughly."""
-    first, second = np.asarray(probability, np.float32)
-    kept = slice(max(rough, 0), len(second) + min(rough, 0))
-    rows = slice(max(-rough, 0), len(first) - max(rough, 0))
-    shift, correlation = vertical_shift(np.stack([first[rows], second[kept]]))
-    return rough + (shift if correlation >= LIMITS.sure else 0.0)
-
-
-def _all_over(probability: ArrayLike, shift: float) -> bool:
-    """Whether the parts of the views, side by side, agree on a shift as far as they can tell
-    one."""
-    columns = np.array_split(np.asarray(probability, np.float32), LIMITS.parts, axis=2)
-    found = [vertical_shift(part) for part in columns]
-    own = np.array([s for s, correlation in found if correlation >= LIMITS.sure_of_part])
-    if len(own) < 2:
-        return True
-    error = own.std(ddof=1) / np.sqrt(len(own))
-    return bool(own.mean() * np.sign(shift) > 2 * error)

@@ -1,4 +1,4 @@
-"""Where overlapping images lie in one large image."""
+"""Positions of overlapping images in one large image."""
 
 from __future__ import annotations
 
@@ -43,33 +43,25 @@ class Mosaic:
 
 
 def place_images(images: Sequence[np.ndarray], settings: MosaicSettings = SETTINGS) -> Mosaic:
-    """Register overlapping images of any order.
+    """Register overlapping images given in any order.
+
+    The correlation within the overlap is computed for all shifts at once, and the shift whose
+    correlation is least likely by chance is taken.
 
     Parameters
     ----------
     images : sequence of (H, W) or (C, H, W) arrays
-        With pixels of one size, and maybe several channels; they may differ in height and width.
+        With pixels of one size; they may differ in height and width.
     settings : MosaicSettings, optional
         How overlaps are searched.
-
-    Returns
-    -------
-    Mosaic
 
     Raises
     ------
     ValueError
-        If an image overlaps with no other one of the group.
-
-    Notes
-    -----
-    The correlation within the overlap is computed for all shifts at once, and the shift is taken
-    whose correlation is least likely by chance.
+        If an image overlaps with none of the others.
 
     Examples
     --------
-    >>> import numpy as np
-    >>> from scipy import ndimage as ndi
     >>> whole = ndi.gaussian_filter(np.random.default_rng(0).random((60, 100)), 1)
     >>> place_images([whole[:, :60], whole[:, 45:]]).places.round(1).tolist()
     [[0.0, 0.0], [45.0, 0.0]]
@@ -84,10 +76,10 @@ def place_images(images: Sequence[np.ndarray], settings: MosaicSettings = SETTIN
     if alone:
         raise ValueError(
             f"image {', '.join(map(str, alone))} does not overlap with the others, or shows too "
-            "little there to tell: leave it out, or take images that overlap by a tenth or more."
+            "little detail there: leave it out, or take images that overlap by a tenth or more."
         )
     while True:
-        # all shifts at once, so that no seam is better than another by its order
+        # solve for all shifts at once, so that the order of the images favours no seam
         rows = np.zeros((len(shifts) + 1, len(flat)))
         for row, (i, j) in enumerate(shifts):
             rows[row, i], rows[row, j] = -1, 1
@@ -97,7 +89,7 @@ def place_images(images: Sequence[np.ndarray], settings: MosaicSettings = SETTIN
         off = np.linalg.norm(rows[:-1] @ places - wanted[:-1], axis=1)
         if off.max() <= settings.contradiction:
             return Mosaic(places - places.min(axis=0), dict(zip(shifts, off.tolist(), strict=True)))
-        # a wrong overlap contradicts the others: the worst one that is not needed goes
+        # a wrong overlap contradicts the others: drop the worst one that is not needed
         order = [list(shifts)[k] for k in np.argsort(-off)]
         for pair in order:
             fewer = {other: shift for other, shift in shifts.items() if other != pair}
@@ -115,7 +107,7 @@ def _unreached(number: int, shifts: dict) -> list[int]:
 
 
 def _detail(image: np.ndarray, settings: MosaicSettings) -> np.ndarray:
-    """(C, H, W) without the finest noise, or slow changes, which are not the specimen's."""
+    """(C, H, W) band-pass, without pixel noise and slow changes of the illumination."""
     image = np.array(image, float, ndmin=3)
     fine, coarse = (ndi.gaussian_filter(image, (0, width, width)) for width in settings.detail)
     return fine - coarse
@@ -123,7 +115,7 @@ def _detail(image: np.ndarray, settings: MosaicSettings) -> np.ndarray:
 
 def _shift(one: np.ndarray, other: np.ndarray, settings: MosaicSettings) -> np.ndarray | None:
     """x and y of the second image in pixels of the first, or None if they do not overlap."""
-    # blurs are wrong at the rim of an image, which so counts less
+    # blurs are wrong near the border of an image, so it is given less weight
     first, second = (
         np.outer(*(signal.windows.tukey(n, 10 / n) for n in image.shape[1:]))
         for image in (one, other)
@@ -132,23 +124,25 @@ def _shift(one: np.ndarray, other: np.ndarray, settings: MosaicSettings) -> np.n
     area = np.maximum(summed(first, second), 0)
     product = sum(summed(first * a, second * b) for a, b in zip(one, other, strict=True))
     power = summed(first * (one**2).sum(0), second) * summed(first, second * (other**2).sum(0))
-    alike = product / np.sqrt(np.maximum(power, 1e-9 * power.max() + 1e-300))
+    correlation = product / np.sqrt(np.maximum(power, 1e-9 * power.max() + 1e-300))
     samples = np.maximum(area / max(_grain(one), _grain(other)) - 3, 0)
-    clear = np.arctanh(np.clip(alike, 0, 0.9999)) * np.sqrt(samples)
-    clear *= area > settings.least_overlap * min(first.size, second.size)
-    clear *= (alike == ndi.maximum_filter(alike, 3)) & (alike > settings.alike)
-    if clear.max() < settings.clear:
+    significance = np.arctanh(np.clip(correlation, 0, 0.9999)) * np.sqrt(samples)
+    significance *= area > settings.least_overlap * min(first.size, second.size)
+    significance *= (correlation == ndi.maximum_filter(correlation, 3)) & (
+        correlation > settings.alike
+    )
+    if significance.max() < settings.clear:
         return None
-    row, column = np.unravel_index(clear.argmax(), clear.shape)
+    row, column = np.unravel_index(significance.argmax(), significance.shape)
     # the top of a paraboloid through the peak and its neighbours
     y, x = np.mgrid[-1:2, -1:2].reshape(2, -1)
     terms = np.column_stack([x, y, x * x / 2, x * y, y * y / 2, x**0])
-    fit = np.linalg.lstsq(terms, alike[row + y, column + x], rcond=None)[0]
+    fit = np.linalg.lstsq(terms, correlation[row + y, column + x], rcond=None)[0]
     rest = np.linalg.lstsq([fit[2:4], fit[3:5]], -fit[:2], rcond=None)[0]
     return np.array([column, row]) + 1 - second.shape[::-1] + np.clip(rest, -1, 1)
 
 
 def _grain(image: np.ndarray) -> float:
-    """Pixels that tell as much as one pixel of noise would: the sum of squared autocorrelation."""
+    """Pixels per independent sample: the sum of the squared autocorrelation."""
     power = np.abs(fft.fft2(image)) ** 2
     return float(image[0].size * (power**2).sum() / max(power.sum(), 1e-100) ** 2)

@@ -1,4 +1,4 @@
-"""Lines of two views are laid onto one another, and only if they belong together."""
+"""Lines of two views are overlaid, but only if they belong together."""
 
 import numpy as np
 
@@ -28,7 +28,7 @@ def test_rotation_and_shift_come_back_in_spite_of_parallax():
     assert np.abs(middle).max() < 5
 
 
-def test_lines_of_another_area_and_no_lines_tell_nothing():
+def test_lines_of_another_area_and_no_lines_give_no_overlay():
     first, other = wavy_lines(1), wavy_lines(2)
     assert overlay_lines(first, other, (300, 300)).distinct < 1.5
     assert overlay_lines(first, (np.zeros((0, 2)), np.zeros((0, 2))), (300, 300)).distinct == 0

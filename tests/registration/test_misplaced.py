@@ -1,4 +1,4 @@
-"""Views that are moved or turned against each other are told from those whose lines lie deep."""
+"""Shifted or rotated views are distinguished from views whose lines lie deep."""
 
 import numpy as np
 import pytest
@@ -33,7 +33,7 @@ def test_vertical_shift_whatever_the_parallax(shift):
     assert bool(pair_warnings(pair)) == (abs(shift) > 1)
 
 
-def test_unrelated_views_say_nothing():
+def test_unrelated_views_give_no_warning():
     rng = np.random.default_rng(0)
     pair = ndi.gaussian_filter(rng.random((2, SIDE, SIDE)), (0, 1, 1))
     assert vertical_shift(pair)[1] < 0.5
@@ -49,25 +49,25 @@ def _quarters_moved(rows):
     return np.array([np.hstack(left), np.hstack(right)])
 
 
-@pytest.mark.parametrize(("rows", "told"), [((2, 2, 2, 2), True), ((5, -3, 4, -2), False)])
-def test_only_a_shift_of_the_whole_view_is_told(rows, told):
+@pytest.mark.parametrize(("rows", "warned"), [((2, 2, 2, 2), True), ((5, -3, 4, -2), False)])
+def test_only_a_shift_of_the_whole_view_is_reported(rows, warned):
     pair = _quarters_moved(rows)
     shift, correlation = vertical_shift(pair)
-    assert bool(pair_warnings(pair)) == told
-    if not told:  # the whole alone would have said so
+    assert bool(pair_warnings(pair)) == warned
+    if not warned:  # the whole view alone suggests a shift
         assert correlation > 0.5 and abs(shift) > 0.75
 
 
 @pytest.mark.parametrize(
-    ("shift", "degrees", "said"),
+    ("shift", "degrees", "words"),
     [
         ((0, 6), 0, []),
         ((25, 6), 0, ["below"]),
         ((0, 60), 0, ["px from those"]),
-        ((0, 0), 4, ["turned"]),
+        ((0, 0), 4, ["rotated"]),
     ],
 )
-def test_views_that_were_never_aligned(shift, degrees, said):
+def test_views_that_were_never_aligned(shift, degrees, words):
     rng = np.random.default_rng(3)
     left = np.zeros((2 * SIDE, 2 * SIDE))
     for _ in range(14):
@@ -80,13 +80,13 @@ def test_views_that_were_never_aligned(shift, degrees, said):
     right = ndi.shift(ndi.rotate(left, degrees, reshape=False, order=1), shift, order=1)
     views = np.stack([left, right])
     messages = pair_warnings(views, placement(views))
-    assert len(messages) == len(said)
-    assert all(word in message for word, message in zip(said, messages, strict=True))
-    if "below" in said:
+    assert len(messages) == len(words)
+    assert all(word in message for word, message in zip(words, messages, strict=True))
+    if "below" in words:
         assert vertical_misfit(views, placement(views)) == pytest.approx(25, abs=0.5)
 
 
-def test_lines_from_top_to_bottom_tell_no_vertical_shift():
+def test_vertical_lines_give_no_vertical_shift():
     lines = np.zeros((2, 80, 96))
     lines[0, :, 40:44] = lines[1, :, 44:48] = 1
     assert vertical_misfit(lines) == 0

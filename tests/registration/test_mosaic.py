@@ -18,7 +18,7 @@ def whole():
 
 
 @pytest.mark.parametrize(("noise", "error"), [(0.0, 0.05), (0.5, 0.15)])
-def test_pieces_of_any_order_find_their_places(whole, noise, error):
+def test_pieces_of_any_order_find_their_positions(whole, noise, error):
     rng = np.random.default_rng(1)
     pieces = [whole[y : y + 150, x : x + 165] for y, x in CUTS]
     mosaic = place_images([piece + rng.normal(0, noise, piece.shape) for piece in pieces])
