@@ -1,4 +1,4 @@
-"""Nanoparticles: detect, match, fit; the cloud that comes out, and its g(r)."""
+"""Nanoparticles: detection, matching and fitting; the resulting cloud and its g(r)."""
 
 import lazy_loader
 

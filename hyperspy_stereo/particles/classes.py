@@ -1,4 +1,4 @@
-"""Kinds of particles in one cloud: told apart by outline or brightness, and how they mix."""
+"""Kinds of particles in one cloud, classified by outline or brightness, and how they mix."""
 
 from __future__ import annotations
 
@@ -8,34 +8,27 @@ import numpy as np
 from numpy.typing import ArrayLike, NDArray
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.particles.statistics import by_frequency
+
 
 class Mixing(NamedTuple):
-    """How often neighbours are of different classes, over what chance would make of it."""
+    """How often neighbours are of different classes, relative to chance."""
 
     #: 1 if the classes are mixed at random, 0 if they are separate, above 1 if they attract.
     ratio: float
-    #: 1-sigma of the same ratio for classes dealt out at random.
+    #: 1-sigma of the same ratio for randomly assigned classes.
     chance: float
 
 
 def particle_classes(features: ArrayLike, count: int) -> NDArray[np.int64]:
-    """Gather particles into classes by what is measured of each.
+    """(N,) class of each particle by k-means (scikit-learn); the most frequent is 0.
 
     Parameters
     ----------
     features : array-like of shape (N, F)
-        Such as width over length and circularity; with errors of about the same size.
+        Such as width over length and circularity, with errors of similar size.
     count : int
         Number of classes.
-
-    Returns
-    -------
-    numpy.ndarray
-        (N,) number of the class of each particle, the most frequent 0.
-
-    Notes
-    -----
-    k-means (scikit-learn).
 
     Examples
     --------
@@ -45,12 +38,11 @@ def particle_classes(features: ArrayLike, count: int) -> NDArray[np.int64]:
     from sklearn.cluster import KMeans
 
     labels = KMeans(count, n_init=10, random_state=0).fit_predict(np.asarray(features, float))
-    frequent = np.argsort(-np.bincount(labels, minlength=count), kind="stable")
-    return np.argsort(frequent)[labels]
+    return by_frequency(labels)
 
 
 def mixing(points: ArrayLike, classes: ArrayLike, neighbours: int = 4) -> Mixing:
-    """Compare the classes of neighbours with classes dealt out at random.
+    """Compare the classes of neighbours with randomly assigned classes.
 
     Parameters
     ----------
@@ -59,11 +51,7 @@ def mixing(points: ArrayLike, classes: ArrayLike, neighbours: int = 4) -> Mixing
     classes : array-like of shape (N,)
         Class of each particle.
     neighbours : int
-        Nearest ones of each particle that are looked at. Default 4.
-
-    Returns
-    -------
-    Mixing
+        Number of nearest neighbours to consider.
 
     Raises
     ------
@@ -76,17 +64,17 @@ def mixing(points: ArrayLike, classes: ArrayLike, neighbours: int = 4) -> Mixing
     >>> bool(mixing(chain, [x % 2 for x in range(40)], neighbours=1).ratio > 1.8)
     True
     """
-    places, kind = np.asarray(points, float), np.asarray(classes)
-    if len(places) <= neighbours or len(np.unique(kind)) < 2:
+    centres, kind = np.asarray(points, float), np.asarray(classes)
+    if len(centres) <= neighbours or len(np.unique(kind)) < 2:
         raise ValueError(
             f"mixing needs two classes and more than {neighbours} particles; there are "
-            f"{len(np.unique(kind))} and {len(places)}."
+            f"{len(np.unique(kind))} and {len(centres)}."
         )
-    near = cKDTree(places).query(places, k=neighbours + 1)[1][:, 1:]
+    near = cKDTree(centres).query(centres, k=neighbours + 1)[1][:, 1:]
 
     def unlike(classes: NDArray) -> float:
         return float(np.mean(classes[near] != classes[:, None]))
 
     rng = np.random.default_rng(0)
-    dealt = np.array([unlike(rng.permutation(kind)) for _ in range(200)])
-    return Mixing(unlike(kind) / dealt.mean(), float(dealt.std() / dealt.mean()))
+    shuffled = np.array([unlike(rng.permutation(kind)) for _ in range(200)])
+    return Mixing(unlike(kind) / shuffled.mean(), float(shuffled.std() / shuffled.mean()))

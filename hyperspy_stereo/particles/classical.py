@@ -1,9 +1,8 @@
-"""The published ways to find particles: Hough circles, and threshold with contours.
+"""The published methods of finding particles: Hough circles, and threshold with contours.
 
-Blur, Sobel edges and circular Hough transform (Duda & Hart, Commun. ACM 15 (1972) 11), or Otsu's
-threshold (IEEE Trans. Syst. Man Cybern. 9 (1979) 62) and the regions above it, both as scikit-image
-has them. They have thresholds and no errors: the sigma they report is a guess from the pixel size.
-Their significance is that of the matched filter at the place, which shows up circles in noise.
+Both are those of scikit-image: the circular Hough transform (Duda & Hart, Commun. ACM 15 (1972) 11)
+and Otsu's threshold (IEEE Trans. Syst. Man Cybern. 9 (1979) 62). They give no errors, so sigma is a
+guess from the pixel size. Significance comes from the matched filter, and exposes circles in noise.
 """
 
 from __future__ import annotations
@@ -12,9 +11,9 @@ import numpy as np
 from numpy.typing import NDArray
 from scipy import ndimage
 
-from hyperspy_stereo.particles.ground import flattened, noise_level
+from hyperspy_stereo.particles.ground import bright_particles, noise_level
 from hyperspy_stereo.particles.kernels import climbed
-from hyperspy_stereo.particles.profile import SETTINGS, Detections, ParticleShape, matched_filter
+from hyperspy_stereo.particles.profile import Detections, ParticleShape, matched_filter
 from hyperspy_stereo.particles.scale import find_shape
 
 
@@ -25,31 +24,23 @@ def hough_particles(
     threshold: float = 0.4,
     blur: float = 1.5,
 ) -> Detections:
-    """Find particles as circles: Gaussian blur, Sobel edges, circular Hough transform.
+    """Find particles as circles, to whole pixels: blur, Sobel edges, circular Hough transform.
 
     Parameters
     ----------
-    image : (H, W) ndarray
-        One view.
-    diameter : float, optional
-        About, px; radii from 0.7 to 1.3 of half of it are tried. Found from the image by default.
-    polarity : {"auto", "bright", "dark"}
-        For the size and the height; circles are found for both.
+    image, diameter, polarity
+        As in :func:`detect_particles`. Radii from 0.7 to 1.3 times the expected one are tried.
+        Polarity only affects size and height: circles of both signs are found.
     threshold : float
-        Share of a circle's rim that must be edge, 0 to 1. Default 0.4.
+        Share of a circle's rim that must be edge, 0 to 1.
     blur : float
-        1-sigma of the Gaussian before the edges, px. Default 1.5.
-
-    Returns
-    -------
-    Detections
-        Centres in whole pixels.
+        1-sigma of the Gaussian before edge detection, px.
 
     Raises
     ------
     TypeError, ValueError
-        If the diameter is out of range, the polarity is unknown or an option is no number of 0 or
-        more.
+        If the diameter is out of range, the polarity is unknown, or an option is not a number of
+        0 or more.
     """
     from skimage.feature import canny, peak_local_max
     from skimage.transform import hough_circle
@@ -77,25 +68,15 @@ def contour_particles(
     threshold: float | None = None,
     blur: float = 1.5,
 ) -> Detections:
-    """Find particles as regions above a threshold; the centre is the region's centroid.
+    """Find particles as centroids of regions above a threshold; touching ones are merged.
 
     Parameters
     ----------
     image, diameter, polarity, blur
-        As for :func:`hough_particles`; the diameter decides which regions are too small.
+        As in :func:`hough_particles`, with the same errors; the diameter decides which regions are
+        too small.
     threshold : float, optional
         Above the background, in the unit of the image. Otsu's by default.
-
-    Returns
-    -------
-    Detections
-        Touching particles are one.
-
-    Raises
-    ------
-    TypeError, ValueError
-        If the diameter is out of range, the polarity is unknown or an option is no number of 0 or
-        more.
     """
     from skimage.filters import threshold_otsu
     from skimage.measure import label, regionprops
@@ -125,22 +106,16 @@ def _option(value: object, name: str) -> float:
     return float(value)
 
 
-def bright_particles(image: NDArray, shape: ParticleShape) -> NDArray[np.float32]:
-    """An image less its background, with bright particles."""
-    bright = shape.sign * np.asarray(image, dtype=np.float32)
-    return flattened(bright, int(SETTINGS.tile * shape.radius))
-
-
 def _found(
     where: NDArray, radius: NDArray, height: NDArray, flat: NDArray, shape: ParticleShape
 ) -> Detections:
     noise = noise_level(flat)
     # Half a pixel for the grid, and the noise of an edge averaged along the rim.
     sigma = 0.5 + noise / np.maximum(height, 1e-12) / np.sqrt(np.maximum(radius, 1))
-    # Circles and regions know nothing of noise: the matched filter at their places does.
+    # Circles and regions ignore the noise; the matched filter at their positions does not.
     kernel = matched_filter(shape, max(noise, 1e-12)).astype(np.float32)
-    _, clear = climbed(flat, kernel, np.rint(where).astype(np.int64).reshape(-1, 2), 1)
-    places = np.asarray(where, dtype=float)
+    _, significance = climbed(flat, kernel, np.rint(where).astype(np.int64).reshape(-1, 2), 1)
+    positions = np.asarray(where, dtype=float)
     return Detections(
-        places, np.column_stack([sigma, sigma]), radius, height, clear, 0.0, noise, shape
+        positions, np.column_stack([sigma, sigma]), radius, height, significance, 0.0, noise, shape
     )

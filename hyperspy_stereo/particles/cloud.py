@@ -1,4 +1,4 @@
-"""The result of a reconstruction of particles: where each is, and how they lie together."""
+"""The result of a reconstruction of particles: their positions and spatial statistics."""
 
 from __future__ import annotations
 
@@ -18,39 +18,37 @@ from hyperspy_stereo.geometry.views import (
 )
 from hyperspy_stereo.lines.points import as_number, as_points, as_shape, check_thickness, per_point
 from hyperspy_stereo.particles import statistics
+from hyperspy_stereo.particles.classes import Mixing, mixing, particle_classes
+from hyperspy_stereo.particles.cloud_files import load_cloud, save_cloud
 from hyperspy_stereo.particles.profile import OUTLINE
+from hyperspy_stereo.particles.radial_distribution import RadialDistribution, radial_distribution
+from hyperspy_stereo.particles.spectra import particle_spectra
 
 if TYPE_CHECKING:
     import pandas as pd
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.particles.classes import Mixing
-    from hyperspy_stereo.particles.radial_distribution import RadialDistribution
-
 
 class ParticleCloud:
     """Particles in space, with the error of each.
 
-    Usually made by ``ParticleMap.reconstruct()`` or :meth:`load`. Coordinates as those of
+    Usually made by ``ParticleMap.reconstruct()`` or :meth:`load`. Coordinates are those of
     :class:`~hyperspy_stereo.DislocationNetwork`: x to the right and y down in the images from the
     centre of the first pixel, z along the beam. Only differences of z are measured.
 
     Parameters
     ----------
-    points : array-like of shape (N, 3)
-        x, y, z in `units`.
-    radius : array-like of shape (N,), optional
-        In `units`; zeros by default.
-    sigma : array-like of shape (N, 3), optional
-        1-sigma of x, y, z in `units`; zeros by default.
-    intensity : array-like of shape (N,), optional
-        Height over the background in the unit of the images; ones by default.
-    significance : array-like of shape (N,), optional
-        Height over its 1-sigma.
+    points, sigma : array-like of shape (N, 3)
+        x, y, z and their 1-sigma (zeros by default), in `units`.
+    radius, sigma_radius : array-like of shape (N,), optional
+        Radius and its 1-sigma, in `units`; zeros by default.
+    intensity, significance : array-like of shape (N,), optional
+        Height above the background in the unit of the images (ones by default), and that height
+        over its 1-sigma.
     views_seen : array-like of shape (N,), optional
         Number of views that show the particle.
     ambiguous : array-like of shape (N,), optional
-        Whether another depth is nearly as likely; of two views also what lies far off the others.
+        Whether another depth is nearly as likely or, with two views, the depth is an outlier.
     units : str
         Unit of the coordinates.
     pixel_size : float
@@ -60,14 +58,12 @@ class ParticleCloud:
     incidence : array-like of shape (V, 2), optional
         Of the views, mrad.
     image_shape : (H, W), optional
-        Of the views, px. Without it the points' own extent is the field of view.
+        Of the views, px. Without it the extent of the points is the field of view.
     window : (int, int, int, int), optional
-        First and last column, and first and last row, of the part of the views that shows the
-        specimen all over. By default the whole views.
+        First and last column, and first and last row, of the part of the views that is all
+        specimen. By default the whole views.
     info : dict, optional
-        What decided the result; plain numbers and lists.
-    sigma_radius : array-like of shape (N,), optional
-        1-sigma of the radius in `units`; zeros by default.
+        What determined the result; plain numbers and lists.
     outline : array-like of shape (N, 5), optional
         Of particles of any shape: area, length and width in `units`, orientation in degrees from x
         towards y, and circularity. NaN by default.
@@ -134,9 +130,9 @@ class ParticleCloud:
 
     @property
     def thickness(self) -> float:
-        """Of the slab in which the centres lie, in :attr:`units`.
+        """Thickness of the slab in which the centres lie, in :attr:`units`.
 
-        As set by :meth:`set_thickness`, else from the spread of the depths less their errors.
+        As set by :meth:`set_thickness`, else from the error-corrected spread of the depths.
         """
         return self._slab()[0]
 
@@ -151,17 +147,12 @@ class ParticleCloud:
         return statistics.slab_thickness(self.points[:, 2], self.sigma[:, 2])
 
     def set_thickness(self, thickness: float, error: float = 0.0) -> ParticleCloud:
-        """Set the thickness of the slab that the centres can lie in, in :attr:`units`.
-
-        Returns
-        -------
-        ParticleCloud
-            This cloud.
+        """Set the thickness of the slab that holds the centres, in :attr:`units`; returns self.
 
         Raises
         ------
         TypeError, ValueError
-            If the thickness is not positive, the error negative, or one no finite number.
+            If the thickness is not positive, the error negative, or either is not a finite number.
         """
         depth = statistics.slab_thickness(self.points[:, 2], self.sigma[:, 2])[0]
         self._thickness = check_thickness(thickness, error, self.units, depth)
@@ -171,7 +162,7 @@ class ParticleCloud:
     def field(self) -> np.ndarray:
         """(2, 2): x and y, from and to, where all views show a whole particle, in :attr:`units`.
 
-        The image less a radius, and less how far the deepest particles are shifted.
+        The image minus a radius, and minus the parallax of the deepest particles.
         """
         if len(self.points) == 0 and self.image_shape is None:
             return np.zeros((2, 2))
@@ -189,7 +180,7 @@ class ParticleCloud:
                 deepest = float(np.quantile(np.abs(depth), 0.99))
                 matrices, _ = projection_matrices(self.incidence, self.geometry)
                 stretch, shift = np.abs(matrices[:, :, :2]), np.abs(matrices[:, :, 2]) * deepest
-                left = half - shift  # of each view, for the places at depth 0
+                left = half - shift  # of each view, for positions at depth 0
                 for a, b in ((0, 1), (1, 0)):
                     seen = (left[:, a] - stretch[:, a, b] * half[b]) / stretch[:, a, a]
                     half[a] = min(half[a], seen.min())
@@ -242,8 +233,15 @@ class ParticleCloud:
         """(N,) distance of centres, in :attr:`units`."""
         return statistics.nearest_neighbours(self.points)[0]
 
+    @property
+    def _length_scale(self) -> float:
+        """The diameter or, for particles without a size, the distance between neighbours."""
+        if self.diameter > 0:
+            return self.diameter
+        return float(np.median(self.nearest_neighbour_distances)) if len(self) > 1 else 1.0
+
     def _contacts(self, contact: float | None):
-        # By default 1.3 diameters between the middles count as touching.
+        # By default 1.3 diameters between the centres count as touching.
         reach = 2.6 * self.radius if contact is None else contact
         if contact is not None and not as_number(contact, "contact", self.units) > 0:
             raise ValueError(f"contact is a distance above 0 {self.units}; {contact!r} was given.")
@@ -252,18 +250,13 @@ class ParticleCloud:
         return statistics.contacts(self.points, reach)
 
     def coordination_number(self, contact: float | None = None) -> np.ndarray:
-        """Number of neighbours of each particle.
+        """(N,) number of neighbours of each particle.
 
         Parameters
         ----------
         contact : float, optional
             Distance of centres up to which two particles are neighbours, in :attr:`units`. By
             default 1.3 times the mean of their diameters. The first minimum of g(r) is usual.
-
-        Returns
-        -------
-        numpy.ndarray
-            (N,).
         """
         return np.diff(self._contacts(contact).indptr)
 
@@ -285,11 +278,11 @@ class ParticleCloud:
         return statistics.fractal_dimension(self.points, self.clusters(contact), radius)
 
     def classes(self, n: int = 2, by: str = "shape") -> np.ndarray:
-        """Tell kinds of particles apart.
+        """(N,) class of each particle, the most frequent 0.
 
         Parameters
         ----------
-        n : int, default 2
+        n : int
             Number of classes.
         by : {"shape", "brightness"}
             "shape": rods, cubes, spheres, by their outlines, which
@@ -297,26 +290,19 @@ class ParticleCloud:
             "brightness": materials, by the intensity over the diameter, as the beam sees more of a
             larger particle.
 
-        Returns
-        -------
-        numpy.ndarray
-            (N,) number of the class of each particle, the most frequent 0.
-
         Raises
         ------
         ValueError
-            If there are not ten particles or more for each class, or nothing to tell them by.
+            If there are fewer than ten particles per class, or they lack the features.
 
         Examples
         --------
-        >>> places, size = np.random.default_rng(0).random((40, 3)), np.linspace(2, 4, 40)
+        >>> points, size = np.random.default_rng(0).random((40, 3)), np.linspace(2, 4, 40)
         >>> gold = np.arange(40) < 15
-        >>> cloud = ParticleCloud(places, size, intensity=size * np.where(gold, 3, 1))
+        >>> cloud = ParticleCloud(points, size, intensity=size * np.where(gold, 3, 1))
         >>> bool((cloud.classes(2, by="brightness") == gold).all())
         True
         """
-        from hyperspy_stereo.particles.classes import particle_classes
-
         if not 2 <= n <= len(self) // 10:
             raise ValueError(
                 f"{n!r} classes of {len(self)} particles: give 2 or more, each with ten particles "
@@ -326,13 +312,13 @@ class ParticleCloud:
             _, length, width, _, circularity = self.outline.T
             if np.isnan(length).any():
                 raise ValueError(
-                    'These particles were taken for round: find them by detect_particles(method="'
-                    'outlines") or ParticleMap.from_masks(), or class them by="brightness".'
+                    'These particles were assumed round: find them by detect_particles(method="'
+                    'outlines") or ParticleMap.from_masks(), or classify by="brightness".'
                 )
             features = np.column_stack([width / length, circularity])
         elif by == "brightness":
             if not (self.radius > 0).all() or not (self.intensity > 0).all():
-                raise ValueError("The particles have no radius or intensity to be classed by.")
+                raise ValueError("The particles have no radius or intensity to classify them by.")
             features = np.log(self.intensity / self.radius)[:, None]
         else:
             raise ValueError(f'by must be "shape" or "brightness"; {by!r} was given.')
@@ -343,8 +329,6 @@ class ParticleCloud:
 
         See :func:`hyperspy_stereo.particles.classes.mixing`.
         """
-        from hyperspy_stereo.particles.classes import mixing
-
         return mixing(self.points, classes, neighbours)
 
     def radial_distribution(
@@ -360,24 +344,15 @@ class ParticleCloud:
         correction : {"slab", "none"}
             "slab": shells count as far as they lie within the field and the slab.
 
-        Returns
-        -------
-        RadialDistribution
-
         Raises
         ------
         ValueError
             If there are fewer than ten particles, or a length is out of range.
         """
-        from hyperspy_stereo.particles.radial_distribution import radial_distribution
-
         inside = self.inside
         sides = np.diff(self.field, axis=1).ravel()
         half = float(sides.min()) / 2
-        usual = self.diameter
-        if not usual > 0:
-            near = self.nearest_neighbour_distances
-            usual = float(np.median(near)) if len(near) > 1 else 1.0
+        usual = self._length_scale
         r_max = min(8 * usual, half) if r_max is None else as_number(r_max, "r_max", self.units)
         if bin_width is None:
             bin_width = min(usual / 16, r_max / 10)
@@ -389,12 +364,12 @@ class ParticleCloud:
             correction,
             self.units,
             statistics.usual_sigma(self.sigma[inside, 2]),
-            # Nearer across the beam, one of a pair hides much of the other.
+            # Closer than this across the beam, one of a pair hides much of the other.
             0.5 * self.diameter if self.diameter > 0 else 0.0,
         )
 
     def spectra(self, spectrum_image: Any) -> Any:
-        """The summed spectrum of each particle, from a spectrum image of the same place.
+        """The summed spectrum of each particle, from a spectrum image of the same area.
 
         Parameters
         ----------
@@ -411,7 +386,7 @@ class ParticleCloud:
         Raises
         ------
         ValueError
-            If it is no spectrum image, or only one of both is calibrated.
+            If it is not a spectrum image, or only one of the two is calibrated.
 
         Examples
         --------
@@ -420,8 +395,6 @@ class ParticleCloud:
         >>> cloud.spectra(Signal1D(np.ones((9, 9, 50)))).data[:, 0]
         array([9., 9.])
         """
-        from hyperspy_stereo.particles.spectra import particle_spectra
-
         return particle_spectra(self.points, self.radius, self.units, spectrum_image)
 
     # Output ------------------------------------------------------------------------------------
@@ -446,11 +419,9 @@ class ParticleCloud:
         table["intensity"], table["significance"] = self.intensity, self.significance
         table["views_seen"], table["ambiguous"] = self.views_seen, self.ambiguous
         table["nearest_neighbour"] = distance
-        # A bond has no sense: directions of half a circle, from the plane of the image.
+        # A bond has no sign: azimuths span half a circle, inclinations count from the image plane.
         table["azimuth"] = np.degrees(np.arctan2(to[:, 1], to[:, 0])) % 180
-        table["inclination"] = np.degrees(
-            np.arctan2(np.abs(to[:, 2]), np.hypot(to[:, 0], to[:, 1]))
-        )
+        table["inclination"] = np.degrees(np.arctan2(np.abs(to[:, 2]), np.hypot(*to[:, :2].T)))
         table["coordination"] = 0 if graph is None else np.diff(graph.indptr)
         table["cluster"] = -1 if graph is None else statistics.cluster_labels(graph)
         if np.isfinite(self.outline).any():
@@ -471,15 +442,11 @@ class ParticleCloud:
 
         See :func:`hyperspy_stereo.particles.cloud_files.save_cloud`.
         """
-        from hyperspy_stereo.particles.cloud_files import save_cloud
-
         return save_cloud(self, path, overwrite)
 
     @classmethod
     def load(cls, path: str | Path) -> ParticleCloud:
         """Read what :meth:`save` wrote."""
-        from hyperspy_stereo.particles.cloud_files import load_cloud
-
         return load_cloud(cls, path)
 
     def plot(self, colour: str = "depth", backend: str = "ipyvolume", **kwargs: Any) -> Any:

@@ -1,8 +1,7 @@
-"""Clouds of particles to files and back: .csv, .vtp (ParaView) and .xyz."""
+"""Files of particle clouds: .csv, .vtp (ParaView) and .xyz."""
 
 from __future__ import annotations
 
-import io
 import json
 import warnings
 import xml.etree.ElementTree as ET
@@ -50,8 +49,8 @@ def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -
         if not scale:
             scale, unit = 1.0, f"{cloud.units}, not calibrated"
             warnings.warn(
-                f"{path.name} holds places in {cloud.units}, which viewers take for Angstrom: give "
-                "the views a pixel size for the right scale.",
+                f"{path.name} holds positions in {cloud.units}, which viewers take for Angstrom: "
+                "give the views a pixel size for the right scale.",
                 UserWarning,
                 stacklevel=3,
             )
@@ -60,10 +59,9 @@ def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -
         path.write_text("\n".join(lines) + "\n", encoding="utf-8")
         return path
     rest = [np.asarray(getattr(cloud, name), dtype=float) for name in COLUMNS[6:12]]
-    outlined = bool(np.isfinite(cloud.outline).all())  # else round ones, without columns for it
-    rows = np.column_stack([cloud.points, cloud.sigma, *rest, cloud.outline])
+    outlined = bool(np.isfinite(cloud.outline).all())  # round particles have no such columns
     columns = COLUMNS if outlined else COLUMNS[:12]
-    rows = rows[:, : len(columns)]
+    rows = np.column_stack([cloud.points, cloud.sigma, *rest, cloud.outline])[:, : len(columns)]
     meta = {
         "format": FORMAT,
         "version": VERSION,
@@ -151,12 +149,10 @@ def _vtp(rows: np.ndarray, meta: dict[str, Any]) -> str:
     data = ET.SubElement(piece, "PointData", Scalars="radius")
     names = COLUMNS[3 : rows.shape[1]]
     for name, column in zip(names, rows[:, 3:].T, strict=True):
-        append_array(data, name, np.ascontiguousarray(column))
-    append_array(ET.SubElement(piece, "Points"), "Points", np.ascontiguousarray(rows[:, :3]))
+        append_array(data, name, column)
+    append_array(ET.SubElement(piece, "Points"), "Points", rows[:, :3])
     verts = ET.SubElement(piece, "Verts")
     append_array(verts, "connectivity", np.arange(len(rows), dtype=np.int64))
     append_array(verts, "offsets", np.arange(1, len(rows) + 1, dtype=np.int64))
     ET.indent(root)
-    buffer = io.BytesIO()
-    ET.ElementTree(root).write(buffer, encoding="utf-8", xml_declaration=True)
-    return buffer.getvalue().decode("utf-8") + "\n"
+    return ET.tostring(root, encoding="utf-8", xml_declaration=True).decode() + "\n"

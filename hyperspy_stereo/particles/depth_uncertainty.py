@@ -1,4 +1,4 @@
-"""What the uncertainty of depth does to distances between particles, and back."""
+"""How the uncertainty of depth blurs distances between particles, and how to undo that."""
 
 from __future__ import annotations
 
@@ -15,25 +15,18 @@ from hyperspy_stereo.particles.pair_counts import FINE
 
 
 def blur_matrix(edges: ArrayLike, sigma_z: float, thickness: float) -> NDArray:
-    """Where pairs of each true distance are counted if depths have errors.
+    """(n, n) share of the pairs of each true distance (columns) that is found in each bin (rows).
 
     A pair at distance r in direction u = cos(polar angle) is found at
-    sqrt(r^2 (1 - u^2) + (r u + e)^2), with e normal of variance 2 sigma_z^2; directions are as
-    frequent as a slab allows, in proportion to ``thickness - r |u|``.
+    sqrt(r^2 (1 - u^2) + (r u + e)^2), with e normal of variance 2 sigma_z^2; in a slab, directions
+    occur in proportion to ``thickness - r |u|``. Columns sum to 1, minus what leaves the range.
 
     Parameters
     ----------
     edges : array-like of shape (n + 1,)
         Of the bins.
-    sigma_z : float
-        1-sigma of the depth of one particle, unit of the edges.
-    thickness : float
-        Of the slab.
-
-    Returns
-    -------
-    numpy.ndarray
-        (n, n), [found, true]; columns sum to 1, less what leaves the range.
+    sigma_z, thickness : float
+        1-sigma of the depth of one particle, and thickness of the slab, in the unit of the edges.
 
     Examples
     --------
@@ -51,9 +44,8 @@ def blur_matrix(edges: ArrayLike, sigma_z: float, thickness: float) -> NDArray:
             weight_u = np.maximum(thickness - r * u, 0.0)
             if not weight_u.any():
                 weight_u = (u < 0.05).astype(float) + 1e-12
-            found = np.sqrt(
-                r * r * (1 - u**2)[:, None] + (r * u[:, None] + np.sqrt(2) * sigma_z * e) ** 2
-            )
+            along = r * u[:, None] + np.sqrt(2) * sigma_z * e
+            found = np.sqrt(r * r * (1 - u**2)[:, None] + along**2)
             weight = weight_u[:, None] * weight_e
             counts = np.histogram(found, edge, weights=weight)[0]
             matrix[:, k] += counts / weight.sum() / 3
@@ -65,7 +57,7 @@ def sharpened(
 ) -> NDArray:
     """g(r) without the blur of depth errors, by Richardson-Lucy iterations."""
     found, random = np.asarray(counts, dtype=np.float64), np.asarray(expected, dtype=np.float64)
-    # What leaves the range at its end would come back from beyond it if that were counted.
+    # Pairs that leave the range would be replaced by pairs from beyond it.
     whole = matrix / np.maximum(matrix.sum(axis=0), 1e-12)
     blurred = whole @ random
     target = found * blurred / np.maximum(random, 1e-12)
@@ -119,10 +111,10 @@ class LogSpline:
         curve = basis @ self.coefficients
         rng = np.random.default_rng(0)
         draws = rng.multivariate_normal(self.coefficients, self.covariance, 300) @ basis.T
-        place, height = r[draws.argmax(axis=1)], np.exp(draws.max(axis=1))
-        # Of rare draws that run away the spread of the middle two thirds knows nothing.
-        spread = [np.ptp(np.quantile(v, [0.16, 0.84])) / 2 for v in (place, height)]
-        # A maximum within, where there is one: at an end it may go on rising, into what is unknown.
+        position, height = r[draws.argmax(axis=1)], np.exp(draws.max(axis=1))
+        # The central two thirds of the draws are not affected by rare runaway ones.
+        spread = [np.ptp(np.quantile(v, [0.16, 0.84])) / 2 for v in (position, height)]
+        # Prefer an interior maximum: at an end, the curve may go on rising into the unknown.
         inner = np.flatnonzero((curve[1:-1] >= curve[:-2]) & (curve[1:-1] > curve[2:])) + 1
         top = int(inner[curve[inner].argmax()]) if len(inner) else int(curve.argmax())
         return Peak(float(r[top]), float(spread[0]), float(np.exp(curve[top])), float(spread[1]))
@@ -131,32 +123,31 @@ class LogSpline:
 def depth_weights(
     expected: NDArray, bin_width: float, sigma_z: float
 ) -> tuple[NDArray, NDArray, int]:
-    """How many pairs to find by place for g = 1 at each distance.
+    """Pairs to expect, by distance across and along the beam, from g = 1 at each true distance.
 
     Parameters
     ----------
     expected : (n, FINE n) ndarray
-        Pairs of points at random, without errors: by distance across the beam in n bins, and along
-        it in bins FINE times finer.
-    bin_width : float
-        Of the n bins.
-    sigma_z : float
-        1-sigma of the depth of one particle, same unit.
+        Pairs of random points without errors: in n bins across the beam, and in bins FINE times
+        finer along it.
+    bin_width, sigma_z : float
+        Width of the n bins, and 1-sigma of the depth of one particle, in one unit.
 
     Returns
     -------
     weights : numpy.ndarray
-        (n, m, k): for each bin across, each of m bins along that are as found, and each part of r;
-        the last part is all beyond the range.
+        (n, m, k): for each bin across, each of m bins of measured distance along the beam, and each
+        interval of r; the last interval is everything beyond the range.
     r : numpy.ndarray
-        (k - 1,) middles of the parts.
+        (k - 1,) centres of the intervals.
     along : int
-        How many bins of `bin_width` one of the m is.
+        Width of the m bins, in units of `bin_width`.
     """
     bins = len(expected)
     spread = np.sqrt(2) * sigma_z
     fine = bin_width / FINE * (np.arange(FINE * bins) + 0.5)
-    # Finer than the errors the bins along the beam need not be; far up pairs come from beyond.
+    # Bins along the beam need not be finer than the errors. The last ones are left out, because
+    # they receive pairs from beyond the range.
     along = min(max(1, int(0.4 * spread / bin_width)), bins)
     number = max(int((bins - 4 * spread / bin_width) // along), 1)
     edges = along * bin_width * np.arange(number + 1)
@@ -165,11 +156,11 @@ def depth_weights(
     else:
         below = (edges[:, None] > fine).astype(float)
     moved = np.diff(below, axis=0)
-    parts = 2 * bins  # in each of them g is taken as even
+    parts = 2 * bins  # intervals in which g is taken as constant
     weights = np.zeros((bins, number, parts + 1))
     at = np.arange(len(fine))
     for i in range(bins):
-        for q in (1 / 8, 3 / 8, 5 / 8, 7 / 8):  # places across the bin
+        for q in (1 / 8, 3 / 8, 5 / 8, 7 / 8):  # positions across the bin
             across = bin_width * (i + q)
             part = (2 * np.hypot(across, fine) / bin_width).astype(int)
             spot = np.zeros((len(fine), parts + 1))
@@ -183,35 +174,28 @@ def fitted_law(
 ) -> LogSpline:
     """g(r) by penalised maximum likelihood from pairs counted across and along the beam.
 
-    ln g is a spline with a knot at each bin; its second differences are normal with a 1-sigma that
-    fades with the square of the distance, as the order of a fluid does, and whose size the pairs
-    themselves determine (the largest evidence in Laplace's approximation: I. J. Good & R. A.
-    Gaskins, Biometrika 58 (1971) 255; D. J. C. MacKay, Neural Comput. 4 (1992) 415), and twice that
-    is taken: what is best for the whole curve flattens its peak.
+    ln g is a spline with a knot at each bin; it may end before the last bin. Its second differences
+    are normal, with a 1-sigma that decays with the square of the distance, like the order in a
+    fluid. The size of this sigma is twice that of the largest evidence (Laplace's approximation:
+    I. J. Good & R. A. Gaskins, Biometrika 58 (1971) 255; D. J. C. MacKay, Neural Comput. 4 (1992)
+    415), because the best value for the whole curve flattens its peak.
 
     Parameters
     ----------
     counts : (n, n) ndarray
         Pairs found, by distance across and along the beam.
-    expected : (n, FINE n) ndarray
-        As for :func:`depth_weights`.
-    bin_width, sigma_z : float
-        One unit.
+    expected, bin_width, sigma_z
+        As in :func:`depth_weights`.
     least : float
-        Distance across the beam from where on pairs are used; nearer ones may hide each other.
-
-    Returns
-    -------
-    LogSpline
-        Its last knots may lie before the last bin.
+        Smallest distance across the beam that is used; closer particles may hide each other.
 
     Warns
     -----
     UserWarning
-        If no law of the distance alone explains the pairs: the particles have a preferred
+        If no function of distance alone explains the pairs: the particles have a preferred
         direction, as in one ordered domain, or fill the slab unevenly.
     """
-    # Not many more than 200 bins: first the far ones go, where there is no blur to see.
+    # Limit the fit to about 200 bins. The distant ones go first: they show no blur.
     keep = min(len(counts), max(200, int(np.ceil(20 * np.sqrt(2) * sigma_z / bin_width))))
     factor = -(-keep // 200)
     n = keep // factor
@@ -222,13 +206,13 @@ def fitted_law(
     number = weights.shape[1]
     found = counts[:, : number * along].reshape(n, number, along).sum(axis=2)
     used = bin_width * np.arange(n) >= least - 1e-9
-    model, seen = weights[used].reshape(-1, weights.shape[2]), found[used].ravel()
+    model, observed = weights[used].reshape(-1, weights.shape[2]), found[used].ravel()
     some = model.sum(axis=1) > 0
-    model, seen = model[some], seen[some]
+    model, observed = model[some], observed[some]
     knots = bin_width * np.arange(-3, n + 5)
     basis = BSpline.design_matrix(r, knots, 3).toarray()
     second = np.diff(np.eye(basis.shape[1]), 2, axis=0)
-    # All structure is expected near the first neighbours, then less.
+    # Most structure is expected near the first neighbours.
     pairs, random = counts.sum(axis=1), expected.sum(axis=1)
     first = bin_width * (int(np.argmax((pairs - random) / np.sqrt(random + 1))) + 0.5)
     distance = bin_width * np.maximum(np.arange(len(second)), 1e-9)
@@ -236,8 +220,8 @@ def fitted_law(
 
     def fit(stiffness: float, start: NDArray) -> tuple[NDArray, NDArray, float]:
         prior = (second.T / (stiffness * fading) ** 2) @ second
-        # Where there are no pairs at all a coefficient is hardly held.
-        return _newton(model, seen, basis, prior + 1e-4 * np.eye(len(start)), start)
+        # Where there are no pairs at all a coefficient is hardly constrained.
+        return _newton(model, observed, basis, prior + 1e-4 * np.eye(len(start)), start)
 
     coefficients, likeliest, best = np.zeros(basis.shape[1]), 0.0, -np.inf
     for stiffness in 0.075 * 2.0 ** np.arange(7):
@@ -247,8 +231,8 @@ def fitted_law(
         likeliest, best = stiffness, evidence
     coefficients, hessian, _ = fit(2 * likeliest, coefficients)
     explained = model @ np.append(_exp(basis @ coefficients), 1.0)
-    off = (seen - explained) ** 2
-    # Of fluids three thousandths of the squared counts are not explained.
+    off = (observed - explained) ** 2
+    # In fluids, 0.3 % of the squared counts remain unexplained.
     left = (off - explained).sum() / (explained**2).sum()
     if (off / np.maximum(explained, 1.0)).mean() > 3 and left > 0.03:
         warnings.warn(
@@ -263,25 +247,25 @@ def fitted_law(
 
 
 def _exp(curve: NDArray) -> NDArray:
-    """g from ln g, neither huge nor nothing."""
+    """g from ln g, clipped to a safe range."""
     return np.exp(np.clip(curve, -8.0, 8.0))
 
 
 def _newton(
-    model: NDArray, seen: NDArray, basis: NDArray, prior: NDArray, start: NDArray
+    model: NDArray, observed: NDArray, basis: NDArray, prior: NDArray, start: NDArray
 ) -> tuple[NDArray, NDArray, float]:
     """Coefficients of the largest posterior, its second derivatives, and the log-evidence."""
 
     def at(c: NDArray) -> tuple[NDArray, NDArray, float]:
         g = _exp(basis @ c)
         mu = model[:, :-1] @ g + model[:, -1] + 1e-9
-        return g, mu, float((mu - seen * np.log(mu)).sum() + 0.5 * c @ prior @ c)
+        return g, mu, float((mu - observed * np.log(mu)).sum() + 0.5 * c @ prior @ c)
 
     c, (g, mu, loss) = start, at(start)
     for _ in range(60):
         slope = model[:, :-1] @ (g[:, None] * basis)
         hessian = (slope.T / mu) @ slope + prior
-        step, share = np.linalg.solve(hessian, slope.T @ (1 - seen / mu) + prior @ c), 1.0
+        step, share = np.linalg.solve(hessian, slope.T @ (1 - observed / mu) + prior @ c), 1.0
         while share > 1e-4 and at(c - share * step)[2] >= loss:
             share /= 2
         if share <= 1e-4:

@@ -1,4 +1,4 @@
-"""Place and height of a peak of g(r), with their errors."""
+"""Position and height of a peak of g(r), with their errors."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from scipy import optimize
 
 
 class Peak(NamedTuple):
-    """A maximum of g(r): place and height with their 1-sigma."""
+    """A maximum of g(r): position and height with their 1-sigma."""
 
     position: float
     position_error: float
@@ -21,19 +21,15 @@ class Peak(NamedTuple):
 def fitted_peak(r: np.ndarray, g: np.ndarray, error: np.ndarray, top: int) -> Peak:
     """Maximum of a cubic through ln g, over the bins around `top` above half of the height.
 
-    Corrected for the width of the bins, which flatten a peak. A peak of few bins is taken as a
-    bump of Gaussian shape in ln g.
+    Corrected for the width of the bins, which flatten a peak. A peak of few bins is fitted by a
+    Gaussian in ln g.
 
     Parameters
     ----------
     r, g, error : (n,) ndarray
-        Middles of the bins, g and its 1-sigma.
+        Centres of the bins, g and its 1-sigma.
     top : int
         The highest bin of the peak.
-
-    Returns
-    -------
-    Peak
 
     Examples
     --------
@@ -63,7 +59,7 @@ def fitted_peak(r: np.ndarray, g: np.ndarray, error: np.ndarray, top: int) -> Pe
     covariance = np.linalg.pinv(design.T @ design)
     best = covariance @ design.T @ (y / spread)
     for _ in range(3):
-        # A bin shows the mean over its width, which at a peak is less than the middle.
+        # A bin shows the mean over its width, which at a peak is less than the central value.
         cubic = np.polynomial.Polynomial(best)
         lost = _in_bins(cubic, x, r[top], width) - cubic(x)
         best = covariance @ design.T @ ((y - lost) / spread)
@@ -72,19 +68,19 @@ def fitted_peak(r: np.ndarray, g: np.ndarray, error: np.ndarray, top: int) -> Pe
     powers = np.vander(fine, 4, increasing=True)
     curve, drawn = powers @ best, draws @ powers.T
     where, heights = fine[drawn.argmax(axis=1)], np.exp(drawn.max(axis=1))
-    place = float(r[top] + fine[curve.argmax()])
-    return Peak(place, float(where.std()), float(np.exp(curve.max())), float(heights.std()))
+    position = float(r[top] + fine[curve.argmax()])
+    return Peak(position, float(where.std()), float(np.exp(curve.max())), float(heights.std()))
 
 
 def _in_bins(law: Callable, x: np.ndarray, origin: float, width: float) -> np.ndarray:
-    """Logarithm of the mean of exp(law) over the shells of bins with middles at origin + x."""
+    """Logarithm of the mean of exp(law) over the shells of bins centred at origin + x."""
     at = x[:, None] + (np.arange(9) - 4) / 9 * width
     shells = (origin + at) ** 2
     return np.log((np.exp(law(at)) * shells).sum(axis=1) / shells.sum(axis=1))
 
 
 def _bump(x: np.ndarray, y: np.ndarray, spread: np.ndarray, origin: float, width: float) -> Peak:
-    """Peak of ln g = height exp(-(x - place)^2 / 2 size^2), as bins of some width show it."""
+    """Peak of ln g = height exp(-(x - position)^2 / 2 size^2), averaged over each bin."""
 
     def misfit(p: np.ndarray) -> np.ndarray:
         def law(at: np.ndarray) -> np.ndarray:
@@ -96,7 +92,9 @@ def _bump(x: np.ndarray, y: np.ndarray, spread: np.ndarray, origin: float, width
     start = [0.0, y.max(), max(0.5 * np.ptp(x), width)]
     best = optimize.least_squares(misfit, start, bounds=bounds)
     error = np.sqrt(np.diag(np.linalg.pinv(best.jac.T @ best.jac)))
-    place, height, _ = best.x.tolist()
-    # No peak of a few bins is known better than by a fraction of one.
+    position, height, _ = best.x.tolist()
+    # No peak of a few bins is located better than to a fraction of a bin.
     uncertain = max(float(error[0]), 0.02 * width)
-    return Peak(origin + place, uncertain, float(np.exp(height)), float(np.exp(height) * error[1]))
+    return Peak(
+        origin + position, uncertain, float(np.exp(height)), float(np.exp(height) * error[1])
+    )

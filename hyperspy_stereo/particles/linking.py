@@ -17,30 +17,26 @@ def link_points(
     reach: float | None = None,
     gap: int = 1,
 ) -> tuple[list[NDArray[np.int64]], NDArray]:
-    """Give points the same number in all frames.
+    """Give points the same number in all frames, by the least sum of squared steps.
 
     Parameters
     ----------
     frames : sequence of (N, D) ndarray
         Points of each frame.
     sigmas : sequence of (N, D) ndarray, optional
-        1-sigma of each coordinate: what is measured badly, such as a depth, tells less.
+        1-sigma of each coordinate: a poorly measured one, such as depth, counts less.
     reach : float, optional
-        Farthest that a point moves between two frames, beside what all do. By default the median
-        distance of neighbours.
+        Farthest that a point moves between two frames, in addition to the drift. By default the
+        median distance between neighbours.
     gap : int
-        Frames in which a point may be missing. Default 1.
+        Frames in which a point may be missing.
 
     Returns
     -------
     numbers : list of (N,) int ndarray
-        Of each point, from 0 in the order in which they appear.
+        Of each point, from 0 in order of appearance.
     drift : (frames, D) ndarray
-        Common movement since the first frame, which is taken off before points are compared.
-
-    Notes
-    -----
-    The links of two frames are those with the least sum of squared steps.
+        Common movement since the first frame, which is subtracted before points are compared.
 
     Examples
     --------
@@ -55,32 +51,32 @@ def link_points(
         reach = float(np.median(np.concatenate(near))) if near else np.inf
     errors = [np.zeros_like(p) for p in points] if sigmas is None else sigmas
     drift, numbers = np.zeros((len(points), dimensions)), []
-    # of each track: place without the drift, error, and the frame in which it was seen last
-    places, spread, seen = np.zeros((0, dimensions)), np.zeros((0, dimensions)), np.zeros(0, int)
+    # of each track: position without the drift, error, and the last frame in which it was seen
+    tracks, spread, last = np.zeros((0, dimensions)), np.zeros((0, dimensions)), np.zeros(0, int)
     for frame, (own, error) in enumerate(zip(points, errors, strict=True)):
         drift[frame] = drift[max(frame - 1, 0)]
         found = np.full(len(own), -1)
-        alive = np.flatnonzero(frame - seen <= gap + 1)
+        alive = np.flatnonzero(frame - last <= gap + 1)
         if len(own) and len(alive):
             # a change of focus may move all depths by more than particles move
             focus = drift[frame].copy()
-            focus[2:] = np.median(own, axis=0)[2:] - np.median(places[alive], axis=0)[2:]
+            focus[2:] = np.median(own, axis=0)[2:] - np.median(tracks[alive], axis=0)[2:]
             best = np.zeros(0, int), np.zeros(0, int)
             least = np.inf
             for shift in (drift[frame].copy(), focus):
-                for _ in range(3):  # links show the drift, and that shows better links
-                    old, new, cost = _pairs(places[alive], own - shift, spread[alive], error, reach)
+                for _ in range(3):  # links give the drift, and the drift gives better links
+                    old, new, cost = _pairs(tracks[alive], own - shift, spread[alive], error, reach)
                     if cost < least:
                         least, best, drift[frame] = cost, (old, new), shift
-                    if len(new) >= 3:  # fewer cannot tell drift from their own movement
-                        shift = np.median(own[new] - places[alive[old]], axis=0)
+                    if len(new) >= 3:  # fewer cannot separate drift from their own movement
+                        shift = np.median(own[new] - tracks[alive[old]], axis=0)
             found[best[1]] = alive[best[0]]
         born = found < 0
-        found[born] = len(places) + np.arange(born.sum())
-        places = np.concatenate([places, np.zeros((born.sum(), dimensions))])
+        found[born] = len(tracks) + np.arange(born.sum())
+        tracks = np.concatenate([tracks, np.zeros((born.sum(), dimensions))])
         spread = np.concatenate([spread, np.zeros((born.sum(), dimensions))])
-        seen = np.concatenate([seen, np.zeros(born.sum(), int)])
-        places[found], spread[found], seen[found] = own - drift[frame], error, frame
+        last = np.concatenate([last, np.zeros(born.sum(), int)])
+        tracks[found], spread[found], last[found] = own - drift[frame], error, frame
         numbers.append(found)
     return numbers, drift
 
@@ -94,7 +90,7 @@ def _pairs(
         usual**2 + np.median(old_error, axis=0) ** 2 + np.median(new_error, axis=0) ** 2
     )
     distance = cdist(old * weight, new * weight)
-    # not to link costs as much as the longest step
+    # leaving a point unlinked costs as much as the longest step
     cost = np.minimum(distance, reach) ** 2
     rows, columns = linear_sum_assignment(cost)
     linked = distance[rows, columns] < reach

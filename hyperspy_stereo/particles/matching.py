@@ -1,4 +1,4 @@
-"""Which detections of several views are one particle, and small errors of the views."""
+"""Which detections in several views are one particle, and small errors in the geometry of views."""
 
 from __future__ import annotations
 
@@ -26,16 +26,16 @@ class GroundViews:
 
     points: list[np.ndarray]  # (n_v, 2) of each view, px
     sigma: list[np.ndarray]  # (n_v,) 1-sigma, mean of both directions, px
-    slopes: np.ndarray  # (V, 2) by which places move with depth: (x, y) - slope z
+    slopes: np.ndarray  # (V, 2) by which positions move with depth: (x, y) - slope z
     area: float  # of a view, px^2
 
     @classmethod
     def of(
-        cls, matrices: NDArray, shifts: NDArray, places: Sequence, sigma: Sequence, area: float
+        cls, matrices: NDArray, shifts: NDArray, positions: Sequence, sigma: Sequence, area: float
     ) -> GroundViews:
-        """From places (n_v, 2) in views that show r = matrices @ (x, y, z) + shifts."""
+        """From positions (n_v, 2) in views that show r = matrices @ (x, y, z) + shifts."""
         inverse = np.linalg.inv(matrices[:, :, :2])
-        points = [(p - t) @ i.T for i, t, p in zip(inverse, shifts, places, strict=True)]
+        points = [(p - t) @ i.T for i, t, p in zip(inverse, shifts, positions, strict=True)]
         slopes = -np.einsum("vij,vj->vi", inverse, matrices[:, :, 2])
         return cls(points, list(sigma), slopes, float(area))
 
@@ -74,15 +74,11 @@ def view_geometry(
 def lift_members(
     members: NDArray[np.int64], points: NDArray, sigma: NDArray, slopes: NDArray
 ) -> tuple[NDArray, NDArray, NDArray, NDArray]:
-    """Weighted least squares of x, y, z for groups of detections, one of each view or none.
-
-    Gives places and 1-sigma (H, 3), the sums of squares that are left over, (H,), and what is left
-    over without each of the members, (H, V).
-    """
+    """Fit x, y, z to groups: points, 1-sigma, chi-square, and chi-square without each member."""
     view = np.arange(members.shape[1])
     weight = 1 / sigma[view, members] ** 2
     total = weight.sum(axis=1)[:, None] + 1e-30
-    # From the middles of both, as the slopes are much alike.
+    # Centre both, because the slopes are much alike.
     seen = points[view, members]
     slope, middle = weight @ slopes / total, (weight[..., None] * seen).sum(axis=1) / total
     lever, off = slopes - slope[:, None], seen - middle[:, None]
@@ -91,7 +87,7 @@ def lift_members(
     power += 1e-30
     z = -product / power
     errors = np.sqrt(np.column_stack([1 / total + slope**2 / power[:, None], 1 / power]))
-    # Without a member the middles move, too.
+    # Leaving out a member also moves the means.
     share = weight * total / np.maximum(total - weight, 1e-30)
     less = np.stack([power, product, rest])[..., None] - share * squares
     without = np.where(members < 0, np.inf, less[2] - less[1] ** 2 / np.maximum(less[0], 1e-30))
@@ -101,16 +97,15 @@ def lift_members(
 
 @dataclass(frozen=True, eq=False)
 class ViewErrors:
-    """What is wrong with the views, as far as particles show it.
+    """Errors in the geometry of the views, as far as particles reveal them.
 
     Attributes
     ----------
     shifts : (V, 2) ndarray
-        Of each view, px; without what looks like a shift of all particles in x, y or z (the last
-        is a defocus).
+        Of each view, px, except what looks like a shift of all particles in x, y or z (a defocus).
     slopes : (V, 2) ndarray
-        Of the directions, rad; without what looks like a shear or a stretch of the specimen in
-        depth. An error of *all* angles by one factor is therefore not in it.
+        Of the directions, rad, except what looks like a shear or a stretch of the specimen in
+        depth. A common factor on *all* angles is therefore not included.
     shifts_error, slopes_error : float
         1-sigma of one number.
     """
@@ -122,7 +117,7 @@ class ViewErrors:
 
     @classmethod
     def none(cls, views: int) -> ViewErrors:
-        """Where nothing is known of them."""
+        """Zero errors of infinite uncertainty."""
         return cls(np.zeros((views, 2)), np.zeros((views, 2)), np.inf, np.inf)
 
 
@@ -131,34 +126,32 @@ def view_errors(
 ) -> ViewErrors:
     """Estimate errors of the views from the residuals of matched particles.
 
-    A particle at (x, y, z) lies at (x, y) - c z in a view; where it is found instead, less that, is
-    regressed on 1 and z for every view.
+    A particle at (x, y, z) should lie at (x, y) - c z in a view; the residuals of each view are
+    regressed on 1 and z.
 
     Parameters
     ----------
     members : (N, V) int ndarray
         Detections of each particle.
     found : GroundViews
-        Their places.
+        Their positions.
     seen : (N,) bool ndarray, optional
         Particles to use; by default those that all views show.
 
     Returns
     -------
     ViewErrors
-        Zeros if there are too few particles, or only two views: then nothing is left over. Also if
-        the directions were as far off as they are long: then they are others, not a little wrong,
-        and their matches are of chance and mean nothing.
+        Zeros for too few particles, and for two views, which leave no residual. Also if the errors
+        are as large as the directions themselves: the matches are then mere chance.
     """
     views = found.views
     use = (members >= 0).all(axis=1)
     if seen is not None:
         use &= seen
     rows = members[use]
-    nothing = ViewErrors.none(views)
     # Fewer particles would move the views by their own noise.
     if len(rows) < 30 or views < 3:
-        return nothing
+        return ViewErrors.none(views)
     points, sigma = found.padded()
     # Equal weights: the residuals are then free of any x, y, z of the particle.
     xyz, *_ = lift_members(rows, points, np.ones_like(sigma), found.slopes)
@@ -177,17 +170,13 @@ def view_errors(
     shifts = solved[0].reshape(views, 2) + slopes * middle
     off = _gauge_free(slopes, found.slopes)
     if (off**2).sum() > ((found.slopes - found.slopes.mean(axis=0)) ** 2).sum():
-        return nothing
-    return ViewErrors(
-        _gauge_free(shifts, found.slopes),
-        off,
-        spread / np.sqrt(len(z)),
-        spread / np.sqrt(len(z)) / depth,
-    )
+        return ViewErrors.none(views)
+    error = spread / np.sqrt(len(z))
+    return ViewErrors(_gauge_free(shifts, found.slopes), off, error, error / depth)
 
 
 def _gauge_free(values: NDArray, slopes: NDArray) -> NDArray:
-    """Less the part that is the same in all views, and the part along the slopes."""
+    """Remove the part that is common to all views, and the part along the slopes."""
     centred = values - values.mean(axis=0)
     along = slopes - slopes.mean(axis=0)
     return centred - along * (centred * along).sum() / (along**2).sum()
@@ -211,18 +200,19 @@ class Hypotheses:
         return (self.members >= 0).sum(axis=1)
 
     def take(self, which: NDArray) -> Hypotheses:
-        """Some of them."""
+        """A subset."""
         parts = (self.members, self.points, self.errors, self.chi2)
         return Hypotheses(*(part[which] for part in parts))
 
+    def sum_of(self, values: Sequence[NDArray]) -> NDArray:
+        """(H,) sum over the members of a value that each view gives for its detections."""
+        # Index -1, a missing member, picks the appended zero.
+        each = [np.append(own, 0)[self.members[:, v]] for v, own in enumerate(values)]
+        return np.sum(each, axis=0)
 
-def sum_over_members(members: NDArray[np.int64], values: Sequence[NDArray]) -> NDArray:
-    """(H,) sum of one number per detection, given for each view, over the members of groups."""
-    total = np.zeros(len(members))
-    for v, value in enumerate(values):
-        there = members[:, v] >= 0
-        total[there] += value[members[there, v]]
-    return total
+    def mean_of(self, values: Sequence[NDArray]) -> NDArray:
+        """(H,) mean of the same."""
+        return self.sum_of(values) / np.maximum(self.count, 1)
 
 
 def least_views(views: int) -> int:
@@ -231,19 +221,14 @@ def least_views(views: int) -> int:
 
 
 def hypotheses(found: GroundViews, low: float, high: float) -> Hypotheses:
-    """All groups of detections that fit one particle between two depths.
+    """All groups of detections that fit one particle; an ambiguous detection is in several.
 
     Parameters
     ----------
     found : GroundViews
         Detections.
     low, high : float
-        Depths, px.
-
-    Returns
-    -------
-    Hypotheses
-        Several for a detection where it is ambiguous.
+        Range of depth, px.
     """
     points, sigma = found.padded()
     slopes = found.slopes
@@ -268,9 +253,9 @@ def hypotheses(found: GroundViews, low: float, high: float) -> Hypotheses:
             return np.where(distance < reach, nearest, -1)
 
         more = np.column_stack(in_threads(of_view, range(found.views)))
-        # What began a group stays in it where nothing else was found.
-        members = _unlike(np.where(more < 0, members, more))
-    # Groups that fit badly are tried without the member that fits worst, too.
+        # A seed stays in its group if no other detection was found.
+        members = _unique(np.where(more < 0, members, more))
+    # Groups that fit badly are also tried without their worst member.
     least, every, work = least_views(found.views), [members], members
     for _ in range(max(1, found.views - least)):
         count = (work >= 0).sum(axis=1)
@@ -281,16 +266,16 @@ def hypotheses(found: GroundViews, low: float, high: float) -> Hypotheses:
         work = work[bad]
         work[np.arange(len(work)), without[bad].argmin(axis=1)] = -1
         every.append(work)
-    members = _unlike(np.vstack(every))
+    members = _unique(np.vstack(every))
     groups = Hypotheses(members, *lift_members(members, points, sigma, slopes)[:3])
     z, margin = groups.points[:, 2], 2 * groups.errors[:, 2]
     good = (groups.count >= least) & (z > low - margin) & (z < high + margin)
-    # Twice the degrees of freedom and 20: one in 10^4 for honest sigmas.
+    # Twice the degrees of freedom and 20: one in 10^4 for correct sigmas.
     return groups.take(good & (groups.chi2 < 2 * np.maximum(2 * groups.count - 3, 1) + 20))
 
 
 def _seed_pairs(slopes: NDArray) -> list[tuple[int, int]]:
-    """Pairs of views that start groups: all of few views, else each with those far from it."""
+    """Pairs of views that seed groups: all of them if they are few, else the widest."""
     most = 24
     pairs = [(v, w) for v in range(len(slopes)) for w in range(v + 1, len(slopes))]
     angle = {p: np.linalg.norm(slopes[p[0]] - slopes[p[1]]) for p in pairs}
@@ -315,13 +300,13 @@ def _seeds(found: GroundViews, v: int, w: int, low: float, high: float) -> NDArr
     along = found.slopes[v] - found.slopes[w]
     length = np.linalg.norm(along)
     across = np.array([along[1], -along[0]]) / length
-    # Those of the second view in order across the epipolar lines, and of these a strip for each.
+    # Sort the second view across the epipolar lines; each point of the first gets a strip of it.
     order = np.argsort(found.points[w] @ across)
-    place, second = found.points[v] @ across, (found.points[w] @ across)[order]
+    first, second = found.points[v] @ across, (found.points[w] @ across)[order]
     widest = GATE * np.hypot(*(np.quantile(found.sigma[k], 0.98) for k in (v, w)))
-    begin = np.searchsorted(second, place - widest)
-    count = np.searchsorted(second, place + widest) - begin
-    i = np.repeat(np.arange(len(place)), count)
+    begin = np.searchsorted(second, first - widest)
+    count = np.searchsorted(second, first + widest) - begin
+    i = np.repeat(np.arange(len(first)), count)
     j = order[np.arange(len(i)) + np.repeat(begin - np.cumsum(count) + count, count)]
     off = found.points[w][j] - found.points[v][i]
     slack = GATE * np.hypot(found.sigma[v][i], found.sigma[w][j])
@@ -333,32 +318,23 @@ def _seeds(found: GroundViews, v: int, w: int, low: float, high: float) -> NDArr
     return members
 
 
-def _unlike(members: NDArray[np.int64]) -> NDArray[np.int64]:
-    """The rows without repetition: by random sums, which two unlike rows hardly ever share."""
+def _unique(members: NDArray[np.int64]) -> NDArray[np.int64]:
+    """Unique rows, by a random hash: different rows hardly ever collide."""
     weights = np.random.default_rng(0).integers(1, 2**62, members.shape[1])
-    # Overflow wraps around, which is as good.
+    # Overflow wraps around, which does no harm.
     return members[np.unique((members + 2) @ weights, return_index=True)[1]]
 
 
 def scores(groups: Hypotheses, found: GroundViews, low: float, high: float) -> NDArray:
-    """Log-likelihood ratio of each group being a particle against its members being by chance.
+    """(H,) log-likelihood ratio of each group being a particle rather than a coincidence.
 
     Bar-Shalom & Li, Multitarget-Multisensor Tracking (1995), chapter 6, with the position of the
     particle integrated over the depth range.
 
     Parameters
     ----------
-    groups : Hypotheses
-        As from :func:`hypotheses`.
-    found : GroundViews
-        The detections.
-    low, high : float
-        Range of depth, px.
-
-    Returns
-    -------
-    numpy.ndarray
-        (H,); positive is in favour of a particle.
+    groups, found, low, high
+        The result and the arguments of :func:`hypotheses`.
     """
     _, sigma = found.padded()
     there = groups.members >= 0
@@ -373,11 +349,11 @@ def scores(groups: Hypotheses, found: GroundViews, low: float, high: float) -> N
 
 
 def assign(groups: Hypotheses, scores: NDArray) -> NDArray[np.int64]:
-    """Choose groups with the largest sum of scores in which no detection occurs twice.
+    """Indices of the groups with the largest sum of scores that use no detection twice.
 
-    For two views this is the linear assignment problem; for more it is solved as an integer linear
-    programme (A. B. Poore, Comput. Optim. Appl. 3 (1994) 27) by HiGHS, which is exact. Groups that
-    share nothing with others are taken at once, so that only the doubtful ones are left to solve.
+    For two views this is the linear assignment problem; for more it is an integer linear programme
+    (A. B. Poore, Comput. Optim. Appl. 3 (1994) 27), which HiGHS solves exactly. Groups that share
+    no detection with others are accepted beforehand.
 
     Parameters
     ----------
@@ -385,11 +361,6 @@ def assign(groups: Hypotheses, scores: NDArray) -> NDArray[np.int64]:
         Candidates.
     scores : (H,) ndarray
         Log-likelihood ratios; groups below 0 are never chosen.
-
-    Returns
-    -------
-    numpy.ndarray
-        Indices of the chosen groups.
 
     Examples
     --------
@@ -402,28 +373,26 @@ def assign(groups: Hypotheses, scores: NDArray) -> NDArray[np.int64]:
     if len(useful) == 0:
         return useful
     uses = _uses(groups.members[useful])
-    alone = np.asarray(uses.T @ (np.asarray(uses.sum(axis=1)).ravel() > 1)).ravel() == 0
-    doubtful = np.flatnonzero(~alone)
-    chosen = useful[alone]
-    if len(doubtful):
-        value, shared = scores[useful[doubtful]], uses[:, doubtful]
-        shared = shared[np.asarray(shared.sum(axis=1)).ravel() > 1]
-        found = optimize.milp(
-            -value,
-            constraints=optimize.LinearConstraint(shared, -np.inf, 1.0),
-            bounds=optimize.Bounds(0, 1),
-            integrality=np.ones(len(value)),
-            options={"time_limit": 3.0, "mip_rel_gap": 1e-4},
-        )
-        picked = np.zeros(len(value), bool) if found.x is None else found.x > 0.5
-        if found.x is None:  # out of time without any solution: the best first, while free
-            taken, columns = np.zeros(shared.shape[0], dtype=bool), shared.tocsc()
-            for k in np.argsort(-value):
-                rows = columns.indices[columns.indptr[k] : columns.indptr[k + 1]]
-                picked[k] = not taken[rows].any()
-                taken[rows] |= picked[k]
-        chosen = np.concatenate([chosen, useful[doubtful[picked]]])
-    return np.sort(chosen)
+    shared = uses[uses.sum(axis=1) > 1]
+    doubtful = shared.sum(axis=0) > 0
+    if not doubtful.any():
+        return useful
+    value, shared = scores[useful[doubtful]], shared[:, doubtful].tocsc()
+    found = optimize.milp(
+        -value,
+        constraints=optimize.LinearConstraint(shared, -np.inf, 1.0),
+        bounds=optimize.Bounds(0, 1),
+        integrality=np.ones(len(value)),
+        options={"time_limit": 3.0, "mip_rel_gap": 1e-4},
+    )
+    picked = np.zeros(len(value), bool) if found.x is None else found.x > 0.5
+    if found.x is None:  # out of time without a solution: choose greedily
+        taken = np.zeros(shared.shape[0], dtype=bool)
+        for k in np.argsort(-value):
+            rows = shared.indices[shared.indptr[k] : shared.indptr[k + 1]]
+            picked[k] = not taken[rows].any()
+            taken[rows] |= picked[k]
+    return np.union1d(useful[~doubtful], useful[doubtful][picked])
 
 
 def _uses(members: NDArray[np.int64]) -> sparse.csr_array:
@@ -441,11 +410,9 @@ def rivals(groups: Hypotheses, scores: NDArray, chosen: NDArray[np.int64]) -> ND
     if len(chosen) == 0:
         return ambiguous
     uses = _uses(groups.members)
-    shared = (uses.T @ uses).tocsr()
-    # A rival counts if it could stand in: what it shares with other chosen groups is not free.
-    taken_by_others = np.asarray(uses[:, chosen].sum(axis=1)).ravel()
-    busy = np.asarray(uses.T @ taken_by_others).ravel()
-    some = shared[chosen].tocoo()
+    # A rival counts only if it could stand in, so it may share nothing with other chosen groups.
+    some = (uses[:, chosen].T @ uses).tocoo()
+    busy = some.sum(axis=0)
     k, other = some.coords
     h = chosen[k]
     near = (scores[other] > scores[h] - np.log(50)) & (other != h)  # less than 50 times less likely
@@ -457,19 +424,14 @@ def rivals(groups: Hypotheses, scores: NDArray, chosen: NDArray[np.int64]) -> ND
 
 
 def depth_range(found: GroundViews, search: float) -> tuple[float, float]:
-    """Depths between which the particles lie, read from where groups of detections pile up.
+    """Lowest and highest depth of the particles, px, from where groups of detections pile up.
 
     Parameters
     ----------
     found : GroundViews
         Detections.
     search : float
-        Largest distance from depth 0 that is looked at, px.
-
-    Returns
-    -------
-    low, high : float
-        px; the whole search range if nothing piles up.
+        Largest distance from depth 0 that is considered, px; the result if nothing piles up.
     """
     groups = hypotheses(found, -search, search)
     if len(groups) < 5:
@@ -487,13 +449,13 @@ def depth_range(found: GroundViews, search: float) -> tuple[float, float]:
         value = scores(some, found, low, high)
         return float(value[assign(some, value)].sum())
 
-    # Narrower and narrower, as long as that explains the detections better.
+    # Narrow the range for as long as that explains the detections better.
     best, within = (0, len(count)), (0, 0)
     while best != within:
         within = best
         first, last = _pile(count, *within)
-        # What else piles up below and above may be the other side of a film. Or a regular array of
-        # particles also matches one period off, which explains nothing more.
+        # Further piles below and above may be the other side of a film. A regular array also
+        # matches one period off, but that explains nothing more.
         below, above = _pile(count, within[0], first), _pile(count, last, within[1])
         lowest = first if below == (within[0], first) else below[0]
         highest = last if above == (last, within[1]) else above[1]
@@ -507,16 +469,16 @@ def depth_range(found: GroundViews, search: float) -> tuple[float, float]:
 
 
 def _pile(count: NDArray, first: int, last: int) -> tuple[int, int]:
-    """From where to where, of some bins, there are more than in the others; else all of them."""
-    total, place = np.append(0, np.cumsum(count[first:last])), np.arange(last - first + 1)
-    inside, size = total - total[:, None], place - place[:, None]
-    outside, rest = total[-1] - inside, place[-1] - size
+    """The run of bins with significantly more counts than the rest; else all of them."""
+    total, edge = np.append(0, np.cumsum(count[first:last])), np.arange(last - first + 1)
+    inside, size = total - total[:, None], edge - edge[:, None]
+    outside, rest = total[-1] - inside, edge[-1] - size
     even = total[-1] / max(last - first, 1)
     # Poisson statistics; an empty part adds nothing.
     gain = xlogy(inside, inside / np.maximum(size * even, 1e-9))
     gain += xlogy(outside, outside / np.maximum(rest * even, 1e-9))
     gain[(size <= 0) | (inside <= size * even)] = 0
-    if gain.max() < 10.0:  # by chance, too, some depths have more than others
+    if gain.max() < 10.0:  # some depths have more than others by chance
         return first, last
     start, end = np.unravel_index(np.argmax(gain), gain.shape)
     return first + int(start), first + int(end)
@@ -528,21 +490,18 @@ class ParticleMatch:
 
     Attributes
     ----------
-    points : (N, 3) ndarray
-        x, y, z, px; only differences of z mean something.
-    sigma : (N, 3) ndarray
-        1-sigma of each, px.
+    points, sigma : (N, 3) ndarray
+        x, y, z and their 1-sigma, px; only differences of z are meaningful.
     radius, sigma_radius : (N,) ndarray
         px, and its 1-sigma.
     height, significance : (N,) ndarray
-        The unit of the images; height over its 1-sigma.
-    views_detected : (N,) int ndarray
-        Views in which it was detected alone; 0 for those found only by all together.
-    views_seen : (N,) int ndarray
-        Views whose picture shows it at its place.
+        In the unit of the images; height over its 1-sigma.
+    views_detected, views_seen : (N,) int ndarray
+        Views that detected the particle on their own (0 if it was found only by all together), and
+        views that show it at its fitted position.
     ambiguous : (N,) bool ndarray
-        Another depth is nearly as likely, its sigma of depth is much above the usual one, or it may
-        be two: it is as bright, or fits much worse than others.
+        Another depth is nearly as likely, the depth is unusually uncertain, or the particle may be
+        two: it is twice as bright, or fits much worse than others.
     depths : (float, float)
         Range that was searched, px.
     errors : ViewErrors
@@ -552,7 +511,7 @@ class ParticleMatch:
     rejected : dict
         ``{reason: detections}``.
     outline : (N, 5) ndarray or None
-        What `profile.OUTLINE` names, of particles of any shape.
+        As in :class:`Detections`.
     """
 
     points: np.ndarray
@@ -570,7 +529,7 @@ class ParticleMatch:
     rejected: dict[str, int] = field(default_factory=dict)
     outline: np.ndarray | None = None
 
-    #: What is known of each particle.
+    #: Fields with one entry for each particle.
     EACH: ClassVar = (
         *("points", "sigma", "radius", "sigma_radius", "height", "significance"),
         *("views_detected", "views_seen", "ambiguous"),
@@ -580,13 +539,13 @@ class ParticleMatch:
         return len(self.points)
 
     def take(self, which: NDArray) -> ParticleMatch:
-        """Some of them."""
+        """A subset."""
         outline = None if self.outline is None else self.outline[which]
         kept = {name: getattr(self, name)[which] for name in self.EACH}
         return replace(self, **kept, outline=outline)
 
     def joined(self, other: ParticleMatch) -> ParticleMatch:
-        """Together with particles of another size; what is known of the views stays as it is."""
+        """These particles together with those of another size; the view errors are kept."""
         changed: dict[str, Any] = {
             name: np.concatenate([getattr(self, name), getattr(other, name)]) for name in self.EACH
         }
@@ -597,11 +556,11 @@ class ParticleMatch:
     def none(
         cls, views: int, unmatched: int, depths: tuple[float, float] | None = None
     ) -> ParticleMatch:
-        """No particles, after so many detections in so many views."""
-        places, each, whole = np.zeros((0, 3)), np.zeros(0), np.zeros(0, dtype=int)
+        """An empty match, with the number of views and of unmatched detections."""
+        positions, each, whole = np.zeros((0, 3)), np.zeros(0), np.zeros(0, dtype=int)
         return cls(
-            places,
-            places,
+            positions,
+            positions,
             each,
             each,
             each,

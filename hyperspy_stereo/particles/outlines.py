@@ -9,43 +9,27 @@ import numpy as np
 from numpy.typing import NDArray
 from scipy import ndimage
 
-from hyperspy_stereo.particles.classical import bright_particles
-from hyperspy_stereo.particles.ground import noise_level
+from hyperspy_stereo.particles.ground import bright_particles, noise_level
 from hyperspy_stereo.particles.profile import Detections, ParticleShape
 from hyperspy_stereo.particles.scale import find_shape
-
-#: Depth of a neck, as a share of the usual half width, at which a region is two particles.
-NECK = 0.25
 
 
 def outlined_particles(
     image: NDArray, diameter: float | None = None, polarity: str = "auto", blur: float = 1.5
 ) -> Detections:
-    """Find particles of any shape: regions above a threshold, parted at their necks.
+    """Find particles of any shape, each with its `outline`: regions, split at their necks.
+
+    Otsu's threshold, then a watershed of the distance from the outline (scikit-image).
 
     Parameters
     ----------
-    image : (H, W) ndarray
-        One view.
-    diameter : float, optional
-        About their width, px; smaller regions are noise. Found from the image by default.
-    polarity : {"auto", "bright", "dark"}
-        Whether particles are brighter than their ground.
+    image, diameter, polarity
+        As in :func:`detect_particles`; much smaller regions than the diameter count as noise.
     blur : float
-        1-sigma of the Gaussian before the threshold, px. Default 1.5.
-
-    Returns
-    -------
-    Detections
-        With an `outline` for each.
-
-    Notes
-    -----
-    Otsu's threshold, and a watershed of the distance from the outline (scikit-image).
+        1-sigma of the Gaussian before the threshold, px.
 
     Examples
     --------
-    >>> import numpy as np
     >>> y, x = np.mgrid[:80, :80]
     >>> rod = (abs(x - 40) < 16) & (abs(y - 30) < 4)
     >>> noisy = rod + np.random.default_rng(0).normal(0, 0.1, rod.shape)
@@ -65,9 +49,10 @@ def outlined_particles(
     regions = ndimage.binary_fill_holes(smooth > threshold_otsu(smooth))
     # the outline's roughness must not look like necks
     distance = ndimage.gaussian_filter(ndimage.distance_transform_edt(regions), 1.0)
-    deepest = ndimage.maximum(distance, label(regions), np.arange(1, label(regions).max() + 1))
-    usual = float(np.median(deepest)) if len(deepest) else 1.0
-    filled = reconstruction(np.maximum(distance - max(NECK * usual, 0.5), 0), distance)
+    labels, count = label(regions, return_num=True)
+    # A neck splits a region if it is narrower by a quarter of the typical half width.
+    half_width = np.median(ndimage.maximum(distance, labels, range(1, count + 1))) if count else 1.0
+    filled = reconstruction(np.maximum(distance - max(0.25 * half_width, 0.5), 0), distance)
     seeds = label(local_maxima(filled) & regions)
     found = labelled_particles(flat, watershed(-distance, seeds, mask=regions), sign=1)
     if found.outline is None:  # nothing rises above the threshold
@@ -77,40 +62,39 @@ def outlined_particles(
 
 
 def labelled_particles(image: NDArray, labels: NDArray, sign: int = 0) -> Detections:
-    """Particles whose pixels are known: (H, W) numbers, 0 for the ground.
-
-    Their sign is seen from the image where it is not given.
-    """
+    """Particles from a label image (0 is background); a `sign` of 0 is read from the image."""
     from skimage.measure import regionprops
 
-    noise, ground = noise_level(image), float(np.median(image[labels == 0]))
+    noise, background = noise_level(image), float(np.median(image[labels == 0]))
     regions = regionprops(labels, np.asarray(image, float))
     if not regions:
         return Detections.none(noise)
-    height = np.array([region.intensity_mean - ground for region in regions])
+    height = np.array([region.intensity_mean - background for region in regions])
     sign = sign or (1 if np.median(height) >= 0 else -1)
     area = np.array([float(region.area) for region in regions])
-    around = np.array([_perimeter(region.image) for region in regions])
+    perimeter = np.array([_perimeter(region.image) for region in regions])
     outline = np.column_stack(
         [
             area,
             [region.axis_major_length for region in regions],
             [region.axis_minor_length for region in regions],
-            # skimage measures from the rows' axis
+            # skimage measures from the vertical
             [(90 - np.degrees(region.orientation)) % 180 for region in regions],
-            np.minimum(4 * np.pi * area / around**2, 1.0),
+            np.minimum(4 * np.pi * area / perimeter**2, 1.0),
         ]
     )
     radius = np.sqrt(area / np.pi)
     height = np.maximum(sign * height, 1e-12)
-    # half a pixel of each piece of the outline, and what noise moves it by
-    sigma = np.hypot(0.3, noise / height) / np.sqrt(around)
-    places = np.array([region.centroid[::-1] for region in regions])
+    # pixelation and noise move each piece of the outline
+    sigma = np.hypot(0.3, noise / height) / np.sqrt(perimeter)
+    positions = np.array([region.centroid[::-1] for region in regions])
     size = float(np.median(radius))
     shape = ParticleShape(size, float(np.std(radius)), sign=sign)
-    clear = height * np.sqrt(area) / max(noise, 1e-12)
+    significance = height * np.sqrt(area) / max(noise, 1e-12)
     pair = np.column_stack([sigma, sigma])
-    return Detections(places, pair, radius, height, clear, 0.0, noise, shape, None, outline)
+    return Detections(
+        positions, pair, radius, height, significance, 0.0, noise, shape, None, outline
+    )
 
 
 def _perimeter(mask: NDArray[np.bool_]) -> float:
@@ -123,11 +107,7 @@ def _perimeter(mask: NDArray[np.bool_]) -> float:
 
 
 def as_labels(masks: Any, shape: tuple[int, int]) -> NDArray[np.int64]:
-    """Numbered pixels of one view from a label image, or from one mask for each particle.
-
-    Masks are arrays of bool, or the dictionaries of Segment Anything; where they overlap, the
-    smaller one is in front.
-    """
+    """Label image of a view, from one or from masks (bool, or Segment Anything's dictionaries)."""
     if isinstance(masks, Sequence) and (len(masks) == 0 or isinstance(masks[0], dict)):
         masks = [mask["segmentation"] for mask in masks]
     array = np.asarray(masks)
@@ -137,10 +117,10 @@ def as_labels(masks: Any, shape: tuple[int, int]) -> NDArray[np.int64]:
         return np.zeros(shape, np.int64)
     if array.ndim != 3 or array.shape[1:] != shape:
         raise ValueError(
-            f"the masks of a view are whole numbers of its shape {shape}, 0 for the ground, or one "
+            f"the masks of a view are whole numbers of its shape {shape}, 0 for background, or one "
             f"mask of that shape for each particle; got {array.dtype} of shape {array.shape}."
         )
     labels = np.zeros(shape, np.int64)
-    for number in np.argsort(-(array > 0).sum(axis=(1, 2))):
+    for number in np.argsort(-(array > 0).sum(axis=(1, 2))):  # smaller ones lie in front
         labels[array[number] > 0] = number + 1
     return labels

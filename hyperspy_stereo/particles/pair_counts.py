@@ -1,13 +1,36 @@
-"""Distances between particles counted, and how many to expect in a box."""
+"""Counts of pair distances, and the counts to expect in a box."""
 
 from __future__ import annotations
 
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from hyperspy_stereo.particles.kernels import neighbour_counts
+from hyperspy_stereo.compiled import compiled
 
-FINE = 4  # parts of a bin along the beam, for pairs that are expected
+FINE = 4  # subdivisions of a bin along the beam, for expected pairs
+
+
+@compiled(nogil=True, fastmath=True)
+def _neighbour_counts(points, begin, end, width, bins):
+    """Count neighbours of points (N, 3) sorted by x; those of i lie from begin[i] to end[i]."""
+    once, squares, by_depth = np.zeros(bins), np.zeros(bins), np.zeros((bins, bins))
+    own, limit, inverse = np.zeros(bins), (width * bins) ** 2, 1 / width
+    for i in range(len(points)):
+        own[:] = 0
+        for j in range(begin[i], end[i]):
+            dx, dy = points[j, 0] - points[i, 0], points[j, 1] - points[i, 1]
+            dz = abs(points[j, 2] - points[i, 2])
+            across, along = dx * dx + dy * dy, int(dz * inverse)
+            if i == j or across >= limit or along >= bins:
+                continue
+            by_depth[min(int(np.sqrt(across) * inverse), bins - 1), along] += 1
+            square = across + dz * dz
+            if square < limit:
+                own[min(int(np.sqrt(square) * inverse), bins - 1)] += 1
+        for k in range(bins):
+            once[k] += own[k]
+            squares[k] += own[k] * own[k]
+    return once, squares, by_depth
 
 
 def pair_counts(points: ArrayLike, bin_width: float, bins: int) -> tuple[NDArray, NDArray, NDArray]:
@@ -16,28 +39,24 @@ def pair_counts(points: ArrayLike, bin_width: float, bins: int) -> tuple[NDArray
     xyz = xyz[np.argsort(xyz[:, 0], kind="stable")]
     reach, x = float(bin_width) * bins, xyz[:, 0].copy()
     ends = np.searchsorted(x, x - reach), np.searchsorted(x, x + reach, side="right")
-    once, squares, by_depth = neighbour_counts(xyz, *ends, float(bin_width), bins)
-    # Particles in heaps have many neighbours each: pairs are then no independent events.
+    once, squares, by_depth = _neighbour_counts(xyz, *ends, float(bin_width), bins)
+    # Every pair was counted twice. In clusters each particle has many neighbours, so pairs are not
+    # independent events.
     uneven = np.maximum(squares - once - once**2 / max(len(xyz), 1), 0.0)
     return once / 2, once / 2 + uneven, by_depth / 2
 
 
 def pairs_by_depth(points: ArrayLike, bin_width: float, bins: int) -> NDArray:
-    """Count pairs by distance across the beam and along it.
+    """Count pairs, each once, by their distance across and along the beam: (bins, bins).
 
     Parameters
     ----------
     points : array-like of shape (N, 3)
         x, y, z.
     bin_width : float
-        Same unit.
+        In the same unit.
     bins : int
-        From distance 0 on, in both directions.
-
-    Returns
-    -------
-    numpy.ndarray
-        (bins, bins) pairs, each once: across, along.
+        Starting at distance 0, in both directions.
 
     Examples
     --------
@@ -50,24 +69,14 @@ def pairs_by_depth(points: ArrayLike, bin_width: float, bins: int) -> NDArray:
 def expected_by_depth(
     count: int, bin_width: float, bins: int, box: ArrayLike, slab: bool = True
 ) -> NDArray:
-    """Pairs to expect by distance across and along the beam, of points at random in a box.
+    """:func:`pairs_by_depth` expected of random points in a box, (bins, 4 bins).
 
-    Parameters
-    ----------
-    count, box, slab
-        As for :func:`expected_pairs`.
-    bin_width, bins
-        As for :func:`pairs_by_depth`.
-
-    Returns
-    -------
-    numpy.ndarray
-        (bins, 4 bins): bins along the beam are four times finer.
+    Bins along the beam are four times finer. `count`, `box` and `slab` as in
+    :func:`expected_pairs`.
 
     Examples
     --------
-    >>> every = expected_by_depth(10, 1.0, 4, [4.0, 4.0, 4.0])
-    >>> bool(every.sum() < 45)
+    >>> bool(expected_by_depth(10, 1.0, 4, [4.0, 4.0, 4.0]).sum() < 45)
     True
     """
     a, b, c = np.asarray(box, dtype=np.float64).tolist()
@@ -98,11 +107,6 @@ def box_overlap(r: ArrayLike, box: ArrayLike) -> NDArray:
     box : array-like of shape (3,)
         Sides; the third is the thickness and may be smaller than r.
 
-    Returns
-    -------
-    numpy.ndarray
-        Of the shape of `r`.
-
     Raises
     ------
     ValueError
@@ -132,7 +136,7 @@ def box_overlap(r: ArrayLike, box: ArrayLike) -> NDArray:
 
 
 def expected_pairs(count: int, edges: ArrayLike, box: ArrayLike, slab: bool = True) -> NDArray:
-    """Pairs to expect in each bin from as many points that lie at random in a box.
+    """Pairs to expect in each of n bins from random points in a box.
 
     Parameters
     ----------
@@ -143,13 +147,8 @@ def expected_pairs(count: int, edges: ArrayLike, box: ArrayLike, slab: bool = Tr
     box : array-like of shape (3,)
         Sides.
     slab : bool
-        Whether the box ends: the volume of a shell that lies in it. Otherwise the whole shell, as
-        deep inside a large volume.
-
-    Returns
-    -------
-    numpy.ndarray
-        (n,).
+        Count only the part of each shell that lies in the box; otherwise whole shells, as deep
+        inside a large volume.
 
     Examples
     --------

@@ -1,4 +1,4 @@
-"""What a particle looks like, a family of round profiles; and what is found in one view."""
+"""The radial profile of a particle, and the particles detected in one view."""
 
 from __future__ import annotations
 
@@ -10,27 +10,28 @@ import numpy as np
 from numpy.typing import ArrayLike, NDArray
 from scipy.special import i0e
 
-#: What an outline tells of a particle: px^2, px, px, degrees from x towards y, and 1 for a circle.
+#: Columns of an outline: px^2, px, px, degrees from x towards y, and 1 for a circle.
 OUTLINE = ("area", "length", "width", "orientation", "circularity")
 
 
 @dataclass(frozen=True)
 class Settings:
-    """What several steps of the search for particles agree on; from drawn and real views."""
+    """Settings that several steps of the search share; chosen on simulated and real views."""
 
-    # Diameters in the smaller side of a picture; larger particles leave no background.
+    # Diameters that fit into the shorter side of an image; larger particles leave no background.
     largest: float = 5.0
-    # Between radii that are tried.
+    # Ratio of successive radii that are tried.
     step: float = 1.25
-    # Radii of the population, up to which a particle is one of it: profiles are tabulated so far.
+    # Largest radius within a population, over the typical one: profiles are tabulated that far.
     greatest: float = 1.9
-    # Radii, side of a tile of the background: particles cover less than half of most tiles.
+    # Side of a background tile, in radii: particles cover less than half of most tiles.
     tile: float = 6.0
-    # Of the usual height, that a particle has at least if it is found only under or among others.
+    # Least height, over the typical one, of a particle that is found only under or among others.
     hidden: float = 0.35
-    # 1-sigma of the radius over the radius, of a population too small to show it: one batch.
+    # Relative spread of the radius in one batch, assumed if there are too few particles to measure
+    # it.
     alike: float = 0.08
-    # Standard deviations above the usual that make a particle doubtful.
+    # Standard deviations above the median that make a particle doubtful.
     doubtful: float = 5.0
 
 
@@ -39,16 +40,14 @@ SETTINGS = Settings()
 
 @dataclass(frozen=True)
 class ParticleShape:
-    """The particles of one experiment.
+    """The profile that the particles of one experiment share.
 
     Attributes
     ----------
-    radius : float
-        Of the population, px.
-    spread : float
-        1-sigma of the radius in the population, px.
+    radius, spread : float
+        Typical radius, and its 1-sigma in the population, px.
     exponent : float
-        0 a disc, 0.5 a sphere.
+        0 for a disc, 0.5 for a sphere.
     blur : float
         1-sigma of the edge, px.
     sign : int
@@ -56,8 +55,7 @@ class ParticleShape:
 
     Examples
     --------
-    >>> shape = ParticleShape(radius=6.0, blur=0.8)
-    >>> shape.values([0.0, 6.0, 12.0], 6.0).round(2).tolist()
+    >>> ParticleShape(radius=6.0, blur=0.8).values([0.0, 6.0, 12.0], 6.0).round(2).tolist()
     [0.98, 0.19, 0.0]
     """
 
@@ -69,15 +67,15 @@ class ParticleShape:
 
     @property
     def reach(self) -> float:
-        """Distance beyond the radius after which a particle is not seen, px."""
+        """Distance beyond the radius at which the profile has vanished, px."""
         return 3.2 * self.blur + 0.5
 
     def values(self, r: ArrayLike, radius: ArrayLike) -> np.ndarray:
-        """The blurred profile at distances `r` (px) from the middle; 1 at an unblurred middle.
+        """The blurred profile at distances `r` (px) from the centre; 1 at an unblurred centre.
 
         The angular part of the convolution is a Bessel function:
         f(r) = integral p(r') r'/s^2 exp(-(r^2 + r'^2)/2s^2) I0(r r'/s^2) dr'.
-        Of several radii the first axis of the result is theirs.
+        For several radii, the first axis of the result runs over them.
         """
         distance, sizes = np.asarray(r, dtype=float)[..., None], np.asarray(radius, dtype=float)
         # Thin rings, each blurred, with the light that lies between their edges.
@@ -94,10 +92,10 @@ class ParticleShape:
         return replace(self, radius=float(radius), spread=float(spread))
 
     def binned(self, factor: float) -> ParticleShape:
-        """As a picture of means of `factor` x `factor` pixels shows them, in its pixels."""
+        """The shape in an image that is binned by `factor`, in its pixels."""
         if factor == 1:
             return self
-        # A square of n pixels blurs by n^2 / 12, of which one pixel's is in the blur already.
+        # A square of n pixels blurs by n^2 / 12, and the blur already includes that of one pixel.
         blur = np.sqrt(max(self.blur**2 + (factor**2 - 1) / 12, 0.0)) / factor
         radius, spread = self.radius / factor, self.spread / factor
         return replace(self, radius=radius, spread=spread, blur=float(blur))
@@ -133,13 +131,13 @@ def profile_table(shape: ParticleShape) -> ProfileTable:
 
 @lru_cache(maxsize=64)
 def template(shape: ParticleShape) -> tuple[np.ndarray, float]:
-    """Matched filter of a shape on an unknown even background, and its answer to one particle."""
+    """Matched filter of a shape on an unknown even background, and its response to a particle."""
     outer = 1.25 * shape.radius + shape.reach
     half = int(np.ceil(outer))
     y, x = np.mgrid[-half : half + 1, -half : half + 1].astype(np.float64)
     r = np.hypot(x, y)
     inside = r <= outer
-    # Along one radius, finely, and the pixels from there.
+    # Evaluate finely along one radius, and interpolate the pixels.
     along = np.arange(0, outer + 1, shape.blur / 8)
     full = np.where(inside, np.interp(r, along, shape.values(along, shape.radius)), 0.0)
     kernel = np.where(inside, full - full[inside].mean(), 0.0)
@@ -147,7 +145,7 @@ def template(shape: ParticleShape) -> tuple[np.ndarray, float]:
 
 
 def matched_filter(shape: ParticleShape, noise: float) -> np.ndarray:
-    """The same, with answers in standard deviations where the noise is white."""
+    """The template, scaled to respond in standard deviations of white noise."""
     kernel, _ = template(shape)
     return kernel / (noise * np.sqrt((kernel**2).sum()))
 
@@ -158,24 +156,20 @@ class Detections:
 
     Attributes
     ----------
-    positions : (N, 2) ndarray
-        x, y, px.
-    sigma : (N, 2) ndarray
-        1-sigma of x and y, px: the noise-limited one, overlap included.
+    positions, sigma : (N, 2) ndarray
+        x, y and their noise-limited 1-sigma, overlap included, px.
     radius, height : (N,) ndarray
         px, and the unit of the image (positive for dark particles too).
     significance : (N,) ndarray
-        Height over the 1-sigma that it has if the neighbours are known.
+        Height over its 1-sigma, with the neighbours taken as known.
     threshold : float
         Least significance.
     noise : float
         1-sigma of a pixel.
-    shape : ParticleShape or None
-        Of the population; None if nothing was found.
-    larger : ParticleShape or None
-        Of particles much larger than these, if the view shows some; they are among the others.
+    shape, larger : ParticleShape or None
+        Of the population, and of much larger particles among them; None if there are none.
     outline : (N, 5) ndarray or None
-        What `particles.outlines.OUTLINE` names, of particles of any shape.
+        Of particles of any shape: area, length, width, orientation and circularity.
     """
 
     positions: np.ndarray
@@ -189,24 +183,24 @@ class Detections:
     larger: ParticleShape | None = None
     outline: np.ndarray | None = None
 
-    #: What is known of each particle.
+    #: Fields with one entry for each particle.
     EACH: ClassVar = ("positions", "sigma", "radius", "height", "significance")
 
     def __len__(self) -> int:
         return len(self.positions)
 
     def take(self, which: NDArray) -> Detections:
-        """Some of them."""
+        """A subset of the particles."""
         outline = None if self.outline is None else self.outline[which]
         kept = {name: getattr(self, name)[which] for name in self.EACH}
         return replace(self, **kept, outline=outline)
 
     def of_sign(self, sign: int) -> Detections:
-        """The same, for particles that are brighter (1) or darker (-1) than their ground."""
+        """The same particles, marked as brighter (1) or darker (-1) than their background."""
         return replace(self, shape=self.shape and replace(self.shape, sign=sign))
 
     def by_size(self) -> tuple[Detections, Detections]:
-        """Those of the usual size, and the larger ones with their own shape."""
+        """The particles of the typical size, and the larger ones with their own shape."""
         if self.shape is None or self.larger is None:
             return replace(self, larger=None), self.take(np.zeros(0, int))
         large = self.radius**2 > self.shape.radius * self.larger.radius
@@ -216,18 +210,18 @@ class Detections:
         )
 
     def with_larger(self, other: Detections) -> Detections:
-        """Together with larger ones, which have a shape of their own."""
+        """These particles together with larger ones, which have their own shape."""
         changed: dict[str, Any] = {
             name: np.concatenate([getattr(self, name), getattr(other, name)]) for name in self.EACH
         }
         return replace(self, **changed, larger=other.shape)
 
     def scaled(self, factor: float) -> Detections:
-        """As in the image times a factor."""
+        """The detections in the image multiplied by a factor."""
         return replace(self, height=factor * self.height, noise=factor * self.noise)
 
     def enlarged(self, factor: int, shape: ParticleShape) -> Detections:
-        """As in the picture of finer pixels that was binned by `factor`, with the shape there."""
+        """The detections in the image before it was binned by `factor`, where they have `shape`."""
         return replace(
             self,
             positions=factor * self.positions + (factor - 1) / 2,

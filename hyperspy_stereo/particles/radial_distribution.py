@@ -1,4 +1,4 @@
-"""g(r): how much more often than by chance particles are at a distance from each other."""
+"""g(r): how much more often than by chance particles lie at a given distance."""
 
 from __future__ import annotations
 
@@ -35,31 +35,24 @@ class RadialDistribution:
     Attributes
     ----------
     edges : (n + 1,) ndarray
-        Of the bins, in `units`.
-    counts : (n,) ndarray
-        Pairs found in each bin.
-    expected : (n,) ndarray
-        Pairs of as many points at random in the same box.
-    variance : (n,) ndarray
-        Of the counts.
+        Of the bins.
+    counts, expected, variance : (n,) ndarray
+        Pairs found, pairs of as many random points in the same box, and variance of the counts.
     units : str
-        Of the distances.
-    sigma_z : float
-        Usual 1-sigma of a depth.
-    thickness : float
-        Of the slab.
+        Of all lengths.
+    sigma_z, thickness : float
+        Typical 1-sigma of a depth, and thickness of the slab.
     n_points : int
-        Particles.
+        Number of particles.
     correction : {"slab", "none"}
-        What the expectation takes into account.
+        Edge correction of `expected`.
     overlap : float
-        Distance across the beam below which particles hide each other in the views, in `units`.
+        Distance across the beam below which particles hide each other in the views.
     pairs, pairs_expected : ndarray, optional
-        Pairs by distance across and along the beam, found and at random: see
-        :mod:`~hyperspy_stereo.particles.pair_counts`. From these :meth:`deconvolved` takes the blur
-        back.
+        Pairs by distance across and along the beam, found and expected, for :meth:`deconvolved`:
+        see :mod:`~hyperspy_stereo.particles.pair_counts`.
     law : LogSpline, optional
-        What the counts were made of, after :meth:`deconvolved`.
+        The fitted curve, after :meth:`deconvolved`.
 
     Examples
     --------
@@ -85,12 +78,12 @@ class RadialDistribution:
 
     @property
     def r(self) -> np.ndarray:
-        """(n,) middles of the bins."""
+        """(n,) centres of the bins."""
         return (self.edges[1:] + self.edges[:-1]) / 2
 
     @property
     def bin_width(self) -> float:
-        """Of a bin."""
+        """Width of a bin."""
         return float(self.edges[1] - self.edges[0])
 
     @property
@@ -120,14 +113,9 @@ class RadialDistribution:
             return np.where(self.counts > 0, self.error / np.maximum(self.g, 1e-300), np.inf)
 
     def first_peak(self) -> Peak:
-        """The first maximum that stands out, by a cubic through the logarithm of g around it.
+        """The first significant maximum; NaN if no bin exceeds 1 by three sigma.
 
-        After :meth:`deconvolved` it is the maximum of the spline.
-
-        Returns
-        -------
-        Peak
-            NaN throughout if no bin is above 1 by three of its sigma.
+        From a cubic through ln g around it; after :meth:`deconvolved`, from the spline.
         """
         g, error = self.g, self.error
         smooth = np.convolve(np.pad(g, 1, mode="edge"), [0.25, 0.5, 0.25], mode="valid")
@@ -136,7 +124,7 @@ class RadialDistribution:
             return Peak(*[float("nan")] * 4)
         first = int(np.argmax(high))
         last = first
-        # Until it falls to the half of its height: noise within a peak makes no new one.
+        # Continue until it falls to half its height, so that noise within a peak makes no new one.
         while last + 1 < len(g) and smooth[last + 1] - 1 > (smooth[first : last + 1].max() - 1) / 2:
             last += 1
         top = first + int(np.argmax(smooth[first : last + 1]))
@@ -145,23 +133,17 @@ class RadialDistribution:
         return fitted_peak(self.r, g, error, top)
 
     def deconvolved(self, sigma_z: float | None = None) -> RadialDistribution:
-        """g(r) without the blur by the uncertainty of depths.
+        """g(r) without the blur caused by the uncertainty of depths; its `sigma_z` is 0.
 
-        From pairs by distance across and along the beam, where they were counted (see
-        :func:`~hyperspy_stereo.particles.depth_uncertainty.fitted_law`), else from the
-        distances alone, which say much less. Pairs must lie alike in all directions, as in a
-        fluid or many grains; where they do not, a warning says so.
+        Pairs by distance across and along the beam are used if they were counted (see
+        :func:`~hyperspy_stereo.particles.depth_uncertainty.fitted_law`). From distances alone,
+        errors are rough and sharp peaks stay too low. Pairs must be isotropic, as in a fluid or
+        many grains; otherwise there is a warning.
 
         Parameters
         ----------
         sigma_z : float, optional
-            1-sigma of a depth, in `units`. By default the usual one of the particles.
-
-        Returns
-        -------
-        RadialDistribution
-            With sigma_z = 0. From distances alone its errors are a rough estimate, and sharp peaks
-            stay too low.
+            1-sigma of a depth, in `units`. By default the typical one of the particles.
         """
         sigma = self._checked(sigma_z)
         if sigma == 0:
@@ -181,7 +163,7 @@ class RadialDistribution:
         return replace(sharp, pairs=None, pairs_expected=None)
 
     def blurred(self, sigma_z: float) -> RadialDistribution:
-        """What would be found of this g(r) with a 1-sigma of `sigma_z` of every depth."""
+        """This g(r) as it would be measured with an error `sigma_z` (1-sigma) on every depth."""
         blur = self._blur(self._checked(sigma_z))
         blur = blur / np.maximum(blur.sum(axis=0), 1e-12)
         ratio = (blur @ self.counts) / np.maximum(blur @ self.expected, 1e-300)
@@ -191,13 +173,9 @@ class RadialDistribution:
         )
 
     def depth_bias(self) -> dict[str, float]:
-        """How the uncertainty of depths moves the first peak.
+        """How the uncertainty of depths changes the first peak, by deconvolving and blurring again.
 
-        Returns
-        -------
-        dict
-            `position`: found less true, in `units`; `height`: found over true. Estimated by
-            deconvolving and blurring again.
+        `position` is measured minus true, in `units`; `height` is measured over true.
         """
         sharp = self.deconvolved()
         true, found = sharp.first_peak(), sharp.blurred(self.sigma_z).first_peak()
@@ -215,21 +193,12 @@ class RadialDistribution:
 
     @classmethod
     def combine(cls, parts: Sequence[RadialDistribution]) -> RadialDistribution:
-        """One g(r) of several fields of view: sums of pairs found and of pairs expected.
-
-        Parameters
-        ----------
-        parts : sequence of RadialDistribution
-            Of the same bins and units.
-
-        Returns
-        -------
-        RadialDistribution
+        """One g(r) of several fields of view, from the sums of pairs found and expected.
 
         Raises
         ------
         ValueError
-            If there is none, or bins, units or corrections differ.
+            If there are no `parts`, or their bins, units or corrections differ.
         """
         parts = list(parts)
         if not parts:
@@ -270,7 +239,7 @@ class RadialDistribution:
         return table
 
     def save(self, path: str | Path) -> Path:
-        """Write the table as ``.csv``, with what it is about in lines that begin with ``#``."""
+        """Write the table as ``.csv``, with its settings in lines that begin with ``#``."""
         path = Path(path)
         if path.suffix.lower() != ".csv":
             raise ValueError(f"A g(r) is written as .csv; {path.name!r} was given.")
@@ -328,11 +297,7 @@ def radial_distribution(
         "slab": every shell counts only as far as it lies in the box, by its analytic set
         covariance. "none": whole shells, which makes g fall with r in a thin slab.
     units, sigma_z, overlap
-        For the result.
-
-    Returns
-    -------
-    RadialDistribution
+        As in :class:`RadialDistribution`.
 
     Raises
     ------
@@ -357,11 +322,11 @@ def radial_distribution(
     if bins > 2000:  # time and memory grow with their square
         raise ValueError(
             f"bin_width={bin_width:g} {units} makes {bins} bins up to r_max={r_max:.4g} {units}, "
-            "and 2000 are the most. A sixteenth of a diameter is usual."
+            "and the limit is 2000. A sixteenth of a diameter is usual."
         )
     edges, count, slab = bin_width * np.arange(bins + 1), len(xyz), correction == "slab"
     found, variance, by_depth = pair_counts(xyz, bin_width, bins)
     expected = expected_pairs(count, edges, sides, slab)
-    hoped = expected_by_depth(count, bin_width, bins, sides, slab)
+    random = expected_by_depth(count, bin_width, bins, sides, slab)
     settings = (units, float(sigma_z), float(sides[2]), count, correction, float(overlap))
-    return RadialDistribution(edges, found, expected, variance, *settings, by_depth, hoped)
+    return RadialDistribution(edges, found, expected, variance, *settings, by_depth, random)

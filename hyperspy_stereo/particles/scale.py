@@ -10,13 +10,15 @@ from numpy.typing import NDArray
 from scipy import optimize
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.image.ground import flattened
+from hyperspy_stereo.image.tiles import binned
 from hyperspy_stereo.lines.network_detector import out_of_range
 from hyperspy_stereo.lines.ridge_detector import despike
 from hyperspy_stereo.particles import ground, kernels
-from hyperspy_stereo.particles.fit import Cameras, Prior, fit_particles, one_view, own_covariances
+from hyperspy_stereo.particles.fit import Cameras, Prior, fit_particles, one_view, own_sigma
 from hyperspy_stereo.particles.profile import SETTINGS, ParticleShape, matched_filter, profile_table
 
-Picture = NDArray[np.float32]
+Image = NDArray[np.float32]
 
 
 def check_diameter(diameter: float | None, image_shape: tuple[int, int]) -> float | None:
@@ -47,23 +49,19 @@ def find_shape(
     polarity: str = "auto",
     any_shape: bool = False,
 ) -> ParticleShape | None:
-    """Find what the particles of an image look like.
+    """Find the size, polarity and profile of the particles in an image.
 
-    Matched filters of growing radius are run over the middle of the image; every bright spot
-    answers most to the one of its own size. What most significant spots have is the size, the sign
-    that answers more is the polarity, and spots that stand alone give radius, blur and exponent:
-    see :func:`~hyperspy_stereo.particles.scale.learned_shape`.
+    Matched filters of growing radius are run over the centre of the image; every spot responds most
+    to the one of its own size. The size is that of most significant spots, the polarity is the sign
+    with the stronger response, and isolated spots give radius, blur and exponent: see
+    :func:`~hyperspy_stereo.particles.scale.learned_shape`.
 
     Parameters
     ----------
-    image : (H, W) ndarray
-        One view.
-    diameter : float, optional
-        Of the particles, px, about; found from the image by default.
-    polarity : {"auto", "bright", "dark"}
-        Brighter or darker than what is around them.
+    image, diameter, polarity
+        As in :func:`detect_particles`.
     any_shape : bool
-        Whether they need not be round, so that nobody is warned if they are not. Default False.
+        Do not warn if the particles are not round.
 
     Returns
     -------
@@ -79,12 +77,12 @@ def find_shape(
     if polarity not in ("auto", "bright", "dark"):
         raise ValueError(f'polarity must be "auto", "bright" or "dark"; {polarity!r} was given.')
     diameter = check_diameter(diameter, image.shape)
-    # A thousand pixels a side hold enough particles.
+    # 1024 x 1024 px hold enough particles.
     first = [max((n - 1024) // 2, 0) for n in image.shape]
     middle = np.asarray(image[tuple(slice(n, n + 1024) for n in first)], dtype=np.float32)
     middle = middle / np.float32(ground.unit_of(middle))
     if diameter is None:
-        # From what can just be distinguished from a hot pixel.
+        # Start from the smallest radius that differs from a hot pixel.
         ratio = min(middle.shape) / (2 * SETTINGS.largest) / 1.4
         count = int(np.log(max(ratio, 1)) / np.log(SETTINGS.step)) + 1
         sizes = 1.4 * SETTINGS.step ** np.arange(count)
@@ -94,12 +92,12 @@ def find_shape(
     # Hot pixels are the clearest of all small spots.
     clean = despike(middle) if out_of_range(middle) else middle
     noise = max(ground.noise_level(middle), 1e-6 * float(np.ptp(middle)), 1e-30)
-    found, heaps = _shape_of(middle, clean, sizes, noise, signs)
-    if diameter is not None or found is None or not heaps or any_shape:
+    found, clusters = _shape_of(middle, clean, sizes, noise, signs)
+    if diameter is not None or found is None or not clusters or any_shape:
         return found
-    # Smoothed or shifted images hide from single pixels how much noise there is in a spot: more
-    # than half as much again in larger pixels, which white noise never has.
-    in_spots = 4 * ground.noise_level(kernels.binned(middle, 4))
+    # In smoothed or interpolated images single pixels understate the noise of a spot. Binned pixels
+    # then show over 1.5 times as much, which white noise never does.
+    in_spots = 4 * ground.noise_level(binned(middle, 4, crop=True))
     if in_spots > 1.5 * noise:
         again, still = _shape_of(middle, clean, sizes, in_spots, signs)
         if again is not None and not still:
@@ -115,25 +113,25 @@ def find_shape(
 
 
 def _shape_of(
-    middle: Picture, clean: Picture, sizes: NDArray, noise: float, signs: tuple[int, ...]
+    middle: Image, clean: Image, sizes: NDArray, noise: float, signs: tuple[int, ...]
 ) -> tuple[ParticleShape | None, bool]:
-    """Shape of the spots of a picture, without hot pixels too, and whether they are heaps only."""
+    """Shape of the spots (`clean` has no hot pixels), and whether all of them are clusters."""
     clear = _spots(clean, sizes, noise, signs)
     if clear is None:
         return None, False
     radius, sign, where = clear
     factor = ground.pixels_to_bin(radius)
     start = ParticleShape(radius, 0.1 * radius, 0.5, min(0.85, 0.3 * radius), sign).binned(factor)
-    # Where no size is known the steps of the ground may be large particles.
+    # If no size is known, steps in the background may be large particles.
     known = len(sizes) == 1
-    flat = ground.flattened(
-        sign * kernels.binned(middle, factor), int(SETTINGS.tile * start.radius), steps=known
+    flat = flattened(
+        sign * binned(middle, factor, crop=True), int(SETTINGS.tile * start.radius), steps=known
     )
     where, noise = (where - (factor - 1) / 2) / factor, noise / factor
     half, size = _half(start), np.array(flat.shape[::-1])
     spots = np.zeros((min(len(where), 400), 5))
     spots[:, :2] = where[:400]
-    # A spot may be of noise, its height of its highest pixel: the median is what is likely.
+    # A spot may be noise, and a single pixel is a noisy height: start all from the median.
     heights = flat[spots[:, 1].astype(int), spots[:, 0].astype(int)]
     spots[:, 3] = max(float(np.median(heights)), noise)
     inside = ((spots[:, :2] >= half) & (spots[:, :2] < size - half)).all(axis=1)
@@ -142,108 +140,102 @@ def _shape_of(
         for _ in range(2):
             params[:, 4] = shape.radius
             params, rest = fitted_to(flat, params, shape, noise)
-            misfit = _misfit(rest, params, shape)
-            # Heaps fit worse than the best quarter. A first guess of the shape and binned pixels
-            # misfit too, by some hundredths of the height; the mean of n squares of noise scatters
+            misfit, side = _misfit(rest, params, shape)
+            # Clusters fit worse than the best quarter. The first guess of the shape and the binning
+            # also misfit, by a few per cent of the height; the mean of n squares of noise scatters
             # by sqrt(2 / n).
             least = max(noise, 0.03 * float(np.median(params[:, 3])))
             best = max(float(np.quantile(misfit, 0.25, method="lower")), least**2)
-            side = 2 * _half_of_misfit(shape) + 1
             params = params[misfit < best * (1.3 + 3 * np.sqrt(2) / side)]
-            rest = flat[None].copy()
-            kernels.add_to(rest, params, one_view(noise), profile_table(shape), -1.0)
+            rest = subtracted(flat, params, shape)[None]
             guess, shape = shape, learned_shape(rest, params, one_view(noise), shape)
             if abs(shape.radius - guess.radius) < 0.05 * guess.radius:
                 break
-    # Where no spot is a single particle a shape learned from them is of heaps: even the best
-    # quarter misfits by more than noise and facets explain.
+    # If no spot is a single particle, the learned shape is that of clusters: even the best quarter
+    # then misfits by more than noise and facets explain.
     spots[:, 4] = shape.radius
     params, rest = fitted_to(flat, spots, shape, noise)
     explained = noise**2 + (0.07 * float(np.median(params[:, 3]))) ** 2
-    heaps = bool(np.quantile(_misfit(rest, params, shape), 0.25) > 1.5 * explained)
-    found = (start if known and heaps else shape).binned(1 / factor)
+    clusters = bool(np.quantile(_misfit(rest, params, shape)[0], 0.25) > 1.5 * explained)
+    found = (start if known and clusters else shape).binned(1 / factor)
     if not known and _parts_of_larger_ones(flat, where, shape, noise):
         raise ValueError(
             f"The particles seem to be more than {2 * sizes[-1]:.0f} px across, too large to be "
-            "separated from the background of this picture: around spots of "
+            "separated from the background of this image: around spots of "
             f"{2 * found.radius:.0f} px it is hardly darker than in them. Take a larger field of "
             "view; if the particles are small, give their diameter or their polarity."
         )
-    return found, heaps
+    return found, clusters
 
 
 def fitted_to(
-    picture: Picture, params: NDArray, shape: ParticleShape, noise: float, spread: float = 0.1
-) -> tuple[NDArray, Picture]:
-    """Particles fitted to one picture from a start (n, 5), and what they leave over, (1, H, W).
-
-    `spread` is the 1-sigma of the radius over the radius.
-    """
-    rest, camera, table = picture[None].copy(), one_view(noise), profile_table(shape)
+    image: Image, params: NDArray, shape: ParticleShape, noise: float, spread: float = 0.1
+) -> tuple[NDArray, Image]:
+    """Fit particles (n, 5) with a relative `spread` of radii; also the (1, H, W) residual."""
     start = params.copy()
-    # No profile is tabulated beyond.
+    # Profiles are tabulated only within this range.
     start[:, 4] = np.clip(start[:, 4], 0.5 * shape.radius, SETTINGS.greatest * shape.radius)
-    kernels.add_to(rest, start, camera, table, -1.0)
-    prior = Prior(shape.radius, spread * shape.radius)
-    return fit_particles(rest, start, camera, shape, prior, table), rest
+    rest, prior = subtracted(image, start, shape)[None], Prior(shape.radius, spread * shape.radius)
+    return fit_particles(rest, start, one_view(noise), shape, prior, profile_table(shape)), rest
 
 
-def _half_of_misfit(shape: ParticleShape) -> int:
-    return int(np.ceil(shape.radius + min(shape.reach, shape.radius)))
+def subtracted(image: Image, params: NDArray, shape: ParticleShape) -> Image:
+    """A copy of an image minus bright particles (n, 5)."""
+    rest = image[None].copy()
+    kernels.add_to(rest, params, one_view(1.0), profile_table(shape), -1.0)
+    return rest[0]
 
 
-def _misfit(rest: Picture, params: NDArray, shape: ParticleShape) -> NDArray:
-    """(N,) mean squares of what is left over about each particle."""
-    return kernels.mean_squares(
-        rest[0], np.rint(params[:, :2]).astype(np.int64), _half_of_misfit(shape)
-    )
+def _misfit(rest: Image, params: NDArray, shape: ParticleShape) -> tuple[NDArray, int]:
+    """(N,) mean squared residual in a box around each particle, and the side of the box."""
+    half = int(np.ceil(shape.radius + min(shape.reach, shape.radius)))
+    pixels = np.rint(params[:, :2]).astype(np.int64)
+    return kernels.mean_squares(rest[0], pixels, half), 2 * half + 1
 
 
 def learned_shape(
     residual: NDArray[np.float32], params: NDArray, cameras: Cameras, shape: ParticleShape
 ) -> ParticleShape:
-    """Shape of a population from particles that were fitted with nearly this shape.
+    """Shape of a population, from particles that were fitted with nearly this shape.
 
-    What each particle that stands alone in a view shows there, as rings around its fitted centre;
-    the median over particles is fitted by a profile. What the fit of the centres to noise does to
-    it is known: with an error of 1-sigma s the mean picture is f - s^2 f''/2, sharper than f.
+    Each isolated particle is averaged in rings around its fitted centre, and a profile is fitted to
+    the median over particles. Fitting the centres to noise has a known bias, which is corrected:
+    with an error of 1-sigma s the mean image is f - s^2 f''/2, sharper than f.
 
     Parameters
     ----------
     residual : (V, H, W) float32 ndarray
-        Views less background and all particles.
+        Views minus background and all particles.
     params : (N, 5) ndarray
         x, y, z, height, radius.
-    cameras : Cameras
-        Of the views.
-    shape : ParticleShape
-        That the particles were fitted with.
+    cameras, shape : Cameras, ParticleShape
+        With which the particles were fitted.
 
     Returns
     -------
     ParticleShape
-        With the spread and the sign of `shape`; `shape` itself if none stands alone.
+        With the spread and the sign of `shape`; `shape` itself if no particle is isolated.
     """
     half, size = _half(shape), np.array(residual.shape[:0:-1])
     seen, gap = cameras.seen(params[:, :3]), np.zeros((len(residual), len(params)))
-    for v, places in enumerate(seen):
-        gap[v] = cKDTree(places).query(places, k=2)[0][:, 1] if len(places) else 0
-        whole = ((places > half + 1) & (places < size - half - 2)).all(axis=1)
+    for v, positions in enumerate(seen):
+        gap[v] = cKDTree(positions).query(positions, k=2)[0][:, 1] if len(positions) else 0
+        whole = ((positions > half + 1) & (positions < size - half - 2)).all(axis=1)
         gap[v, ~whole | (params[:, 3] <= 0)] = 0
     alone = gap > 3.2 * shape.radius
-    # In a crowd the model of the neighbours has to do. Some hundred pictures are enough.
+    # In a crowd, rely on the model of the neighbours. A few hundred particles are enough.
     view, which = np.nonzero(alone if alone.sum() >= 5 else gap > 2 * shape.radius)
     some = slice(None, None, max(1, len(which) // 400))
     view, which = view[some], which[some]
     if len(which) == 0:
         return shape
     table, gains = profile_table(shape), cameras.gains[view]
-    # Each alone on what is left over of its view.
-    place = seen[view, which][..., None, None]
+    # Add each particle back, alone, to the residual of its view.
+    position = seen[view, which][..., None, None]
     offset = np.arange(-half, half + 1)
-    columns = np.rint(place[:, 0]).astype(int) + offset
-    rows = np.rint(place[:, 1]).astype(int) + offset[:, None]
-    r = np.hypot(columns - place[:, 0], rows - place[:, 1])
+    columns = np.rint(position[:, 0]).astype(int) + offset
+    rows = np.rint(position[:, 1]).astype(int) + offset[:, None]
+    r = np.hypot(columns - position[:, 0], rows - position[:, 1])
     at = np.clip(
         (params[which, 4] - table.grid[0]) / table.grid[1], 0, len(table.values[0]) - 1.001
     )
@@ -252,13 +244,13 @@ def learned_shape(
     far = np.minimum(np.rint(r**2 / table.grid[2]).astype(int), own.shape[1] - 1)
     profile = own[np.arange(len(which))[:, None, None], far]
     height = (gains * params[which, 3])[:, None, None]
-    pictures = residual[view[:, None, None], rows, columns] + height * profile
-    # Two rings in a pixel.
+    patches = residual[view[:, None, None], rows, columns] + height * profile
+    # Two rings per pixel.
     count = 2 * (half - 1)
     ring = np.minimum((2 * r).astype(int), count)
     key = (ring + (count + 1) * np.arange(len(which))[:, None, None]).ravel()
     number = np.bincount(key, minlength=len(which) * (count + 1)).reshape(-1, count + 1)
-    total = np.bincount(key, pictures.ravel(), number.size).reshape(number.shape)
+    total = np.bincount(key, patches.ravel(), number.size).reshape(number.shape)
     distance = np.bincount(ring.ravel(), r.ravel(), count + 1)
     full = number.sum(axis=0) > 0
     full[-1] = False
@@ -268,12 +260,12 @@ def learned_shape(
     noise = float(np.median(cameras.noise / cameras.gains)) / np.sqrt(pixels)
     prior = Prior(shape.radius, 0.03 * shape.radius, None if len(residual) == 1 else 1e6)
     typical = params[which[np.argsort(params[which, 3])[len(which) // 2]]][None]
-    error = own_covariances(kernels.information(typical, cameras, residual, table), prior)[0, 0, 0]
-    return _fitted_profile(distance[full] / pixels, mean, noise, shape, max(float(error), 0.0))
+    error = own_sigma(kernels.normal_equations(residual, typical, cameras, table)[0], prior)[0, 0]
+    return _fitted_profile(distance[full] / pixels, mean, noise, shape, float(error) ** 2)
 
 
 def _half(shape: ParticleShape) -> int:
-    """Half of the side of a picture of one particle: little more than what it covers, px."""
+    """Half side of a box a little larger than a particle, px."""
     return int(np.ceil(1.3 * shape.radius + min(shape.reach, shape.radius) + 2))
 
 
@@ -288,11 +280,11 @@ def _fitted_profile(
     radius, usual = shape.radius, min(0.85, 0.3 * shape.radius)
 
     def misfit(p: NDArray) -> NDArray:
-        # Wrong centres blur by their variance, but they are wrong because they follow the noise,
-        # and noise that is followed sharpens by twice as much.
+        # Errors of the centres blur by their variance. But they come from following the noise,
+        # which sharpens by twice as much.
         blur = float(np.sqrt(max(p[3] ** 2 - variance, sharpest**2)))
         model = ParticleShape(p[0], 0.0, p[2], blur).values(r, p[0])
-        # In noise a blurred disc looks like a sharp cone: then a sphere is what is likely.
+        # In noise a blurred disc looks like a sharp cone, so a weak prior favours a sphere.
         likely = [(p[2] - 0.5) / 0.2, (p[3] - usual) / 0.5]
         return np.append(weight * (p[1] * model + p[4] - mean / scale), likely)
 
@@ -307,10 +299,8 @@ def _fitted_profile(
     return replace(shape, radius=found, spread=spread, exponent=exponent, blur=blur)
 
 
-def _parts_of_larger_ones(
-    flat: Picture, where: NDArray, shape: ParticleShape, noise: float
-) -> bool:
-    """Whether it is bright around most spots, and not only where there are neighbours."""
+def _parts_of_larger_ones(flat: Image, where: NDArray, shape: ParticleShape, noise: float) -> bool:
+    """Whether most spots are bright all around, and not only towards their neighbours."""
     half = int(np.ceil(max(1.9 * shape.radius, shape.radius + shape.reach + 1.5)))
     y, x = np.mgrid[-half : half + 1, -half : half + 1]
     r = np.hypot(x, y)
@@ -339,7 +329,7 @@ def peaks(response: NDArray, level: float) -> tuple[NDArray[np.int64], NDArray]:
 
 
 def strongest(spots: NDArray) -> NDArray:
-    """Of spots (x, y, significance, radius) that lie within each other only the strongest."""
+    """Keep only the strongest of overlapping spots (x, y, significance, radius)."""
     spots = spots[np.argsort(-spots[:, 2], kind="stable")]
     free, kept = np.ones(len(spots), dtype=bool), []
     tree = cKDTree(np.floor(spots[:, :2] + 0.5))  # their pixels
@@ -351,42 +341,42 @@ def strongest(spots: NDArray) -> NDArray:
 
 
 def _spots(
-    image: Picture, sizes: NDArray, noise: float, signs: tuple[int, ...]
+    image: Image, sizes: NDArray, noise: float, signs: tuple[int, ...]
 ) -> tuple[float, int, NDArray] | None:
-    """Radius, sign and places of the significant spots of all scales."""
+    """Radius, sign and positions of the significant spots of all scales."""
     faint = 4.8  # standard deviations
-    # Of each sign x, y, significance and the radius whose filter they answer to.
+    # For each sign: x, y, significance, and the radius of the filter.
     best = {sign: [np.zeros((0, 4))] for sign in signs}
     last = 0
     for radius in sizes:
-        # Large particles are found as well in a coarse picture, and much faster.
+        # Large particles are found as well in a binned image, and much faster.
         factor = max(1, int(radius // 2))
         own = radius / factor
         if factor > last:
-            coarse, last = kernels.binned(image, factor), factor
-            coarse = ground.flattened(coarse, int(8 * SETTINGS.tile), steps=len(sizes) == 1)
+            coarse, last = binned(image, factor, crop=True), factor
+            coarse = flattened(coarse, int(8 * SETTINGS.tile), steps=len(sizes) == 1)
         kernel = matched_filter(ParticleShape(own, blur=min(0.85, 0.4 * own)), noise / factor)
-        answer, exact = ground.correlate(coarse, kernel), kernel.astype(np.float32)
+        response, exact = ground.correlate(coarse, kernel), kernel.astype(np.float32)
         level = max(ground.threshold(kernel, coarse.size, 0.01), faint)
         for sign in signs:
-            where, _ = peaks(sign * answer, level)
-            # The quick filter leaves ripples about bright particles, the whole kernel none.
+            where, _ = peaks(sign * response, level)
+            # The separable filter leaves ripples around bright particles; the full kernel does not.
             where, height = kernels.climbed(coarse, exact * np.float32(sign), where, 0)
             clear = height > level
             where = factor * where[clear] + (factor - 1) / 2
             rows = np.column_stack([where, height[clear], np.full(len(where), radius)])
             best[sign].append(rows[:4000])
     found = {sign: strongest(np.vstack(rows)) for sign, rows in best.items()}
-    # Around each bright particle a filter without mean also finds dark gaps, but weaker ones.
+    # A zero-mean filter also finds dark gaps around bright particles, but weaker ones.
     sign = max(found, key=lambda s: float((found[s][:, 2] ** 2).sum()))
     rows = found[sign]
-    # One or two faint spots among all scales are what noise does.
+    # Noise alone makes one or two faint spots over all scales.
     if len(rows) == 0 or (len(rows) < 3 and rows[:, 2].max() < 6.0):
         return None
-    # Faint spots of noise and dirt would pull the median down; those of most of the power count.
+    # Faint spots of noise and dirt would pull the size down, so only the strongest count.
     share = np.cumsum(rows[:, 2]) / rows[:, 2].sum()
     radius = _commonest(rows[: int(np.searchsorted(share, 0.8)) + 1, 3], sizes)
-    # Many clear particles much smaller than these, not at the edges of others, are the usual ones.
+    # If there are many clear, much smaller particles away from the edges of others, use those.
     small = rows[:, 3] < radius / SETTINGS.greatest
     if small.sum() >= 10:
         distance, near = cKDTree(rows[:, :2]).query(rows[:, :2], k=4)
@@ -396,17 +386,17 @@ def _spots(
         if many and np.quantile(rows[alone, 2], 0.25) > 3 * faint:
             rows = rows[alone]
             radius = _commonest(rows[:, 3], sizes)
-    # Spots of other sizes are heaps of these, or noise.
+    # Spots of other sizes are clusters of these, or noise.
     like = np.abs(np.log(rows[:, 3] / radius)) < 1.5 * np.log(SETTINGS.step)
-    places = rows[like, :2]
-    if len(places) > 1:
-        alone = cKDTree(places).query(places, k=2)[0][:, 1] > 3.2 * radius
-        places = places[alone] if alone.sum() >= 5 else places
-    return radius, sign, places
+    positions = rows[like, :2]
+    if len(positions) > 1:
+        alone = cKDTree(positions).query(positions, k=2)[0][:, 1] > 3.2 * radius
+        positions = positions[alone] if alone.sum() >= 5 else positions
+    return radius, sign, positions
 
 
 def _commonest(found: NDArray, sizes: NDArray) -> float:
-    """Radius that most spots have; where particles are crowded, heaps of them have all others."""
+    """The most common radius; clusters in a crowd spread over all the others."""
     count = (np.abs(np.log(found[:, None] / sizes)) < 1e-6).sum(axis=0).astype(float)
     both = np.convolve(count, [0.5, 1.0, 0.5], mode="same")
     middle = int(both.argmax())

@@ -1,4 +1,4 @@
-"""The spectrum of each particle, out of a spectrum image of the same place."""
+"""The spectrum of each particle, from a spectrum image of the same area."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ def particle_spectra(
             "a unit of length, or neither."
         )
     factor = METRES[units] / METRES[own] if own else 1.0
-    places, reach = factor * points[:, :2], factor * radius
-    across = (x.axis - places[:, :1]) ** 2
-    down = (y.axis - places[:, 1:]) ** 2
+    centres, reach = factor * points[:, :2], factor * radius
+    across = (x.axis - centres[:, :1]) ** 2
+    down = (y.axis - centres[:, 1:]) ** 2
     masks = (down[:, :, None] + across[:, None, :]) < reach[:, None, None] ** 2
-    # a particle smaller than a position still has the one that it lies in
+    # a particle smaller than a scan step gets the position that it lies in
     empty = ~masks.any(axis=(1, 2)) & (across.min(axis=1) <= (x.scale / 2) ** 2)
     empty &= down.min(axis=1) <= (y.scale / 2) ** 2
     masks[empty, down[empty].argmin(axis=1), across[empty].argmin(axis=1)] = True

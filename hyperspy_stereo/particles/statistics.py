@@ -1,4 +1,4 @@
-"""Numbers about how particles lie in space: neighbours, clusters, chains, fractal dimension."""
+"""Spatial statistics of particles: neighbours, clusters, chains, fractal dimension."""
 
 from __future__ import annotations
 
@@ -29,38 +29,31 @@ def contacts(points: ArrayLike, reach: ArrayLike) -> sparse.csr_array:
     distance = np.linalg.norm(xyz[pairs[:, 0]] - xyz[pairs[:, 1]], axis=1)
     near = distance <= far[pairs].mean(axis=1)
     a, b, d = pairs[near, 0], pairs[near, 1], distance[near]
-    # Zero would be no entry of a sparse graph.
+    # A sparse graph would drop an entry of zero.
     d = np.maximum(d, 1e-12)
     ends = (np.concatenate([a, b]), np.concatenate([b, a]))
     return sparse.csr_array((np.concatenate([d, d]), ends), shape=(count, count))
 
 
+def by_frequency(labels: NDArray) -> NDArray[np.int64]:
+    """Renumber labels in order of their frequency; the most frequent becomes 0."""
+    return np.argsort(np.argsort(-np.bincount(labels), kind="stable"))[labels]
+
+
 def cluster_labels(graph: sparse.csr_array) -> NDArray[np.int64]:
-    """Number of the connected cluster of each particle, the largest cluster 0."""
-    _, label = csgraph.connected_components(graph, directed=False)
-    size = np.bincount(label)
-    rank = np.empty(len(size), dtype=np.int64)
-    rank[np.argsort(-size, kind="stable")] = np.arange(len(size))
-    return rank[label] if len(label) else label.astype(np.int64)
+    """Number of the connected cluster of each particle; the largest is 0."""
+    return by_frequency(csgraph.connected_components(graph, directed=False)[1])
 
 
 def chain_lengths(graph: sparse.csr_array, labels: NDArray[np.int64]) -> NDArray[np.int64]:
-    """Particles along the longest of the shortest paths through each cluster.
+    """Number of particles along the longest of the shortest paths through each cluster.
 
-    The diameter of the graph: for a chain the number of its particles, for a compact agglomerate
-    far fewer.
+    This is the diameter of the graph: all particles of a chain, far fewer of a compact agglomerate.
 
     Parameters
     ----------
-    graph : scipy.sparse.csr_array
-        Of :func:`contacts`.
-    labels : (N,) int ndarray
-        Of :func:`cluster_labels`.
-
-    Returns
-    -------
-    numpy.ndarray
-        (clusters,).
+    graph, labels
+        From :func:`contacts` and :func:`cluster_labels`.
 
     Examples
     --------
@@ -68,21 +61,16 @@ def chain_lengths(graph: sparse.csr_array, labels: NDArray[np.int64]) -> NDArray
     >>> chain_lengths(graph, cluster_labels(graph)).tolist()
     [3, 1]
     """
-    clusters = int(labels.max()) + 1 if len(labels) else 0
-    out = np.ones(clusters, dtype=np.int64)
-    order = np.argsort(labels, kind="stable")
-    ends = np.cumsum(np.bincount(labels, minlength=clusters))
-    for c, part in enumerate(np.split(order, ends[:-1]) if clusters else []):
-        if len(part) < 2:
-            break  # clusters are numbered by size
-        inner = graph[part][:, part]
-        start = int(np.argmax(csgraph.shortest_path(inner, unweighted=True, indices=0)))
-        if len(part) > 400:  # all pairs would take long; two sweeps find a tree's diameter
-            far = csgraph.shortest_path(inner, unweighted=True, indices=start)
-        else:
-            far = csgraph.shortest_path(inner, unweighted=True)
-        out[c] = int(far.max()) + 1
-    return out
+    sizes = np.bincount(labels)
+    lengths = np.ones(len(sizes), dtype=np.int64)
+    parts = np.split(np.argsort(labels, kind="stable"), np.cumsum(sizes)[:-1])
+    for number in np.flatnonzero(sizes > 1):
+        cluster = graph[parts[number]][:, parts[number]]
+        start = None
+        if sizes[number] > 400:  # all pairs would take long; two sweeps find a tree's diameter
+            start = np.argmax(csgraph.shortest_path(cluster, unweighted=True, indices=0))
+        lengths[number] = csgraph.shortest_path(cluster, unweighted=True, indices=start).max() + 1
+    return lengths
 
 
 def fractal_dimension(
@@ -97,7 +85,7 @@ def fractal_dimension(
     Parameters
     ----------
     points : array-like of shape (N, 3)
-        One unit.
+        Centres.
     labels : (N,) int ndarray
         Cluster of each.
     radius : float
@@ -112,12 +100,11 @@ def fractal_dimension(
     --------
     >>> rods = [[[i * 2.0, 50.0 * n, 0] for i in range(n)] for n in range(3, 12)]
     >>> labels = np.repeat(np.arange(9), np.arange(3, 12))
-    >>> value, _ = fractal_dimension(np.vstack(rods), labels, 0.0)
-    >>> round(value, 1)
+    >>> round(fractal_dimension(np.vstack(rods), labels, 0.0)[0], 1)
     1.0
     """
     xyz = np.asarray(points, dtype=np.float64).reshape(-1, 3)
-    size = np.bincount(labels) if len(labels) else np.zeros(0, int)
+    size = np.bincount(np.asarray(labels, int))
     large = np.flatnonzero(size >= 3)
     if len(large) < 5 or len(np.unique(size[large])) < 2:
         return float("nan"), float("nan")
@@ -125,28 +112,24 @@ def fractal_dimension(
     off = ((xyz - middle[labels]) ** 2).sum(axis=1)
     gyration = np.sqrt(np.bincount(labels, weights=off)[large] / size[large] + 0.6 * radius**2)
     x, y = np.log(size[large]), np.log(gyration)
-    # Radii scatter for a given number, so the radius is regressed on the number and not reversed.
+    # Radii scatter for a given number, so the radius is regressed on the number, not the reverse.
     (slope, _), covariance = np.polyfit(x, y, 1, cov=True)
     return float(1 / slope), float(np.sqrt(covariance[0, 0]) / slope**2)
 
 
 def slab_thickness(z: ArrayLike, sigma: ArrayLike) -> tuple[float, float]:
-    """Thickness of a slab that holds particles evenly in depth, and its 1-sigma.
+    """Thickness of a slab that is evenly filled with particles, and its 1-sigma.
 
-    sqrt(12 (variance of z - mean variance of its errors)): unlike the distance between the
-    outermost particles it does not grow with noise or with the number of particles. The error is
-    that of a variance of N even numbers, whose kurtosis is 9/5. Particles far from the others, or
-    with errors far above the usual one, are left out: one wrong depth would decide the variance.
+    sqrt(12 (variance of z - mean variance of its errors)). Unlike the distance between the
+    outermost particles, this grows neither with noise nor with their number. The error is that of
+    the variance of N uniform numbers, whose kurtosis is 9/5. Particles far from the others, or with
+    unusually large errors, are left out: one wrong depth would dominate the variance. Both numbers
+    are NaN for fewer than three particles.
 
     Parameters
     ----------
     z, sigma : array-like of shape (N,)
         Depths and their 1-sigma.
-
-    Returns
-    -------
-    thickness, error : float
-        NaN for fewer than three particles.
 
     Examples
     --------
@@ -158,8 +141,8 @@ def slab_thickness(z: ArrayLike, sigma: ArrayLike) -> tuple[float, float]:
         return float("nan"), float("nan")
     use = of_the_slab(depth, error)
     depth, error = depth[use], error[use]
-    own = max(depth.var(ddof=1) - float((error**2).mean()), 0.0)
     total = depth.var(ddof=1)
+    own = max(total - float((error**2).mean()), 0.0)
     thickness = np.sqrt(12 * own)
     if own == 0:
         return 0.0, float(np.sqrt(12 * total))
@@ -168,21 +151,21 @@ def slab_thickness(z: ArrayLike, sigma: ArrayLike) -> tuple[float, float]:
 
 
 def of_the_slab(depth: NDArray, error: NDArray) -> NDArray[np.bool_]:
-    """Which depths can be those of an even slab, judged by the inner four fifths of them."""
+    """Which depths are compatible with an even slab, judged by the inner 80 % of them."""
     if len(depth) < 3:
         return np.ones(len(depth), dtype=bool)
     low, high = np.quantile(depth, [0.1, 0.9])
-    # Up to half as far again from the middle as the slab reaches; and what is known to some degree.
+    # Within 1.5 half-thicknesses of the middle, and with an error that is not unusually large.
     reach = 1.5 * (high - low) / 0.8 / 2 + 3 * np.median(error)
     use = (np.abs(depth - (low + high) / 2) <= reach) & (error <= 3 * np.median(error))
     return use if use.sum() >= 3 else np.ones(len(depth), dtype=bool)
 
 
 def usual_sigma(sigma: ArrayLike) -> float:
-    """Root of the mean square of the errors that are below twice the middle one.
+    """Root mean square of the errors that are below twice their median.
 
-    Some particles hide behind others and have errors many times larger: they are few, and a mean
-    with them would be that of no particle.
+    A few particles hide behind others and have much larger errors; a mean that included them would
+    be typical of no particle.
 
     Examples
     --------

@@ -1,15 +1,14 @@
 """What a wrong stereo angle does to a cloud of particles, and which angle fits best.
 
-A common factor on all directions of tilt-less views stretches all depths and leaves every picture
-as it is: residuals of the reconstruction do not show it. What does is that a suspension looks alike
-along the beam and across it: with the right factor the distances of neighbours follow one law in
-all directions, with a wrong one the law is smeared.
+A common factor on all directions of tilt-less views stretches all depths and changes no image, so
+residuals do not reveal it. Isotropy does: only with the right factor do the distances between
+neighbours in a suspension follow the same law along the beam and across it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from copy import copy
-from typing import TYPE_CHECKING
 
 import numpy as np
 import pandas as pd
@@ -18,9 +17,6 @@ from scipy.special import xlogy
 
 from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.radial_distribution import FEWEST, RadialDistribution
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 
 def stretched(cloud: ParticleCloud, factor: float) -> ParticleCloud:
@@ -40,21 +36,21 @@ def stereo_angle_effect(
     r_max: float | None = None,
     bin_width: float | None = None,
 ) -> pd.DataFrame:
-    """Repeat the analysis of a cloud over assumed stereo angles and find the most consistent one.
+    """Repeat the analysis of a cloud for several stereo angles and find the most consistent one.
 
-    For views of one exposure the reconstruction with another angle is exactly the same particles
-    with stretched depths, so that it is stretched here and not matched again.
+    For views of one exposure, another angle gives exactly the same particles with stretched depths,
+    so they are not matched again.
 
     Parameters
     ----------
     cloud : ParticleCloud or sequence of ParticleCloud
-        Of tilt-less views; several fields of view of one experiment determine it better than one.
+        Of tilt-less views; several fields of view determine the angle better than one.
     angles : array-like
         Assumed angles, degrees.
     stereo_angle : float
         With which the cloud was made, degrees.
     r_max, bin_width : float, optional
-        Of g(r), in the unit of the cloud. By default three diameters, by a tenth of one.
+        Of g(r), in the unit of the cloud. By default three diameters, and a tenth of one.
 
     Returns
     -------
@@ -62,9 +58,8 @@ def stereo_angle_effect(
         One row for each angle: angle, thickness, thickness_error and concentration (of the first
         cloud), first_peak, first_peak_error, log_likelihood. ``attrs["best_angle"]`` and
         ``attrs["best_angle_error"]`` are the maximum of a parabola through the likelihood and its
-        1-sigma (a fall by 1/2, at least a third of a step); the error holds for hundreds of
-        neighbours and errors of depth well below the width of the peak: these smear neighbours
-        along the beam too, which draws the best angle up.
+        1-sigma (a fall by 1/2, at least a third of a step). That error holds for hundreds of
+        neighbours and depth errors well below the width of the peak; larger ones bias the angle up.
 
     Raises
     ------
@@ -86,17 +81,14 @@ def stereo_angle_effect(
             f"The effect of the angle shows in g(r), which needs at least {FEWEST} particles; "
             f"there are {len(first)}."
         )
-    usual = first.diameter
-    if not usual > 0:
-        usual = float(np.median(first.nearest_neighbour_distances))
-    r_max = 3 * usual if r_max is None else float(r_max)
-    bin_width = usual / 10 if bin_width is None else float(bin_width)
+    r_max = 3 * first._length_scale if r_max is None else float(r_max)
+    bin_width = first._length_scale / 10 if bin_width is None else float(bin_width)
     rows = []
     for angle in asked:
         factor = np.tan(np.deg2rad(stereo_angle) / 2) / np.tan(np.deg2rad(angle) / 2)
         each = [stretched(c, factor) for c in clouds]
         g = RadialDistribution.combine([c.radial_distribution(bin_width, r_max) for c in each])
-        # How likely the distances are under their own g(r), over that of points at random.
+        # Likelihood of the distances under their own g(r), relative to that of random points.
         found, random = g.counts, np.maximum(g.expected, 1e-300)
         likelihood = (xlogy(found, found / random) - found + g.expected).sum()
         one, peak = each[0], g.first_peak()

@@ -1,4 +1,4 @@
-"""Where particles are in each view, and the step from there to 3D."""
+"""The particles detected in each view, and the step from there to 3D."""
 
 from __future__ import annotations
 
@@ -16,18 +16,14 @@ from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.burnt_in import burnt_in, painted_over, partners, picture_rows
 from hyperspy_stereo.lines.ridge_detector import dead_area
 from hyperspy_stereo.particles.classical import contour_particles, hough_particles
+from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection import detect_particles
-from hyperspy_stereo.particles.ground import correlate, flattened, noise_level
+from hyperspy_stereo.particles.ground import bright_particles, correlate, noise_level
 from hyperspy_stereo.particles.outlines import as_labels, labelled_particles, outlined_particles
-from hyperspy_stereo.particles.profile import (
-    OUTLINE,
-    SETTINGS,
-    Detections,
-    ParticleShape,
-    matched_filter,
-)
+from hyperspy_stereo.particles.profile import OUTLINE, Detections, ParticleShape, matched_filter
+from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.scale import check_diameter, find_shape
-from hyperspy_stereo.particles.statistics import nearest_neighbours
+from hyperspy_stereo.particles.statistics import nearest_neighbours, of_the_slab
 from hyperspy_stereo.scan.rectified import common_rectangle
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
@@ -38,11 +34,9 @@ if TYPE_CHECKING:
     import pandas as pd
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.particles.cloud import ParticleCloud
-
 
 SHAPE = ("radius", "spread", "exponent", "blur", "sign")
-#: What a particle of a view is stored as.
+#: Columns in which the particles of all views are stored.
 COLUMNS = ("view", "x", "y", "sigma_x", "sigma_y", "radius", "height", "significance")
 METHODS = {
     "matched": ("false_alarms", "polarity"),
@@ -55,14 +49,10 @@ OUTLINED = ("outlines", "masks")
 
 
 def _table(found: list[Detections]) -> np.ndarray:
-    """(N, 8) particles of all views: what `COLUMNS` names."""
-    columns = ("positions", "sigma", "radius", "height", "significance")
-    return np.vstack(
-        [
-            np.column_stack([np.full(len(own), v), *(getattr(own, name) for name in columns)])
-            for v, own in enumerate(found)
-        ]
-    )
+    """(N, 8) particles of all views, in `COLUMNS`."""
+    view = np.repeat(np.arange(len(found)), [len(own) for own in found])
+    values = [np.concatenate([getattr(own, name) for own in found]) for name in Detections.EACH]
+    return np.column_stack([view, *values])
 
 
 def read_detections(maps: ViewStack) -> list[Detections]:
@@ -77,7 +67,7 @@ def read_detections(maps: ViewStack) -> list[Detections]:
     known = maps.metadata.Stereo.Detection
     names = [*COLUMNS, *(name for name in OUTLINE if node.has_item(name))]
     table = np.column_stack([np.atleast_1d(np.asarray(node.get_item(name))) for name in names])
-    scale = 1 / abs(before[0, 0])  # px of now for a pixel of then
+    scale = 1 / abs(before[0, 0])  # present px per px at the time of detection
     table[:, 1:3] = (table[:, 1:3] - before[:, 2]) / np.diag(before)
     table[:, 3:6] *= scale
     table[:, 8:11] *= np.array([scale**2, scale, scale])[: table.shape[1] - 8]
@@ -89,25 +79,25 @@ def read_detections(maps: ViewStack) -> list[Detections]:
         rows = np.asarray(known.get_item(name, default=np.full((1, 5), np.nan)), dtype=float)
         rows = rows.reshape(-1, 5) * (scale, scale, 1, scale, 1)
         return [
-            ParticleShape(row[0], row[1], row[2], row[3], int(row[4]))
-            if np.isfinite(row).all()
-            else None
-            for row in rows.tolist()
+            None if np.isnan(radius) else ParticleShape(radius, spread, exponent, blur, int(sign))
+            for radius, spread, exponent, blur, sign in rows.tolist()
         ]
 
     usual, larger, found = shapes("shapes"), shapes("larger"), []
     for number in np.atleast_1d(np.asarray(known.view_numbers)).astype(int):
         own = table[table[:, 0] == number]
         level, noise = (float(np.atleast_1d(n)[number]) for n in (known.thresholds, known.noise))
-        places, sigma, (radius, height, clear) = own[:, 1:3], own[:, 3:5], own[:, 5:8].T
+        positions, sigma, (radius, height, significance) = own[:, 1:3], own[:, 3:5], own[:, 5:8].T
         size = usual[number], larger[number] if len(larger) == len(usual) else None
         outline = own[:, 8:] if own.shape[1] > 8 else None
-        found.append(Detections(places, sigma, radius, height, clear, level, noise, *size, outline))
+        found.append(
+            Detections(positions, sigma, radius, height, significance, level, noise, *size, outline)
+        )
     return found
 
 
 def read_rows(maps: ViewStack) -> slice:
-    """Rows of the present images that show the specimen, and no data strip."""
+    """Rows of the present images that show the specimen, without data strips."""
     height, before = maps.axes_manager.signal_shape[1], maps._frame(*maps._frames[1])
     rows = maps.metadata.get_item("Stereo.Detection.picture_rows")
     if rows is None or before is None:  # a map of an earlier version
@@ -118,7 +108,7 @@ def read_rows(maps: ViewStack) -> slice:
 
 
 class Picture(NamedTuple):
-    """A view as it is searched: (H, W), with ground in place of what is not specimen."""
+    """A view as it is searched, with background in place of all but specimen; and its drawings."""
 
     image: np.ndarray
     drawn: np.ndarray
@@ -140,7 +130,7 @@ def particle_map(
     if labels is None:
         _checks.method_options(method, settings, METHODS, "detect_particles")
     if method == "matched" and pair.metadata.has_item(RECORDED):
-        # a matched filter is best for noise as recorded, and knows what it finds by chance
+        # the matched filter and its rate of false alarms assume the noise as recorded
         pair = pair._deepcopy_with_new_data(pair._recorded())
         del pair.metadata.Stereo.Denoising
     views, inside, window = pair._views_array(), pair._inside_scan(), _window(pair)
@@ -175,25 +165,25 @@ def particle_map(
         for picture, own in zip(pictures, given, strict=True)
     ]
     images = [picture.image for picture in pictures]
-    answers = [dask.delayed(_response)(*each) for each in zip(images, tasks, strict=True)]
+    responses = [dask.delayed(_response)(*each) for each in zip(images, tasks, strict=True)]
     rows = [dask.delayed(picture_rows)(picture.drawn) for picture in pictures]
-    wanted = (tasks, rows) if pair._lazy else (tasks, rows, images, answers)
+    wanted = (tasks, rows) if pair._lazy else (tasks, rows, images, responses)
     with progress(show_progressbar, SHORT):
-        # Compiled parts let other threads run, and numba says how many there may be.
+        # Compiled kernels release the GIL; numba's setting limits the number of threads.
         threads = numba.get_num_threads()
         found, rows, *shown = dask.compute(*wanted, scheduler="threads", num_workers=threads)
-    if pair._lazy:  # images and answers are computed when they are asked for, view by view
-        answers = [dask.delayed(_response)(*each) for each in zip(images, found, strict=True)]
+    if pair._lazy:  # images and responses are computed on demand, view by view
+        responses = [dask.delayed(_response)(*each) for each in zip(images, found, strict=True)]
         shown = [
             [da.from_delayed(task, views.shape[1:], dtype=np.float32) for task in each]
-            for each in (images, answers)
+            for each in (images, responses)
         ]
     images, response = ((da if pair._lazy else np).stack(each) for each in shown)
     picture = slice(max(each.start for each in rows), min(each.stop for each in rows))
     warn_of_strips(picture, views.shape[1])
 
     radii = np.concatenate([own.radius for own in found])
-    if diameter is not None and len(radii) >= 10:  # fewer tell nothing of the usual size
+    if diameter is not None and len(radii) >= 10:  # fewer do not determine the typical size
         sizes = [2 * np.median(radii), *(2 * own.larger.radius for own in found if own.larger)]
         if not any(2 / 3 < size / diameter < 1.5 for size in sizes):
             warnings.warn(
@@ -238,7 +228,7 @@ def particle_map(
 
 
 def _warn_of_shapes(image: np.ndarray, found: Detections) -> None:
-    """Say that round particles were looked for where long ones are: each is found several times."""
+    """Warn if long particles were searched for as round ones: each is found several times."""
     gap, count = nearest_neighbours(np.pad(found.positions, ((0, 0), (0, 1))))[0], len(found)
     if np.median(gap) > 3.5 * np.median(found.radius):  # they stand alone
         return
@@ -254,7 +244,7 @@ def _warn_of_shapes(image: np.ndarray, found: Detections) -> None:
 
 
 def _prepared(view, other, inside, window) -> Picture:
-    """One view as float32, with an empty background where the scan does not reach or a frame is."""
+    """One view as float32, with empty background outside the scan and in place of a frame."""
     _checks.image_array(view, "a view")
     _checks.finite_image(view, "a view")
     drawn = np.zeros(view.shape, bool)
@@ -262,7 +252,7 @@ def _prepared(view, other, inside, window) -> Picture:
         drawn = burnt_in(view, other, saturated=False)
     rows, image, outside = picture_rows(drawn), view.astype(np.float32), np.ones(view.shape, bool)
     image[rows] = painted_over(image[rows], drawn[rows])
-    # Whole rows and columns that are black or white; between sparse counts it is even, too.
+    # A frame is whole rows and columns of black or white; sparse counts are also locally flat.
     dead = dead_area(image[rows])
     outside[rows] = np.all(dead, axis=1)[:, None] | np.all(dead, axis=0)
     if inside is not None:
@@ -287,34 +277,34 @@ def _matched(view, polarity: str, shape: ParticleShape | None, **options) -> Det
 
 
 def _found(detector, picture: Picture, inside, *labels: np.ndarray) -> Detections:
-    """Particles of a view, but for those outside the scan or beneath what is drawn over it."""
+    """Particles of a view, except those outside the scan or under a drawing."""
     rows = picture_rows(picture.drawn)
     drawn = picture.drawn[rows]
     found = detector(picture.image[rows], *(own[rows] for own in labels))
     if drawn.any() and len(found):
-        # What looks out from beneath a drawing is seen in a wrong place.
+        # A particle that is partly under a drawing is detected at a wrong position.
         away = _at(ndi.distance_transform_edt(~drawn), found.positions)
         found = found.take(away > found.radius)
     found = replace(found, positions=np.add(found.positions, (0, rows.start)))
     return found if inside is None else found.take(_at(inside, found.positions))
 
 
-def _at(image: np.ndarray, places: np.ndarray) -> np.ndarray:
-    """(N,) values of an image at places (N, 2), or nearest to them."""
-    x, y = np.clip(np.round(places).astype(int), 0, np.subtract(image.shape[::-1], 1)).T
+def _at(image: np.ndarray, positions: np.ndarray) -> np.ndarray:
+    """(N,) values of an image at the pixels nearest to positions (N, 2)."""
+    x, y = np.clip(np.round(positions).astype(int), 0, np.subtract(image.shape[::-1], 1)).T
     return image[y, x]
 
 
 def _response(image: np.ndarray, found: Detections) -> np.ndarray:
-    """Answer of the matched filter in standard deviations of the noise; zero if none was found."""
+    """Response of the matched filter in standard deviations; zero if nothing was found."""
     if found.shape is None:
         return np.zeros_like(image)
-    flat = flattened(found.shape.sign * image, int(SETTINGS.tile * found.shape.radius))
-    return correlate(flat, matched_filter(found.shape, max(found.noise, 1e-30)))
+    kernel = matched_filter(found.shape, max(found.noise, 1e-30))
+    return correlate(bright_particles(image, found.shape), kernel)
 
 
 def _window(maps: ViewStack) -> tuple[int, int, int, int] | None:
-    """Upright part of turned views that holds data all over: first and last column and row."""
+    """Largest upright part of rotated views that is all data: first and last column and row."""
     inside, to_scan = maps._inside_scan(), maps.view_transform
     if inside is None or to_scan is None or inside.all():
         return None
@@ -329,10 +319,6 @@ def _window(maps: ViewStack) -> tuple[int, int, int, int] | None:
 
 def particle_cloud(maps: ViewStack, depth_range):
     """Match the particles of all views and return a ParticleCloud."""
-    from hyperspy_stereo.particles.cloud import ParticleCloud
-    from hyperspy_stereo.particles.reconstruction import reconstruct_particles
-    from hyperspy_stereo.particles.statistics import of_the_slab
-
     pixel_size, units = maps._image_axes()
     detections, geometry, inside = read_detections(maps), maps.geometry, maps._inside_scan()
     shows = _showing(detections)
@@ -362,7 +348,7 @@ def particle_cloud(maps: ViewStack, depth_range):
         match = match.take(_at(inside, match.points[:, :2]))
     if depths is not None:
         match = match.take((match.points[:, 2] >= depths[0]) & (match.points[:, 2] <= depths[1]))
-    # Of two views, two particles on one row can be taken crosswise: both then lie far off.
+    # With two views, two particles on one row can be swapped: both then lie far from the slab.
     far = len(images) == 2 and ~of_the_slab(match.points[:, 2], match.sigma[:, 2])
     if match.shape and match.shape.sign < 0 < len(match) and images[0].min() >= 0:
         taken = float(np.median(match.height) / max(np.median(images[0]), 1e-30))
@@ -387,6 +373,7 @@ def particle_cloud(maps: ViewStack, depth_range):
         "view_errors_known": bool(np.isfinite(errors.shifts_error)),
         "detections": match.rejected,
     }
+    outline_units = (pixel_size**2, pixel_size, pixel_size, 1, 1)
     return ParticleCloud(
         pixel_size * match.points,
         pixel_size * match.radius,
@@ -403,17 +390,15 @@ def particle_cloud(maps: ViewStack, depth_range):
         window=window,
         info=info,
         sigma_radius=pixel_size * match.sigma_radius,
-        outline=None
-        if match.outline is None
-        else match.outline * (pixel_size**2, pixel_size, pixel_size, 1, 1),
+        outline=None if match.outline is None else match.outline * outline_units,
     )
 
 
 def _showing(detections: list[Detections]) -> np.ndarray:
-    """Which views to match, (V,) bool: one that shows nothing would deny what all others show."""
+    """(V,) mask of the views to match: an empty one would contradict all the others."""
     count = np.array([len(found) for found in detections])
     blank = count == 0
-    # Less than five particles in the others might be missing by chance.
+    # With fewer than five particles in the others, a view may be empty by chance.
     if not blank.any() or blank.all() or np.median(count[~blank]) < 5:
         return np.ones(len(count), dtype=bool)
     numbers = ", ".join(map(str, np.flatnonzero(blank)))
@@ -422,7 +407,7 @@ def _showing(detections: list[Detections]) -> np.ndarray:
         f"No particle was found in view {numbers}, where the others show about "
         f"{np.median(count[~blank]):.0f}: "
         + ("it is left out." if enough else "there is no second view to match them with.")
-        + " Look at it by plot_particles(view=...): is it empty, or of another place?",
+        + " Look at it by plot_particles(view=...): is it empty, or of another area?",
         stacklevel=4,
     )
     return ~blank if enough else np.ones(len(count), dtype=bool)
@@ -432,23 +417,23 @@ def _check_directions(match, incidence: np.ndarray, geometry: str, all_depths: b
     """Warn where particles contradict the directions of the views."""
     off = float(np.sqrt((match.errors.slopes**2).mean()))
     given = float(np.sqrt(((slopes(incidence) - slopes(incidence).mean(axis=0)) ** 2).mean()))
-    turned = off > max(0.3 * given, 5 * match.errors.slopes_error)
+    rotated = off > max(0.3 * given, 5 * match.errors.slopes_error)
     used = match.rejected["used"]
     found = used + match.rejected["unmatched"]
-    # Of right directions more than a third of the detections become part of a particle.
+    # With correct directions, more than a third of the detections become part of a particle.
     unmatched = all_depths and found >= 60 and used < 0.33 * found
     where = (
-        "the views are in another order, go round the other way, or are turned: see azimuths=... "
+        "the views are in another order, go round the other way, or are rotated: see azimuths=... "
         "of StereoPair.from_segments(), or set_incidence()."
         if geometry == "tiltless"
         else "the images are shifted against each other: call align() before detect_particles(), "
         "or register them otherwise if it finds too little. Else the tilts are in another order, "
-        "or their axis is another: see set_incidence()."
+        "or about another axis: see set_incidence()."
     )
-    if turned or unmatched:
+    if rotated or unmatched:
         warnings.warn(
             "The particles do not fit the directions of the views"
-            + (f", which seem {off / given:.0%} off" if turned else ": hardly any match")
+            + (f", which seem {off / given:.0%} off" if rotated else ": hardly any match")
             + f". Depths are wrong if {where}",
             stacklevel=4,
         )
@@ -457,7 +442,7 @@ def _check_directions(match, incidence: np.ndarray, geometry: str, all_depths: b
 class ParticleMap(ViewStack):
     """Response of a particle detector in each view: navigation axis = view.
 
-    The data are the answer of the matched filter, in standard deviations of the noise. The
+    The data are the response of the matched filter, in standard deviations of the noise. The
     particles themselves lie in ``metadata.Stereo.Detection.Particles``, in px of the images that
     they were found in, and the images in ``metadata.Stereo.Detection.images``. Incidences,
     particles and images follow slicing, copying and saving, as with
@@ -493,8 +478,8 @@ class ParticleMap(ViewStack):
 
         Columns: view (number in this map), x, y, sigma_x, sigma_y, radius (px of the present
         images), height (unit of the images), significance (height over its 1-sigma).
-        Of outlined particles also area (px^2), length and width (px) of the ellipse that is spread
-        alike, its orientation (degrees from x towards y), and circularity (1 for a circle).
+        Of outlined particles also area (px^2), length and width (px) of the ellipse with the same
+        moments, its orientation (degrees from x towards y), and circularity (1 for a circle).
         """
         import pandas as pd
 
@@ -512,7 +497,7 @@ class ParticleMap(ViewStack):
         Parameters
         ----------
         masks : sequence
-            For each view either whole numbers of its shape, 0 for the ground and one number for
+            For each view either whole numbers of its shape, 0 for background and one number for
             each particle, or a list with one mask for each: arrays of bool, or what Segment
             Anything returns.
         views : StereoPair
@@ -527,11 +512,10 @@ class ParticleMap(ViewStack):
         Raises
         ------
         ValueError
-            If there are not masks of the views' shape for each view.
+            Unless there are masks of the right shape for each view.
 
         Examples
         --------
-        >>> import numpy as np
         >>> from hyperspy_stereo import ParticleMap, StereoPair
         >>> pair = StereoPair.from_images(*np.random.default_rng(0).random((2, 64, 64)), 8)
         >>> masks = np.zeros((2, 64, 64), int)
@@ -555,7 +539,7 @@ class ParticleMap(ViewStack):
         """Match the particles of all views and measure them in space.
 
         Particles must be detected in more than half of the views (in both of two); where they are
-        missing they are measured in the picture at the place where they should be.
+        missing they are measured in the image at their predicted position.
 
         Parameters
         ----------
@@ -594,14 +578,10 @@ class ParticleMap(ViewStack):
 
         Parameters
         ----------
-        view : int, default 0
+        view : int
             Which view.
         **kwargs
             Passed to :func:`hyperspy_stereo.plotting.particle_charts.plot_particle_image`.
-
-        Returns
-        -------
-        matplotlib.axes.Axes
 
         Raises
         ------

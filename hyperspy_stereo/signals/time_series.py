@@ -1,4 +1,4 @@
-"""A series over time: the same views of each frame, detected, reconstructed and followed."""
+"""Time series: the same views of each frame, detected, reconstructed and tracked."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def over_time(make: Callable[..., ViewStack], images: Sequence[Any]) -> ViewStac
 
 
 class MapSeries:
-    """Maps of lines or particles of a series; each frame is detected when it is asked for.
+    """Maps of lines or particles of a series; each frame is detected on demand.
 
     Made by ``detect_dislocations()`` and ``detect_particles()`` of a series of views: a
     `StereoPair` with a navigation axis for the time besides that of the views. ``maps[3]`` is the
@@ -81,7 +81,7 @@ class MapSeries:
         return f"<MapSeries of {len(self)} frames of {self._views}>"
 
     def reconstruct(self, show_progressbar: bool | None = None, **settings: Any) -> TimeSeries:
-        """Detect and reconstruct all frames, with the calibration that they share.
+        """Detect and reconstruct all frames: a ParticleCloud or a DislocationNetwork for each.
 
         Parameters
         ----------
@@ -89,11 +89,6 @@ class MapSeries:
             By default HyperSpy's preference.
         **settings
             Of ``reconstruct()`` of a single map.
-
-        Returns
-        -------
-        TimeSeries
-            Of a ParticleCloud or a DislocationNetwork for each frame.
         """
         hidden = not _checks.wanted(show_progressbar)
         time = self._views.axes_manager.navigation_axes[1]
@@ -121,9 +116,7 @@ class TimeSeries(Sequence[Any]):
     Examples
     --------
     >>> from hyperspy_stereo import ParticleCloud
-    >>> frames = [
-    ...     ParticleCloud([[0, 0, 0], [9 - t, 0, 3], [0, 9, 5]], units="nm") for t in range(3)
-    ... ]
+    >>> frames = [ParticleCloud([[0, 0, 0], [9 - t, 0, 3], [0, 9, 5]]) for t in range(3)]
     >>> tracks = TimeSeries(frames).link()
     >>> tracks[tracks.particle == 1][["frame", "x"]].to_numpy().tolist()
     [[0.0, 9.0], [1.0, 8.0], [2.0, 7.0]]
@@ -152,39 +145,42 @@ class TimeSeries(Sequence[Any]):
     def link(self, reach: float | None = None, gap: int = 1) -> pd.DataFrame:
         """Follow particles or lines from frame to frame.
 
-        What all particles move together, such as the drift of the specimen and a change of focus,
-        is taken off first.
+        The common movement of particles (drift of the specimen, change of focus) is removed first.
 
         Parameters
         ----------
         reach : float, optional
             Farthest that one moves between two frames, in the unit of the images. By default the
-            usual distance of neighbouring particles, or 20 px for lines.
-        gap : int, default 1
+            median distance between neighbouring particles, or 20 px for lines.
+        gap : int
             Frames in which one may be missing.
 
         Returns
         -------
         pandas.DataFrame
             A row for each particle or line of each frame: its number (`particle` or `line`, the
-            same in all frames), `frame`, `time`, `row` (its place in the result of that frame),
+            same in all frames), `frame`, `time`, `row` (its index in the result of that frame),
             `born` and `died` (its first and last frame). Of particles x, y, z without the drift,
             their sigma, radius and the `speed`; of lines `length`, `swept` (area in the plane of
-            the image since it was seen last) and `speed` (that area over length and time).
+            the image since it was last seen) and `speed` (that area over length and time).
 
         Raises
         ------
         ValueError
             If there are no frames, or a number is out of range.
         """
+        import pandas as pd
+
         if not self.results:
             raise ValueError("there are no frames to link.")
         if reach is not None and not reach > 0:
             raise ValueError(f"reach is a distance above 0; {reach!r} was given.")
         particles = hasattr(self.results[0], "radius")
-        table = (self._particles if particles else self._lines)(reach, gap)
+        columns = (self._particles if particles else self._lines)(reach, gap)
         name = "particle" if particles else "line"
-        table = table.sort_values([name, "frame"], ignore_index=True)
+        table = pd.concat(map(pd.DataFrame, columns)).sort_values(
+            [name, "frame"], ignore_index=True
+        )
         frames = table.groupby(name).frame
         table["born"], table["died"] = frames.transform("min"), frames.transform("max")
         since = table.groupby(name).time.diff()
@@ -196,67 +192,53 @@ class TimeSeries(Sequence[Any]):
         table.attrs = {"units": self.results[0].units, "time_units": self.units}
         return table
 
-    def _particles(self, reach: float | None, gap: int) -> pd.DataFrame:
-        import pandas as pd
-
+    def _particles(self, reach: float | None, gap: int) -> Iterator[dict[str, Any]]:
+        """Columns of the table of each frame."""
         from hyperspy_stereo.particles.linking import link_points
 
-        clouds = self.results
-        numbers, drift = link_points(
-            [cloud.points for cloud in clouds], [cloud.sigma for cloud in clouds], reach, gap
-        )
-        tables = []
-        for frame, (cloud, own) in enumerate(zip(clouds, numbers, strict=True)):
-            table = pd.DataFrame({"particle": own, "frame": frame, "time": self.times[frame]})
-            table[["x", "y", "z"]] = cloud.points - drift[frame]
-            table[["sigma_x", "sigma_y", "sigma_z"]] = cloud.sigma
-            table["radius"] = cloud.radius
-            table["row"] = np.arange(len(table))
-            tables.append(table)
-        return pd.concat(tables)
+        points, sigmas = [c.points for c in self.results], [c.sigma for c in self.results]
+        numbers, drift = link_points(points, sigmas, reach, gap)
+        for frame, cloud in enumerate(self.results):
+            names = ("x", "y", "z", "sigma_x", "sigma_y", "sigma_z", "radius")
+            values = (*(cloud.points - drift[frame]).T, *cloud.sigma.T, cloud.radius)
+            yield {
+                "particle": numbers[frame],
+                "frame": frame,
+                "time": self.times[frame],
+                **dict(zip(names, values, strict=True)),
+                "row": np.arange(len(cloud)),
+            }
 
-    def _lines(self, reach: float | None, gap: int) -> pd.DataFrame:
-        import pandas as pd
-
+    def _lines(self, reach: float | None, gap: int) -> Iterator[dict[str, Any]]:
+        """Columns of the table of each frame."""
         from hyperspy_stereo.lines.linking import link_lines
 
-        networks = self.results
-        pixel = networks[0].pixel_size
-        lines = [[line[:, :2] / pixel for line in network.lines] for network in networks]
+        pixel = self.results[0].pixel_size
+        lines = [[line[:, :2] / pixel for line in network.lines] for network in self.results]
         numbers, swept = link_lines(lines, 20.0 if reach is None else reach / pixel, gap)
-        return pd.concat(
-            [
-                pd.DataFrame(
-                    {
-                        "frame": frame,
-                        "time": self.times[frame],
-                        "row": np.arange(network.n_lines),
-                        "line": numbers[frame],
-                        "length": network.line_lengths,
-                        "swept": swept[frame] * pixel**2,
-                    }
-                )
-                for frame, network in enumerate(networks)
-            ]
-        )
+        for frame, network in enumerate(self.results):
+            yield {
+                "frame": frame,
+                "time": self.times[frame],
+                "row": np.arange(network.n_lines),
+                "line": numbers[frame],
+                "length": network.line_lengths,
+                "swept": swept[frame] * pixel**2,
+            }
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.3, link: bool = True) -> Path:
         """Write the series as an animated GIF, seen along the beam.
 
-        Colours tell depths, on one scale for all frames; numbers are those of :meth:`link`.
+        Colours show depths, on one scale for all frames; numbers are those of :meth:`link`.
 
         Parameters
         ----------
         path : str or path
             Ending in ``.gif``.
-        seconds : float, default 0.3
+        seconds : float
             For each frame.
-        link : bool, default True
+        link : bool
             Write the numbers.
-
-        Returns
-        -------
-        Path
         """
         from hyperspy_stereo.plotting.film import film, frame_drawings
 

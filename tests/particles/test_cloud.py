@@ -153,9 +153,9 @@ def test_other_files(tmp_path):
     lines = cloud.save(tmp_path / "cloud.xyz").read_text().splitlines()
     assert lines[0] == "30" and len(lines) == 32
     assert "Angstrom" in lines[1]
-    places = [[float(v) for v in line.split()[1:]] for line in lines[2:]]
-    np.testing.assert_allclose(places, 10 * cloud.points, atol=1e-4)
-    with pytest.warns(UserWarning, match=r"px.xyz holds places in px"):
+    positions = [[float(v) for v in line.split()[1:]] for line in lines[2:]]
+    np.testing.assert_allclose(positions, 10 * cloud.points, atol=1e-4)
+    with pytest.warns(UserWarning, match=r"px.xyz holds positions in px"):
         lines = ParticleCloud([[1, 2, 3.5]]).save(tmp_path / "px.xyz").read_text().splitlines()
     assert "px, not calibrated" in lines[1] and lines[2].split()[1:] == [
         "1.0000",
@@ -220,7 +220,7 @@ def test_the_angle_that_makes_neighbours_alike_in_all_directions():
         (lambda: ParticleCloud([[0, 0, 0]], sigma=[1.0]), r"sigma is \(1, 3\)"),
         (lambda: chains().set_thickness(-1), "positive"),
         (lambda: cloud_of(30).set_thickness(60e-9), "cannot hold"),
-        (lambda: cloud_of(30).radial_distribution(bin_width=0.001), "are the most"),
+        (lambda: cloud_of(30).radial_distribution(bin_width=0.001), "limit is 2000"),
         (lambda: chains().clusters(contact=0), "above 0"),
         (lambda: ParticleCloud([[0, 0, 0]]).clusters(), "no radius"),
         (lambda: chains().reproject([[1, 2]]), "one incidence"),
@@ -253,7 +253,7 @@ def test_one_particle_can_be_shown():
         assert one.plot(backend="matplotlib").axes
 
 
-def test_the_angle_is_not_sought_without_particles():
+def test_the_angle_is_not_estimated_without_particles():
     with pytest.raises(ValueError, match="at least 10 particles; there are 0"):
         stereo_angle_effect(ParticleCloud(np.zeros((0, 3))), [2, 3, 4], 3.0)
 

@@ -5,6 +5,7 @@ import pytest
 from scipy.ndimage import gaussian_filter
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.image.ground import flattened
 from hyperspy_stereo.particles import (
     ParticleShape,
     contour_particles,
@@ -14,7 +15,7 @@ from hyperspy_stereo.particles import (
     one_view,
     position_bound,
 )
-from hyperspy_stereo.particles.ground import correlate, flattened, noise_level, threshold
+from hyperspy_stereo.particles.ground import correlate, noise_level, threshold
 from hyperspy_stereo.particles.profile import template
 from hyperspy_stereo.particles.scale import peaks
 from hyperspy_stereo.simulation.particles import equilibrium, particle_views
@@ -23,7 +24,7 @@ RADIUS = 2.4  # nm; 6 px
 
 
 def grid_view(side=6, spacing=40, noise=0.3, seed=0, **settings):
-    """Particles near the knots of a grid, far from each other; truth in px."""
+    """Particles near the nodes of a grid, far from each other; truth in px."""
     rng = np.random.default_rng(seed)
     y, x = np.mgrid[:side, :side].reshape(2, -1)
     where = spacing * (np.column_stack([x, y]) + 0.5) + rng.uniform(-3, 3, (side * side, 2))
@@ -58,7 +59,7 @@ def test_found_to_the_bound_of_the_noise_with_the_size_from_the_data(noise):
         assert f.noise == pytest.approx(noise, rel=0.1)
 
 
-def test_heaps_do_not_pass_for_large_particles():
+def test_clusters_do_not_pass_for_large_particles():
     rng = np.random.default_rng(3)
     where = rng.uniform(20, 360, (130, 2))
     points = np.column_stack([0.4 * where, np.zeros(130)])
@@ -85,7 +86,7 @@ def test_without_noise_only_particles_stand_out(diameter):
     assert found.shape.radius == pytest.approx(6.0, rel=0.03)
 
 
-def test_a_steep_slope_is_no_large_particle():
+def test_a_steep_slope_is_not_a_large_particle():
     image, truth = grid_view(8, noise=0.5, level=5.0, ice_gradient=2.0)
     recall, precision, _ = compare(detect_particles(image).positions, truth)
     assert recall == 1 and precision == 1
@@ -204,7 +205,7 @@ def test_particles_side_by_side_are_not_parts_of_larger_ones():
 
 
 @pytest.mark.parametrize("method", [hough_particles, contour_particles])
-def test_the_published_ways_find_clear_particles(method):
+def test_the_published_methods_find_clear_particles(method):
     image, truth = grid_view(4, noise=0.05)
     recall, precision, _ = compare(method(image, 12).positions, truth)
     assert recall > 0.9 and precision > 0.9
@@ -225,13 +226,13 @@ def test_the_published_ways_find_clear_particles(method):
         (lambda i: find_shape(i, np.nan), ValueError, "must lie between"),
     ],
 )
-def test_wrong_knobs_are_refused(call, error, message):
+def test_wrong_options_are_refused(call, error, message):
     with pytest.raises(error, match=message):
         call(grid_view(2)[0])
 
 
 def crowded_view(count):
-    """Particles of 12 px in 205 x 205 px, and their places."""
+    """Particles of 12 px in 205 x 205 px, and their positions."""
     points = equilibrium(np.full(count, 2.4), (82, 82), 120, seed=1, sweeps=30)
     made = particle_views(points, 2.4, [[0, 0]], (205, 205), noise=0.15)
     return made.images[0], made.positions[0]
@@ -249,7 +250,7 @@ def test_most_particles_of_a_crowded_view_are_found(diameter):
     assert found.shape.radius == pytest.approx(6, rel=0.1)
 
 
-def test_a_ground_with_a_texture_is_no_crowd():
+def test_a_textured_background_is_not_a_crowd():
     image, truth = crowded_view(60)
     texture = gaussian_filter(np.random.default_rng(1).normal(size=image.shape), 1.5)
     found = detect_particles(image + 0.1 * texture / texture.std(), diameter=12).positions

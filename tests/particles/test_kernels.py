@@ -6,10 +6,11 @@ import pytest
 from scipy.signal import correlate2d
 
 from hyperspy_stereo.geometry import projection_matrices
+from hyperspy_stereo.image.ground import flattened
+from hyperspy_stereo.image.tiles import binned
 from hyperspy_stereo.particles import Cameras, ParticleShape, one_view
-from hyperspy_stereo.particles.fit import Prior, covariances, fit_particles, own_covariances
-from hyperspy_stereo.particles.ground import flattened
-from hyperspy_stereo.particles.kernels import add_to, binned, climbed, first_blocks, information
+from hyperspy_stereo.particles.fit import Prior, covariances, fit_particles, own_sigma
+from hyperspy_stereo.particles.kernels import add_to, climbed, first_blocks, normal_equations
 from hyperspy_stereo.particles.profile import profile_table, template
 from hyperspy_stereo.particles.scale import peaks
 from hyperspy_stereo.particles.search import residual_peaks
@@ -82,23 +83,22 @@ def test_errors_of_neighbours_are_those_of_the_whole_matrix():
     whole = slopes @ slopes.T + np.diag(np.tile(prior.arrays()[1], 2))
     exact = np.linalg.inv(whole)[:5, :5]
     np.testing.assert_allclose(np.diag(found[0]), np.diag(exact), rtol=0.05)
-    alone = own_covariances(information(two, cameras, images, table), prior)
-    # Depth, which the views tell by moving apart, hardly feels a neighbour; place and height do.
-    assert (np.diag(found[0])[[0, 1, 3]] > 1.1 * np.diag(alone[0])[[0, 1, 3]]).all()
+    alone = own_sigma(normal_equations(images, two, cameras, table)[0], prior)[0] ** 2
+    # Depth comes from differences between views and hardly feels a neighbour; x, y and height do.
+    assert (np.diag(found[0])[[0, 1, 3]] > 1.1 * alone[[0, 1, 3]]).all()
 
 
-def test_particles_on_each_other_have_huge_errors_and_not_none():
+def test_coinciding_particles_have_huge_but_finite_errors():
     half = np.random.default_rng(0).normal(size=(5, 7))
     own = half @ half.T
     # Rounding may leave a little more shared than there is.
-    shared, start = 1.00001 * own[None], np.array([0, 1, 2], np.int32)
-    others = np.array([1, 0], np.int32)
-    found = first_blocks(np.stack([own, own]), shared, np.array([1]), start, others, 5)
+    both = np.stack([own, own])
+    found = first_blocks(both, 1.00001 * both, np.array([0, 1, 2]), np.array([1, 0]), 5)
     assert np.isfinite(found).all()
     assert (np.diag(found[0]) > 1e3 * np.diag(np.linalg.inv(own))).all()
 
 
-def test_a_coarse_look_finds_what_a_fine_one_does():
+def test_a_coarse_search_finds_what_a_fine_one_does():
     shape = ParticleShape(6.0)
     rng = np.random.default_rng(3)
     image = rng.normal(0, 0.5, (1, 400, 400)).astype(np.float32)
@@ -129,5 +129,6 @@ def test_binned_and_flattened():
     np.testing.assert_allclose(
         binned(image, 2), image.reshape(3, 2, 5, 2).mean(axis=(1, 3)), rtol=1e-6
     )
+    assert binned(image, 4).shape == (2, 3) and binned(image, 4, crop=True).shape == (1, 2)
     slope = np.add.outer(np.arange(90), 2.0 * np.arange(130)).astype(np.float32)
     assert np.abs(flattened(slope, 20)).max() < 1

@@ -120,7 +120,7 @@ def test_the_first_peak_and_the_potential():
     assert np.isinf(g.potential[0]) and np.isinf(g.potential_error[0])
 
 
-def test_errors_of_depth_blur_the_peak_and_are_taken_back():
+def test_errors_of_depth_blur_the_peak_and_are_deconvolved():
     sharp, blurred = synthetic(), synthetic(1.2)
     low = blurred.first_peak()
     assert low.height < 0.9 * sharp.first_peak().height
@@ -187,8 +187,8 @@ def test_pairs_are_counted_and_expected_by_depth():
     table = np.histogram2d(across, d[:, 2], [edges, edges])[0]
     np.testing.assert_array_equal(pairs_by_depth(points, 1.0, 10), table)
     found = sum(pairs_by_depth(uniform(400, box, k), 1.0, 10) for k in range(40))
-    hoped = 40 * expected_by_depth(400, 1.0, 10, box).reshape(10, 10, 4).sum(axis=2)
-    off = (found - hoped) / np.sqrt(hoped)
+    expected = 40 * expected_by_depth(400, 1.0, 10, box).reshape(10, 10, 4).sum(axis=2)
+    off = (found - expected) / np.sqrt(expected)
     assert np.abs(off).max() < 5 and np.sqrt((off**2).mean()) == pytest.approx(1, abs=0.25)
 
 
@@ -237,7 +237,7 @@ def test_what_cannot_be_counted_is_refused(call, message):
         call()
 
 
-def test_nearer_than_pairs_can_be_seen_nothing_is_made_up():
+def test_nothing_is_extrapolated_below_the_overlap():
     """Where no pair is used the spline knows nothing: what was found stays."""
     rng = np.random.default_rng(11)
     seen = replace(fluid(rng, 3, 1.0), overlap=3.0)

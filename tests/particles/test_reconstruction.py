@@ -87,7 +87,7 @@ def test_other_numbers_of_views(incidence, geometry):
     assert recall >= 0.85
     # Half of the errors of a normal distribution are below 0.67 sigma; of 12 the median scatters.
     assert np.median(np.abs(error[:, 2]) / sigma[:, 2]) < 1.2
-    # Two particles lie within a pixel of each other: sixteen views part them, two can only doubt.
+    # Two particles lie within a pixel of each other: 16 views resolve them, two only flag them.
     sure = ~np.isin(sigma[:, 2], match.sigma[match.ambiguous, 2])
     assert sure.sum() >= 9 and (np.abs(error[:, 2]) < 5 * sigma[:, 2])[sure].all()
 
@@ -107,7 +107,7 @@ def test_errors_of_counted_electrons_are_honest(dose):
 
 
 def test_particles_behind_each_other_in_every_view_are_two():
-    # 40 nm of depth part them by 2.6 px at most, 1.2 nm aside by 3 px: no view shows two.
+    # 40 nm of depth separate them by 2.6 px at most, 1.2 nm aside by 3 px: no view shows two.
     rng = np.random.default_rng(2)
     where = 21 + 42 * np.indices((6, 6)).reshape(2, -1).T + rng.uniform(-2, 2, (36, 2))
     points = np.column_stack([0.4 * where, rng.uniform(-40, 40, 36)])
@@ -174,7 +174,7 @@ def test_bad_input():
         reconstruct_particles(views.images, found[:3], FOUR)
 
 
-def test_two_small_particles_behind_each_other_are_no_large_one():
+def test_two_small_particles_behind_each_other_are_not_one_large_one():
     """Together they are as bright as some of the others are alone."""
     rng, incidence = np.random.default_rng(2), segment_incidence(3.0)
     y, x = np.mgrid[20:120:20, 20:120:20]

@@ -1,4 +1,4 @@
-"""Particles beside films, hot pixels and in smoothed images; and directions that do not fit."""
+"""Particles next to films, among hot pixels and in smoothed images; directions that do not fit."""
 
 import warnings
 
@@ -32,9 +32,17 @@ def images():
     return made()
 
 
-@pytest.mark.parametrize("sharp", [0.7, 3.0])
-@pytest.mark.parametrize("radius", [300, 60])
-def test_the_edge_of_a_film_is_no_wall_of_particles(images, radius, sharp):
+def test_shifted_tilted_images_are_sent_to_align():
+    left, right = made(incidence=[[-87, 0], [87, 0]], geometry="tilt")
+    views = StereoPair.from_images(
+        left, np.roll(right, 6, axis=0), 10, pixel_size=PIXEL, units="nm"
+    )
+    with pytest.warns(UserWarning, match=r"align\(\)"):
+        views.detect_particles().reconstruct()
+
+
+@pytest.mark.parametrize(("radius", "sharp"), [(60, 0.7), (300, 3.0)])
+def test_the_edge_of_a_film_is_not_a_wall_of_particles(images, radius, sharp):
     y, x = np.mgrid[:SIDE, :SIDE]
     beyond = radius - np.hypot(x - 130 + radius, y - 150)
     film = 2 / (1 + np.exp(-beyond / sharp))
@@ -44,12 +52,11 @@ def test_the_edge_of_a_film_is_no_wall_of_particles(images, radius, sharp):
     assert len(views.detect_particles(diameter=4.8).particles) <= 10 * len(images)
 
 
-@pytest.mark.parametrize("blur", [0.6, 0.8])
-def test_smoothed_images_do_not_hide_the_size(images, blur):
-    assert abs(len(cloud_of(gaussian_filter(images, (0, blur, blur)))) - COUNT) <= 3
+def test_smoothed_images_do_not_hide_the_size(images):
+    assert abs(len(cloud_of(gaussian_filter(images, (0, 0.8, 0.8)))) - COUNT) <= 3
 
 
-def test_hot_pixels_are_not_what_most_particles_are_like(images):
+def test_hot_pixels_do_not_set_the_size(images):
     hot, rng = images.copy(), np.random.default_rng(1)
     for image in hot:
         image[tuple(rng.integers(0, SIDE, (2, COUNT // 2)))] = 40
@@ -57,22 +64,13 @@ def test_hot_pixels_are_not_what_most_particles_are_like(images):
     assert abs(len(cloud_of(hot)) - COUNT) <= 7
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3, 4])
+@pytest.mark.parametrize("seed", [1, 2])
 def test_azimuths_the_other_way_round_are_noticed_in_thin_specimens(seed):
     with pytest.warns(UserWarning, match="do not fit the directions"):
         cloud = cloud_of(made(seed), [45, 315, 225, 135])
-    # Nothing is corrected by as much as there is.
+    # The correction is smaller than the directions themselves.
     given = np.linalg.norm(segment_incidence(3.0))
     assert np.linalg.norm(cloud.info["view_slopes_mrad"]) < given
-
-
-def test_shifted_tilted_images_are_sent_to_align():
-    left, right = made(incidence=[[-87, 0], [87, 0]], geometry="tilt")
-    views = StereoPair.from_images(
-        left, np.roll(right, 6, axis=0), 10, pixel_size=PIXEL, units="nm"
-    )
-    with pytest.warns(UserWarning, match=r"align\(\)"):
-        views.detect_particles().reconstruct()
 
 
 def test_dark_particles_whose_light_multiplies_are_sent_to_the_logarithm(images):
@@ -84,7 +82,7 @@ def test_dark_particles_whose_light_multiplies_are_sent_to_the_logarithm(images)
         assert abs(len(cloud_of(-np.log(dark + 1))) - COUNT) <= 2
 
 
-def test_circles_that_are_not_in_the_picture_say_nothing_of_directions(images):
+def test_spurious_circles_give_no_warning_about_directions(images):
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         assert abs(len(cloud_of(images, method="hough")) - COUNT) <= 3

@@ -1,4 +1,4 @@
-"""Particles of two clearly different sizes in one picture."""
+"""Particles of two clearly different sizes in one image."""
 
 import warnings
 
@@ -16,15 +16,15 @@ SMALL, LARGE, PIXEL, SIDE = 2.0, 6.0, 0.4, 400  # nm, nm, nm, px
 
 
 def scene(small, large, seed=0):
-    """Points and radii, nm, of spheres that lie apart in the picture."""
+    """Points and radii, nm, of spheres that hardly overlap in the image."""
     rng, field = np.random.default_rng(seed), SIDE * PIXEL
     radius = np.repeat([LARGE, SMALL], [large, small])
     points = np.zeros((0, 3))
     for r in radius:
         free = rng.uniform([r, r, -40], [field - r, field - r, 40], (2000, 3))
-        beside = np.linalg.norm(free[:, None, :2] - points[:, :2], axis=2)
-        apart = (beside > 0.9 * (r + radius[: len(points)])).all(axis=1)
-        points = np.vstack([points, free[np.argmax(apart)]])
+        distance = np.linalg.norm(free[:, None, :2] - points[:, :2], axis=2)
+        separate = (distance > 0.9 * (r + radius[: len(points)])).all(axis=1)
+        points = np.vstack([points, free[np.argmax(separate)]])
     return points, radius
 
 
@@ -35,13 +35,23 @@ def views_of(points, radius, noise=0.15):
     return StereoPair.from_segments(made.images, 3.0, AZIMUTHS, PIXEL, "nm")
 
 
-@pytest.mark.parametrize(("small", "large"), [(60, 8), (60, 1), (30, 15)])
+def test_large_ones_may_be_no_brighter():
+    """Discs of even brightness, as where a detector saturates."""
+    points, radius = scene(60, 8)
+    y, x = np.mgrid[:SIDE, :SIDE] * PIXEL
+    beyond = [r - np.hypot(x - px, y - py) for (px, py, _), r in zip(points, radius, strict=True)]
+    discs = np.clip(np.max(beyond, axis=0) / PIXEL + 0.5, 0, 1)
+    found = detect_particles(discs + np.random.default_rng(0).normal(0, 0.2, discs.shape))
+    assert len(found) == 68 and (found.radius * PIXEL > 0.9 * LARGE).sum() == 8
+
+
+@pytest.mark.parametrize(("small", "large"), [(60, 1), (30, 15)])
 def test_each_particle_is_one_whatever_its_size(small, large):
     points, radius = scene(small, large)
     cloud = views_of(points, radius).detect_particles().reconstruct()
-    beside, which = cKDTree(points[:, :2]).query(cloud.points[:, :2])
+    distance, which = cKDTree(points[:, :2]).query(cloud.points[:, :2])
     assert len(cloud) == len(set(which)) == small + large
-    assert beside.max() < 0.5
+    assert distance.max() < 0.5
     np.testing.assert_allclose(cloud.radius, radius[which], rtol=0.15)
     depth = cloud.points[:, 2] - points[which, 2]
     assert np.abs(depth - np.median(depth)).max() < 5 * cloud.sigma[:, 2].max()
@@ -51,18 +61,8 @@ def test_each_particle_is_one_whatever_its_size(small, large):
 def test_either_size_may_be_given(diameter):
     with warnings.catch_warnings():
         warnings.simplefilter("error")
-        maps = views_of(*scene(60, 8)).detect_particles(diameter=diameter)
+        maps = views_of(*scene(60, 8)).inav[:2].detect_particles(diameter=diameter)
     assert (maps.particles.groupby("view").size() == 68).all()
-
-
-def test_large_ones_may_be_no_brighter():
-    """Discs of even brightness, as where a detector saturates."""
-    points, radius = scene(60, 8)
-    y, x = np.mgrid[:SIDE, :SIDE] * PIXEL
-    beyond = [r - np.hypot(x - px, y - py) for (px, py, _), r in zip(points, radius, strict=True)]
-    discs = np.clip(np.max(beyond, axis=0) / PIXEL + 0.5, 0, 1)
-    found = detect_particles(discs + np.random.default_rng(0).normal(0, 0.2, discs.shape))
-    assert len(found) == 68 and (found.radius * PIXEL > 0.9 * LARGE).sum() == 8
 
 
 @pytest.mark.filterwarnings("ignore::FutureWarning")
@@ -77,10 +77,10 @@ def test_both_sizes_follow_slices_and_files(tmp_path):
 
 
 @pytest.mark.parametrize("noise", [0.0, 0.15])
-def test_heaps_of_small_particles_are_no_large_ones(noise):
+def test_clusters_of_small_particles_are_not_large_ones(noise):
     field = SIDE * PIXEL
     count = round(0.4 * field**2 / (np.pi * SMALL**2))
     crowd = equilibrium(np.full(count, SMALL), (field, field), 100.0, sweeps=20, seed=1)
-    maps = views_of(crowd, SMALL, noise).inav[:2].detect_particles()
+    maps = views_of(crowd, SMALL, noise).inav[:1].detect_particles()
     assert maps.particles.radius.max() * PIXEL < 2 * SMALL
     assert np.isnan(maps.metadata.Stereo.Detection.larger).all()

@@ -64,11 +64,11 @@ def test_particles_stay_where_they_are_under_a_new_calibration(maps, scale):
     assert part.particles.x.min() == pytest.approx(shown.x.min() - 30, abs=1)
 
 
-def test_what_decided_the_result_is_written_down(maps, views):
-    told = maps.metadata.Stereo.Detection
-    assert (told.method, told.diameter, told.false_alarms) == ("matched", 5.0, 0.01)
-    told = views.detect_particles(method="contours", blur=1.0).metadata.Stereo.Detection
-    assert (told.method, told.diameter, told.blur) == ("contours", "auto", 1.0)
+def test_the_settings_are_recorded(maps, views):
+    recorded = maps.metadata.Stereo.Detection
+    assert (recorded.method, recorded.diameter, recorded.false_alarms) == ("matched", 5.0, 0.01)
+    recorded = views.detect_particles(method="contours", blur=1.0).metadata.Stereo.Detection
+    assert (recorded.method, recorded.diameter, recorded.blur) == ("contours", "auto", 1.0)
 
 
 @pytest.mark.filterwarnings("ignore::FutureWarning")
@@ -149,13 +149,13 @@ def test_slices_of_a_map_know_where_the_picture_ends(made):
 
 
 @pytest.mark.parametrize("texts", [["50 nm"] * 4, ["-4.0 deg", "4.0 deg"] * 2])
-def test_bars_and_text_are_no_particles(made, texts):
+def test_bars_and_text_are_not_particles(made, texts):
     pages = [exported(image, text=text) for image, text in zip(made.images, texts, strict=True)]
     views = StereoPair.from_segments(pages, 4.0, AZIMUTHS, pixel_size=0.4, units="nm")
     found = views.detect_particles(diameter=5).reconstruct()
-    places = 0.4 * made.points[None, :, :2]
-    off = np.linalg.norm(found.points[:, None, :2] - places, axis=2).min(axis=1)
-    assert np.count_nonzero(off > 1) <= 1  # one looks out from beneath the text
+    positions = 0.4 * made.points[None, :, :2]
+    off = np.linalg.norm(found.points[:, None, :2] - positions, axis=2).min(axis=1)
+    assert np.count_nonzero(off > 1) <= 1  # one is partly under the text
     assert len(found) >= 10
 
 
@@ -268,7 +268,7 @@ def test_nothing_to_find_is_an_empty_cloud():
 
 
 def test_all_overlapping_is_one_or_flagged():
-    """Ten particles in one column: no view can tell them apart, and no crowd is made up."""
+    """Ten particles in one column: no view resolves them, and no crowd is invented."""
     points = [[32.0, 32.0, 0.3 * k] for k in range(10)]
     heap = particle_views(points, 2.4, segment_incidence(3.0), (160, 160), noise=0.1)
     views = StereoPair.from_segments(heap.images, 3.0, AZIMUTHS, 0.4, "nm")
@@ -284,7 +284,7 @@ def test_all_overlapping_is_one_or_flagged():
         ({"method": "contours", "threshold": float("nan")}, ValueError),
     ],
 )
-def test_options_of_the_published_ways_are_checked(views, options, error):
+def test_options_of_the_published_methods_are_checked(views, options, error):
     name = next(key for key in options if key != "method")
     with pytest.raises(error, match=f"{name} must be"):
         views.detect_particles(diameter=5, **options)

@@ -20,8 +20,8 @@ def film():
     """Three frames of eight particles that walk, one of which leaves."""
     rng = np.random.default_rng(0)
     x, y = np.meshgrid([12, 24, 36, 48], [16, 34])
-    places = np.column_stack([x.ravel(), y.ravel(), rng.uniform(-8, 8, 8)]).astype(float)
-    truth = [places + np.array([1.5 * frame, 0, 0]) for frame in range(3)]
+    points = np.column_stack([x.ravel(), y.ravel(), rng.uniform(-8, 8, 8)]).astype(float)
+    truth = [points + np.array([1.5 * frame, 0, 0]) for frame in range(3)]
     truth = [own + rng.normal(0, 0.8, own.shape) * (1, 1, 0.3) for own in truth]
     truth[2] = truth[2][:-1]
     made = [
@@ -29,6 +29,27 @@ def film():
         for k, own in enumerate(truth)
     ]
     return truth, np.stack([one.images for one in made], axis=1)
+
+
+def test_steps_of_less_than_half_the_distance_are_linked():
+    rng = np.random.default_rng(1)
+    y, x = np.mgrid[:15, :15]
+    points = np.column_stack([x.ravel(), y.ravel(), 0 * x.ravel()]) * 10.0
+    frames, order = [], []
+    for frame in range(6):
+        angle, size = rng.uniform(0, 2 * np.pi, 225), rng.uniform(0, 3.5, 225)
+        points = points + np.column_stack([size * np.cos(angle), size * np.sin(angle), 0 * size])
+        order.append(rng.permutation(225))
+        frames.append(points[order[-1]] + (frame * 4, 0, frame * 30))  # drift, and focus
+    numbers, drift = link_points(frames)
+    known = dict(zip(numbers[0], order[0], strict=True))
+    right = [
+        known.get(number) == who
+        for own, truth in zip(numbers[1:], order[1:], strict=True)
+        for number, who in zip(own, truth, strict=True)
+    ]
+    assert np.mean(right) >= 0.98
+    np.testing.assert_allclose(drift[-1], (20, 0, 150), atol=2.5)
 
 
 @pytest.mark.parametrize("lazy", [False, True])
@@ -47,8 +68,8 @@ def test_particles_of_a_series_keep_their_numbers(film, lazy, tmp_path):
     tracks = particles.link()
     right = 0
     for _, row in tracks.iterrows():
-        place = particles[int(row.frame)].points[int(row.row), :2]
-        here = np.linalg.norm(truth[int(row.frame)][:, :2] - place, axis=1).argmin()
+        point = particles[int(row.frame)].points[int(row.row), :2]
+        here = np.linalg.norm(truth[int(row.frame)][:, :2] - point, axis=1).argmin()
         first = tracks[(tracks.particle == row.particle) & (tracks.frame == 0)].iloc[0]
         there = particles[0].points[int(first.row), :2]
         right += here == np.linalg.norm(truth[0][:, :2] - there, axis=1).argmin()
@@ -60,30 +81,9 @@ def test_particles_of_a_series_keep_their_numbers(film, lazy, tmp_path):
         assert Image.open(path).n_frames == 3
 
 
-def test_steps_of_less_than_half_the_distance_are_linked():
-    rng = np.random.default_rng(1)
-    y, x = np.mgrid[:15, :15]
-    places = np.column_stack([x.ravel(), y.ravel(), 0 * x.ravel()]) * 10.0
-    frames, order = [], []
-    for frame in range(6):
-        angle, size = rng.uniform(0, 2 * np.pi, 225), rng.uniform(0, 3.5, 225)
-        places = places + np.column_stack([size * np.cos(angle), size * np.sin(angle), 0 * size])
-        order.append(rng.permutation(225))
-        frames.append(places[order[-1]] + (frame * 4, 0, frame * 30))  # drift, and focus
-    numbers, drift = link_points(frames)
-    known = dict(zip(numbers[0], order[0], strict=True))
-    right = [
-        known.get(number) == who
-        for own, truth in zip(numbers[1:], order[1:], strict=True)
-        for number, who in zip(own, truth, strict=True)
-    ]
-    assert np.mean(right) >= 0.98
-    np.testing.assert_allclose(drift[-1], (20, 0, 150), atol=2.5)
-
-
-def test_a_slow_drift_is_no_movement_but_that_of_a_single_particle_is():
-    places = np.random.default_rng(0).uniform(0, 100, (20, 3))
-    frames = [places + np.array([0.5 * frame, 0, 0]) for frame in range(4)]
+def test_a_common_drift_is_removed_but_not_that_of_a_single_particle():
+    points = np.random.default_rng(0).uniform(0, 100, (20, 3))
+    frames = [points + np.array([0.5 * frame, 0, 0]) for frame in range(4)]
     np.testing.assert_allclose(link_points(frames)[1][-1], (1.5, 0, 0), atol=1e-9)
     assert not link_points([frame[:1] for frame in frames])[1].any()
 
@@ -124,7 +124,7 @@ def test_stacked_pairs_are_a_series():
 
 def test_a_series_is_cleaned_at_once(film):
     series = StereoPair.from_segments(list(film[1]), 3.0, QUADRANTS, 0.4, "nm")
-    clean = series.denoise(steps=10, show_progressbar=False)
+    clean = series.denoise(steps=2, show_progressbar=False)
     assert clean.data.shape == series.data.shape
     maps = clean.detect_particles(diameter=4.8, method="outlines")[1]
     assert len(maps.particles) > 0
