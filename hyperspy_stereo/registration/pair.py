@@ -184,7 +184,11 @@ def _by_windows(left, right, matrix, features: Displacements, azimuth: float) ->
 
 
 def _by_lines(
-    lines: Sequence[Lines], size: np.ndarray, fit: ScatterFit, tilt_axis: float | None
+    lines: Sequence[Lines],
+    size: np.ndarray,
+    first: np.ndarray,
+    fit: ScatterFit,
+    tilt_axis: float | None,
 ) -> tuple[np.ndarray, float, bool]:
     """Refine by lines in a frame (width, height): matrix, tilt axis, and whether it is known."""
     left, right = thinned(lines[0], LIMITS.line_points), lines[1]
@@ -203,7 +207,9 @@ def _by_lines(
     found, alone = refined(*prior), refined(fit.matrix, loose)
     if alone.agreement > found.agreement + LIMITS.windows_wrong:  # the windows were misleading
         found, prior = alone, (fit.matrix, loose)
-    if not _prior(found.matrix).any():  # an unusual rotation or scale: try the shift alone
+    # After an unusual rotation or scale, try the shift alone. That includes the `first` estimate:
+    # the windows then had no prior, and their result may be wrong yet look usual.
+    if not (_prior(first).any() and _prior(found.matrix).any()):
         centre = (size - 1) / 2
         shift = rotation_affine(0.0, centre, apply_affine(found.matrix, centre))
         upright = shift, np.diag(_prior(shift) + LIMITS.loose)
@@ -305,7 +311,7 @@ def align_tilted(
     lines = in_threads(lines_of, small)
     matrix, features, n_matches = first_fit(one, other, lines, min_inliers, seed)
     fit = _by_windows(one, other, matrix, features, (tilt_axis or 0.0) + rotation_of(matrix))
-    matrix, azimuth, known = _by_lines(lines, np.array(other.shape[::-1]), fit, tilt_axis)
+    matrix, azimuth, known = _by_lines(lines, np.array(other.shape[::-1]), matrix, fit, tilt_axis)
     parallax, residual = _spreads(matrix, azimuth, features) / scale
     to_small = np.array([[scale, 0, (scale - 1) / 2], [0, scale, (scale - 1) / 2]])
     matrix = compose_affine(invert_affine(to_small), compose_affine(matrix, to_small))
