@@ -7,6 +7,8 @@ READY := $(VENV)/.ready
 # Test processes: one for each processor, each of which takes about 1.5 GB.
 PROCESSES := $(shell n=$$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2); \
 	echo $$((n < 2 ? 2 : n > 6 ? 6 : n)))
+# More threads than cores take twice as long. numba would start its own, and give PyTorch as many.
+ONE_THREAD := OMP_NUM_THREADS=1 NUMBA_NUM_THREADS=1
 
 # Container images often forbid Python to keep what it compiled, and then each
 # notebook and test process compiles HyperSpy and pyxem again, which takes several seconds.
@@ -43,7 +45,7 @@ demo: $(READY)
 
 # In a minute and a half, before each commit: the first test of every file stands for the others.
 check: style types
-	OMP_NUM_THREADS=1 $(PY) -m pytest -q -n $(PROCESSES) --quick --ignore=tests/browser tests
+	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --quick --ignore=tests/browser tests
 
 # All that CI runs. Types and pages keep one core busy each: they go side by side with the tests.
 test: style
@@ -61,10 +63,9 @@ pages: $(READY)
 	$(PY) -m pytest -q tests/test_documentation.py
 
 all-tests: $(READY)
-	@# One thread in each process: more threads than cores take twice as long. Notebooks are long
-	@# and come first, so that no process waits at the end. The first one is run by make fresh, in
-	@# a browser.
-	OMP_NUM_THREADS=1 $(PY) -m pytest -n $(PROCESSES) --durations=15 --dist loadfile --no-loadscope-reorder --nbmake \
+	@# Notebooks are long and come first, so that no process waits at the end. The first one is run
+	@# by make fresh, in a browser.
+	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --dist loadfile --no-loadscope-reorder --nbmake \
 		--nbmake-timeout=600 --doctest-modules --ignore=tests/browser/test_tutorial.py \
 		--ignore=tests/test_documentation.py --ignore-glob='notebooks/01_*' \
 		notebooks tests hyperspy_stereo

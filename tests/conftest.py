@@ -25,6 +25,12 @@ def pytest_collection_modifyitems(config, items):
         items[:] = [item for item in items if first[item.path] is item]
 
 
+@pytest.fixture
+def use_threads(monkeypatch):
+    """Set how many threads the package uses, also more than this process was given."""
+    return lambda number: monkeypatch.setattr("numba.get_num_threads", lambda: number)
+
+
 @pytest.fixture(scope="session")
 def shared_data() -> Path:
     """Folder of real files beside the checkout; tests that need it skip where it is absent."""

@@ -6,6 +6,7 @@ import re
 import subprocess
 import sys
 import tomllib
+from functools import cache
 from importlib import metadata
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).resolve().parents[1]
+distributions = cache(metadata.packages_distributions)
 # Stands for an environment that holds the requirements alone (.ci/fresh makes a real one).
 WALL = """
 import importlib.abc, json, sys
@@ -67,7 +69,7 @@ def asked_for(names: list[str]) -> set[str]:
 def not_asked_for(names: list[str]) -> list[str]:
     """Modules of this environment that those requirements do not bring."""
     allowed = asked_for(names) | {"hyperspy-stereo"}
-    places = metadata.packages_distributions().items()
+    places = distributions().items()
     return sorted(m for m, owners in places if not allowed & {*map(canonicalize_name, owners)})
 
 
@@ -81,6 +83,7 @@ def requirements(project):
     return project["dependencies"]
 
 
+@cache
 def imported(folder: str) -> set[str]:
     """What a folder's code imports, without the standard library and what is for types alone."""
     found = set()
@@ -102,7 +105,7 @@ def names(requirements: list[str]) -> set[str]:
 def test_what_is_imported_is_asked_for(project):
     extras = project["optional-dependencies"]
     allowed = names([*project["dependencies"], *extras["k3d"], *extras["lab"]])
-    places = metadata.packages_distributions()
+    places = distributions()
     missing = {
         module
         for module in imported("hyperspy_stereo")
@@ -112,7 +115,7 @@ def test_what_is_imported_is_asked_for(project):
 
 
 def test_what_is_asked_for_is_used_or_says_by_whom(requirements):
-    places = metadata.packages_distributions()
+    places = distributions()
     used = {canonicalize_name(d) for m in imported("hyperspy_stereo") for d in places.get(m, [])}
     text = (ROOT / "pyproject.toml").read_text()
     explained = {re.match(r"[\w.-]+", r)[0] for r in re.findall(r'"(.+)", # \w', text)}

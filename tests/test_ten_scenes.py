@@ -30,7 +30,9 @@ from hyperspy_stereo.simulation.particles import equilibrium, particle_stack, pa
 from hyperspy_stereo.topology import ScoreSettings
 
 RECORDED = Path(__file__).parent / "data" / "ten_scenes.json"
-EXPOSURES = 4  # of each scene, for the tolerances
+# Of each scene, for the tolerances. Another processor rounds the simulation differently, which
+# shifts the random draws: its exposure is another one.
+EXPOSURES = 10
 
 
 @cache

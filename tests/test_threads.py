@@ -2,7 +2,6 @@
 
 from threading import Thread
 
-import numba
 import numpy as np
 import torch
 
@@ -11,20 +10,18 @@ from hyperspy_stereo.simulation.geometric.scenes import benchmark_scene, erase_p
 from hyperspy_stereo.threads import in_threads, shared_threads
 
 
-def test_results_come_in_order():
+def test_results_come_in_order(use_threads):
+    use_threads(3)
     assert in_threads(lambda n: n * n, range(7)) == [0, 1, 4, 9, 16, 25, 36]
 
 
-def test_one_thread_and_two_match_alike():
+def test_one_thread_and_two_match_alike(use_threads):
     scene = benchmark_scene(2)
     images, masks = scene.images[:, :160, :160], scene.masks[:, :160, :160]
     strict = np.stack([erase_pieces(mask, 0.1, n) for n, mask in enumerate(masks)])
-    before = numba.get_num_threads()
-    try:
-        numba.set_num_threads(1)
-        alone = match_views(images, strict, masks)[0]
-    finally:
-        numba.set_num_threads(before)
+    use_threads(1)
+    alone = match_views(images, strict, masks)[0]
+    use_threads(2)
     np.testing.assert_array_equal(match_views(images, strict, masks)[0].disparity, alone.disparity)
 
 

@@ -10,9 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from numpy.typing import ArrayLike
-from scipy.sparse import coo_array
-from scipy.sparse.csgraph import connected_components
-from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
@@ -29,12 +26,8 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class LineLimits:
-    """When lines continue each other, and when indices fit them; chosen on simulated networks."""
+    """When indices fit a line; chosen on simulated networks."""
 
-    reach: float = 50.0  # px of a gap; beyond, another line is as likely to be met
-    back: float = 10.0  # px of a line that give the direction of its end
-    miss: float = 3.0  # px by which an end may miss the other one
-    turn: float = 30.0  # degrees by which a line may turn in a gap
     lateral: float = 1.0  # px, 1-sigma of a line's position: images lie next to their cores
     floor: float = 0.25  # px, least sigma of depth that is accepted
     # px of line that share one error: images wander slowly, and depths are smoothed
@@ -44,44 +37,6 @@ class LineLimits:
 
 
 LIMITS = LineLimits()
-
-
-def continued_lines(lines: Sequence[np.ndarray], pixel_size: float = 1.0) -> np.ndarray:
-    """Number the dislocations that lines belong to, judged by their ends in the image."""
-    if len(lines) < 2:
-        return np.zeros(len(lines), int)
-    found = (_ends(line, LIMITS.back * pixel_size) for line in lines)
-    ends, out, length = (np.array(values) for values in zip(*found, strict=True))
-    ends, out = ends.reshape(-1, 2) / pixel_size, out.reshape(-1, 2)
-    length = np.repeat(length, 2) / pixel_size
-    pairs = cKDTree(ends).query_pairs(LIMITS.reach, output_type="ndarray")
-    pairs = pairs[pairs[:, 0] // 2 != pairs[:, 1] // 2]
-    a, b = pairs.T
-    gap = ends[b] - ends[a]
-    size = np.linalg.norm(gap, axis=1)
-    # Ends may overlap a little; how far they miss each other counts, not the direction of the gap.
-    allowed = LIMITS.miss + np.tan(np.radians(LIMITS.turn / 2)) * size
-    meet = (out[a] * out[b]).sum(axis=1) < -np.cos(np.radians(LIMITS.turn))
-    for end, way in ((a, gap), (b, -gap)):
-        ahead = (way * out[end]).sum(axis=1)
-        offset = np.linalg.norm(way - ahead[:, None] * out[end], axis=1)
-        meet &= (ahead > -LIMITS.miss) & (offset < allowed) & (size < length[end])
-    a, b, size = a[meet], b[meet], size[meet]
-    nearest = np.full(len(ends), np.inf)
-    for end in (a, b):
-        np.minimum.at(nearest, end, size)
-    both = (size == nearest[a]) & (size == nearest[b])
-    links = np.ones(both.sum()), (a[both] // 2, b[both] // 2)
-    return connected_components(coo_array(links, shape=(len(lines),) * 2), directed=False)[1]
-
-
-def _ends(line: np.ndarray, back: float) -> tuple[np.ndarray, np.ndarray, float]:
-    """Both ends (2, 2) of a line, their directions (2, 2), and its length in the image."""
-    xy = line[:, :2]
-    arc = np.concatenate([[0.0], np.cumsum(np.hypot(*np.diff(xy, axis=0).T))])
-    inner = [[np.interp(at, arc, c) for c in xy.T] for at in (back, arc[-1] - back)]
-    out = xy[[0, -1]] - inner
-    return xy[[0, -1]], out / np.maximum(np.linalg.norm(out, axis=1, keepdims=True), 1e-9), arc[-1]
 
 
 UNDETERMINED = 20.0  # degrees; a direction or a plane's normal with a larger error is unknown

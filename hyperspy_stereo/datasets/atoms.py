@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -79,6 +80,7 @@ def example_atoms(
     return result, pd.DataFrame({"x": x, "y": y, "atoms": columns[:, 2].astype(int)})
 
 
+@cache
 def _ceria() -> tuple[np.ndarray, float, np.ndarray]:
     """Image with 1 in vacuum, its pixel, and the columns of cerium."""
     from hyperspy_stereo.columns.multislice import GRID, Optics, exit_wave, image_of

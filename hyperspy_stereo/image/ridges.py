@@ -56,7 +56,6 @@ class OrientedResponse:
     score: np.ndarray
     angle: np.ndarray
     sigma: np.ndarray
-    step: np.ndarray | None = None
 
 
 def flatten(image: np.ndarray, width: float) -> np.ndarray:

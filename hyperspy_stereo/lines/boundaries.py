@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import numpy as np
 from scipy import ndimage as ndi
+from scipy.special import expit
 from skimage.measure import label, regionprops
 from skimage.morphology import skeletonize
 from skimage.transform import hough_line, hough_line_peaks
@@ -13,11 +14,11 @@ from skimage.transform import hough_line, hough_line_peaks
 from hyperspy_stereo.image.ridges import (
     MAD,
     OrientedResponse,
-    binned,
     filter_bank,
     flatten,
     thin_ridges,
 )
+from hyperspy_stereo.image.tiles import binned
 
 
 @dataclass(frozen=True)
@@ -176,7 +177,7 @@ def _responses(image: np.ndarray, sigma: float, length: float):
         best = score.argmax(axis=0)
         top = np.take_along_axis(score, best[None], 0)[0]
         size = np.full(top.shape, sigma, np.float32)
-        out.append(OrientedResponse(top, angles[best].astype(np.float32), size, top))
+        out.append(OrientedResponse(top, angles[best].astype(np.float32), size))
     return out
 
 
@@ -217,7 +218,7 @@ def boundary_map(
     if not centre.any():
         return np.zeros(image.shape, np.float32), np.zeros(image.shape, np.float32)
     distance, (iy, ix) = ndi.distance_transform_edt(~centre, return_indices=True)
-    soft = 1 / (1 + np.exp(2 * (distance - reach[iy, ix])))
+    soft = expit(2 * (reach[iy, ix] - distance))
     y, x = (
         np.minimum(np.arange(n) // factor, m - 1)
         for n, m in zip(image.shape, small.shape, strict=True)

@@ -23,6 +23,7 @@ from hyperspy_stereo.particles.cloud_files import load_cloud, save_cloud
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.radial_distribution import RadialDistribution, radial_distribution
 from hyperspy_stereo.particles.spectra import particle_spectra
+from hyperspy_stereo.particles.summary import cloud_html, cloud_text
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -471,11 +472,7 @@ class ParticleCloud:
         return len(self.points)
 
     def __repr__(self) -> str:
-        from hyperspy_stereo.lines.summary import cloud_text
-
         return cloud_text(self)
 
     def _repr_html_(self) -> str:
-        from hyperspy_stereo.lines.summary import cloud_html
-
         return cloud_html(self)

@@ -238,8 +238,8 @@ class Fit:
         )
         positions, heights, significance, _ = zip(*found, strict=True)
         # Position error of a peak at whole pixels, from its significance.
-        sigma = [0.4 + 0.8 * self.shape.radius / np.maximum(own, 1) for own in significance]
-        spots = GroundViews.of(matrices, shifts, positions, sigma, self.images[0].size)
+        errors = [0.4 + 0.8 * self.shape.radius / np.maximum(own, 1) for own in significance]
+        spots = GroundViews.of(matrices, shifts, positions, errors, self.images[0].size)
         groups = hypotheses(spots, *self.depths)
         # A view without a peak adds nothing.
         score = groups.sum_of(significance) / np.sqrt(views)

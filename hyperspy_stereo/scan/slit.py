@@ -97,7 +97,7 @@ def clearest_slit(
         pair[:] = detector_masks(stack.shape[2:], centres, length, "slit", azimuth, slit.semi_axes)
     if dead is not None:
         masks[:, :, dead] = 0
-    usable = np.flatnonzero(masks.any(axis=(2, 3)).all(axis=1))
+    usable = np.flatnonzero(np.all(masks.any(axis=(2, 3)), axis=1))
     if not usable.size:
         return circle
     # the middle of a large scan is enough; the descan is the same about it

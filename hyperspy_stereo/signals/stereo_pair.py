@@ -292,7 +292,7 @@ class StereoPair(ViewStack):
             scale, turn = float(np.hypot(a, b)), float(np.degrees(np.arctan2(b, a)))
             if abs(scale - 1) > 0.018 or abs(turn) > 3.0:
                 doubts.append(
-                    f"{view} was turned by {-turn:.1f} degrees and scaled by {1 / scale:.3f} to "
+                    f"{view} was rotated by {-turn:.1f} degrees and scaled by {1 / scale:.3f} to "
                     f"fit {other}. If magnification and scan rotation were the same for both, this "
                     "and all depths are wrong: a few lines whose depth changes along the tilt axis "
                     "look rotated. Go on without align() where the images are registered already."

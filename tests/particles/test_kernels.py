@@ -1,6 +1,5 @@
 """Compiled parts of detection against plain arithmetic."""
 
-import numba
 import numpy as np
 import pytest
 from scipy.signal import correlate2d
@@ -45,17 +44,16 @@ def test_the_table_is_the_profile(shape):
     np.testing.assert_allclose((table.values[1, k] * r)[at], slope[at], atol=0.03 / shape.blur)
 
 
-def test_a_fit_does_not_depend_on_the_number_of_threads():
+def test_a_fit_does_not_depend_on_the_number_of_threads(use_threads):
     images, params, cameras, shape = crowded_views()
     table, prior = profile_table(shape), Prior(6.0, 0.3, 1e4)
     start = params + np.random.default_rng(1).normal(0, [0.4, 0.4, 8, 0.05, 0.1], params.shape)
-    fitted, before = [], numba.get_num_threads()
-    for number, threads in ((1, True), (before, True), (1, False)):
-        numba.set_num_threads(number)
+    fitted = []
+    for number, threads in ((1, True), (3, True), (1, False)):
+        use_threads(number)
         rest = images.copy()
         add_to(rest, start, cameras, table, -1.0)
         fitted.append(fit_particles(rest, start, cameras, shape, prior, table, threads=threads))
-    numba.set_num_threads(before)
     np.testing.assert_array_equal(fitted[0], fitted[1])
     np.testing.assert_array_equal(fitted[0], fitted[2])
     sigma = np.sqrt(np.diagonal(covariances(params, cameras, images, prior, table), 0, 1, 2))

@@ -274,10 +274,10 @@ def _planes(
                             planes[slot] += sampling.df_weights[which, corner] * dark
                 bar.update(len(indices))
     sizes = np.linalg.norm(sampling.rays, axis=1).tolist()
-    focus = np.array([microscope.focus_for(specimen.thickness, size) for size in sizes])
+    foci = np.array([microscope.focus_for(specimen.thickness, size) for size in sizes])
     for spot in specimen.spots:
         depth = specimen.thickness_at(*spot.centre) if spot.on_exit else 0.0
-        centres = (spot.centre - sampling.rays * (depth - focus)[:, None]) / microscope.pixel_size
+        centres = (spot.centre - sampling.rays * (depth - foci)[:, None]) / microscope.pixel_size
         a, b = np.asarray(spot.radii) / microscope.pixel_size
         _shade(planes, centres, a, b, np.deg2rad(spot.azimuth), float(spot.absorption))
     return planes

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from functools import partial
 
-import numba
 import numpy as np
 import pytest
 from hypothesis import given, settings
@@ -352,17 +351,13 @@ def test_sharing_the_strain_costs_little():
         assert np.sqrt(((together[i] - alone[0]) ** 2).mean()) < 0.01
 
 
-def test_threads_do_not_change_the_images():
+def test_threads_do_not_change_the_images(use_threads):
     foil = Specimen((64, 64), 150.0, BEAM, whole_burgers(2))
     x = np.arange(0, 64, 2.0)
-    before = numba.get_num_threads()
     images = []
-    try:
-        for threads in {1, before}:
-            numba.set_num_threads(threads)
-            images.append(column_images(foil, [[0.01, 0.0]], x, x, 75.0)[0])
-    finally:
-        numba.set_num_threads(before)
+    for threads in (1, 3):
+        use_threads(threads)
+        images.append(column_images(foil, [[0.01, 0.0]], x, x, 75.0)[0])
     again = column_images(foil, [[0.01, 0.0]], x, x, 75.0)[0]
     for image in images:
         np.testing.assert_array_equal(image, again)

@@ -326,15 +326,10 @@ def test_same_seed_same_counts_and_another_seed_differs():
     assert not np.array_equal(a.stack, c.stack)
 
 
-def test_counts_do_not_depend_on_the_number_of_threads():
-    import numba
-
-    all_threads = numba.get_num_threads()
-    try:
-        numba.set_num_threads(1)
-        one = scan_stack(lines_foil((16.0, 16.0)), None, (6, 6), (16, 16), seed=1).stack
-    finally:
-        numba.set_num_threads(all_threads)
+def test_counts_do_not_depend_on_the_number_of_threads(use_threads):
+    use_threads(1)
+    one = scan_stack(lines_foil((16.0, 16.0)), None, (6, 6), (16, 16), seed=1).stack
+    use_threads(3)
     many = scan_stack(lines_foil((16.0, 16.0)), None, (6, 6), (16, 16), seed=1).stack
     assert np.array_equal(one, many)
 

@@ -1,0 +1,54 @@
+"""Key figures of a cloud of particles, as text and as HTML."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from hyperspy_stereo.lines.summary import format_length, html_table
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.particles.cloud import ParticleCloud
+
+
+def cloud_figures(cloud: ParticleCloud) -> list[tuple[str, str]]:
+    """Names and values of the key figures of particles."""
+    if len(cloud) == 0:
+        return [("particles", "none")]
+    units = cloud.units
+    low, high = cloud.points[:, 2].min(), cloud.points[:, 2].max()
+    sigma = " ".join(f"{s:.2g}" for s in np.median(cloud.sigma, axis=0))
+    figures = [("particles", f"{len(cloud)}")]
+    if cloud.ambiguous.any():
+        figures.append(("of them ambiguous", f"{int(cloud.ambiguous.sum())}"))
+    figures += [
+        ("diameter (median)", format_length(cloud.diameter, units)),
+        ("depth", f"{low:.4g} to {high:.4g} {units}"),
+        ("sigma x, y, z (median)", f"{sigma} {units}"),
+    ]
+    if np.isfinite(cloud.concentration):
+        (left, right), (top, bottom) = cloud.field
+        sides = f"{right - left:.4g} x {bottom - top:.4g} x {cloud.thickness:.4g} {units}"
+        figures += [
+            ("box of the count", f"{sides}, {int(cloud.inside.sum())} inside"),
+            (
+                "concentration",
+                f"({cloud.concentration:.3g} ± {cloud.concentration_error:.1g}) "
+                f"{cloud.concentration_units}",
+            ),
+        ]
+    return figures
+
+
+def cloud_text(cloud: ParticleCloud) -> str:
+    """One line of text for ``repr``."""
+    if len(cloud) == 0:
+        return "<ParticleCloud, no particles>"
+    body = ", ".join(f"{name}: {value}" for name, value in cloud_figures(cloud))
+    return f"<ParticleCloud, {body}>"
+
+
+def cloud_html(cloud: ParticleCloud) -> str:
+    """A small table for notebooks."""
+    return html_table("ParticleCloud", cloud_figures(cloud))
