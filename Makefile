@@ -45,7 +45,8 @@ demo: $(READY)
 
 # In a minute and a half, before each commit: the first test of every file stands for the others.
 check: style types
-	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --quick --ignore=tests/browser tests
+	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --dist loadgroup --no-loadscope-reorder \
+		--quick --ignore=tests/browser tests
 
 # All that CI runs. Types and pages keep one core busy each: they go side by side with the tests.
 test: style
@@ -63,9 +64,8 @@ pages: $(READY)
 	$(PY) -m pytest -q tests/test_documentation.py
 
 all-tests: $(READY)
-	@# Notebooks are long and come first, so that no process waits at the end. The first one is run
-	@# by make fresh, in a browser.
-	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --dist loadfile --no-loadscope-reorder --nbmake \
+	@# tests/conftest.py sets the order. The first notebook is run by make fresh, in a browser.
+	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --dist loadgroup --no-loadscope-reorder --nbmake \
 		--nbmake-timeout=600 --doctest-modules --ignore=tests/browser/test_tutorial.py \
 		--ignore=tests/test_documentation.py --ignore-glob='notebooks/01_*' \
 		notebooks tests hyperspy_stereo

@@ -19,7 +19,7 @@ from skimage.morphology import skeletonize
 import hyperspy_stereo
 import hyperspy_stereo.simulation as simulation
 from hyperspy_stereo import DislocationMap, demo, load
-from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, stereo_pair
+from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, simulated, stereo_pair
 from hyperspy_stereo.geometry import apply_affine, invert_affine
 from hyperspy_stereo.geometry import project as project_points
 from hyperspy_stereo.particles import RadialDistribution
@@ -352,7 +352,7 @@ def _pair_view(seed: int, crystal: str) -> tuple:
 def _demo_view() -> tuple:
     """Left view of the demo's scan with its detections, and where the cores of its lines are."""
     truths = []
-    simulate = simulation.simulate_4dstem
+    simulate = simulated.simulate_4dstem
 
     def kept(*args, **settings):
         signal, truth = simulate(*args, **settings)
@@ -360,7 +360,7 @@ def _demo_view() -> tuple:
         return signal, truth
 
     with tempfile.TemporaryDirectory() as folder:
-        with patch.object(simulation, "simulate_4dstem", kept):
+        with patch.object(simulated, "simulate_4dstem", kept):
             demo.main(["--out", folder])
         pair = load(f"{folder}/views.hspy", lazy=False)
     truth = truths[0]

@@ -167,7 +167,7 @@ def slip_systems(
     (12, '1/2[10-1](111)')
     """
     material = crystal(material)
-    families = [family for family in _families(material, kind) if kind or not family.partial]
+    families = [each for each in _families(material, kind) if kind is not None or not each.partial]
     return [system for family in families for system in _systems(material, family)]
 
 

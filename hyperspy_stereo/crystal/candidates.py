@@ -24,9 +24,7 @@ class CandidateLimits:
     """Prior odds of visibility and glide; chosen on simulated networks of six crystals."""
 
     sure: float = 0.95  # total probability of the remaining vectors
-    faint: float = (
-        0.05  # how often a line with g.b = 0 is visible, relative to one with another g.b
-    )
+    faint: float = 0.05  # how often a line with g.b = 0 is visible, relative to others
     astray: float = 0.2  # share of lines that do not lie in a glide plane of their b
 
 

@@ -15,6 +15,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import project
 from hyperspy_stereo.lines.fit.strips import counting_variance, real_views
 from hyperspy_stereo.simulation.beam import TwoBeam
@@ -286,7 +287,7 @@ def burgers_evidence(
 def _near(shape, line: np.ndarray, theta: np.ndarray, pixel_size: float) -> np.ndarray:
     """(H, W) pixels near the line in the view of an incidence, rad."""
     xy = line[:, :2] - line[:, 2:] * theta
-    arc = np.concatenate([[0.0], np.cumsum(np.hypot(*np.diff(xy, axis=0).T))])
+    arc = arc_length(xy)
     at = np.linspace(0.0, arc[-1], int(2 * arc[-1]) + 2)
     dense = np.column_stack([np.interp(at, arc, xy[:, k]) for k in range(2)])
     rows, columns = np.mgrid[: shape[0], : shape[1]]
@@ -429,7 +430,7 @@ def line_evidence(
 
 def _smoothed(points: np.ndarray) -> np.ndarray:
     """The line with few corners: noise of single points would be simulated as kinks."""
-    arc = np.concatenate([[0.0], np.cumsum(np.hypot(*np.diff(points[:, :2], axis=0).T))])
+    arc = arc_length(points[:, :2])
     even = np.linspace(0.0, arc[-1], max(int(arc[-1]), 2) + 1)
     fine = np.column_stack([np.interp(even, arc, c) for c in points.T])
     # Mirrored at its end points, a line keeps its direction there.

@@ -56,10 +56,8 @@ def _found_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
 
     positions = np.array([site.position for site in listed.sites])
     # 0.33 and 0.17 with two digits are a third and a sixth, but further from them than atoms may be
-    sixths, typed = (
-        np.round(6 * positions) / 6,
-        np.isclose(positions, positions.round(2), atol=1e-9),
-    )
+    sixths = np.round(6 * positions) / 6
+    typed = np.isclose(positions, positions.round(2), atol=1e-9)
     positions = np.where(typed & (np.abs(positions - sixths) < 0.004), sixths, positions)
     first = coincide(positions, positions).argmax(axis=1)
     mixed: dict[int, list[tuple[str, float]]] = {}  # elements of each position, with occupancies

@@ -323,8 +323,8 @@ def crystal(name: str | Path | Phase | Crystal) -> Crystal:
     name : str, Path, orix Phase or Crystal
         A name in any case: "TiAl" ("γ-TiAl", "gamma-TiAl"), "GaN", "CrMnFeCoNi" ("Cantor"), "Al",
         "Ni", "Si", "Pt", "Au" or "CeO2"; a .cif file; or a phase, with its space group and
-        lattice. A `Crystal` is returned unchanged, so that functions take any of these. Its
-        ``debye_waller_source`` says where the thermal vibration comes from.
+        lattice. A `Crystal` is returned unchanged, so that functions take any of these. The
+        result's ``debye_waller_source`` says where the thermal vibration comes from.
 
     Raises
     ------

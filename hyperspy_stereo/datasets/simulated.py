@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.stereo_pair import StereoPair
+from hyperspy_stereo.simulation.checks import is_whole, require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.scan_stack import ScanStack, scan_stack
 from hyperspy_stereo.simulation.imaging.stereo_views import (
@@ -287,8 +288,6 @@ def simulate_4dstem(
     ------
     ValueError
         If a setting is out of its range, or specimen and microscope differ in voltage.
-    TypeError
-        If a shape is not two whole numbers.
 
     Examples
     --------
@@ -299,6 +298,9 @@ def simulate_4dstem(
     >>> round(s.calibrate_disc(vacuum=truth.vacuum).metadata.Stereo.Disc.radius, 1)
     9.6
     """
+    if scan_shape is not None:
+        fits = np.shape(scan_shape) == (2,) and all(is_whole(n, 2) for n in scan_shape)
+        require(fits, "scan_shape", "(rows, columns), whole numbers of 2 or more", scan_shape)
     voltage = (microscope or Microscope()).voltage
     # Few lines: the time that a scan takes grows with their length.
     drawn = {"size": (128.0, 128.0), "n_lines": 5, "kinds": ("line", "threading", "loop")}

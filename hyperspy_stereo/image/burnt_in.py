@@ -308,9 +308,8 @@ def _same_extremes(left: np.ndarray, right: np.ndarray) -> np.ndarray:
         inside = part.slice
         mine = parts[inside] == part.label
         n_same = np.count_nonzero(same[inside] & mine)
-        if n_same >= MARKS.smallest and n_same >= MARKS.same * np.count_nonzero(
-            either[inside] & mine
-        ):
+        n_either = np.count_nonzero(either[inside] & mine)
+        if n_same >= MARKS.smallest and n_same >= MARKS.same * n_either:
             found[inside] |= mine
     return found if found.mean() < MARKS.most else np.zeros_like(found)
 

@@ -57,7 +57,8 @@ def denoised(
 ) -> NDArray[np.float32]:
     """Blur (V, H, W) images as far as that helps, and train a network to correct the blur.
 
-    Noise z like that of the images y is added. From y + a z the network predicts y - z / a, whose
+    ``noise(rng)`` draws new noise z, like that of the images y, for all views.
+    From y + a z the network predicts y - z / a, whose
     noise is independent, so all it can learn is the specimen (T. Pang et al., CVPR (2021) 2043,
     "Recorrupted-to-recorrupted"). The width of the blur is chosen in the same way, and the best of
     all `steps` is kept, which may be the plain blur.

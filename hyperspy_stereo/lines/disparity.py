@@ -443,7 +443,7 @@ def estimate_range(
         doubled = {name: 2 * getattr(settings, name) for name in (*costs, "steepest")}
         settings = replace(settings, **doubled)
     solved = solve_labels(strict, permissive, appearances, offsets, labels, settings, rounds=1)
-    # Shorter lines than 6 points match anywhere; of the others every fifth point is used.
+    # Lines of fewer than 6 points match anywhere; of the others every fifth point is used.
     pieces = [
         (each, slice(a, b))
         for lines, each in zip(strict, solved, strict=True)

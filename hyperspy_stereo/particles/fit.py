@@ -95,7 +95,8 @@ def fit_particles(
     for _ in range(sweeps):
         active = moved >= tolerance
         # A converged particle is fitted again if a neighbour has moved.
-        active[pairs[active[pairs].any(axis=1)]] = True
+        disturbed = pairs[active[pairs].any(axis=1)]
+        active[disturbed] = True
         if not active.any():
             break
 

@@ -431,7 +431,7 @@ def depth_range(found: GroundViews, search: float) -> tuple[float, float]:
     found : GroundViews
         Detections.
     search : float
-        Largest distance from depth 0 that is considered, px; the result if nothing piles up.
+        Largest distance from depth 0, px. The whole range is returned if nothing piles up.
     """
     groups = hypotheses(found, -search, search)
     if len(groups) < 5:

@@ -24,7 +24,7 @@ def outlined_particles(
     Parameters
     ----------
     image, diameter, polarity
-        As in :func:`detect_particles`; much smaller regions than the diameter count as noise.
+        As in :func:`detect_particles`; regions much smaller than the diameter count as noise.
     blur : float
         1-sigma of the Gaussian before the threshold, px.
 
@@ -107,7 +107,7 @@ def _perimeter(mask: NDArray[np.bool_]) -> float:
 
 
 def as_labels(masks: Any, shape: tuple[int, int]) -> NDArray[np.int64]:
-    """Label image of a view, from one or from masks (bool, or Segment Anything's dictionaries)."""
+    """Label image of a view, given as labels, bool masks or Segment Anything's dictionaries."""
     if isinstance(masks, Sequence) and (len(masks) == 0 or isinstance(masks[0], dict)):
         masks = [mask["segmentation"] for mask in masks]
     array = np.asarray(masks)

@@ -166,10 +166,8 @@ def _of_one_size(
     value = scores(groups, found, *depths)
     chosen = assign(groups, value)
     doubtful, best = rivals(groups, value, chosen), groups.take(chosen)
-    depths, radius = (
-        (float(depths[0]), float(depths[1])),
-        best.mean_of([d.radius for d in detections]),
-    )
+    depths = float(depths[0]), float(depths[1])
+    radius = best.mean_of([d.radius for d in detections])
 
     def rejected(count: NDArray) -> dict[str, int]:
         used, left = int(count.sum()), sum(len(d) for d in detections)

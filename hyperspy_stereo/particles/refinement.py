@@ -195,7 +195,7 @@ class Fit:
         return worse > middle + max(SETTINGS.doubtful * spread, middle, facets)
 
     def prune(self) -> NDArray[np.bool_]:
-        """Drop particles that faded, merged, or that most views contradict; return who stays."""
+        """Drop particles that faded, merged, or that most views contradict; returns which stay."""
         if len(self.params) == 0:
             return np.zeros(0, dtype=bool)
         height, z, near = self.params[:, 3], self.params[:, 2], 0.5 * self.shape.radius

@@ -9,6 +9,7 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Circle
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.plotting.meshes import segments
 from hyperspy_stereo.plotting.scene import AXIS_COLOURS
 from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes
@@ -89,7 +90,7 @@ def line_directions(
     for number in range(network.n_lines):
         chosen = network.line_index == number
         points, sigma = network.points[chosen], network.sigma[chosen]
-        along = np.concatenate([[0], np.cumsum(np.linalg.norm(np.diff(points, axis=0), axis=1))])
+        along = arc_length(points)
         closed = len(points) > 2 and np.array_equal(points[0], points[-1])
         # A closed line runs in all directions of its plane.
         pieces = max(4 if closed else 1, round(along[-1] / span))

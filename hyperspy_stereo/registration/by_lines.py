@@ -36,9 +36,7 @@ class LineLimits:
     block: int = 128  # px, longest piece of line with one affine disparity
     shift_prior: float = 20.0  # px, spread of disparity
     slope_prior: float = 0.1  # spread of the disparity's gradient along a line
-    tolerance: float = (
-        0.012  # of the frame: parallax that one rigid fit of the features must tolerate
-    )
+    tolerance: float = 0.012  # of the frame: parallax that one rigid fit must tolerate
     feature_sigma: float = 1.0  # px of the working grid, error of a SIFT position
     elsewhere: float = 0.04  # of the frame: features this far from the lines' fit are misleading
 

@@ -128,9 +128,8 @@ def _shift(one: np.ndarray, other: np.ndarray, settings: MosaicSettings) -> np.n
     samples = np.maximum(area / max(_grain(one), _grain(other)) - 3, 0)
     significance = np.arctanh(np.clip(correlation, 0, 0.9999)) * np.sqrt(samples)
     significance *= area > settings.least_overlap * min(first.size, second.size)
-    significance *= (correlation == ndi.maximum_filter(correlation, 3)) & (
-        correlation > settings.alike
-    )
+    peaks = correlation == ndi.maximum_filter(correlation, 3)
+    significance *= peaks & (correlation > settings.alike)
     if significance.max() < settings.clear:
         return None
     row, column = np.unravel_index(significance.argmax(), significance.shape)

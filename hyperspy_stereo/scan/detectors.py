@@ -133,7 +133,7 @@ def slit_semi_axes(radius: float, aspect: float = 2.0) -> tuple[float, float]:
     Parameters
     ----------
     radius : float
-        Of the circle, px, above 0; else a ValueError.
+        Of the circle, px, above 0. Other values raise ValueError.
     aspect : float
         Long over short axis, at least 1. The longer, the closer together the views of a pair.
 

@@ -39,7 +39,7 @@ class ViewGroups:
     # Number of pairs.
     pairs: int
     # list of (n,) int: All views once: those of a row that see nearly the same. A fit to their
-    # means takes less time than one to all views, and tells as much.
+    # means takes less time than one to all views, and is as accurate.
     bundles: list[np.ndarray]
 
     def means(self, values: np.ndarray) -> np.ndarray:
@@ -78,9 +78,9 @@ def view_groups(incidence: ArrayLike) -> ViewGroups | None:
 
     while (far := distances().min(axis=0)).max() > reach:
         centres.append(away[far.argmax()])
-    apart = distances()
-    members = np.concatenate([members, apart[len(members) :] <= reach])
-    nearest = _nearest(apart, members, 2 * len(dense))
+    distance = distances()
+    members = np.concatenate([members, distance[len(members) :] <= reach])
+    nearest = _nearest(distance, members, 2 * len(dense))
     return ViewGroups(members, nearest, len(dense), _bundles(along, rows, reach))
 
 
@@ -91,9 +91,9 @@ def outer_views(incidence: ArrayLike, geometry: str = "tiltless") -> np.ndarray:
     if groups is not None:
         return groups.members[:2]
     main = parallax_axis(theta)
-    apart = theta[:, None] - theta
+    baseline = theta[:, None] - theta
     # What lies across the parallax only doubles the images: of four segments no diagonal.
-    gain = apart @ main - np.abs(apart @ (-main[1], main[0]))
+    gain = baseline @ main - np.abs(baseline @ (-main[1], main[0]))
     # Rounding must not choose among equals.
     ends = np.unravel_index(gain.round(6).argmax(), gain.shape)
     return np.arange(len(theta)) == np.array(ends)[:, None]
@@ -133,12 +133,12 @@ def _ends(along: np.ndarray, strip: np.ndarray, reach: float) -> np.ndarray:
     return np.stack([strip & (side >= side[strip].max() - 2 * reach) for side in (along, -along)])
 
 
-def _nearest(apart: np.ndarray, members: np.ndarray, paired: int) -> np.ndarray:
+def _nearest(distance: np.ndarray, members: np.ndarray, paired: int) -> np.ndarray:
     """The group of each view; groups of pairs take their nearest member first."""
-    nearest, free = apart.argmin(axis=0), np.ones(apart.shape[1], bool)
+    nearest, free = distance.argmin(axis=0), np.ones(distance.shape[1], bool)
     for group in range(paired):
         own = np.flatnonzero(members[group] & free)
         if len(own):
-            view = own[apart[group, own].argmin()]
+            view = own[distance[group, own].argmin()]
             nearest[view], free[view] = group, False
     return nearest

@@ -69,7 +69,7 @@ def runs_of(masks: NDArray, fractions: ArrayLike = ((0.0, 0.0),)) -> Runs:
 
 
 def _native(pixel, swap):
-    # Only a name: compiled code calls the overload for its types. So are the next two.
+    # This and the next two are placeholders: compiled code calls their overloads.
     raise NotImplementedError
 
 

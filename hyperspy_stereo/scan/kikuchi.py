@@ -16,9 +16,8 @@ if TYPE_CHECKING:
     from dask.array import Array
 
 CELLS = 20  # across the disc, narrow enough for the band
-NOISY = (
-    0.2  # relative noise of a cell, that of some twenty electrons: above it, larger cells do better
-)
+# Relative noise of a cell, that of some twenty electrons: above it, larger cells do better.
+NOISY = 0.2
 SIGNIFICANT = 12  # least F of the band against an even map
 
 
@@ -48,8 +47,8 @@ def kikuchi_azimuth(
         Degrees in detector axes (x right, y down), in [0, 180).
     band : dict
         ``w0``: offset of the line from the disc centre along its normal (-sin, cos), px.
-        ``width``: standard deviation of the contrast across it, px. ``azimuth_sigma``,
-        ``w0_sigma``: standard errors. ``significance``: F of the band against an even map.
+        ``width``: standard deviation of the contrast across it, px. ``azimuth_sigma`` (degrees),
+        ``w0_sigma`` (px): standard errors. ``significance``: F of the band against an even map.
         ``modulation``: how much the contrast varies over the disc, 0 (even) to 1.
 
     Raises

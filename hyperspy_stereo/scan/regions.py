@@ -79,7 +79,7 @@ def find_regions(
     stack : numpy.ndarray or dask.array.Array
         (Ny, Nx, H, W) patterns.
     number : int
-        Of regions, 2 to 20; else a ValueError.
+        Of regions, 2 to 20. Other values raise ValueError.
     settings, seed
         How patterns are compared, and the seed of the first guess.
 

@@ -413,7 +413,7 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         Parameters
         ----------
         number : int
-            Of regions, 2 to 20; else a ValueError.
+            Of regions, 2 to 20. Other values raise ValueError.
         show_progressbar : bool, optional
 
         Returns

@@ -511,8 +511,8 @@ class StereoPair(ViewStack):
         Parameters
         ----------
         left, right : int, optional
-            The views for the left (red) and the right (cyan) eye; a ValueError if there is none. By
-            default the outermost ones; of dense, noisy views the means of those at either end.
+            The views for the left (red) and the right (cyan) eye. By default the outermost ones; of
+            dense, noisy views the means of those at either end. An unknown view raises ValueError.
         **kwargs
             Passed to :func:`hyperspy_stereo.plotting.overlay.plot_anaglyph`.
         """

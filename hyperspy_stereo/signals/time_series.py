@@ -178,9 +178,8 @@ class TimeSeries(Sequence[Any]):
         particles = hasattr(self.results[0], "radius")
         columns = (self._particles if particles else self._lines)(reach, gap)
         name = "particle" if particles else "line"
-        table = pd.concat(map(pd.DataFrame, columns)).sort_values(
-            [name, "frame"], ignore_index=True
-        )
+        table = pd.concat(map(pd.DataFrame, columns))
+        table = table.sort_values([name, "frame"], ignore_index=True)
         frames = table.groupby(name).frame
         table["born"], table["died"] = frames.transform("min"), frames.transform("max")
         since = table.groupby(name).time.diff()

@@ -110,11 +110,12 @@ class DetectorFrame:
 
 @dataclass(frozen=True, eq=False)
 class ScanTruth(DetectorFrame, Truth):
-    """The truth behind a simulated 4D scan: that of two of its views, and its calibration."""
+    """The truth behind a simulated 4D scan: that of two of its views, and its calibration.
 
-    # The views lie at 0.7 of the disc's radius on the Kikuchi line through its middle, the first
-    # with the larger incidence along `parallax_azimuth`. Drift and flyback are in the views and in
-    # the maps; what the diffracted disc adds to the patterns is not.
+    The views lie at 0.7 of the disc's radius on the Kikuchi line through its middle, the first
+    with the larger incidence along `parallax_azimuth`. Drift and flyback are in the views and in
+    the maps; what the diffracted disc adds to the patterns is not.
+    """
 
     # (ny, nx, H, W): Patterns without the specimen, for ``calibrate_disc``.
     vacuum: np.ndarray

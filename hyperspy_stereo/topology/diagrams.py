@@ -268,7 +268,7 @@ def _all_matched(near: np.ndarray) -> bool:
 
 
 def _pair(first: ArrayLike, second: ArrayLike) -> tuple[np.ndarray, np.ndarray]:
-    """Two checked diagrams, small enough that an exact distance takes no gigabytes."""
+    """Two checked diagrams, small enough that an exact distance needs little memory."""
     first, second = as_diagram(first, "first"), as_diagram(second, "second")
     if len(first) + len(second) > 6000:
         raise ValueError(

@@ -192,7 +192,7 @@ def radial_filtration(
 def default_directions(ndim: int) -> np.ndarray:
     """Unit vectors (2 * ndim, ndim) both ways along each axis, for `ndim` 2 or 3.
 
-    It is closed under quarter turns and flips, and opposite directions see both ends of a line.
+    The set is closed under quarter turns and flips; opposite directions see both ends of a line.
 
     Examples
     --------

@@ -162,7 +162,7 @@ def export_descriptor(
     to: str | Path | None = None,
     snapshot: str | Path | None = None,
 ) -> Path:
-    """Export a run of the descriptor, with the arguments, result and errors of `export_detector`.
+    """Export a run of the descriptor; shared arguments and errors are as in `export_detector`.
 
     The default `snapshot` is the run's ``best.safetensors``, the default `name` the package's own.
     """

@@ -355,7 +355,10 @@ class ReconstructionPanel(LastingPanel):
             pages.append(widgets.HBox([left, self._outputs[step]]))
         self._tabs = widgets.Tab(children=pages, titles=[title for title, _ in PAGES.values()])
         controls["run all"] = everything = widgets.Button(
-            description="Run all", icon="forward", button_style="success", layout={"width": "120px"}
+            description="Run all",
+            icon="forward",
+            button_style="success",
+            layout={"flex": "0 0 120px"},
         )
         everything.on_click(lambda _: self.run())
         self._bar = widgets.FloatProgress(min=0, max=1, layout={"width": "220px"})

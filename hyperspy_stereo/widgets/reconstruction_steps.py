@@ -69,7 +69,7 @@ class Knobs:
     min_length : float, optional
         Of a line, in the unit of the images; by default 10 px.
     refine : {"auto", "joint", None}
-        Whether depths are fitted to all views after matching; "auto": except for tilt series.
+        Whether depths are fitted to all views after matching; "auto" spares tilt series.
     foil_thickness : float, optional
         In the unit of the images; by default the depth that the lines span.
     colour : {"depth", "sigma", "confidence", "line"}

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import ipywidgets as widgets
 import numpy as np
 
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.measuring import Measurement, measure_points, with_error
 from hyperspy_stereo.plotting.matplotlib_view import bar_png, figure_of
 from hyperspy_stereo.plotting.page import scene_html
@@ -38,7 +39,7 @@ def line_fractions(lines: Lines, line: int) -> tuple[np.ndarray, np.ndarray]:
         count = int(lines.line_index.max(initial=-1)) + 1
         raise ValueError(f"There are {count} lines, numbered from 0; {line!r} was given.")
     points = lines.points[indices]
-    along = np.cumsum(np.linalg.norm(np.diff(points, axis=0, prepend=points[:1]), axis=1))
+    along = arc_length(points)
     return indices, along / (along[-1] or 1.0)
 
 

@@ -209,13 +209,10 @@ def test_segments_see_what_their_azimuths_say():
     assert middle[1] - middle[0] == pytest.approx(disparity, abs=1.0)
 
 
-@pytest.mark.parametrize(
-    ("error", "shapes"), [(ValueError, [(0, 8), (8, -1)]), (TypeError, [(8,), 8, (8.5, 8), "ab"])]
-)
-def test_a_scan_without_positions_is_refused(error, shapes):
-    for shape in shapes:
-        with pytest.raises(error, match=r"scan_shape needs .*\(rows, columns\)"):
-            simulate_4dstem(foil(**SMALL), scan_shape=shape)
+@pytest.mark.parametrize("shape", [(0, 8), (8, -1), (8,), 8, (8.5, 8), "ab"])
+def test_a_scan_without_positions_is_refused(shape):
+    with pytest.raises(ValueError, match=r"scan_shape must be \(rows, columns\)"):
+        simulate_4dstem(foil(**SMALL), scan_shape=shape)
 
 
 @pytest.fixture(scope="module")

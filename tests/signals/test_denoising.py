@@ -84,8 +84,9 @@ def test_noise_is_known_also_where_images_were_rotated():
             assert np.std(drawn[chosen]) == pytest.approx(np.std((rotated - true)[chosen]), rel=0.1)
 
 
-def test_an_empty_image_stays_empty():
-    flat = np.random.default_rng(3).poisson(30, (2, 96, 96)) * 1.0
+@pytest.mark.parametrize("seed", [6, 8])  # noise whose remains resemble lines
+def test_an_empty_image_stays_empty(seed):
+    flat = np.random.default_rng(seed).poisson(30, (2, 96, 96)) * 1.0
     clean = StereoPair.from_images(*flat, 6, "tiltless").denoise(steps=60, show_progressbar=False)
     assert clean.data.std() < 0.3 * flat.std()
     assert not clean.detect_dislocations(show_progressbar=False).mask().any()

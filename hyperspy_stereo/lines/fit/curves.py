@@ -122,7 +122,8 @@ def fit_curves(
         0 holds the views in place; otherwise shifts of three views or more are found and taken out.
         Default 0 for "tiltless", 0.3 for "tilt".
     wander, rotation_sigma, background_sigma
-        Without effect; kept for programs written for 0.1.0.
+        Without effect; kept for programs written for 0.1.0. `background_sigma` (px) must still be
+        at least twice `width`.
 
     Raises
     ------

@@ -68,10 +68,10 @@ def compared(
     )
     gain = shared[1]
     profile, residual, slope = (shared[k].reshape(-1, *shape[1:]) for k in (0, 2, 3))
-    if geometry.rotated and rows.any():
+    if geometry.azimuth_error and rows.any():
         shown = window[:, None] * used.max(axis=0)
         change = pattern_change(profile, geometry.row_incidence, shown, spacing)
-        residual -= used * geometry.drift(geometry.rotated)[:, None, None] * change[rows]
+        residual -= used * geometry.drift(geometry.azimuth_error)[:, None, None] * change[rows]
     weight, noise = _weighted(residual, used, lever, window, kernel)
     return Comparison(profile, gain, residual, slope, weight, noise)
 

@@ -44,7 +44,7 @@ class Reprojection:
     # (2,): Unit vector along the parallax axis (the Kikuchi line) in the image.
     direction: np.ndarray
     # Angle from `direction` to where the Kikuchi line really is, rad.
-    rotated: float = 0.0
+    azimuth_error: float = 0.0
 
     @property
     def per_depth(self) -> float:
@@ -78,9 +78,9 @@ class Reprojection:
         """(R,) incidence of each row across the Kikuchi line, mrad."""
         return np.bincount(self.rows, self.across) / np.bincount(self.rows)
 
-    def drift(self, rotated: float) -> np.ndarray:
-        """(V,) mrad of views across a Kikuchi line `rotated` by some rad, less that of the row."""
-        return 1000 * rotated * self.arms
+    def drift(self, angle: float) -> np.ndarray:
+        """(V,) mrad of views across a Kikuchi line that is off by `angle` rad, less the row's."""
+        return 1000 * angle * self.arms
 
 
 def reprojection(incidence: np.ndarray, frame: Projection) -> Reprojection:

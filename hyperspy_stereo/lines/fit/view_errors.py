@@ -184,14 +184,14 @@ def displaced(
     if errors is None:
         return seen
     if errors.azimuth_applied:
-        seen = replace(seen, rotated=np.deg2rad(errors.azimuth))
+        seen = replace(seen, azimuth_error=np.deg2rad(errors.azimuth))
     number = view_number(errors.incidence, incidence)
     values = np.where(number[:, None] >= 0, errors.values[number], 0.0)
     if values[:, 4].any():
         from_reference = incidence - np.asarray(projection.reference)
         scaled = np.asarray(projection.reference) + (1 + values[:, 4:]) * from_reference
         angled = reprojection(scaled, projection)
-        seen = replace(angled, across=seen.across, rotated=seen.rotated)
+        seen = replace(angled, across=seen.across, azimuth_error=seen.azimuth_error)
     turn, larger = values[:, 2], 1 + values[:, 3]
     similar = np.array([[larger, -turn], [turn, larger]]).transpose(2, 0, 1)
     middle = np.asarray(errors.middle)
@@ -317,8 +317,8 @@ def line_pieces(
         xy = pattern.base[middle_of].mean(axis=0)
         here = depth[middle_of].mean()
         shown_at = seen.plane @ xy + seen.parallax * here + seen.offset
-        rotated = turning.plane @ xy + turning.parallax * here + turning.offset
-        basis = _basis(shown_at - np.asarray(middle), rotated)
+        by_angle = turning.plane @ xy + turning.parallax * here + turning.offset
+        basis = _basis(shown_at - np.asarray(middle), by_angle)
         across = pattern.normal[middle_of].mean(axis=0)
         frame = np.column_stack([across, across[::-1] * (-1, 1)]) / np.hypot(*across)
         yield Piece(
@@ -342,13 +342,13 @@ def _information(
     return whiten @ (whole - own) / max(number * (number - 1), 1), whiten
 
 
-def _basis(away: np.ndarray, rotated: np.ndarray) -> np.ndarray:
+def _basis(away: np.ndarray, by_angle: np.ndarray) -> np.ndarray:
     """(V, 2, 5) displacement per shift, rotation, magnification and angle."""
     basis = np.zeros((len(away), 2, 5))
     basis[:, 0, 0] = basis[:, 1, 1] = 1.0
     basis[:, :, 2] = away[:, ::-1] * (-1.0, 1.0)
     basis[:, :, 3] = away
-    basis[:, :, 4] = rotated
+    basis[:, :, 4] = by_angle
     return basis
 
 

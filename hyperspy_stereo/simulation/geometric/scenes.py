@@ -192,10 +192,8 @@ def _pixels_near(points, shape, radius):
     # Candidates: all pixels of the frame in a square around any point.
     x, y = np.round(points[:, :2]).astype(int).T
     steps = np.arange(-reach, reach + 1)
-    rows, columns = (
-        np.clip(y[:, None] + steps, 0, height - 1),
-        np.clip(x[:, None] + steps, 0, width - 1),
-    )
+    rows = np.clip(y[:, None] + steps, 0, height - 1)
+    columns = np.clip(x[:, None] + steps, 0, width - 1)
     near = np.zeros(shape, bool)
     near[rows[:, :, None], columns[:, None, :]] = True
     flat = np.flatnonzero(near)

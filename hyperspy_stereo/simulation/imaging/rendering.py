@@ -105,9 +105,8 @@ def spot_profiles(
         depth = float(specimen.thickness_at(*spot.centre)) if spot.on_exit else 0.0
         middle = geometry.project([[*spot.centre, depth - geometry.zero_depth]])[view, 0]
         reach = np.max(spot.radii) / geometry.pixel_size + 3
-        (left, top), (right, bottom) = np.maximum([middle - reach, middle + reach + 2], 0).astype(
-            int
-        )
+        left, top = np.maximum(middle - reach, 0).astype(int)
+        right, bottom = np.maximum(middle + reach + 2, 0).astype(int)
         window = np.s_[top:bottom, left:right]
         x, y = geometry.entry(view, depth)
         dx, dy = x[window] - spot.centre[0], y[window] - spot.centre[1]

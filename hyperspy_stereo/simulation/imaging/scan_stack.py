@@ -50,7 +50,7 @@ class ScanStack(ScanTruth):
 
     # (Ny, Nx, H, W): uint16 counts; float32 with vacuum at 1 where the dose is infinite.
     stack: np.ndarray
-    # With which it was recorded; its pixel size is that of the scan.
+    # The microscope that recorded it; its pixel size is that of the scan.
     microscope: Microscope
 
     @property
@@ -352,9 +352,10 @@ def _recorded(
             level = np.maximum(moved, 0) * gain[row] + background
             if counter.afterglow:
                 level[1:] += counter.afterglow * (level[:-1].astype(np.float32) - level[1:])
-            if counting:  # seeded per row: the counts do not depend on which thread takes it
-                level = np.minimum(np.random.RandomState(seeds[row]).poisson(rate * level), limit)
-            out[row] = level
+            # Seeded per row: the counts do not depend on which thread takes it.
+            draw = np.random.RandomState(seeds[row]).poisson
+            for column, pattern in enumerate(level):
+                out[row, column] = np.minimum(draw(rate * pattern), limit) if counting else pattern
 
         in_threads(count_row, range(rows))
         for (row, column), reading in zip(bad, readings, strict=False):

@@ -50,7 +50,7 @@ class StereoViews:
     truth: Truth
     # Direction in the given specimen that runs along the rows of the images, degrees.
     azimuth: float
-    # With which they were recorded.
+    # The microscope that recorded them.
     microscope: Microscope
 
 

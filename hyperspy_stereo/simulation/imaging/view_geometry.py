@@ -208,7 +208,7 @@ def _rotated_polynomial(coefficients, size, new_size, rotation) -> np.ndarray:
 def lines_in_foil(
     specimen: Specimen, step: float, margin: tuple[float, float] = (0.0, 0.0)
 ) -> tuple[list[np.ndarray], list[int]]:
-    """Pieces of the lines inside the foil, in steps of at most `step` nm, and whose they are."""
+    """Pieces of the lines inside the foil, in steps of at most `step` nm, and the line of each."""
     require(step > 0, "step", "a distance above 0 nm", step)
     sides, foil = np.asarray(specimen.size), specimen.thickness
 

@@ -401,8 +401,10 @@ def loop(
 
     Parameters
     ----------
-    orientation, size, thickness, rng, visible, centre
+    orientation, size, thickness, rng, visible
         As in :func:`threading_lines`. The loop lies wholly inside the foil.
+    centre : (x, y), optional
+        Of the middle, nm; drawn by default.
     radius : float, optional
         Larger semi-axis, nm; drawn from 4 to 45 nm by default, small ones more often. It is made
         smaller where the foil has no room for it.
@@ -600,8 +602,10 @@ def network(
 
     Parameters
     ----------
-    orientation, size, thickness, rng, centre
+    orientation, size, thickness, rng
         As in :func:`threading_lines`.
+    centre : (x, y), optional
+        Of the middle, nm; drawn by default.
     visible : float, default 0.75
         Probability of taking a set of which at least two are visible.
     mesh : float, optional
@@ -671,8 +675,10 @@ def tangle(
 
     Parameters
     ----------
-    orientation, size, thickness, rng, visible, centre
+    orientation, size, thickness, rng, visible
         As in :func:`threading_lines`.
+    centre : (x, y), optional
+        Of the middle, nm; drawn by default.
     n : int, optional
         Number of lines; drawn from 4 to 9 by default.
 

@@ -21,7 +21,7 @@ NEAR = 0.8
 
 
 def calibrate(network: ResidualUNet, settings: ImageSettings, particles: int = 240) -> dict:
-    """Weights of the evidence with a "lattice" and "alone", and their "error" on held-out data."""
+    """Evidence weights ("lattice", "alone") and the calibration "error" on held-out particles."""
     from sklearn.linear_model import LogisticRegression
 
     network = network.eval()

@@ -49,7 +49,7 @@ def line_scores(
     Raises
     ------
     ValueError
-        If the arrays differ in shape or are not 2-D, or the label is not of integers.
+        If the arrays differ in shape or are not 2-D, or the label is not integer.
 
     Examples
     --------

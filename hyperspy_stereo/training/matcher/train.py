@@ -41,7 +41,7 @@ class MatcherConfig:
     temperature : float
         Softmax temperature of the loss.
     held, valid_batches : int
-        The last `held` scenes of every folder are held out for so many fixed validation batches.
+        The last `held` scenes of every folder are held out; fixed batches are drawn from them.
     """
 
     engine: EngineSettings
@@ -59,7 +59,7 @@ class MatcherConfig:
 
 
 def run(config_path: str | Path, out: str | Path, resume: bool = False) -> TrainingResult:
-    """Train a descriptor; arguments, result and errors are as in `training.detector.train.run`."""
+    """Train a descriptor; its arguments, result and errors are those of `detector.train.run`."""
     config = load_config(config_path, MatcherConfig)
     check_folder(config, out, resume)
     batches, held = PairBatches(config), PairBatches(config, valid=True)

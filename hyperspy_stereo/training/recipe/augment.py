@@ -314,9 +314,8 @@ def pair_sample(
     one_scan = scene.info.get("geometry") != "tilt" and rng.random() < 0.8
     light = int(rng.integers(2**32))  # nearly the same in both views
     for view, picture in enumerate(pictures):
-        picture = noise.lit(picture, np.random.default_rng(light)) ** np.float32(
-            rng.uniform(0.85, 1.15)
-        )
+        picture = noise.lit(picture, np.random.default_rng(light))
+        picture = picture ** np.float32(rng.uniform(0.85, 1.15))
         pictures[view] = picture * np.exp(0.4 * noise.uneven(shape, rng))
     how = noise.random_recording(rng)
     scans = [np.stack(pictures)] if one_scan else pictures

@@ -3,6 +3,7 @@
 import numpy as np
 
 from hyperspy_stereo.lines import DislocationNetwork
+from hyperspy_stereo.lines.fit.refined_network import steadied
 
 
 def test_a_fit_that_knows_less_than_the_match_gives_way():
@@ -26,3 +27,11 @@ def test_a_fit_that_knows_less_than_the_match_gives_way():
     strayed, kept = (np.abs(n.points[:, 2] - z - 2) for n in (fitted, final))
     assert kept[45:].mean() < 0.8 * strayed[45:].mean()
     np.testing.assert_allclose(final.fit.lines[0], final.points)
+    # So do those of more views of one exposure.
+    more = matched.replaced(sigma=np.full(70, 1.0)).refine(views[[0, 0, 1]], theta[[0, 0, 1]])
+    assert np.abs(more.points[45:, 2] - z - 2).mean() < 0.8 * strayed[45:].mean()
+
+
+def test_a_fit_counts_half_at_the_limit_of_doubt():
+    points = steadied(np.zeros((3, 3)), np.ones((3, 3)), np.array([0.0, 1.0, 100.0]))
+    np.testing.assert_allclose(points[:, 2], [1.0, 0.5, 0.0], atol=1e-6)
