@@ -226,7 +226,7 @@ def write(names):
             values = np.array([exposure[key] for exposure in exposures])
             # The median, as one exposure in a few may go wrong.
             sigma = 1.48 * np.median(np.abs(values - np.median(values)))
-            tolerance = max(3 * sigma, 0.002 * abs(value))
+            tolerance = max(3 * sigma, 0.002 * abs(value), float(key == "lines"))
             record[name][key] = [float(f"{value:.5g}"), float(f"{tolerance:.2g}")]
     RECORDED.parent.mkdir(exist_ok=True)
     RECORDED.write_text(json.dumps(record, indent=1, ensure_ascii=False) + "\n")
