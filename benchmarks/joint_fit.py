@@ -335,6 +335,7 @@ def speed() -> str:
 def large_scan() -> str:
     """Seconds of each step for a drawn scan of 384 x 384 positions, through the band."""
     scan = simulate_scan((384, 384), (48, 48), seed=STACKS, n_lines=110)
+    warnings.simplefilter("ignore")  # of lines that lie densely
     signal, seconds = Diffraction4DStereo(scan.stack), {}
 
     def timed(name: str, step):

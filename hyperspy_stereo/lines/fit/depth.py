@@ -104,6 +104,9 @@ class Scene:
     # (float, float): Disparities of the specimen's faces: points that the fit puts outside keep
     # their match.
     foil: tuple[float, float]
+    # Views share the gradient of their row. Small detectors are noisy, and noise in their own
+    # gradients would pass for information, and shorten every step.
+    shared_slope: bool = False
     # Lines whose pixels are left out.
     others: OtherLines | None = None
 
@@ -112,11 +115,8 @@ class Scene:
     ) -> Comparison:
         """Compare all views along a line at a depth (n,), px."""
         geometry = self.geometry
-        # The small detectors of a band or a disc are noisy. Noise in their own gradients would pass
-        # for information, and shorten every step: they share the gradient of their row.
-        shared = bool(geometry.rows.any())
         towards = geometry.parallax
-        if shared:
+        if self.shared_slope:
             towards = np.tile(geometry.direction, (len(towards), 1))
         strips = strips_along(
             self.views.fine if fine else self.views.coarse,
@@ -126,7 +126,7 @@ class Scene:
             towards if slopes else None,
             self.others,
         )
-        return compared(strips, geometry, line.spacing, shared)
+        return compared(strips, geometry, line.spacing, self.shared_slope)
 
 
 def line_start(line: np.ndarray, sigma: np.ndarray) -> LineStart:

@@ -21,6 +21,7 @@ from hyperspy_stereo.lines.fit.depth import (
 )
 from hyperspy_stereo.lines.fit.error_bars import PointSigns, calibrated_sigma
 from hyperspy_stereo.lines.fit.reprojection import (
+    SAME_ROW,
     Projection,
     Reprojection,
     in_reference_view,
@@ -204,7 +205,9 @@ def refine_lines(
     # Many lines show where the faces of the specimen are; a fit may lie a little beyond.
     beyond = 1.0 + 0.1 * np.ptp(disparity) if len(given) >= 8 else np.inf
     foil = disparity.min() - beyond, disparity.max() + beyond
-    scene = Scene(flat, seen, (low - 4.0, high + 4.0), foil)
+    kind = "many views" if geometry == "tiltless" and len(theta) > 2 else geometry
+    in_rows = bool(seen.rows.any() or np.ptp(seen.across) <= SAME_ROW)
+    scene = Scene(flat, seen, (low - 4.0, high + 4.0), foil, kind == "many views" and in_rows)
     wanted = range(len(given)) if only is None else np.ravel(only)
     long = [
         number in wanted and len(line) > 1 and arc_length(line[:, :2])[-1] >= SHORTEST_FITTED
@@ -247,7 +250,6 @@ def refine_lines(
         view_errors=view_errors,
         shape=tuple(shape),
     )
-    kind = "many views" if geometry == "tiltless" and len(theta) > 2 else geometry
     fits = iter(zip(starts, depths, strict=True))
     for number, line in enumerate(in_view):
         sine = np.abs(tangents(line) @ (-seen.direction[1], seen.direction[0]))
