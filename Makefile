@@ -45,7 +45,7 @@ demo: $(READY)
 
 # In a minute and a half, before each commit: the first test of every file stands for the others.
 check: style types
-	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --dist loadgroup --no-loadscope-reorder \
+	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --no-loadscope-reorder \
 		--quick --ignore=tests/browser tests
 
 # All that CI runs. Types and pages keep one core busy each: they go side by side with the tests.
@@ -65,7 +65,7 @@ pages: $(READY)
 
 all-tests: $(READY)
 	@# tests/conftest.py sets the order. The first notebook is run by make fresh, in a browser.
-	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --dist loadgroup --no-loadscope-reorder --nbmake \
+	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder --nbmake \
 		--nbmake-timeout=600 --doctest-modules --ignore=tests/browser/test_tutorial.py \
 		--ignore=tests/test_documentation.py --ignore-glob='notebooks/01_*' \
 		notebooks tests hyperspy_stereo

@@ -13,32 +13,34 @@ from hyperspy_stereo.lines import DislocationNetwork
 os.environ.setdefault("MPLBACKEND", "agg")
 
 SHARED_DATA = Path(__file__).resolve().parents[2] / "shared" / "data"
-# Beginnings of the names of groups in the order in which they run; long ones before the rest.
-FIRST = ("tests.simulation", "tests.lines", "tests.scan", "tests.particles", "tests.browser")
-FIRST += ("tests.signals", "tests.test_documented_code", "notebooks", "")
+# First what has most to compile, then what is long, so that no process waits at the end.
+ORDER = (
+    *("tests/simulation", "tests/lines", "tests/scan", "tests/particles"),
+    *("tests/signals", "tests/browser", "tests/test_documented_code", "notebooks", "tests", ""),
+)
 
 
 def pytest_addoption(parser):
     parser.addoption("--quick", action="store_true", help="run the first test of each file only")
 
 
-@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config, items):
-    """Keep each folder in one process, and begin with those that have most to compile.
-
-    Processes then compile different kernels at the same time, and share them through numba's cache.
-    """
     if config.getoption("--quick"):
         first = {item.path: item for item in reversed(items)}
         items[:] = [item for item in items if first[item.path] is item]
+    items.sort(key=lambda item: [item.nodeid.startswith(name) for name in ORDER].index(True))
 
-    def group(item):
-        return ".".join(item.nodeid.split("::")[0].split("/")[:2])
 
-    items.sort(key=lambda item: next(n for n, g in enumerate(FIRST) if group(item).startswith(g)))
-    if config.pluginmanager.hasplugin("xdist"):
-        for item in items:
-            item.add_marker(pytest.mark.xdist_group(group(item)))
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config, log):
+    """Keep each folder in one process: they compile different kernels, and share numba's cache."""
+    from xdist.scheduler import LoadScopeScheduling
+
+    class ByFolder(LoadScopeScheduling):
+        def _split_scope(self, nodeid):
+            return "/".join(nodeid.partition("::")[0].split("/")[:2])
+
+    return ByFolder(config, log)
 
 
 @pytest.fixture

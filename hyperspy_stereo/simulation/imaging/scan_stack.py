@@ -276,8 +276,8 @@ def _planes(
     sizes = np.linalg.norm(sampling.rays, axis=1).tolist()
     foci = np.array([microscope.focus_for(specimen.thickness, size) for size in sizes])
     for spot in specimen.spots:
-        depth = specimen.thickness_at(*spot.centre) if spot.on_exit else 0.0
-        centres = (spot.centre - sampling.rays * (depth - foci)[:, None]) / microscope.pixel_size
+        face = specimen.thickness_at(*spot.centre) if spot.on_exit else 0.0
+        centres = (spot.centre - sampling.rays * (face - foci)[:, None]) / microscope.pixel_size
         a, b = np.asarray(spot.radii) / microscope.pixel_size
         _shade(planes, centres, a, b, np.deg2rad(spot.azimuth), float(spot.absorption))
     return planes
