@@ -131,12 +131,12 @@ def denoised(
     tested = tiles.repeat(SETTINGS.tile, 0).repeat(SETTINGS.tile, 1)[: shape[0], : shape[1]]
     learned, tested = counted & ~tested, counted & tested
 
-    def test_loss() -> float:
+    def validation_loss() -> float:
         """Mean squared error on the held-out tiles."""
         found = [(corrected(noisy) - truth)[:, tested] for noisy, truth in tests]
         return float(np.mean(np.square(found)))
 
-    best, state = test_loss(), deepcopy(network.state_dict())
+    best, state = validation_loss(), deepcopy(network.state_dict())
     optimiser = torch.optim.AdamW(network.parameters(), SETTINGS.rate, foreach=True)
     rates = torch.optim.lr_scheduler.OneCycleLR(optimiser, SETTINGS.rate, total_steps=steps)
     batches = _batches(
@@ -151,7 +151,7 @@ def denoised(
         optimiser.step()
         rates.step()
         if (step + 1) % SETTINGS.test_every == 0 or step + 1 == steps:
-            now = test_loss()
+            now = validation_loss()
             if now < best:
                 best, state = now, deepcopy(network.state_dict())
 
