@@ -273,7 +273,8 @@ def simulate_4dstem(
     seed : int, default 0
         Of the noise, of what is not given about disc and descan, and of a random specimen.
     **settings
-        disc_radius, disc_centre, descan, scan_rotation, scan_flip, slice_thickness, ...: passed to
+        ``beams="many"`` gives the contrast of a real crystal instead of that of two beams. This and
+        aberrations, disc_radius, descan, scan_rotation, scan_flip, slice_thickness, ... go to
         :func:`hyperspy_stereo.simulation.imaging.scan_stack.scan_stack`.
 
     Returns

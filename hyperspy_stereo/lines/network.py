@@ -257,6 +257,8 @@ class DislocationNetwork:
         detected length. Reasons: "unmatched" (no counterpart in the other view), "out of view",
         "low confidence" (also what too few rows of a band agree on), "too short", "gap" (filled
         gaps that bridge nothing), "taken out" (by :meth:`keep`). "kept" is what became lines.
+        From a light field also "halves disagree" (lines that two halves of the electrons do not
+        both show) and "kept, unconfirmed" (such stretches within lines that they do show).
         """
         import pandas as pd
 

@@ -392,7 +392,7 @@ def _detector(
 ) -> tuple[_Network, dict[str, Any]]:
     """The network of some weights; read once in a process, and again if a file of it changes."""
     path = file_of(weights_name(weights), KIND)
-    return _built(path, stamp_of(path), _checked_device(device))
+    return _built(path, stamp_of(path), checked_device(device))
 
 
 @lru_cache(maxsize=4)
@@ -416,7 +416,7 @@ def _built(path: Path, stamp: tuple[int, ...], device: str) -> tuple[_Network, d
     return _Network(folded(module), device), info
 
 
-def _checked_device(device: str | None) -> str:
+def checked_device(device: str | None) -> str:
     """The name of a device that torch has."""
     import torch
 

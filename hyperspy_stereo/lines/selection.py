@@ -9,6 +9,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.polyline import runs
+from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -69,7 +70,12 @@ def selected_part(network: DislocationNetwork, points: ArrayLike) -> Dislocation
     steps = np.hypot(*np.diff(network.points[:, :2], axis=0).T) * (np.diff(network.line_index) == 0)
     count, length = int((~kept).sum()), float(steps[~(kept[:-1] & kept[1:])].sum())
     tally = {"kept": (len(kept), float(steps.sum())), REASON: (0, 0.0)} | network._rejected
-    tally["kept"] = tally["kept"][0] - count, max(tally["kept"][1] - length, 0.0)
+    rows = [row for row in (CONFIRMED, UNCONFIRMED) if row in tally]
+    total = sum(tally[row][0] for row in rows)
+    for row in rows:
+        fraction = tally[row][0] / total if total else 1.0
+        remaining = max(tally[row][1] - fraction * length, 0.0)
+        tally[row] = tally[row][0] - round(fraction * count), remaining
     tally[REASON] = tally[REASON][0] + count, tally[REASON][1] + length
     return network.replaced(
         points=network.points[kept],

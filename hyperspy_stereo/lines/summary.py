@@ -13,6 +13,17 @@ from hyperspy_stereo.lines.density import shows_thickness
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
+# Rows of `DislocationNetwork.rejected` for what became lines; the second is of light fields only.
+CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
+
+
+def agreement_of_halves(network: DislocationNetwork) -> float | None:
+    """Fraction of the length that both halves of a light field's electrons show; else None."""
+    if UNCONFIRMED not in network._rejected or network.n_lines == 0:
+        return None
+    confirmed, unconfirmed = (network._rejected[row][1] for row in (CONFIRMED, UNCONFIRMED))
+    return confirmed / max(confirmed + unconfirmed, 1e-300)
+
 
 def format_length(length: float, units: str) -> str:
     """A length with the unit that keeps its number short."""
@@ -48,9 +59,11 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         ]
     elif not shows_thickness(network):
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
+    if (agreement := agreement_of_halves(network)) is not None:
+        figures.append(("both halves of the electrons show", f"{100 * agreement:.0f} %"))
     table = network.rejected
     if len(table):
-        share = 1 - table.loc[table["reason"] == "kept", "share"].sum()
+        share = 1 - table.loc[table["reason"].isin([CONFIRMED, UNCONFIRMED]), "share"].sum()
         figures.append(("left out", f"{100 * share:.0f} % of the detected length"))
     return figures
 

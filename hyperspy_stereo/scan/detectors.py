@@ -10,7 +10,7 @@ from numpy.typing import ArrayLike, NDArray
 
 from hyperspy_stereo.scan.disc import Disc
 
-Layout = Literal["pair", "line", "band", "disc"]
+Layout = Literal["pair", "line", "band", "disc", "light field"]
 
 #: Default detector radius, as a fraction of the disc's radius, for each layout.
 DEFAULT_RADIUS = {"pair": 0.3, "line": 0.3, "band": 0.05, "disc": 0.1}

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage, optimize
 
+from hyperspy_stereo.scan.bands import Band, find_bands
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
+from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.line_shifts import white_noise
 from hyperspy_stereo.scan.projection import project
@@ -19,6 +22,9 @@ CELLS = 20  # across the disc, narrow enough for the band
 # Relative noise of a cell, that of some twenty electrons: above it, larger cells do better.
 NOISY = 0.2
 SIGNIFICANT = 12  # least F of the band against an even map
+MIDDLE_PX = 128  # side of the part of a scan whose contrast is read where the band is known
+RIVAL_POWER = 0.5  # of the strongest band in the mean pattern; others above it compete with it
+PATTERN_SIGMA_DEG = 0.3  # usual error of an azimuth from the mean pattern
 
 
 def kikuchi_azimuth(
@@ -26,8 +32,12 @@ def kikuchi_azimuth(
     disc: Disc,
     descan: np.ndarray | None = None,
     odd: np.ndarray | None = None,
+    pattern: np.ndarray | None = None,
 ) -> tuple[float, dict]:
-    """Measure the direction and position of the Kikuchi line from where the contrast is.
+    """Measure the direction and position of the Kikuchi band that shows the dislocations.
+
+    Direction and edges are those of the strongest band in the mean pattern. Where it shows none,
+    or two alike, and for the position of the line, the contrast of the scan decides.
 
     Dislocations show only in parts of the disc near the Bragg condition: their contrast is constant
     along the Kikuchi line and falls off across it. The disc is cut into cells, and a Gaussian band
@@ -40,6 +50,8 @@ def kikuchi_azimuth(
         (Ny, Nx, H, W) counts, NumPy or dask (one pass); at least 16 x 16 positions.
     disc, descan, odd
         From `fit_disc` and `fit_descan`, and (H, W) bool, dead pixels to leave out.
+    pattern
+        (H, W) mean pattern, if it is known; else it takes one more pass.
 
     Returns
     -------
@@ -50,11 +62,17 @@ def kikuchi_azimuth(
         ``width``: standard deviation of the contrast across it, px. ``azimuth_sigma`` (degrees),
         ``w0_sigma`` (px): standard errors. ``significance``: F of the band against an even map.
         ``modulation``: how much the contrast varies over the disc, 0 (even) to 1.
+        ``edges``: offsets of the band's two edges, px, if the mean pattern shows them.
 
     Raises
     ------
     ValueError
         If there is no band: give the azimuth, or g, instead.
+
+    Warns
+    -----
+    UserWarning
+        If two bands are about equally strong.
 
     References
     ----------
@@ -74,13 +92,52 @@ def kikuchi_azimuth(
             "kikuchi_azimuth needs a scan (Ny, Nx, H, W) of at least 16 x 16 positions; got shape "
             f"{getattr(stack, 'shape', None)}. Give the azimuth instead."
         )
-    labels, _ = square_cells(disc, stack.shape[2:], CELLS, odd)
+    bands = find_bands(mean_pattern(stack) if pattern is None else pattern, disc, odd)
+    if not bands:
+        return _band_of_contrast(*_contrast_of_cells(stack, disc, descan, odd), disc)
+    # The descan is the same about the middle of the scan.
+    cuts = [max((n - MIDDLE_PX) // 2, 0) for n in stack.shape[:2]]
+    middle = tuple(slice(cut, n - cut) for cut, n in zip(cuts, stack.shape[:2], strict=True))
+    centres, maps = _contrast_of_cells(stack[middle], disc, descan, odd)
+    return _band_of_pattern(bands, centres, maps[0], disc)
+
+
+def _band_of_pattern(
+    bands: list[Band], centres: np.ndarray, variance: np.ndarray, disc: Disc
+) -> tuple[float, dict]:
+    """Choose among the bands of the mean pattern, and find where along its normal contrast is."""
+    rivals = [band for band in bands if band.power >= RIVAL_POWER * bands[0].power]
+    fits = [_fit_band(centres, variance, band.azimuth)[1] for band in rivals]
+    chosen = int(np.argmax([fit["significance"] for fit in fits]))
+    band, figures = rivals[chosen], fits[chosen]
+    if len(rivals) > 1:
+        listed = ", ".join(f"{rival.azimuth:.0f}" for rival in rivals)
+        warnings.warn(
+            f"Kikuchi bands of similar strength cross the disc at {listed} degrees, as near a zone "
+            f"axis; the one at {band.azimuth:.0f} degrees shows most contrast and is taken. Give "
+            "another by calibrate_kikuchi(azimuth=...), or tilt the specimen some degrees further "
+            "along the band that you want.",
+            stacklevel=5,
+        )
+    for length in ("w0", "width", "w0_sigma"):
+        figures[length] *= disc.radius
+    width = band.edges[1] - band.edges[0]
+    if figures["significance"] < SIGNIFICANT or abs(figures["w0"] - band.centre) > width:
+        figures |= {"w0": band.centre, "width": width}
+    return band.azimuth, figures | {"azimuth_sigma": PATTERN_SIGMA_DEG, "edges": list(band.edges)}
+
+
+def _contrast_of_cells(
+    stack: np.ndarray | Array, disc: Disc, descan: np.ndarray | None, dead: np.ndarray | None
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return the centres (n, 2) of cells of the disc, and their `contrast_maps`."""
+    labels, _ = square_cells(disc, stack.shape[2:], CELLS, dead)
     middle = tuple(slice(max(n // 2 - 16, 0), n // 2 + 16) for n in stack.shape[:2])
     some = bin_patterns(stack[middle], labels)
     noise = np.median([white_noise(v) / max(v.mean(), 1e-12) for v in some])
     fits = np.sqrt(2**28 / (12 * stack.shape[0] * stack.shape[1]))  # 256 MB of images at once
     across = int(np.clip(min(fits, CELLS * NOISY / max(noise, 1e-12)), 8, CELLS))
-    labels, centres = square_cells(disc, stack.shape[2:], across, odd)
+    labels, centres = square_cells(disc, stack.shape[2:], across, dead)
     maps = contrast_maps(bin_patterns(stack, labels, descan))
     used = np.isfinite(maps[0])
     if used.sum() < 20:
@@ -88,10 +145,15 @@ def kikuchi_azimuth(
             f"Only {used.sum()} cells of the disc have counts. Check the disc (centre "
             f"{disc.centre}, radius {disc.radius:.1f} px) against the mean pattern."
         )
-    azimuth, band = _fit_band(centres[used], maps[0, used])
+    return centres[used], maps[:, used]
+
+
+def _band_of_contrast(centres: np.ndarray, maps: np.ndarray, disc: Disc) -> tuple[float, dict]:
+    """Find the band from where in the disc the contrast is, and nothing else."""
+    azimuth, band = _fit_band(centres, maps[0])
     # Neighbouring cells see the same lines, so that the formal error of the fit is too good: the
     # quarters of the scan see others. Those without any do not count.
-    quarters = [_fit_band(centres[used], part) for part in maps[1:, used] if np.ptp(part) > 0]
+    quarters = [_fit_band(centres, part) for part in maps[1:] if np.ptp(part) > 0]
     off = [(a - azimuth + 90) % 180 - 90 for a, b in quarters if b["significance"] >= SIGNIFICANT]
     if off:
         spread = float(1.4826 * np.median(np.abs(off)) / np.sqrt(len(off)))
@@ -105,7 +167,8 @@ def kikuchi_azimuth(
             "No Kikuchi band can be seen: the contrast is about even over the disc (it varies by "
             f"{band['modulation']:.0%}, F = {band['significance']:.1f}, azimuth uncertain by "
             f"{min(band['azimuth_sigma'], 90):.0f} degrees). Give the azimuth of the Kikuchi line, "
-            "or the direction of g (the line is perpendicular to g)."
+            "or the direction of g (the line is perpendicular to g); if the specimen is far from "
+            "every Bragg condition, tilt it until a band runs through the disc."
         )
     for length in ("w0", "width", "w0_sigma"):
         band[length] *= disc.radius
@@ -185,7 +248,9 @@ def contrast_maps(views: np.ndarray) -> np.ndarray:
     return maps
 
 
-def _fit_band(centres: np.ndarray, variance: np.ndarray) -> tuple[float, dict]:
+def _fit_band(
+    centres: np.ndarray, variance: np.ndarray, azimuth: float | None = None
+) -> tuple[float, dict]:
     """Fit a Gaussian band and an even floor: azimuth in degrees, the band's figures in radii."""
     x, y = centres.T
 
@@ -199,9 +264,8 @@ def _fit_band(centres: np.ndarray, variance: np.ndarray) -> tuple[float, dict]:
         amplitude, floor = np.linalg.lstsq(design, variance, rcond=None)[0]
         return amplitude * shape + floor, amplitude
 
-    grid = np.meshgrid(
-        np.deg2rad(np.arange(0, 180, 6.0)), np.arange(-0.8, 0.81, 0.1), (0.15, 0.25, 0.4, 0.6)
-    )
+    angles = np.deg2rad(np.arange(0, 180, 6.0) if azimuth is None else [azimuth])
+    grid = np.meshgrid(angles, np.arange(-0.8, 0.81, 0.1), (0.15, 0.25, 0.4, 0.6))
     trials = np.stack([axis.ravel() for axis in grid])
     shapes = band(*trials[..., None])
     shapes -= shapes.mean(axis=1, keepdims=True)
@@ -213,6 +277,8 @@ def _fit_band(centres: np.ndarray, variance: np.ndarray) -> tuple[float, dict]:
         return (variance - fitted(parameters)[0]) / scale
 
     bounds = ([-np.inf, -1.5, 0.08], [np.inf, 1.5, 2.0])
+    if azimuth is not None:  # it is held
+        bounds[0][0], bounds[1][0] = angles[0], angles[0] + 1e-6
     noise = 1.4826 * np.median(np.abs(residual(start))) + 1e-9
     fit = optimize.least_squares(residual, start, bounds=bounds, loss="soft_l1", f_scale=2 * noise)
     # the error is that of the weighted problem, scaled by what is left over

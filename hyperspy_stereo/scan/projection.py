@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
 # Soft masks follow the descan in up to 16 steps per pixel, while their weights fit into this.
 _WEIGHT_BYTES = 2**27
-# Views of files that are cached: 80 detectors over a scan of 640 x 640.
-CACHE_BYTES = 2**27
+# Views of files that are cached: a light field over a scan of 640 x 640.
+CACHE_BYTES = 2**28
 _cache: OrderedDict[str, NDArray] = OrderedDict()
 
 

@@ -86,6 +86,26 @@ def rectify(views: np.ndarray, azimuth_deg: float) -> tuple[np.ndarray, np.ndarr
     return result, to_scan
 
 
+def rectify_many(views: np.ndarray, azimuth_deg: float) -> np.ndarray:
+    """Rotate a hundred views as `rectify` does, much faster; corners get each view's mean."""
+    import torch
+
+    height, width = views.shape[1:]
+    to_scan, shape = rectified_frame((height, width), azimuth_deg)
+    x, y, inside = _in_scan(to_scan, shape, (height, width))
+    grid = np.stack([(2 * x + 1) / width - 1, (2 * y + 1) / height - 1], axis=-1)
+    rotated = torch.nn.functional.grid_sample(
+        torch.from_numpy(np.array(views, np.float32))[None],
+        torch.from_numpy(grid.astype(np.float32))[None],
+        mode="bicubic",
+        padding_mode="border",
+        align_corners=False,
+    )[0].numpy()
+    for image, view in zip(rotated, views, strict=True):
+        image[~inside] = view.mean()
+    return rotated.astype(views.dtype if views.dtype.kind == "f" else np.float32, copy=False)
+
+
 def inside_scan(
     to_scan: np.ndarray, shape: tuple[int, int], scan_shape: tuple[int, int]
 ) -> np.ndarray:

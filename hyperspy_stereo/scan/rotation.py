@@ -4,21 +4,16 @@ from __future__ import annotations
 
 import warnings
 from dataclasses import dataclass, replace
-from itertools import pairwise
 from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
+from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.line_shifts import (
-    LineShifts,
-    band_pass,
-    common_motion,
-    measure_line_shifts,
-    relative_to_background,
-)
+from hyperspy_stereo.scan.light_field import light_field_masks
+from hyperspy_stereo.scan.line_shifts import LineShifts, common_motion, measure_line_shifts
 from hyperspy_stereo.scan.parallax import parallax_direction
 from hyperspy_stereo.scan.projection import read_views
 
@@ -26,12 +21,7 @@ if TYPE_CHECKING:
     from dask.array import Array
 
 
-LIKE = 0.9  # correlation over the band: 0.96 and more if only its strength varies, else below 0.6
 UNCERTAIN, UNKNOWN = 3.5, 20.0  # degrees
-# Rows along the Kikuchi line, disc radii: the excitation error is about even over their height.
-N_ROWS, ROW_HEIGHT = 7, 0.12
-# Views along the line, and the part of the disc that they fill, disc radii.
-N_COLUMNS, REACH = 11, 0.9
 
 
 @dataclass(frozen=True)
@@ -79,9 +69,8 @@ def scan_rotation(
 ) -> RotationFit:
     """Measure the rotation between scan and detector from a 4D-STEM scan of lines.
 
-    Where the picture keeps its shape all over the Kikuchi band, `fit_rotation` follows the lines
-    through views from the whole band. Where it changes across the band, as dynamical contrast does,
-    only views along the Kikuchi line are compared.
+    Views along the Kikuchi line differ by parallax alone. The rotation is the one with which they
+    can be refocused best, each part of the image on a depth of its own.
 
     Parameters
     ----------
@@ -90,17 +79,16 @@ def scan_rotation(
     disc, descan, odd
         From `fit_disc` and `fit_descan`, and (H, W) bool, dead pixels to leave out.
     kikuchi_azimuth, band
-        From `kikuchi_azimuth`. Without `band` the line passes through the disc centre, and the
-        band is 0.35 disc radii wide.
+        From `kikuchi_azimuth`. Without `band` the line passes through the disc centre.
     convergence_angle, pixel_size
-        Semi-angle of the disc in mrad, and step of the scan; they scale `defocus` only.
+        Semi-angle of the disc in mrad, and step of the scan; they scale `defocus`.
     scan_flip
         True if the y axis of the detector is mirrored against the scan.
     defocus_sign
         +1 if the specimen lies beyond the crossover of the probe (overfocus, z > 0), -1 if before
         it. It decides between the angle and the angle + 180, which mirror depth.
     max_shift
-        Largest motion of a line across the used part of the disc, either way, scan px.
+        Largest motion of the specimen over half a radius of the disc, either way, scan px.
 
     Raises
     ------
@@ -113,8 +101,6 @@ def scan_rotation(
         If it is uncertain by more than 3.5 degrees, or `defocus_sign` is given but the lines lie on
         both sides of the focus plane.
     """
-    centre = 0.0 if band is None else band["w0"] / disc.radius
-    width = 0.35 if band is None else band["width"] / disc.radius
     if defocus_sign not in (None, -1, 1):
         raise ValueError(f"defocus_sign must be +1, -1 or None; got {defocus_sign!r}.")
     if min(stack.shape[:2]) < 24:
@@ -122,104 +108,26 @@ def scan_rotation(
             f"Only {stack.shape[1]} x {stack.shape[0]} positions: the rotation can be measured "
             "from 24 x 24. Give the scan rotation."
         )
-    masks, centres, row = row_masks(disc, stack.shape[2:], kikuchi_azimuth, centre, odd)
+    centre = 0.0 if band is None else float(np.mean(band.get("edges", band["w0"])))
+    masks, grid = light_field_masks(
+        disc, stack.shape[2:], kikuchi_azimuth, centre, convergence_angle, odd
+    )
     if not len(masks):
         raise ValueError(
             f"The disc of radius {disc.radius:.1f} px at {disc.centre} holds no row of views along "
             "the Kikuchi line: check calibrate_disc and calibrate_kikuchi."
         )
     views = without_lost_frames(read_views(stack, masks, descan))
-    incidence = centres * convergence_angle
-    rows = [(views[row == r], incidence[row == r, 0]) for r in np.unique(row)]
-    unsure = None
-    if likeness_across(rows) > LIKE:
-        in_band = np.abs(centres[:, 1] - centre) < max(1.3 * width, 0.2)
-        phi = np.deg2rad(kikuchi_azimuth)
-        try:
-            return fit_rotation(
-                views[in_band],
-                incidence[in_band] @ [[np.cos(phi), np.sin(phi)], [-np.sin(phi), np.cos(phi)]],
-                kikuchi_azimuth,
-                pixel_size=pixel_size,
-                scan_flip=scan_flip,
-                defocus_sign=defocus_sign,
-                max_shift=max_shift,
-            )
-        except ValueError as too_few:  # what moves along the Kikuchi line need not be a line
-            unsure = too_few
-    try:
-        found = parallax_direction(rows)
-        angle = found.azimuth - (-kikuchi_azimuth if scan_flip else kikuchi_azimuth)
-        fit = RotationFit(angle, found.sigma, found.depth, found.residual, found.n_windows, 0)
-        return _settled(fit, found.depth_sigma, pixel_size, defocus_sign, stacklevel=4)
-    except ValueError as nothing:
-        raise unsure or nothing from None
-
-
-def row_masks(
-    disc: Disc,
-    shape: tuple[int, int],
-    azimuth: float,
-    offset: float,
-    dead: np.ndarray | None = None,
-) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """Detectors in rows along the Kikuchi line: masks, centres along and across it, and rows."""
-    # `offset` and centres are in disc radii. Masks hold shares of pixels: with whole ones the
-    # centres of a row would scatter about the line, each at an excitation error of its own.
-    phi, fine = np.deg2rad(azimuth), 6  # parts along each side of a pixel
-    part = (np.arange(fine) + 0.5) / fine - 0.5
-    u = ((np.arange(shape[1])[:, None] + part).ravel() - disc.centre[0]) / disc.radius
-    v = ((np.arange(shape[0])[:, None] + part).ravel() - disc.centre[1])[:, None] / disc.radius
-    along, across = u * np.cos(phi) + v * np.sin(phi), v * np.cos(phi) - u * np.sin(phi)
-    half = N_ROWS * ROW_HEIGHT / 2
-    column = np.floor((along + REACH) * N_COLUMNS / (2 * REACH)).astype(int)
-    row = np.floor((across - offset + half) / ROW_HEIGHT).astype(int)
-    inside = (np.hypot(u, v) < REACH) & (np.abs(across - offset) < half)
-    if dead is not None:
-        inside &= ~dead.repeat(fine, axis=0).repeat(fine, axis=1)
-    whole = 2 * REACH / N_COLUMNS * ROW_HEIGHT * (disc.radius * fine) ** 2
-    masks, centres, rows = [], [], []
-    for r, c in np.ndindex(N_ROWS, N_COLUMNS):
-        cell = inside & (row == r) & (column == c)
-        if cell.sum() >= 0.6 * whole:
-            masks.append(cell.reshape(shape[0], fine, shape[1], fine).mean((1, 3)))
-            centres.append((along[cell].mean(), across[cell].mean()))
-            rows.append(r)
-    return np.array(masks, np.float32), np.reshape(centres, (-1, 2)), np.array(rows)
-
-
-def likeness_across(rows: list[tuple[np.ndarray, np.ndarray]]) -> float:
-    """Median correlation of neighbouring rows of views: 1 if only their contrast differs."""
-    # It is corrected for noise by the correlation of two halves of the same row (C. Spearman, Am.
-    # J. Psychol. 15 (1904) 72), and NaN where fewer than two rows show contrast.
-    shape = tuple(np.subtract(rows[0][0].shape[1:], 14))
-
-    def covariance(image, other):
-        """Largest over shifts up to 5 px."""
-        product = np.fft.irfft2(image * np.conj(other), s=shape) / np.prod(shape)
-        around = np.arange(-5, 6)
-        return float(product[np.ix_(around, around)].max())
-
-    halves = []
-    for views, incidence in rows:
-        if len(views) < 5:
-            continue
-        near = np.argsort(np.abs(incidence))[:6]
-        near = near[np.argsort(incidence[near])]
-        spectra = []
-        for half in (views[near[::2]], views[near[1::2]]):
-            image = relative_to_background(half.mean(axis=0, dtype=np.float64))
-            image = band_pass(image, 1.6, 8.0)[7:-7, 7:-7]
-            spectra.append(np.fft.rfft2(image - image.mean()))
-        halves.append((spectra, covariance(*spectra)))
-    # images with far less contrast than the best are mostly noise
-    least = max(1e-8, *(own / 16 for _, own in halves)) if halves else 0.0
-    halves = [(spectra, own) for spectra, own in halves if own > least]
-    found = [
-        np.mean([covariance(a, b) for a in one for b in other]) / np.sqrt(own * others)
-        for (one, own), (other, others) in pairwise(halves)
-    ]
-    return float(np.median(found)) if found else float("nan")
+    phi = np.deg2rad(kikuchi_azimuth)
+    along = incidence_of(masks, disc) @ (np.cos(phi), np.sin(phi)) / disc.radius
+    parallax = parallax_direction(views, grid, along, 2 * max_shift)
+    angle = parallax.azimuth - (-kikuchi_azimuth if scan_flip else kikuchi_azimuth)
+    depth, depth_sigma = (
+        parallax.depth / convergence_angle,
+        parallax.depth_sigma / convergence_angle,
+    )
+    fit = RotationFit(angle, parallax.sigma, depth, parallax.residual, parallax.n_windows, 0)
+    return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=4)
 
 
 def fit_rotation(
@@ -246,8 +154,10 @@ def fit_rotation(
         (V, Ny, Nx) images, at least 6, and (V, 2) mrad in detector axes, spread in two dimensions.
     kikuchi_azimuth
         Degrees in detector axes; None if there is no shift of contrast across the disc.
-    pixel_size, scan_flip, defocus_sign, max_shift
+    pixel_size, scan_flip, defocus_sign
         As for `scan_rotation`; so are errors and warnings.
+    max_shift
+        Largest motion of a line over the incidences, either way, scan px.
     """
     views, incidence = np.asarray(views), np.asarray(incidence, float)
     if views.ndim != 3 or min(views.shape[1:], default=0) < 24 or len(views) < 6:

@@ -77,14 +77,16 @@ def clearest_slit(
     """Find the slit whose images show most of the specimen and least noise."""
     big = float(disc.radius)
     length = SETTINGS.half_length * big
-    circle = Slit(float(offset), (length, length))
+    # Farther from the centre, the disc has no room for two detectors side by side.
+    farthest = 0.95 * big - length
+    circle = Slit(float(np.clip(offset, -farthest, farthest)), (length, length))
     if min(stack.shape[:2]) < SETTINGS.least_scan:
         return circle
     slits = [
         Slit(float(offset + big * shift), (length, big * width))
         for width in SETTINGS.half_widths
         for shift in SETTINGS.offsets
-        if abs(offset / big + shift) + width < 0.8
+        if abs(offset + big * shift) < farthest
     ]
     slits.append(circle)
     # Each is tried twice, on either side of the disc's middle.

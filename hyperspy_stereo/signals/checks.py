@@ -125,3 +125,20 @@ def progress(show: bool | None, minimum: float = 0.0) -> AbstractContextManager:
     from dask.diagnostics import ProgressBar
 
     return ProgressBar(minimum=minimum) if wanted(show) else nullcontext()
+
+
+def line_limits(
+    min_confidence: float, min_length: float | None, foil_thickness: float | None
+) -> tuple[float, float | None]:
+    """Check the arguments that every ``reconstruct()`` of lines has; return the first two."""
+    confidence = real_number(min_confidence, "min_confidence", "probability")
+    if not 0 <= confidence <= 1:
+        raise ValueError(f"min_confidence must lie between 0 and 1, got {confidence:g}.")
+    unit = "units of the images"
+    if foil_thickness is not None and real_number(foil_thickness, "foil_thickness", unit) <= 0:
+        raise ValueError(f"foil_thickness must be above 0, got {foil_thickness!r}.")
+    if min_length is not None:
+        min_length = real_number(min_length, "min_length", unit)
+        if min_length < 0:
+            raise ValueError(f"min_length must not be negative, got {min_length:g}.")
+    return confidence, min_length

@@ -10,6 +10,7 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 
 from hyperspy_stereo.lines.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals import light_field
 from hyperspy_stereo.signals.detecting import as_map, in_memory, warn_of_views
 from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
 
@@ -242,19 +243,7 @@ class DislocationMap(ViewStack):
         from hyperspy_stereo.lines.reconstruction import DetectedViews, reconstruct_lines
 
         self._check_images(2)
-        confidence = _checks.real_number(min_confidence, "min_confidence", "probability")
-        if not 0 <= confidence <= 1:
-            raise ValueError(f"min_confidence must lie between 0 and 1, got {confidence:g}.")
-        unit = "units of the images"
-        if (
-            foil_thickness is not None
-            and _checks.real_number(foil_thickness, "foil_thickness", unit) <= 0
-        ):
-            raise ValueError(f"foil_thickness must be above 0, got {foil_thickness!r}.")
-        if min_length is not None:
-            min_length = _checks.real_number(min_length, "min_length", unit)
-            if min_length < 0:
-                raise ValueError(f"min_length must not be negative, got {min_length:g}.")
+        confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
         if refine is not None and str(refine) not in ("auto", "joint"):
             raise ValueError(
                 'refine must be "joint" (lines are fitted to all views at once), None (depths as '
@@ -270,6 +259,15 @@ class DislocationMap(ViewStack):
                 raise ValueError(f"disparity_range must grow, got ({low:g}, {high:g}) px.")
             disparity_range = low, high
 
+        if self.metadata.has_item(light_field.CORES):
+            if disparity_range is not None or refine == "joint":
+                raise ValueError(
+                    'disparity_range and refine="joint" belong to the matching of views; in a '
+                    "light field the depths are found with the lines. Leave them out."
+                )
+            cores = light_field.cores_of_map(self)
+            lines = light_field.traced_network(self, cores, confidence, min_length)
+            return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
         maps = self
         if self._lazy:
             maps = in_memory(self, show_progressbar)

@@ -9,6 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.scan.bands import band_along
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames, without_lost_frames
 from hyperspy_stereo.scan.detectors import (
     Layout,
@@ -19,9 +20,9 @@ from hyperspy_stereo.scan.detectors import (
     slit_semi_axes,
 )
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
-from hyperspy_stereo.scan.projection import project
-from hyperspy_stereo.scan.rectified import rectified_frame, rectify
-from hyperspy_stereo.scan.rotation import row_masks
+from hyperspy_stereo.scan.light_field import LAYOUT, light_field_masks
+from hyperspy_stereo.scan.projection import project, read_views
+from hyperspy_stereo.scan.rectified import rectified_frame, rectify, rectify_many
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.stacking import length_unit
@@ -65,7 +66,47 @@ def find_kikuchi(signal, show_progressbar: bool | None) -> tuple[float, dict]:
     state = scan_state.read(signal)
     dead = scan_state.dead_for_masks(signal, state.descan)
     with checks.progress(show_progressbar):
-        return kikuchi_azimuth(signal.data, state.disc, state.descan, dead)
+        return kikuchi_azimuth(signal.data, state.disc, state.descan, dead, state.pattern)
+
+
+def write_kikuchi(signal, azimuth: float, band: dict) -> None:
+    """Write the Kikuchi line, and forget the slit of an earlier one."""
+    scan_state.write(
+        signal,
+        kikuchi_azimuth=azimuth,
+        kikuchi_offset=band["w0"],
+        kikuchi_width=band.get("width"),
+        kikuchi_edges=band.get("edges"),
+        kikuchi_sigma=band.get("azimuth_sigma"),
+        kikuchi_slit_offset=None,
+        kikuchi_slit_axes=None,
+    )
+
+
+def band_centre(signal, line: tuple[float, float]) -> float:
+    """Return the middle of the band of a line (azimuth, offset) in px, else the line's offset."""
+    state = scan_state.read(signal)
+    if state.pattern is None:
+        return line[1]
+    dead = scan_state.dead_for_masks(signal, state.descan)
+    band = band_along(state.pattern, state.disc, line[0], dead)
+    return line[1] if band is None else band.centre
+
+
+def light_field_detectors(signal, line: tuple[float, float]) -> tuple[np.ndarray, dict]:
+    """Return the masks of the light field about a line (azimuth, offset), and their metadata."""
+    state = scan_state.read(signal)
+    disc, dead = state.disc, scan_state.dead_for_masks(signal, state.descan)
+    angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    centre = band_centre(signal, line)
+    masks, grid = light_field_masks(disc, signal.data.shape[2:], line[0], centre, angle, dead)
+    if len(masks) < 2:
+        raise ValueError(
+            f"The disc of radius {disc.radius:.1f} px has no room for views along a Kikuchi band "
+            f"{centre:.1f} px from its centre: check calibrate_disc() and calibrate_kikuchi()."
+        )
+    details = {"shape": "masks", "layout": LAYOUT, "grid": grid, "area": masks.sum(axis=(1, 2))}
+    return masks, details | {"centres": incidence_of(masks, disc) + disc.centre}
 
 
 def line_of_detectors(
@@ -94,9 +135,25 @@ def clear_slit(signal, line: tuple[float, float], show_progressbar: bool | None)
     also = []
     if signal._lazy and not stereo.has_item("scan_rotation"):
         # The rotation is measured next, in these views.
-        also.append(row_masks(disc, signal.data.shape[2:], azimuth, offset / disc.radius, dead)[0])
+        also.append(light_field_detectors(signal, line)[0])
     with checks.progress(show_progressbar):
         return clearest_slit(signal.data, disc, azimuth, offset, state.descan, dead, also)
+
+
+def light_field_views(
+    signal,
+    direction: str | float,
+    rotation: float | None,
+    show_progressbar: bool | None,
+    compute: bool = False,
+) -> StereoPair:
+    """Return all views in rows along the Kikuchi band."""
+    axes = image_axes(signal)
+    rotation, flip = scan_rotation(signal, rotation)
+    line = line_of_detectors(signal, direction, show_progressbar)
+    masks, details = light_field_detectors(signal, line)
+    with checks.progress(show_progressbar):
+        return virtual_views(signal, masks, details, line[0], rotation, flip, axes, compute)
 
 
 def round_detectors(
@@ -153,8 +210,12 @@ def virtual_views(
     rotation: float,
     flip: bool,
     axes: list[dict],
+    compute: bool = False,
 ) -> StereoPair:
-    """Project a scan through masks, and rotate the views until the parallax runs along rows."""
+    """Project a scan through masks, and rotate the views until the parallax runs along rows.
+
+    With `compute`, those of a lazy scan are read at once, or taken from the calibration's pass.
+    """
     state, scan_shape = scan_state.read(signal), signal.data.shape[:2]
     dead = scan_state.dead_for_masks(signal, state.descan)
     if dead is not None and dead.any():
@@ -181,19 +242,22 @@ def virtual_views(
     azimuth = 0.0 if moved < 0.25 and abs(parallax) < 90 else parallax
     to_scan, shape = rectified_frame(scan_shape, azimuth)
 
-    views = project(signal.data, masks, descan=state.descan)
+    views = (read_views if compute else project)(signal.data, masks, state.descan)
+    many = details.get("layout") == LAYOUT
     if isinstance(views, np.ndarray):
-        views = _rectified(views, azimuth)
+        views = _rectified(views, azimuth, many)
     else:
         # All in one block: lost frames are known from all views, a rotation needs each of them
         # whole, and dask would read the scan again for every piece. Views are small next to it.
         block = (len(views), *shape)
-        views = views.rechunk(-1).map_blocks(_rectified, azimuth, chunks=block, meta=views._meta)
+        views = views.rechunk(-1).map_blocks(
+            _rectified, azimuth, many, chunks=block, meta=views._meta
+        )
 
     for axis, size in zip(axes, shape, strict=True):
         axis.update(size=size, offset=0.0 if azimuth else axis["offset"])
     axes = [{"name": "view", "size": len(views), "navigate": True}, *axes]
-    pair = (LazyStereoPair if signal._lazy else StereoPair)(views, axes=axes)
+    pair = (StereoPair if isinstance(views, np.ndarray) else LazyStereoPair)(views, axes=axes)
     for node in ("General", "Acquisition_instrument", "Sample"):
         if signal.metadata.has_item(node):
             pair.metadata.add_dictionary({node: signal.metadata.get_item(node).as_dictionary()})
@@ -218,7 +282,7 @@ def virtual_views(
     return pair
 
 
-def _rectified(views: np.ndarray, azimuth: float) -> np.ndarray:
+def _rectified(views: np.ndarray, azimuth: float, many: bool) -> np.ndarray:
     """Fill the lost frames of a scan, with a warning, and rotate its views."""
     lost = lost_frames(views)
     if lost.any():
@@ -227,7 +291,7 @@ def _rectified(views: np.ndarray, azimuth: float) -> np.ndarray:
             stacklevel=4,
         )
         views = without_lost_frames(views)
-    return rectify(views, azimuth)[0]
+    return rectify_many(views, azimuth) if many else rectify(views, azimuth)[0]
 
 
 def single_image(signal, mask: np.ndarray) -> StereoPair:

@@ -12,6 +12,7 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 
 from hyperspy_stereo.scan.descan import disc_of_scan, mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
+from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.regions import (
     BestDetector,
     Regions,
@@ -20,11 +21,12 @@ from hyperspy_stereo.scan.regions import (
     region_mean,
 )
 from hyperspy_stereo.scan.rotation import scan_rotation
-from hyperspy_stereo.signals import checks, projecting, scan_state
+from hyperspy_stereo.signals import checks, light_field, projecting, scan_state
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
@@ -146,7 +148,8 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         -------
         self
             With ``metadata.Stereo.kikuchi_azimuth`` (degrees, 0 to 180) and `kikuchi_offset` (px
-            from the disc's centre along the line's normal). If the disc is calibrated, also
+            from the disc's centre along the line's normal), and `kikuchi_edges` (px) where the
+            mean pattern shows both edges of the band. If the disc is calibrated, also
             `kikuchi_slit_offset` and `kikuchi_slit_axes` (px) of the slit that shows lines best.
 
         Raises
@@ -172,15 +175,7 @@ class Diffraction4DStereo(ElectronDiffraction2D):
             azimuth, band = projecting.find_kikuchi(self, show_progressbar)
         else:
             azimuth, band = checks.real_number(azimuth, "azimuth", "degrees") % 180, {"w0": 0.0}
-        scan_state.write(
-            self,
-            kikuchi_azimuth=azimuth,
-            kikuchi_offset=band["w0"],
-            kikuchi_width=band.get("width"),
-            kikuchi_sigma=band.get("azimuth_sigma"),
-            kikuchi_slit_offset=None,
-            kikuchi_slit_axes=None,
-        )
+        projecting.write_kikuchi(self, azimuth, band)
         self._calibrate_slit(show_progressbar)
         return self
 
@@ -244,22 +239,21 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         flip = bool(stereo.get_item("scan_flip") if scan_flip is None else scan_flip)
         if defocus_sign not in (None, -1, 1):
             raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
-        sigma = defocus = band = None
+        sigma = defocus = None
         if rotation is not None:
             angle = checks.real_number(rotation, "rotation", "degrees")
         else:
             if not stereo.has_item("kikuchi_azimuth"):
                 self.calibrate_kikuchi(show_progressbar=show_progressbar)
-            if stereo.has_item("kikuchi_width"):  # measured and not given
-                band = {"w0": float(stereo.kikuchi_offset), "width": float(stereo.kikuchi_width)}
+            line = projecting.line_of_detectors(self, "auto", show_progressbar)
             with checks.progress(show_progressbar):
                 fit = scan_rotation(
                     self.data,
                     state.disc,
                     float(stereo.kikuchi_azimuth),
-                    band,
+                    {"w0": projecting.band_centre(self, line)},
                     descan=state.descan,
-                    convergence_angle=state.mrad_per_px * state.disc.radius,
+                    convergence_angle=float(self.metadata.get_item(scan_state.CONVERGENCE_ANGLE)),
                     pixel_size=abs(float(self.axes_manager.navigation_axes[0].scale)),
                     scan_flip=flip,
                     defocus_sign=defocus_sign,
@@ -279,6 +273,77 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         )
         return self
 
+    def reconstruct(
+        self,
+        convergence_angle: float | None = None,
+        defocus_sign: int | None = None,
+        min_confidence: float = 0.5,
+        min_length: float | None = None,
+        foil_thickness: float | None = None,
+        show_progressbar: bool | None = None,
+    ) -> DislocationNetwork:
+        """Find the dislocations of the scan in 3D, from all views along the Kikuchi band at once.
+
+        Disc, Kikuchi band and scan rotation are calibrated first where they are not yet, and stay
+        in the metadata. The rest is what
+        ``virtual_stereo("light field").detect_dislocations().reconstruct()`` does step by step.
+
+        Parameters
+        ----------
+        convergence_angle : float, optional
+            Semi-angle of the probe in mrad; needed unless it is in the metadata.
+        defocus_sign : {-1, 1}, optional
+            Whether the specimen lies mostly beyond (+1) or before (-1) the focus of the probe.
+            Without it, or a calibrated rotation, the depth may be mirrored.
+        min_confidence : float
+            Least mean probability of a core along a line.
+        min_length : float, optional
+            Shortest line as seen in the image, in the unit of the scan; by default 8 px.
+        foil_thickness : float, optional
+            Thickness for the density of the lines, in the unit of the scan.
+        show_progressbar : bool, optional
+
+        Returns
+        -------
+        DislocationNetwork
+            Cores of the lines with sigma and confidence; depths are counted from the focus. Its
+            summary says how much of it two independent halves of the electrons both show.
+
+        Raises
+        ------
+        ValueError
+            If the convergence angle is not known, or the scan shows no disc, band or parallax.
+
+        Warns
+        -----
+        UserWarning
+            If a calibration is unsure, or the scan is unlike those that the network knows.
+
+        Examples
+        --------
+        >>> from hyperspy_stereo.simulation import simulate_scan
+        >>> s = Diffraction4DStereo(simulate_scan((64, 64), (32, 32), n_lines=4).stack)
+        >>> s.reconstruct(convergence_angle=60, defocus_sign=1).n_lines > 0
+        True
+        """
+        scan_state.check_scan(self)
+        confidence, min_length = checks.line_limits(min_confidence, min_length, foil_thickness)
+        if defocus_sign not in (None, -1, 1):
+            raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
+        known = self.metadata.get_item
+        other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
+        if other_angle or not self.metadata.has_item(scan_state.DISC):
+            self.calibrate_disc(convergence_angle, show_progressbar=show_progressbar)
+        if known("Stereo.kikuchi_azimuth") is None:
+            projecting.write_kikuchi(self, *projecting.find_kikuchi(self, show_progressbar))
+        other_sign = (defocus_sign or 0) * known("Stereo.defocus", default=0.0) < 0
+        if other_sign or known("Stereo.scan_rotation") is None:
+            self.calibrate_rotation(defocus_sign=defocus_sign, show_progressbar=show_progressbar)
+        views = projecting.light_field_views(self, "auto", None, show_progressbar, compute=True)
+        cores, _ = light_field.detect_cores(views, {}, show_progressbar)
+        lines = light_field.traced_network(views, cores, confidence, min_length)
+        return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
+
     def virtual_stereo(
         self,
         layout: Layout = "pair",
@@ -296,10 +361,11 @@ class Diffraction4DStereo(ElectronDiffraction2D):
 
         Parameters
         ----------
-        layout : {"pair", "line", "band", "disc"}
+        layout : {"pair", "line", "band", "disc", "light field"}
             "pair": two detectors far apart along the Kikuchi line, where contrast is the same.
             "line": `n_views` along it. "band": small detectors in rows within 0.25 disc radii of
-            it, whose lines must agree: slower, and best for measuring. "disc": the whole disc.
+            it, whose lines must agree. "disc": the whole disc. "light field": up to 16 rows of 8
+            views along the Kikuchi band, from which :meth:`reconstruct` finds most lines.
         n_views : int, optional
             Number of views of "line", or along the line for the others.
         radius : float, optional
@@ -349,6 +415,14 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         scan_state.check_scan(self)
         if masks is not None and np.ndim(masks) == 2:
             return projecting.single_image(self, np.asarray(masks))
+        if layout == LAYOUT:
+            fixed = (n_views, radius, positions, segments, masks)
+            if shape != "auto" or any(value is not None for value in fixed):
+                raise ValueError(
+                    "The light field has detectors of its own: leave out n_views, radius, shape, "
+                    "positions, segments and masks, or choose another layout."
+                )
+            return projecting.light_field_views(self, direction, rotation, show_progressbar)
         axes, disc = projecting.image_axes(self), scan_state.read(self).disc
         rotation, flip = projecting.scan_rotation(self, rotation)
         if sum(own is not None for own in (positions, segments, masks)) > 1:

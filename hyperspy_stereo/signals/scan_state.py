@@ -259,7 +259,8 @@ def carry_binned(source, binned, crop: bool) -> None:
     if len(scan) == 2 and np.ptp(scan) > 1e-6:
         write(binned, scan_rotation=None, scan_rotation_sigma=None)
     px = float(detector[1])
-    for name in ("kikuchi_offset", "kikuchi_width", "kikuchi_slit_offset", "kikuchi_slit_axes"):
+    for length in ("offset", "width", "edges", "slit_offset", "slit_axes"):
+        name = f"kikuchi_{length}"
         if stereo.has_item(name):
             binned.metadata.Stereo[name] = (np.asarray(stereo[name], dtype=float) / px).tolist()
     if not stereo.has_item("Disc"):

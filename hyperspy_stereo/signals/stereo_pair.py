@@ -15,7 +15,7 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair, rotate_incidence
 from hyperspy_stereo.image.burnt_in import without_text
-from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals import checks, light_field
 from hyperspy_stereo.signals.detecting import DEFAULT_METHOD, detected
 from hyperspy_stereo.signals.segments import segment_angles, segment_incidence, with_same_contrast
 from hyperspy_stereo.signals.stacking import as_list, stacked
@@ -397,6 +397,10 @@ class StereoPair(ViewStack):
 
         Notes
         -----
+        The views of ``virtual_stereo("light field")`` are read all at once by a 3D network, with
+        the options `weights` and `device`. The map is computed, also of lazy views, and shows the
+        cores as each view sees them.
+
         Dozens of views of one scan (``virtual_stereo(layout="band")``) are noisy one by one. Lines
         are detected in the means of neighbours, and the views of such a group share a map: take
         single views out before, not after. Each row of views along the Kikuchi line shows other
@@ -422,6 +426,9 @@ class StereoPair(ViewStack):
             series: Any = MapSeries(self, each)
             return series
         self._check_images(1)
+        if method == DEFAULT_METHOD and light_field.is_light_field(self):
+            maps: Any = light_field.detected_map(self, settings, show_progressbar)
+            return maps
         return detected(with_same_contrast(self), method, settings, show_progressbar)
 
     def detect_particles(

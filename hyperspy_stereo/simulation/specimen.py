@@ -110,6 +110,9 @@ class Specimen:
     poisson_ratio : float
         Of the elastically isotropic medium that stands for the crystal; 0.3 is near that of most
         metals.
+    orientation : (3, 3) ndarray or None
+        Rotation from the Cartesian frame of the crystal to that of the specimen, as
+        `FoilOrientation.matrix`. Scans with many beams find the other reflections by it.
 
     Raises
     ------
@@ -141,6 +144,7 @@ class Specimen:
     seed: int | None = None
     voltage: float | None = None
     poisson_ratio: float = 0.3
+    orientation: np.ndarray | None = None
 
     def __post_init__(self) -> None:
         check_type(self.beam, TwoBeam, "beam", "TwoBeam(g, s, xi_g)")
@@ -180,6 +184,9 @@ class Specimen:
             wedge=finite(self.wedge, "wedge", terms, (3, 3)),
             bend=finite(self.bend, "bend", terms, (3, 3)),
         )
+        if self.orientation is not None:
+            wanted = "a rotation matrix, such as FoilOrientation(...).matrix"
+            vars(self).update(orientation=finite(self.orientation, "orientation", wanted, (3, 3)))
         if not 0 < number(self.thickness, "thickness") < np.inf:
             raise ValueError(
                 f"thickness must be above 0 nm, and finite; got {self.thickness!r}. Take a thicker "

@@ -74,6 +74,7 @@ def _parser() -> argparse.ArgumentParser:
         ("scm", "train the published stereo network"),
         ("matcher", "train the descriptor of the curve matcher"),
         ("columns", "train the network that finds atomic columns"),
+        ("light_field", "train the network that finds lines in all views of a scan"),
     ):
         add = command(name, f"{name}.train.run", what)
         add(
@@ -84,8 +85,10 @@ def _parser() -> argparse.ArgumentParser:
         )
         add("--out", required=True, help="folder for checkpoints, log and curves")
         add("--resume", action="store_true", help="resume the run in --out")
-        if name in ("detector", "columns"):
+        if name in ("detector", "columns", "light_field"):
             add("--data", **drawn)
+        if name == "light_field":
+            add("--textures", metavar="FOLDER", help="real pictures to lay on the foils' faces")
         if name == "detector":
             add(
                 "--watch",
@@ -99,6 +102,7 @@ def _parser() -> argparse.ArgumentParser:
         ("export-scm", "export_scm", "a snapshot of the published stereo network", "scm"),
         ("export-descriptor", "export_descriptor", "a snapshot of the descriptor", "descriptor"),
         ("export-columns", "export_columns", "a snapshot of the column finder", None),
+        ("export-light-field", "export_light_field", "a snapshot of the light field's net", None),
     ):
         add = command(name, f"export.{function}", f"turn {what} into weights with model card")
         add("--run", dest="folder", required=True, help="--out of the training")

@@ -66,6 +66,7 @@ def train(
     *,
     validate: Callable[[Model], Mapping[str, float]] | None = None,
     resume: bool = False,
+    optimizer: Callable[..., torch.optim.Optimizer] = torch.optim.AdamW,
 ) -> TrainingResult:
     """Train a network and leave checkpoints, snapshots, a log and curves in a folder.
 
@@ -96,6 +97,8 @@ def train(
     resume : bool
         Resume from the checkpoint in `out`. At one thread the weights are the same, bit for bit,
         as those of a run that was never interrupted.
+    optimizer : callable
+        Class of the optimizer; it is given the parameters, `lr` and `weight_decay`.
 
     Raises
     ------
@@ -120,7 +123,7 @@ def train(
     torch.set_num_threads(settings.threads)
     try:
         with _stop_signal() as stop:
-            run = _Run(model, loss, validate, settings, out)
+            run = _Run(model, loss, validate, settings, out, optimizer)
             torch.manual_seed(settings.seed)  # of dropout; whatever was drawn before
             if resume:
                 run.load()
@@ -160,6 +163,7 @@ class _Run:
         validate: Callable | None,
         settings: EngineSettings,
         out: Path,
+        optimizer: Callable[..., torch.optim.Optimizer],
     ) -> None:
         self.device = torch.device("cuda" if torch.cuda.is_available() else "cpu")
         self.model = model.to(self.device)
@@ -172,7 +176,7 @@ class _Run:
             {"params": [p for p in model.parameters() if p.ndim > 1]},
             {"params": [p for p in model.parameters() if p.ndim <= 1], "weight_decay": 0.0},
         ]
-        self.optimizer = torch.optim.AdamW(
+        self.optimizer = optimizer(
             [group for group in groups if group["params"]],
             lr=settings.learning_rate,
             weight_decay=settings.weight_decay,

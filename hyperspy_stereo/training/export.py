@@ -22,6 +22,8 @@ from hyperspy_stereo.training.detector.config import DetectorConfig
 from hyperspy_stereo.training.detector.train import build as build_detector
 from hyperspy_stereo.training.detector.validation import calibration_of
 from hyperspy_stereo.training.engine import load_state
+from hyperspy_stereo.training.light_field.train import LightFieldConfig
+from hyperspy_stereo.training.light_field.train import build as build_light_field
 from hyperspy_stereo.training.matcher.train import MatcherConfig
 from hyperspy_stereo.training.scm.train import NetworkSettings, SCMConfig
 from hyperspy_stereo.training.scm.train import build as build_scm
@@ -216,6 +218,19 @@ def export_columns(
     return _write(to, state, info, particles=config.particles, error=error)
 
 
+def export_light_field(
+    folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
+) -> Path:
+    """Export a run of the light field's network, say as "light-field-1", in half precision."""
+    config = load_config(Path(folder) / "config.json", LightFieldConfig)
+    model = build_light_field(config)
+    state, info = _read_run(
+        folder, config, snapshot, model, name, "light_field", model.architecture
+    )
+    halved = {key: tensor.half() for key, tensor in state.items()}
+    return _write(to, halved, info, specimens=config.specimens)
+
+
 def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
     """Return the best snapshot by `engine.decide` among the best ones by `engine.select`."""
     best, log = folder / "best.safetensors", folder / "log.csv"
@@ -233,7 +248,7 @@ def chosen_snapshot(folder: Path, engine: EngineSettings) -> Path:
 
 def _read_run(
     folder: str | Path,
-    config: ColumnsConfig | DetectorConfig | MatcherConfig | SCMConfig,
+    config: ColumnsConfig | DetectorConfig | LightFieldConfig | MatcherConfig | SCMConfig,
     snapshot: str | Path | None,
     model: torch.nn.Module,
     name: str,

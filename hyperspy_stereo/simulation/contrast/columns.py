@@ -188,12 +188,14 @@ def iterate_images(
         for indices in groups
     ]
     lines = specimen.dislocations
-    spread = _spread(lines, box, len(x) * len(y) * sum(depth / height for height in heights))
+    spread = smooth_core_width(
+        lines, box, len(x) * len(y) * sum(depth / height for height in heights)
+    )
     sampled, field = smooth_field(lines, beam.g, nu, box, spread, max(heights))
     points = np.array([plane.point for plane in specimen.boundaries]).reshape(-1, 3)
     normals = np.array([plane.normal for plane in specimen.boundaries]).reshape(-1, 3)
     boundaries = points, normals, np.array(specimen.grain_deviations)
-    faults = _faults(specimen)
+    faults = fault_triangles(specimen, beam.g)
     inverse = tuple(np.float32(1 / xi) for xi in (beam.xi_g, beam.xi_g_abs, beam.xi_0_abs))
     nodes = _chebyshev_nodes(x), _chebyshev_nodes(y)
 
@@ -276,7 +278,7 @@ def _foil_slices(
     return heights, (to_y @ deviation @ to_x.T).astype(np.float32), n_slices
 
 
-def _spread(lines: Sequence[Dislocation], box: np.ndarray, n_voxels: float) -> float:
+def smooth_core_width(lines: Sequence[Dislocation], box: np.ndarray, n_voxels: float) -> float:
     """Width in nm of the smooth part's core that costs least time."""
     if not lines:
         return 24.0
@@ -300,14 +302,14 @@ def _spread(lines: Sequence[Dislocation], box: np.ndarray, n_voxels: float) -> f
     return float(np.clip(min(cheapest, wanted), 10.0, 24.0))
 
 
-def _faults(specimen: Specimen) -> tuple[np.ndarray, np.ndarray]:
+def fault_triangles(specimen: Specimen, g: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
     """Triangles of all strips with (c - a) x (b - a) along the strip's positive normal."""
     corners, turns = [np.zeros((0, 3, 3))], [np.zeros(0)]
     for fault in specimen.faults:
         a, b = fault.edge_a, fault.edge_b
         corners.append(np.stack([a[:-1], a[1:], b[:-1]], axis=1))
         corners.append(np.stack([a[1:], b[1:], b[:-1]], axis=1))
-        turns.append(np.full(2 * len(a) - 2, specimen.beam.g @ fault.displacement))
+        turns.append(np.full(2 * len(a) - 2, g @ fault.displacement))
     return np.concatenate(corners), np.concatenate(turns)
 
 

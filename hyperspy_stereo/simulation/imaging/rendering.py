@@ -8,6 +8,7 @@ from typing import Literal, get_args
 
 import numpy as np
 
+from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.contrast.columns import iterate_images
 from hyperspy_stereo.simulation.imaging.detectors import Samples
@@ -113,3 +114,31 @@ def spot_profiles(
         c, s = np.cos(np.deg2rad(spot.azimuth)), np.sin(np.deg2rad(spot.azimuth))
         first, second = (c * dx + s * dy) / spot.radii[0], (c * dy - s * dx) / spot.radii[1]
         yield spot, (view, *window), np.clip(1 - (first**2 + second**2), 0, None)
+
+
+def shade_spots(
+    planes: np.ndarray, specimen: Specimen, rays: np.ndarray, microscope: Microscope
+) -> None:
+    """Darken the images of incidences `rays` (n, 2) in rad by the specimen's spots, in place."""
+    sizes = np.linalg.norm(rays, axis=1).tolist()
+    foci = np.array([microscope.focus_for(specimen.thickness, size) for size in sizes])
+    for spot in specimen.spots:
+        face = specimen.thickness_at(*spot.centre) if spot.on_exit else 0.0
+        centres = (spot.centre - rays * (face - foci)[:, None]) / microscope.pixel_size
+        a, b = np.asarray(spot.radii) / microscope.pixel_size
+        _shade(planes, centres, a, b, np.deg2rad(spot.azimuth), float(spot.absorption))
+
+
+@compiled()
+def _shade(planes, centres, a, b, azimuth, absorption):
+    """Darken the image of each detector pixel by a blob with semi-axes a and b, in place."""
+    n, height, width = planes.shape
+    c, s, reach = np.cos(azimuth), np.sin(azimuth), max(a, b)
+    for slot in range(n):
+        cx, cy = centres[slot, 0], centres[slot, 1]
+        for y in range(max(int(cy - reach), 0), min(int(cy + reach) + 2, height)):
+            for x in range(max(int(cx - reach), 0), min(int(cx + reach) + 2, width)):
+                u, v = (c * (x - cx) + s * (y - cy)) / a, (c * (y - cy) - s * (x - cx)) / b
+                rest = 1 - u * u - v * v
+                if rest > 0:
+                    planes[slot, y, x] *= max(1 - absorption * rest * rest, 0.0)

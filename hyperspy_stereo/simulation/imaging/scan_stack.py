@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from typing import Any
+from typing import Any, Literal
 
 import numpy as np
 from numpy.typing import ArrayLike
 from tqdm.auto import tqdm
 
 from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.simulation.checks import bounded, is_whole, require
+from hyperspy_stereo.simulation.checks import bounded, is_whole, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.columns import iterate_images
+from hyperspy_stereo.simulation.imaging.aberrations import Aberrations
 from hyperspy_stereo.simulation.imaging.detectors import (
     PatternSampling,
     Samples,
     disc_motion,
     sample_patterns,
 )
+from hyperspy_stereo.simulation.imaging.many_beams import Camera, many_beam_planes
 from hyperspy_stereo.simulation.imaging.microscope import (
     Microscope,
     ScanPath,
@@ -36,6 +38,7 @@ from hyperspy_stereo.simulation.imaging.rendering import (
     detector_images,
     focus_groups,
     image_shape,
+    shade_spots,
 )
 from hyperspy_stereo.simulation.imaging.truth_maps import scanned_truth
 from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth, tiltless_geometry
@@ -80,12 +83,14 @@ def scan_stack(
     line_width: float = 3.0,
     seed: int = 0,
     show_progressbar: bool = False,
+    beams: Literal["two", "many"] = "two",
+    aberrations: Aberrations | None = None,
 ) -> ScanStack:
-    """Simulate a 4D-STEM scan of a specimen by two-beam diffraction.
+    """Simulate a 4D-STEM scan of a specimen by dynamical diffraction.
 
     Each pixel k of the disc holds the electrons that leave along it: the undiffracted ones of the
-    incidence theta_k, and the diffracted ones of theta_k - lambda g, where both rays lie in the
-    probe's cone; s = s0 - theta . g at each.
+    incidence theta_k, and those of theta_k - lambda h for each reflection h, where both rays lie in
+    the probe's cone; s = s0 - theta . g at each.
 
     Parameters
     ----------
@@ -114,7 +119,13 @@ def scan_stack(
     slice_thickness, poisson_ratio, line_width, seed
         As `stereo_views.stereo_views`.
     show_progressbar : bool, default False
-        Show how many incidences are done.
+        Show how many incidences, or bands, are done.
+    beams : {"two", "many"}
+        "two": g alone is excited. "many": six beams of its row, the bands of other reflections
+        that cross the disc, plasmons and thermal diffuse scattering, as on a microscope.
+    aberrations : mapping, optional
+        With many beams, aberrations of the probe by Krivanek's names, each in nm or as (nm,
+        azimuth in the scan in degrees): ``{"C12": (8, 30), "C50": 1e6}``. The truth ignores them.
 
     Raises
     ------
@@ -137,6 +148,9 @@ def scan_stack(
     (8, 8, 16, 16)
     """
     kikuchi_azimuth(specimen)  # which refuses a g along the beam
+    require(beams in ("two", "many"), "beams", '"two" or "many"', beams)
+    if aberrations and beams == "two":
+        raise ValueError('aberrations are simulated with many beams only: give beams="many".')
     microscope, shape = _scan_grid(specimen, microscope, scan_shape)
     detector_shape = _two_counts(detector_shape, "detector_shape", 16)
     vacuum_shape = _two_counts(vacuum_shape, "vacuum_shape", 1)
@@ -164,8 +178,6 @@ def scan_stack(
         fringes = float(np.linalg.norm(g)) * specimen.thickness * cone / radius * 1e-3
         supersampling = int(np.ceil(fringes)) + 1
     require(is_whole(supersampling, 1), "supersampling", "a whole number above 0", supersampling)
-    disc = centre, radius, edge_width
-    sampling = sample_patterns(detector_shape, disc, microscope, to_scan, g, supersampling)
     path = scan_path(microscope.scan, shape, microscope.pixel_size, rng)
 
     # The truth is that of two small detectors far apart on the Kikuchi line.
@@ -180,9 +192,19 @@ def scan_stack(
     truth, _ = scanned_truth(
         specimen, geometry, render, slicing, [path] * 2, microscope, line_width
     )
-    planes = _planes(specimen, sampling, shape, microscope, slicing, show_progressbar)
+    if beams == "many":
+        camera = Camera(detector_shape, centre, radius, edge_width, to_scan, 1e-3 * cone)
+        ratio = poissons_ratio(specimen.poisson_ratio if poisson_ratio is None else poisson_ratio)
+        settings = (slice_thickness, ratio), supersampling, aberrations or {}, show_progressbar
+        planes = many_beam_planes(specimen, microscope, camera, shape, *settings)
+        slots, aperture = np.arange(len(planes)).reshape(detector_shape), camera.aperture
+    else:
+        disc = centre, radius, edge_width
+        sampling = sample_patterns(detector_shape, disc, microscope, to_scan, g, supersampling)
+        planes = _planes(specimen, sampling, shape, microscope, slicing, show_progressbar)
+        slots, aperture = sampling.slots, sampling.aperture
     stack, vacuum = _recorded(
-        planes, sampling, radius, path, vacuum_shape, plane, background, microscope, rng
+        planes, slots, aperture, radius, path, vacuum_shape, plane, background, microscope, rng
     )
     degrees = float(np.rad2deg(azimuth))
     degrees = 0.0 if degrees > 180.0 - 1e-9 else degrees
@@ -273,34 +295,14 @@ def _planes(
                         if slot >= 0:
                             planes[slot] += sampling.df_weights[which, corner] * dark
                 bar.update(len(indices))
-    sizes = np.linalg.norm(sampling.rays, axis=1).tolist()
-    foci = np.array([microscope.focus_for(specimen.thickness, size) for size in sizes])
-    for spot in specimen.spots:
-        face = specimen.thickness_at(*spot.centre) if spot.on_exit else 0.0
-        centres = (spot.centre - sampling.rays * (face - foci)[:, None]) / microscope.pixel_size
-        a, b = np.asarray(spot.radii) / microscope.pixel_size
-        _shade(planes, centres, a, b, np.deg2rad(spot.azimuth), float(spot.absorption))
+    shade_spots(planes, specimen, sampling.rays, microscope)
     return planes
-
-
-@compiled()
-def _shade(planes, centres, a, b, azimuth, absorption):
-    """Darken the image of each detector pixel by a blob with semi-axes a and b, in place."""
-    n, height, width = planes.shape
-    c, s, reach = np.cos(azimuth), np.sin(azimuth), max(a, b)
-    for slot in range(n):
-        cx, cy = centres[slot, 0], centres[slot, 1]
-        for y in range(max(int(cy - reach), 0), min(int(cy + reach) + 2, height)):
-            for x in range(max(int(cx - reach), 0), min(int(cx + reach) + 2, width)):
-                u, v = (c * (x - cx) + s * (y - cy)) / a, (c * (y - cy) - s * (x - cx)) / b
-                rest = 1 - u * u - v * v
-                if rest > 0:
-                    planes[slot, y, x] *= max(1 - absorption * rest * rest, 0.0)
 
 
 def _recorded(
     planes: np.ndarray,
-    sampling: PatternSampling,
+    slots: np.ndarray,
+    aperture: np.ndarray,
     radius: float,
     path: ScanPath,
     vacuum_shape: tuple[int, int],
@@ -310,7 +312,7 @@ def _recorded(
     rng: np.random.Generator,
 ) -> tuple[np.ndarray, np.ndarray]:
     """Count the patterns of a scan and of a coarse one in vacuum."""
-    (ny, nx), (height, width), counter = planes.shape[1:], sampling.slots.shape, microscope.counter
+    (ny, nx), (height, width), counter = planes.shape[1:], slots.shape, microscope.counter
 
     def distort(first: int) -> None:
         part = planes[first : first + 256]  # some at a time, which bounds the memory
@@ -337,7 +339,7 @@ def _recorded(
     readings = np.concatenate([levels, np.zeros(counter.dead_pixels)])
 
     seeds = rng.integers(1, 2**31 - 1, ny + vacuum_shape[0])
-    empty = sampling.aperture.astype(np.float32)[:, None, None] * np.ones(vacuum_shape, np.float32)
+    empty = aperture.astype(np.float32)[:, None, None] * np.ones(vacuum_shape, np.float32)
     coarse = descan[:, :2] * (np.array([nx, ny]) / np.array(vacuum_shape)[::-1])
 
     def count(signal, gain, plane, seeds) -> np.ndarray:
@@ -345,7 +347,7 @@ def _recorded(
         out = np.empty((rows, columns, height, width), np.uint16 if counting else np.float32)
 
         def count_row(row: int) -> None:
-            patterns = np.where(sampling.slots >= 0, signal[:, row].T[:, sampling.slots], 0)
+            patterns = np.where(slots >= 0, signal[:, row].T[:, slots], 0)
             ix, iy = np.arange(columns) - (columns - 1) / 2, row - (rows - 1) / 2
             dx, dy = plane[:, :1] * ix + plane[:, 1:2] * iy
             moved = _shifted(np.ascontiguousarray(patterns), dx, dy)

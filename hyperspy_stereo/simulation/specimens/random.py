@@ -175,6 +175,7 @@ def _bare_foil(foil, shape, grains, size, thickness, voltage, n_boundaries) -> S
         crystal=foil.crystal.name,
         voltage=float(voltage),
         poisson_ratio=foil.crystal.poisson_ratio,
+        orientation=foil.matrix,
     )
 
 

@@ -1,0 +1,63 @@
+"""Where a light field has the cores of dislocations: a volume of probabilities."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+from scipy import ndimage
+
+
+@dataclass(frozen=True, eq=False)
+class CoreVolume:
+    """Probabilities of a core; depths are in px of parallax at the rim of the disc.
+
+    Attributes
+    ----------
+    probability : (bins, h, w) ndarray
+        From all electrons. The sum over the bins is the probability of a core at any depth.
+    halves : (2, planes, h, w) ndarray
+        The same from two independent halves of the electrons, in planes 1 px apart.
+    first_depth : float
+        Depth of the first bin below the focus.
+    binning : int
+        Pixels of the views along each side of a pixel of the volume.
+    counts : float
+        Electrons per pixel that the noise of all views amounts to.
+    """
+
+    probability: np.ndarray
+    halves: np.ndarray
+    first_depth: float
+    binning: int
+    counts: float
+
+    @property
+    def bins_per_plane(self) -> int:
+        """Bins of `probability` in each plane of `halves`."""
+        return len(self.probability) // self.halves.shape[1]
+
+    def in_views(self, voxels: np.ndarray) -> np.ndarray:
+        """Return x, y and depth (n, 3) in px of the views for x, y and bin (n, 3) of the volume."""
+        xy = (voxels[:, :2] + 0.5) * self.binning - 0.5
+        depth = self.first_depth + voxels[:, 2] / self.bins_per_plane
+        return np.column_stack([xy, depth * self.binning])
+
+    def projections(self, incidence: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+        """Return the probability (V, H, W) of a core in views of `incidence`, in disc radii."""
+        depth, row, column = np.nonzero(self.probability > 1e-3)
+        values = self.probability[depth, row, column]
+        points = self.in_views(np.column_stack([column, row, depth]))
+        maps = np.zeros((len(incidence), *shape), np.float32)
+        for image, direction in zip(maps, incidence, strict=True):
+            positions = points[:, :2] - points[:, 2:] * direction
+            corner = np.floor(positions).astype(int)
+            for step in ((0, 0), (0, 1), (1, 0), (1, 1)):
+                pixel = corner + step
+                weights = values * (1 - np.abs(positions - pixel)).prod(axis=1)
+                valid = ((pixel >= 0) & (pixel < shape[::-1])).all(axis=1)
+                flat = np.bincount(pixel[valid] @ (1, shape[1]), weights[valid], image.size)
+                image += flat.reshape(shape)
+            if self.binning > 1:
+                image[:] = ndimage.gaussian_filter(image, self.binning / 2) * self.binning**2
+        return maps.clip(0, 1, out=maps)

@@ -1,0 +1,178 @@
+"""From a volume of cores to a network of lines: trace, fit depths, and ask both halves."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+from scipy import linalg, ndimage
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.geometry.views import ViewGeometry
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.tracing import trace_ridges
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+
+MIN_LENGTH_PX = 8.0
+PATH_SIGMA_PX = 1.5  # by which a path is smoothed in the image
+# Neighbouring pixels share most of what they know: each counts as this fraction of a measurement.
+PIXEL_EVIDENCE = 0.4
+DEPTH_STEP_BINS = 0.8  # standard deviation of the change of depth from one pixel to the next
+MODE_WIDTH_BINS = 4.0  # beyond it a depth belongs to another line
+DEPTH_STIFFNESS = 30.0  # weight of the curvature of the depth along a line, px**4 per bin**2
+# The network is taught a width of its own, which is no error; and errors of neighbours add up.
+TAUGHT_VARIANCE_BINS, SIGMA_SCALE, MIN_SIGMA_BINS = 0.25, 0.8, 0.25
+# A half of the electrons confirms a point by this probability within a pixel and a plane.
+HALF_PROBABILITY = 0.2
+MIN_CONFIRMED_FRACTION = 0.3  # of a line
+JUNCTION_PX, JUNCTION_BINS = 3.0, 4.0  # an end this near to another line meets it
+
+
+@dataclass(frozen=True, eq=False)
+class _Line:
+    voxels: np.ndarray  # (n, 3): x, y, bin
+    sigma: np.ndarray  # bins
+    presence: np.ndarray  # probability of a core
+    confirmed: np.ndarray  # bool, by both halves
+
+
+def lines_from_cores(
+    cores: CoreVolume,
+    geometry: ViewGeometry,
+    convergence_angle: float,
+    min_confidence: float = 0.5,
+    min_length: float | None = None,
+) -> DislocationNetwork:
+    """Trace the lines of a volume, and keep those that are long, probable and confirmed.
+
+    Parameters
+    ----------
+    cores : CoreVolume
+        Probabilities of a core.
+    geometry : ViewGeometry
+        Frame of the views that the volume was made from.
+    convergence_angle : float
+        Semi-angle of the disc, mrad.
+    min_confidence : float
+        Least mean probability of a core along a line.
+    min_length : float, optional
+        Shortest line as seen in the image, in the units of `geometry`; by default 8 px.
+    """
+    voxel_size = cores.binning * geometry.pixel_size
+    min_length = MIN_LENGTH_PX * voxel_size if min_length is None else min_length
+    by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
+    by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
+    reasons = (CONFIRMED, UNCONFIRMED, "too short", "low confidence", "halves disagree")
+    tally = {reason: np.zeros(2) for reason in reasons}
+    lines = []
+    for path in trace_ridges(cores.probability):
+        line = _fitted_line(path, cores, by_both)
+        length = arc_length(line.voxels[:, :2])[-1] * voxel_size
+        size, fraction = np.array([len(path), length]), line.confirmed.mean()
+        if length < min_length:
+            tally["too short"] += size
+        elif line.presence.mean() < min_confidence:
+            tally["low confidence"] += size
+        elif fraction < MIN_CONFIRMED_FRACTION:
+            tally["halves disagree"] += size
+        else:
+            tally[CONFIRMED] += fraction * size
+            tally[UNCONFIRMED] += (1 - fraction) * size
+            lines.append(line)
+    _meet_at_junctions(lines)
+
+    def joined(name: str) -> np.ndarray:
+        return np.concatenate([getattr(line, name) for line in lines] or [np.zeros(0)])
+
+    depth_per_px = geometry.pixel_size / np.tan(convergence_angle / 1000)
+    points = cores.in_views(joined("voxels").reshape(-1, 3))
+    return DislocationNetwork.seen_by(
+        geometry,
+        points * (geometry.pixel_size, geometry.pixel_size, depth_per_px),
+        np.repeat(np.arange(len(lines)), [len(line.voxels) for line in lines]),
+        joined("sigma") * cores.binning / cores.bins_per_plane * depth_per_px,
+        joined("presence").clip(0, 1) * np.where(joined("confirmed"), 1.0, 0.5),
+        rejected={
+            reason: (round(count), float(length)) for reason, (count, length) in tally.items()
+        },
+    )
+
+
+def _fitted_line(path: np.ndarray, cores: CoreVolume, by_both: np.ndarray) -> _Line:
+    """Smooth a traced path, and give it the smooth depth that all its points agree on."""
+    closed = len(path) > 10 and np.hypot(*(path[0, :2] - path[-1, :2])) < 1.5
+    # Continued straight beyond its ends, a line does not shrink when it is smoothed.
+    padded = np.pad(path[:, :2], ((6, 6), (0, 0)), mode="reflect", reflect_type="odd")
+    xy = ndimage.gaussian_filter1d(padded, PATH_SIGMA_PX, axis=0)[6:-6]
+    profiles = np.column_stack(
+        [
+            ndimage.map_coordinates(plane, xy.T[::-1], order=1, mode="nearest")
+            for plane in cores.probability
+        ]
+    )
+    presence, bins = profiles.sum(axis=1), np.arange(profiles.shape[1])
+    profiles = (profiles + 1e-5) / (profiles + 1e-5).sum(axis=1, keepdims=True)
+
+    guide = _depth_posterior(profiles) @ bins
+    mode = profiles * np.exp(-((((bins - guide[:, None]) / MODE_WIDTH_BINS) ** 2) ** 2) / 2) + 1e-12
+    mass = mode.sum(axis=1)
+    mean = mode @ bins / mass
+    variance = (mode * (bins - mean[:, None]) ** 2).sum(axis=1) / mass
+    depth = _smoothed(mean, mass * presence / (variance + 0.1) + 1e-6)
+    squared_error = variance + (mean - depth) ** 2 + (1 - mass) * MODE_WIDTH_BINS
+    sigma = SIGMA_SCALE * np.sqrt(np.maximum(squared_error - TAUGHT_VARIANCE_BINS, 0))
+    sigma = np.hypot(ndimage.gaussian_filter1d(sigma, 2.0), MIN_SIGMA_BINS)
+
+    voxels = np.column_stack([xy, depth])
+    if closed:
+        voxels[[0, -1]] = (voxels[0] + voxels[-1]) / 2
+    plane = (depth + 0.5) / cores.bins_per_plane - 0.5
+    confirmed = ndimage.map_coordinates(by_both, [plane, *xy.T[::-1]], order=0, mode="nearest")
+    return _Line(voxels, sigma, presence, confirmed)
+
+
+def _depth_posterior(profiles: np.ndarray) -> np.ndarray:
+    """Return the probabilities (n, bins) of the depth of each point, given those of all others."""
+    bins = np.arange(profiles.shape[1])
+    transition = np.exp(-0.5 * ((bins[:, None] - bins) / DEPTH_STEP_BINS) ** 2) + 1e-12
+    evidence = profiles**PIXEL_EVIDENCE
+    posterior = evidence.copy()
+    for order in (range(len(profiles)), range(len(profiles) - 1, -1, -1)):
+        message = np.ones(len(bins))
+        for point in order:
+            posterior[point] *= message
+            message = transition @ (message * evidence[point])
+            message /= message.max()
+    return posterior / posterior.sum(axis=1, keepdims=True)
+
+
+def _smoothed(values: np.ndarray, weights: np.ndarray) -> np.ndarray:
+    """Return the curve nearest to weighted values that bends little (Whittaker's smoother)."""
+    ones = np.ones(len(values) - 2)
+    bands = np.zeros((3, len(values)))
+    bands[0] = weights + DEPTH_STIFFNESS * np.convolve(ones, [1, 4, 1])
+    bands[1, :-1] = DEPTH_STIFFNESS * np.convolve(ones, [-2, -2])
+    bands[2, :-2] = DEPTH_STIFFNESS * ones
+    return linalg.solveh_banded(bands, weights * values, lower=True)
+
+
+def _meet_at_junctions(lines: list[_Line]) -> None:
+    """Move each end that lies next to a line that was traced before it onto that line, in place."""
+    if len(lines) < 2:
+        return
+    scale = np.array([1 / JUNCTION_PX, 1 / JUNCTION_PX, 1 / JUNCTION_BINS])
+    points = np.concatenate([line.voxels for line in lines])
+    starts = np.cumsum([0] + [len(line.voxels) for line in lines])
+    tree = cKDTree(points * scale)
+    for number, line in enumerate(lines):
+        if np.array_equal(line.voxels[0], line.voxels[-1]):
+            continue
+        for voxels in (line.voxels, line.voxels[::-1]):
+            near = [k for k in tree.query_ball_point(voxels[0] * scale, 1.0) if k < starts[number]]
+            if near:
+                nearest = near[np.linalg.norm((points[near] - voxels[0]) * scale, axis=1).argmin()]
+                fade = np.linspace(1, 0, min(6, len(voxels) // 2), endpoint=False)
+                voxels[: len(fade)] += fade[:, None] * (points[nearest] - voxels[0])
+        points[starts[number] : starts[number + 1]] = line.voxels

@@ -1,0 +1,169 @@
+"""Follow ridges through a volume of probabilities (bins, H, W), one whole line at a time.
+
+A line is followed in the image with a belief about its depth. Where two cross, it keeps to the one
+that continues its direction and its depth; where it runs into one that is traced already, at the
+same depth, it ends on it.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.compiled import compiled
+
+# Probabilities of a core at which a line begins, and below which it has a gap.
+SEED_PROBABILITY, GAP_PROBABILITY = 0.5, 0.22
+MAX_GAP_PX = 4
+MAX_SHARED_PX = 9  # that a line may run on top of another before they count as one
+SAME_DEPTH_BINS = 3
+LOOK_AHEAD_PX = 4
+TURN_STEP, TURN_STEPS, TURN_STD = 0.13, 5, 0.6  # rad; directions that are tried in each step
+OTHER_DEPTH_WEIGHT = 0.15  # of a core at another depth than believed, relative to one at it
+MIN_POINTS = 4
+
+
+def trace_ridges(probability: np.ndarray) -> list[np.ndarray]:
+    """Return the paths (n, 3) of all lines: x and y in px about 1 px apart, and the depth's bin."""
+    volume = np.ascontiguousarray(np.moveaxis(probability, 0, -1), np.float32)
+    presence = volume.sum(axis=2)
+    smooth = ndimage.gaussian_filter(presence, 0.7)
+    xx, yy, xy = (
+        ndimage.gaussian_filter(presence, 1.3, order) for order in ((0, 2), (2, 0), (1, 1))
+    )
+    direction = 0.5 * np.arctan2(2 * xy, xx - yy)  # in which the ridge curves least
+    rows, columns = np.nonzero(presence > SEED_PROBABILITY)
+    angles = direction[rows, columns]
+    normal = np.array([np.cos(angles), -np.sin(angles)])
+    sides = [
+        ndimage.map_coordinates(smooth, [rows, columns] + side * normal, order=1)
+        for side in (1, -1)
+    ]
+    on_ridge = smooth[rows, columns] >= np.maximum(*sides)
+    # Lines begin where they are clearest: strong, and of one depth.
+    clearness = ndimage.uniform_filter(volume.max(axis=2), 3)[rows, columns] * smooth[rows, columns]
+
+    traced = np.zeros(volume.shape, np.bool_)
+    covered = np.zeros(presence.shape, np.bool_)
+    paths = []
+    for seed in np.flatnonzero(on_ridge)[np.argsort(-clearness[on_ridge], kind="stable")]:
+        row, column, angle = rows[seed], columns[seed], float(angles[seed])
+        if covered[row, column]:
+            continue
+        path, closed = _follow(volume, traced, float(column), float(row), angle)
+        if not closed:
+            _mark(traced, covered, path[3:])
+            backward, _ = _follow(volume, traced, float(column), float(row), angle + np.pi)
+            path = np.concatenate([backward[:0:-1], path])
+        _mark(traced, covered, path)
+        if len(path) >= MIN_POINTS:
+            paths.append(path)
+    return paths
+
+
+@compiled(fastmath=True)
+def _depth_profile(volume, x, y, out):
+    """Write the probabilities of all depths at a position, interpolated; 0 outside."""
+    out[:] = 0
+    left, top = int(np.floor(x)), int(np.floor(y))
+    for row in range(max(top, 0), min(top + 2, volume.shape[0])):
+        for column in range(max(left, 0), min(left + 2, volume.shape[1])):
+            weight = (1 - abs(x - column)) * (1 - abs(y - row))
+            for z in range(len(out)):
+                out[z] += weight * volume[row, column, z]
+
+
+@compiled(fastmath=True)
+def _support(volume, x, y, preference, profile):
+    """Return the probability of a core at a position, its depths weighted by `preference`."""
+    _depth_profile(volume, x, y, profile)
+    total = 0.0
+    for z in range(len(profile)):
+        total += preference[z] * profile[z]
+    return total
+
+
+@compiled(fastmath=True)
+def _diffuse(belief):
+    """Let the depth wander by about one bin, in place."""
+    for _ in range(2):
+        before = belief[0]
+        for z in range(len(belief)):
+            here = belief[z]
+            belief[z] = 0.25 * before + 0.5 * here + 0.25 * belief[min(z + 1, len(belief) - 1)]
+            before = here
+
+
+@compiled(fastmath=True)
+def _best_direction(volume, x, y, angle, preference, profile):
+    best, best_score = angle, -1.0
+    for step in range(-TURN_STEPS, TURN_STEPS + 1):
+        turn = TURN_STEP * step
+        cos, sin, score = np.cos(angle + turn), np.sin(angle + turn), 1e-6
+        for ahead in range(1, LOOK_AHEAD_PX + 1):
+            score += _support(volume, x + ahead * cos, y + ahead * sin, preference, profile)
+        score *= np.exp(-0.5 * (turn / TURN_STD) ** 2)
+        if score > best_score:
+            best, best_score = angle + turn, score
+    return best
+
+
+@compiled(fastmath=True)
+def _follow(volume, traced, x, y, angle):
+    """Follow a ridge in one direction; return its points (n, 3) and whether it closed on itself."""
+    height, width, n_bins = volume.shape
+    path = np.empty((4 * (height + width), 3))
+    profile, belief, preference = np.zeros(n_bins), np.ones(n_bins), np.ones(n_bins)
+    length, gap, shared = 0, 0, 0  # `length` ends at the last point that is surely of this line
+    for step in range(len(path)):
+        # Back on the crest, by the vertex of a parabola across the line.
+        across_x, across_y = -np.sin(angle), np.cos(angle)
+        left = _support(volume, x - across_x, y - across_y, preference, profile)
+        right = _support(volume, x + across_x, y + across_y, preference, profile)
+        middle = _support(volume, x, y, preference, profile)
+        offset = 0.5 * (right - left) / max(2 * middle - left - right, 0.3 * middle + 1e-6)
+        offset = min(max(offset, -0.4), 0.4)
+        x, y = x + offset * across_x, y + offset * across_y
+        if not (-0.5 <= x < width - 0.5 and -0.5 <= y < height - 0.5):
+            break
+        _depth_profile(volume, x, y, profile)
+        for z in range(n_bins):
+            belief[z] *= np.sqrt(profile[z] + 1e-4)
+        depth = belief.argmax()
+        path[step, 0], path[step, 1], path[step, 2] = x, y, depth
+
+        gap = gap + 1 if profile.sum() < GAP_PROBABILITY else 0
+        shared = shared + 1 if traced[int(y + 0.5), int(x + 0.5), depth] else 0
+        if gap > MAX_GAP_PX or shared > MAX_SHARED_PX:
+            break
+        if step == 0 or (gap == 0 and shared <= 1):
+            length = step + 1
+        for earlier in range(step - 10):
+            near = np.hypot(x - path[earlier, 0], y - path[earlier, 1]) < 1.2
+            if near and abs(depth - path[earlier, 2]) <= SAME_DEPTH_BINS:
+                return path[: step + 1].copy(), earlier < 3
+
+        _diffuse(belief)
+        peak = belief.max()
+        for z in range(n_bins):
+            belief[z] = belief[z] / peak + 1e-4
+            preference[z] = OTHER_DEPTH_WEIGHT + np.sqrt(belief[z])
+        angle = 0.3 * angle + 0.7 * _best_direction(volume, x, y, angle, preference, profile)
+        x, y = x + np.cos(angle), y + np.sin(angle)
+    return path[:length].copy(), False
+
+
+@compiled()
+def _mark(traced, covered, path):
+    """Note the voxels of a path as traced, and a wider strip of the image as free of seeds."""
+    height, width, n_bins = traced.shape
+    for point in range(len(path)):
+        x, y, depth = path[point, 0], path[point, 1], int(path[point, 2])
+        for row in range(max(int(y) - 2, 0), min(int(y) + 4, height)):
+            for column in range(max(int(x) - 2, 0), min(int(x) + 4, width)):
+                distance = np.hypot(column - x, row - y)
+                covered[row, column] |= distance < 2.0
+                if distance < 1.3:
+                    first = max(depth - SAME_DEPTH_BINS, 0)
+                    for z in range(first, min(depth + SAME_DEPTH_BINS + 1, n_bins)):
+                        traced[row, column, z] = True

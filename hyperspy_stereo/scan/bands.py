@@ -1,0 +1,158 @@
+"""Kikuchi bands in the mean pattern of a scan: their directions and both their edges."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+from scipy import ndimage, optimize, signal
+from scipy.interpolate import BSpline
+
+from hyperspy_stereo.scan.disc import Disc
+
+# Lengths are disc radii.
+USED_RADIUS = 0.86
+BACKGROUND_SIGMA = 0.12
+PROFILE_STEP = 0.02
+BAND_WINDOW = 0.3  # standard deviation of the window in which the edges of one band are sought
+ODD_WEIGHT = 0.6  # of a profile that is odd about its middle, as that of two beams, against even
+MIN_STRIPE_CONTRAST = 0.004  # rms over the disc, relative; a smooth shading stays below it
+MIN_STRIPE_RATIO = 2.5  # power of the stripes along a band over that in the median direction
+MIN_RIVAL_POWER = 0.15  # of the strongest band; fainter ones are not listed
+
+
+@dataclass(frozen=True)
+class Band:
+    """A Kikuchi band on the detector."""
+
+    azimuth: float  # degrees in [0, 180)
+    edges: tuple[float, float]  # px from the centre of the disc along (-sin, cos)
+    power: float  # mean squared relative contrast of its stripes
+
+    @property
+    def centre(self) -> float:
+        """Middle of the band, px."""
+        return (self.edges[0] + self.edges[1]) / 2
+
+
+@dataclass(frozen=True, eq=False)
+class _Pixels:
+    """The pixels inside the disc: positions in disc radii, log intensity, and its fine detail."""
+
+    x: np.ndarray
+    y: np.ndarray
+    level: np.ndarray
+    detail: np.ndarray
+    radius: float  # px
+
+    def across(self, azimuth: float) -> np.ndarray:
+        angle = np.deg2rad(azimuth)
+        return self.y * np.cos(angle) - self.x * np.sin(angle)
+
+    def profile(self, azimuth: float) -> tuple[np.ndarray, np.ndarray]:
+        """Return the mean detail along lines of one direction, and the pixels in each line."""
+        n_bins = round(2 / PROFILE_STEP) + 1
+        bins = np.rint((self.across(azimuth) + 1) / PROFILE_STEP).astype(int)
+        sigma = max(0.4 / self.radius / PROFILE_STEP, 0.5)  # no finer than the pixels
+        sums = ndimage.gaussian_filter1d(np.bincount(bins, self.detail, n_bins), sigma)
+        counts = ndimage.gaussian_filter1d(np.bincount(bins, minlength=n_bins) * 1.0, sigma)
+        return sums / np.maximum(counts, 1e-9), counts
+
+    def stripe_power(self, azimuth: float) -> float:
+        profile, counts = self.profile(azimuth)
+        return float(counts @ profile**2 / counts.sum())
+
+
+def find_bands(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None = None) -> list[Band]:
+    """Return the bands with sharp edges that cross the disc of a mean pattern, strongest first."""
+    pixels = _disc_pixels(pattern, disc, dead)
+    if pixels is None:
+        return []
+    azimuths = np.arange(180.0)
+    power = np.array([pixels.stripe_power(azimuth) for azimuth in azimuths])
+    if power.max() < max(MIN_STRIPE_CONTRAST**2, MIN_STRIPE_RATIO * np.quantile(power, 0.25)):
+        return []
+    peaks, _ = signal.find_peaks(np.tile(power, 3), prominence=MIN_RIVAL_POWER * power.max())
+    peaks = peaks[(peaks >= 180) & (peaks < 360)] - 180
+    bands = []
+    for peak in peaks[np.argsort(-power[peaks])][:4]:
+        azimuth = _refined_azimuth(pixels, azimuths[peak]) % 180
+        bands.append(Band(azimuth, _edges(pixels, azimuth), float(power[peak])))
+    return bands
+
+
+def band_along(
+    pattern: np.ndarray, disc: Disc, azimuth: float, dead: np.ndarray | None = None
+) -> Band | None:
+    """Return the band of a known direction, or None if the mean pattern shows none there."""
+    pixels = _disc_pixels(pattern, disc, dead)
+    if pixels is None or (power := pixels.stripe_power(azimuth)) < MIN_STRIPE_CONTRAST**2:
+        return None
+    return Band(azimuth, _edges(pixels, azimuth), power)
+
+
+def _disc_pixels(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None) -> _Pixels | None:
+    row, column = np.indices(pattern.shape)
+    x, y = (column - disc.centre[0]) / disc.radius, (row - disc.centre[1]) / disc.radius
+    used = (np.hypot(x, y) < USED_RADIUS) & (pattern > 0)
+    if dead is not None:
+        used &= ~dead
+    if used.sum() < 100:
+        return None
+    level = np.log(pattern[used].astype(float))
+    shading = _shading_terms(x[used], y[used])
+    flat = np.zeros(pattern.shape)
+    flat[used] = level - shading @ np.linalg.lstsq(shading, level, rcond=None)[0]
+    sigma = BACKGROUND_SIGMA * disc.radius
+    coverage = ndimage.gaussian_filter(used * 1.0, sigma)[used]
+    detail = flat[used] - ndimage.gaussian_filter(flat, sigma)[used] / coverage
+    return _Pixels(x[used], y[used], level, detail, float(disc.radius))
+
+
+def _shading_terms(x: np.ndarray, y: np.ndarray) -> np.ndarray:
+    """Return smooth functions (n, k) of the position in the disc, for what is no band."""
+    squared = x**2 + y**2
+    return np.column_stack([np.ones_like(x), x, y, x * x, x * y, y * y, squared**2, squared**4])
+
+
+def _edges(pixels: _Pixels, azimuth: float) -> tuple[float, float]:
+    """Return where the profile changes most on either side of the band's middle, px."""
+    profile, counts = pixels.profile(azimuth)
+    positions = np.linspace(-1, 1, len(profile))
+    change = np.gradient(profile) ** 2 * counts**2
+    weighted = profile * counts
+    symmetry = np.convolve(weighted, weighted)  # about every half step
+    centre = np.maximum(symmetry, -ODD_WEIGHT * symmetry).argmax() * PROFILE_STEP / 2 - 1
+    weights = change * np.exp(-0.5 * ((positions - centre) / BAND_WINDOW) ** 2) + 1e-30
+    half_width = np.average(np.abs(positions - centre), weights=weights**2)
+    return float((centre - half_width) * pixels.radius), float(
+        (centre + half_width) * pixels.radius
+    )
+
+
+def _refined_azimuth(pixels: _Pixels, start: float) -> float:
+    """Return the direction along which one profile explains the band best; others are outliers."""
+    centre = np.mean(_edges(pixels, start)) / pixels.radius
+    near = np.flatnonzero(np.abs(pixels.across(start) - centre) < 0.4)
+    near = near[:: len(near) // 3000 + 1]
+    spacing = max(0.8 / pixels.radius, 0.03)
+    knots = np.arange(-0.5 - 4 * spacing, 0.5 + 5 * spacing, spacing) + centre
+    shading, level = _shading_terms(pixels.x[near], pixels.y[near]), pixels.level[near]
+
+    def residual(azimuth: np.ndarray) -> np.ndarray:
+        splines = BSpline.design_matrix(pixels.across(azimuth[0])[near], knots, 3).toarray()
+        design = np.column_stack([splines, shading])
+        normal = design.T @ design + 1e-6 * np.eye(design.shape[1])
+        return level - design @ np.linalg.solve(normal, design.T @ level)
+
+    scale = np.median(np.abs(residual(np.array([start])))) + 1e-9
+    # Counted from far away, so that the relative step of the derivative is a usable angle.
+    fit = optimize.least_squares(
+        residual,
+        [start + 360],
+        bounds=(start + 356, start + 364),
+        loss="cauchy",
+        f_scale=2 * scale,
+        diff_step=1e-4,
+    )
+    return float(fit.x[0] - 360)

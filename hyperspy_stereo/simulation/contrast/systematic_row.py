@@ -1,0 +1,298 @@
+"""Many beams of one systematic row through columns of slices (Darwin-Howie-Whelan equations).
+
+The beams are the multiples n g of one reflection. They all feel the same displacement g.R, so that
+one strain field serves them all, and a perfect slice is the same matrix in every column.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+from scipy.linalg import expm, toeplitz
+
+from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.simulation.contrast.columns import fault_triangles, smooth_core_width
+from hyperspy_stereo.simulation.contrast.propagation import (
+    crossings,
+    phases_of_rows,
+    rotations,
+    set_regions,
+)
+from hyperspy_stereo.simulation.contrast.smooth_field import smooth_field
+from hyperspy_stereo.simulation.specimen import Specimen
+from hyperspy_stereo.threads import in_threads
+
+# Beams that are followed at once: -2g to 3g on the side of the band where g is excited, -3g to 2g
+# on the other. The number is fixed, so that the compiler unrolls the product with the matrix.
+N_BEAMS = 6
+TILE = 32  # columns that cross the foil together: four vector registers
+BAND_ROWS = 8  # rows of the image in each task
+# The strain acts once per slice, like a grating: s times its period must stay well below 1.
+MAX_TURNS_PER_SLICE = 0.6
+
+
+@dataclass(frozen=True, eq=False)
+class SystematicRow:
+    """The multiples of one reflection, which make one Kikuchi band.
+
+    Attributes
+    ----------
+    g : (3,) ndarray
+        First reflection of the row in the specimen frame, 1/nm.
+    s : float
+        Its excitation error at zero incidence, 1/nm.
+    coupling : (N_BEAMS, N_BEAMS) complex ndarray
+        Scattering between neighbouring orders, 1 / xi + i / xi' in 1/nm; see `coupling_matrix`.
+    wavelength : float
+        Wavelength of the electrons, nm.
+    two_beam : bool
+        Whether g alone is excited, whatever the incidence.
+    """
+
+    g: np.ndarray
+    s: float
+    coupling: np.ndarray
+    wavelength: float
+    two_beam: bool = False
+
+    @property
+    def g_length(self) -> float:
+        """Length of g in the plane of the image, 1/nm."""
+        return float(np.hypot(*self.g[:2]))
+
+    @property
+    def normal(self) -> np.ndarray:
+        """Unit vector (2,) across the band, along g."""
+        return self.g[:2] / self.g_length
+
+    @property
+    def width(self) -> float:
+        """Angle between the edges of the band, twice the Bragg angle, rad."""
+        return self.wavelength * self.g_length
+
+    @property
+    def centre(self) -> float:
+        """Incidence along `normal` at the middle of the band, rad."""
+        return self.s / self.g_length + self.width / 2
+
+    def orders(self, across: np.ndarray) -> np.ndarray:
+        """Return the orders (m, N_BEAMS) of the beams for incidences along `normal` in rad."""
+        first = np.where(across <= self.centre, -2, -3)
+        return first[:, None] + np.arange(N_BEAMS)
+
+    def slice_matrices(self, across: np.ndarray, height: float) -> np.ndarray:
+        """Return the matrices (m, N_BEAMS, N_BEAMS) of a perfect slice of `height` nm."""
+        orders = self.orders(across)
+        from_centre = (self.centre - across)[:, None]
+        excitation = orders * self.g_length * (from_centre - orders * self.width / 2)
+        structure = self.coupling + 2 * excitation[:, :, None] * np.eye(N_BEAMS)
+        if self.two_beam:
+            excited = (orders == 0) | (orders == 1)
+            structure *= excited[:, :, None] & excited[:, None, :]
+        return expm(1j * np.pi * height * structure)
+
+
+def coupling_matrix(
+    elastic: np.ndarray, absorptive: np.ndarray, mean_absorption: float
+) -> np.ndarray:
+    """Return the matrix of a row from 1 / xi and 1 / xi' of g, 2g, ..., and 1 / xi_0' (1/nm).
+
+    Both sequences carry the phases of the structure factors, and count as 0 beyond their end.
+    """
+    potential = np.zeros((2, N_BEAMS), complex)
+    potential[0, 1 : len(elastic) + 1] = elastic
+    potential[1, 1 : len(absorptive) + 1] = absorptive
+    potential[1, 0] = mean_absorption
+    return toeplitz(potential[0]) + 1j * toeplitz(potential[1])
+
+
+class RowColumns:
+    """The columns of a specimen under one row of reflections, ready for any incidence.
+
+    Parameters
+    ----------
+    specimen : Specimen
+        Foil and defects. Its bend and its grains tilt the crystal about the Kikuchi line of
+        its own reflection.
+    row : SystematicRow
+        Reflections that are excited.
+    x, y : ndarray
+        Even, rising positions in nm at which the rays cross the middle plane of the foil.
+    max_slope : float
+        Largest inclination of a ray, rad.
+    slice_thickness : float
+        Largest height of a slice, nm.
+    poisson_ratio : float
+        Poisson's ratio of the crystal.
+    """
+
+    def __init__(
+        self,
+        specimen: Specimen,
+        row: SystematicRow,
+        x: np.ndarray,
+        y: np.ndarray,
+        max_slope: float,
+        slice_thickness: float,
+        poisson_ratio: float,
+    ) -> None:
+        self.row, self.x, self.y = row, x, y
+        self.middle = specimen.thickness / 2
+        self.thickness = np.maximum(specimen.thickness_at(x[None], y[:, None]), 0.0)
+
+        own_g = specimen.beam.g[:2]
+        tilt_ratio = row.g[:2] @ own_g / (own_g @ own_g)
+        self.bend = tilt_ratio * specimen.deviation_at(x[None], y[:, None])
+        self.grains = tilt_ratio * np.array(specimen.grain_deviations)
+        largest_deviation = max(np.abs(self.grains).max(), 1e-9)
+        height = min(slice_thickness, MAX_TURNS_PER_SLICE / largest_deviation)
+        # The waves are known in the middle of each slice; there the mean foil is to end.
+        self.height = specimen.thickness / (np.ceil(specimen.thickness / height) + 0.5)
+        self.n_slices = int(self.thickness.max() / self.height + 0.5)
+
+        depth = self.n_slices * self.height
+        margin = max_slope * max(self.middle, depth - self.middle)
+        box = np.array([[x[0] - margin, y[0] - margin, 0], [x[-1] + margin, y[-1] + margin, depth]])
+        lines = specimen.dislocations
+        core = smooth_core_width(lines, box, 30 * self.thickness.size * self.n_slices)
+        self.lines, self.field = smooth_field(lines, row.g, poisson_ratio, box, core, self.height)
+        self.faults = fault_triangles(specimen, row.g)
+        points = np.array([plane.point for plane in specimen.boundaries]).reshape(-1, 3)
+        normals = np.array([plane.normal for plane in specimen.boundaries]).reshape(-1, 3)
+        self.boundaries = points, normals, self.grains
+
+    def intensities(self, slope: np.ndarray, across: np.ndarray) -> np.ndarray:
+        """Return the images (m, N_BEAMS, ny, nx) of the beams `row.orders(across)`.
+
+        The m incidences `across` (rad, along g) share the strain along rays of one `slope`.
+        """
+        half = self.row.slice_matrices(across, self.height / 2)
+        direct = np.argmax(self.row.orders(across) == 0, axis=1)
+        entering = _real_pairs(half[np.arange(len(across)), :, direct])
+        matrices = _real_pairs(half @ half)
+        exits = (self.thickness / self.height - 0.5).clip(0).astype(np.float32)
+        images = np.zeros((len(across), N_BEAMS, *self.thickness.shape), np.float32)
+
+        def send_band(first: int) -> None:
+            rows = slice(first, first + BAND_ROWS)
+            _propagate(self._phases(slope, rows), exits[rows], entering, matrices, images, first)
+
+        in_threads(send_band, range(0, len(self.y), BAND_ROWS))
+        return images
+
+    def _phases(self, slope: np.ndarray, rows: slice) -> np.ndarray:
+        """Return the phase in turns that g gains in each slice from all that is imperfect."""
+        y, nx = self.y[rows], len(self.x)
+        theta = float(slope[0]), float(slope[1])
+        heights = np.full((len(y), nx), self.height, np.float32)
+        view = self.x, y, True, theta, self.middle
+        phase = phases_of_rows(view, heights, self.n_slices, self.lines, self.field)
+        phase[..., :nx] += (self.height * self.bend[rows, None]).astype(np.float32)
+        if len(self.grains) == 1 and len(self.faults[1]) == 0:
+            return phase
+        grain = np.zeros((self.n_slices, nx), np.int8)
+        for row_phase, position in zip(phase, y, strict=True):
+            rays = self.x, position, theta, self.middle, heights[0]
+            if len(self.grains) > 1:
+                set_regions(self.boundaries, *rays, grain, row_phase)
+                row_phase[:, :nx] += self.height * self.grains[grain]
+            column, depth, turns = crossings(*self.faults, *rays, self.n_slices).T
+            np.add.at(row_phase, (depth.astype(int), column.astype(int)), turns)
+        return phase
+
+
+def _real_pairs(values: np.ndarray) -> np.ndarray:
+    """Return complex arrays (m, ...) as rows of real and imaginary parts in turn."""
+    return values.astype(np.complex64).reshape(len(values), -1).view(np.float32)
+
+
+_VECTORISED = {"fastmath": True, "error_model": "numpy"}
+
+
+@compiled(nogil=True, **_VECTORISED)
+def _propagate(phase, exits, entering, matrices, images, first_row):
+    """Send all incidences through some rows of columns and add their intensities to `images`."""
+    n_rows, n_slices, _ = phase.shape
+    nx, n_incidences = exits.shape[1], len(matrices)
+    sine = np.empty(phase.shape[1:], np.float32)
+    waves = np.empty((n_incidences, 2 * N_BEAMS * TILE), np.float32)
+    factors = np.empty(2 * N_BEAMS * TILE, np.float32)
+    shifted = np.empty(2 * N_BEAMS * TILE, np.float32)
+    intensity = np.empty((n_incidences, N_BEAMS * TILE), np.float32)
+    weight = np.zeros(TILE, np.float32)
+    for row in range(n_rows):
+        cosine = phase[row]
+        rotations(cosine, sine)
+        for begin in range(0, nx, TILE):
+            tile_exits = exits[row, begin : begin + TILE]
+            first_exit, last_exit = int(tile_exits.min()), min(int(tile_exits.max()) + 1, n_slices)
+            intensity[:] = 0
+            for m in range(n_incidences):
+                for part in range(2 * N_BEAMS):
+                    waves[m, part * TILE : (part + 1) * TILE] = entering[m, part]
+            for k in range(last_exit + 1):
+                if k >= first_exit:
+                    # Each column ends between two slices: their intensities are interpolated.
+                    for i in range(len(tile_exits)):
+                        weight[i] = max(1 - abs(tile_exits[i] - k), 0)
+                    for m in range(n_incidences):
+                        _add_intensity(waves[m], weight, intensity[m])
+                if k < last_exit:
+                    _set_powers(cosine[k, begin:], sine[k, begin:], factors)
+                    for m in range(n_incidences):
+                        _shift_phases(waves[m], factors, shifted)
+                        _cross_slice(matrices[m], shifted, waves[m])
+            for m in range(n_incidences):
+                for beam in range(N_BEAMS):
+                    for i in range(len(tile_exits)):
+                        images[m, beam, first_row + row, begin + i] = intensity[m, beam * TILE + i]
+
+
+# In a tile, the real parts of beam n begin at 2 n TILE and its imaginary parts TILE later.
+
+
+@compiled(_nrt=False, **_VECTORISED)
+def _set_powers(cosine, sine, factors):
+    """Write the phase factor of each beam relative to the first: the powers of that of g."""
+    for i in range(TILE):
+        real, imaginary = np.float32(1.0), np.float32(0.0)
+        c, s = cosine[i], sine[i]
+        for beam in range(N_BEAMS):
+            factors[2 * beam * TILE + i] = real
+            factors[(2 * beam + 1) * TILE + i] = imaginary
+            real, imaginary = real * c - imaginary * s, real * s + imaginary * c
+
+
+@compiled(_nrt=False, **_VECTORISED)
+def _shift_phases(waves, factors, shifted):
+    for i in range(TILE):
+        for beam in range(N_BEAMS):
+            real, imaginary = 2 * beam * TILE + i, (2 * beam + 1) * TILE + i
+            a, b = waves[real], waves[imaginary]
+            c, s = factors[real], factors[imaginary]
+            shifted[real] = a * c - b * s
+            shifted[imaginary] = a * s + b * c
+
+
+@compiled(_nrt=False, **_VECTORISED)
+def _cross_slice(matrix, incoming, waves):
+    for beam in range(N_BEAMS):
+        row = matrix[2 * N_BEAMS * beam :]
+        out = waves[2 * beam * TILE :]
+        for i in range(TILE):
+            real, imaginary = np.float32(0.0), np.float32(0.0)
+            for source in range(N_BEAMS):
+                a, b = incoming[2 * source * TILE + i], incoming[(2 * source + 1) * TILE + i]
+                real += row[2 * source] * a - row[2 * source + 1] * b
+                imaginary += row[2 * source] * b + row[2 * source + 1] * a
+            out[i] = real
+            out[TILE + i] = imaginary
+
+
+@compiled(_nrt=False, **_VECTORISED)
+def _add_intensity(waves, weight, intensity):
+    for i in range(TILE):
+        for beam in range(N_BEAMS):
+            a, b = waves[2 * beam * TILE + i], waves[(2 * beam + 1) * TILE + i]
+            intensity[beam * TILE + i] += weight[i] * (a * a + b * b)

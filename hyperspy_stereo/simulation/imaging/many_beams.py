@@ -1,0 +1,176 @@
+"""The patterns of a scan with many beams: overlapping discs, crossing bands, and backgrounds.
+
+Each band is followed through the foil by itself, and what they change is added up. That is right
+where one band is strong at a time, and wrong at a zone axis.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from functools import partial
+
+import numpy as np
+from scipy import fft, sparse
+from scipy.special import erfc
+from tqdm.auto import tqdm
+
+from hyperspy_stereo.simulation.bands import crossing_bands, main_band
+from hyperspy_stereo.simulation.contrast.systematic_row import RowColumns, SystematicRow
+from hyperspy_stereo.simulation.imaging.aberrations import Aberrations, ray_displacement
+from hyperspy_stereo.simulation.imaging.band_images import (
+    add_band,
+    band_nodes,
+    incidence_lattice,
+    plain_transmission,
+)
+from hyperspy_stereo.simulation.imaging.microscope import Microscope
+from hyperspy_stereo.simulation.imaging.rendering import shade_spots
+from hyperspy_stereo.simulation.specimen import Specimen
+
+BANDS_WITH_DEFECTS = 2  # of the crossing ones; the weaker bands are those of a perfect, flat foil
+CROSSING_MARGIN = 8e-3  # rad beyond its edges up to which a crossing band is computed
+TRIANGLE_VARIANCE_PX = 1 / 6  # of the weights by which a direction is shared among pixels
+# Thermal diffuse scattering: a Gaussian of this standard deviation in reciprocal space.
+THERMAL_SIGMA = 13.0  # 1/nm
+# Plasmons of a usual metal: mean free path at 200 kV, energy, and the largest momentum.
+PLASMON_PATH_NM, PLASMON_KEV, PLASMON_CUTOFF = 110.0, 0.02, 3.0  # the last in 1/nm
+
+
+@dataclass(frozen=True, eq=False)
+class Camera:
+    """Where the probe's disc lies on the detector; lengths in px."""
+
+    shape: tuple[int, int]
+    centre: np.ndarray
+    radius: float
+    edge_width: float
+    to_scan: np.ndarray  # (2, 2), from directions on the detector to those in the scan
+    cone: float  # semi-angle of the disc, rad
+
+    @property
+    def rad_per_px(self) -> float:
+        """Angle of one pixel."""
+        return self.cone / self.radius
+
+    @property
+    def rays(self) -> np.ndarray:
+        """Direction (H W, 2) of each pixel in the scan, rad."""
+        y, x = np.indices(self.shape).reshape(2, -1)
+        return (np.column_stack([x, y]) - self.centre) * self.rad_per_px @ self.to_scan.T
+
+    @property
+    def aperture(self) -> np.ndarray:
+        """Brightness (H W,) of each pixel in vacuum, 0 to 1."""
+        beyond_rim = np.hypot(*self.rays.T) / self.rad_per_px - self.radius
+        return 0.5 * erfc(beyond_rim / (np.sqrt(2) * self.edge_width))
+
+    def pixel_weights(self, directions: np.ndarray) -> sparse.csc_array:
+        """Return the weights (H W, n) with which each pixel averages even `directions` (n, 2)."""
+        position = directions @ self.to_scan / self.rad_per_px + self.centre
+        corners = np.floor(position)[:, None] + [[0, 0], [1, 0], [0, 1], [1, 1]]
+        weights = (1 - np.abs(position[:, None] - corners)).prod(axis=2)
+        on_detector = ((corners >= 0) & (corners < self.shape[::-1])).all(axis=2)
+        pixels = (corners @ (1, self.shape[1])).astype(int)[on_detector]
+        weights, n_pixels = weights[on_detector], self.shape[0] * self.shape[1]
+        weights /= np.maximum(np.bincount(pixels, weights, n_pixels), 1e-12)[pixels]
+        indices = pixels, np.nonzero(on_detector)[0]
+        return sparse.csc_array((weights, indices), shape=(n_pixels, len(directions)))
+
+
+def many_beam_planes(
+    specimen: Specimen,
+    microscope: Microscope,
+    camera: Camera,
+    scan_shape: tuple[int, int],
+    slicing: tuple[float, float],
+    supersampling: int,
+    aberrations: Aberrations,
+    show_progressbar: bool = False,
+) -> np.ndarray:
+    """Return the mean signal (H W, Ny, Nx) of each pixel of the detector; vacuum is 1.
+
+    `slicing` is the largest height of a slice in nm and Poisson's ratio; `supersampling` the
+    number of incidences per pixel along g.
+    """
+    step = microscope.pixel_size
+    spherical = {"C30": 1e6 * microscope.spherical_aberration}
+    defocus = specimen.thickness / 2 - microscope.focus_in(specimen.thickness)
+
+    def shift_px(incidence: np.ndarray) -> np.ndarray:
+        errors = ray_displacement(incidence, aberrations) + ray_displacement(incidence, spherical)
+        return (defocus * incidence + errors) / step
+
+    margin = int(np.abs(shift_px(camera.rays[camera.aperture > 0.01])).max()) + 2
+    y, x = (step * np.arange(-margin, n + margin) for n in scan_shape)
+    main = main_band(specimen, microscope)
+    columns = RowColumns(specimen, main, x, y, camera.cone, *slicing)
+    plain = plain_transmission(columns)[margin:-margin, margin:-margin]
+    planes = camera.aperture.astype(np.float32)[:, None, None] * plain
+    add = partial(_add_band, camera=camera, step=step, supersampling=supersampling, main=main)
+
+    def positions(incidence: np.ndarray) -> np.ndarray:
+        return shift_px(incidence) + margin
+
+    flat = replace(specimen, dislocations=(), kinds=(), faults=(), wedge=0 * specimen.wedge)
+    middle = np.array(specimen.size)[:, None] / 2
+    perfect = np.zeros((len(planes), 1, 1), np.float32)
+    bands = [main, *crossing_bands(specimen, microscope)]
+    for number, row in enumerate(tqdm(bands, unit=" bands", disable=not show_progressbar)):
+        if row is main:
+            add(planes, columns, positions)
+        elif number <= BANDS_WITH_DEFECTS:
+            add(planes, RowColumns(specimen, row, x, y, camera.cone, *slicing), positions)
+        else:
+            add(perfect, RowColumns(flat, row, *middle, camera.cone, *slicing), np.zeros_like)
+    planes += perfect * (plain / plain.mean())
+    np.maximum(planes, 0, out=planes)
+    _scatter_inelastically(planes, camera, microscope, specimen.thickness)
+    shade_spots(planes, specimen, camera.rays, microscope)
+    return planes
+
+
+def _add_band(
+    planes: np.ndarray,
+    columns: RowColumns,
+    positions: Callable[[np.ndarray], np.ndarray],
+    camera: Camera,
+    step: float,
+    supersampling: int,
+    main: SystematicRow,
+) -> None:
+    row, pixel = columns.row, camera.rad_per_px
+    edge_width = np.sqrt(max(camera.edge_width**2 - TRIANGLE_VARIANCE_PX, 0.01)) * pixel
+    # The fringes of a longer g are closer.
+    steps = 0.8 * pixel, pixel / supersampling * min(main.g_length / row.g_length, 1.0)
+    half_range = np.inf if row is main else row.width / 2 + CROSSING_MARGIN
+    lattice = incidence_lattice(row, camera.cone, edge_width, steps, half_range)
+    weights = camera.pixel_weights(lattice.directions.reshape(-1, 2))
+    add_band(planes, columns, lattice, band_nodes(columns, lattice, step), weights, positions)
+
+
+def _scatter_inelastically(
+    planes: np.ndarray, camera: Camera, microscope: Microscope, thickness: float
+) -> None:
+    """Blur the patterns by plasmons, and add what was absorbed as a diffuse halo; in place."""
+    reciprocal_px = camera.rad_per_px / microscope.wavelength  # 1/nm
+    padding = int(2 * PLASMON_CUTOFF / reciprocal_px) + 1
+    size = [fft.next_fast_len(n + padding, real=True) for n in camera.shape]
+    distance = np.hypot(*np.meshgrid(*(fft.fftfreq(n, 1 / n) for n in size), indexing="ij"))
+
+    # One loss scatters as 1 / (theta**2 + theta_E**2); most stay within their pixel.
+    narrowest = PLASMON_KEV / (2 * microscope.voltage) / camera.rad_per_px
+    once = (distance < PLASMON_CUTOFF / reciprocal_px) / np.maximum(distance, 0.5) ** 2
+    once[0, 0] = np.pi * np.log1p(1 / (np.pi * narrowest**2))
+    losses = thickness / (PLASMON_PATH_NM * np.sqrt(microscope.voltage / 200))
+    transfer = np.exp(losses * (fft.rfft2(once / once.sum()).real - 1)).astype(np.float32)
+
+    variance_px = (THERMAL_SIGMA / reciprocal_px) ** 2 + camera.radius**2 / 4
+    squared_px = (camera.rays**2).sum(axis=1) / camera.rad_per_px**2
+    halo = np.exp(-squared_px / (2 * variance_px)) / (2 * np.pi * variance_px)
+    absorbed = np.maximum(camera.aperture.sum() - planes.sum(axis=0), 0)
+    for row in range(planes.shape[1]):
+        patterns = planes[:, row].T.reshape(-1, *camera.shape)
+        blurred = fft.irfft2(fft.rfft2(patterns, s=size) * transfer, s=size)
+        blurred = blurred[:, : camera.shape[0], : camera.shape[1]].reshape(len(patterns), -1)
+        planes[:, row] = blurred.T + np.outer(halo, absorbed[row])
