@@ -1,6 +1,6 @@
 """The main job from end to end, on a simulated scan or on the user's own files.
 
-``python -m hyperspy_stereo.demo`` simulates a 4D-STEM scan by two-beam diffraction; with
+``python -m hyperspy_stereo.demo`` simulates a 4D-STEM scan with many beams; with
 ``--left``, ``--right`` and ``--angle`` it takes a tilted pair, with ``--scan`` a 4D-STEM file.
 """
 
@@ -75,18 +75,16 @@ def _simulated(options: argparse.Namespace, steps: Steps):
     from hyperspy_stereo.simulation.specimens.random import random_specimen
     from hyperspy_stereo.simulation.truth import depth_errors
 
-    specimen = random_specimen(
-        2, "CrMnFeCoNi", (300.0, 300.0), 160.0, 12, "line", distractors=False, n_boundaries=0
-    )
-    sys.stdout.write("simulating a scan of a foil by two-beam diffraction: a minute or two ...\n")
+    specimen = random_specimen(0, "Ni", (288.0, 288.0), 180.0, 10, n_boundaries=0)
+    sys.stdout.write("simulating a scan of a foil with many beams: up to a minute ...\n")
     sys.stdout.flush()
-    # Focus on the entrance face: all depths have one sign, which settles that of the rotation.
-    microscope = Microscope(dose=100_000.0, pixel_size=2.5, focus_depth=0.0)
+    # Focus above the foil: all depths have one sign, which settles that of the rotation.
+    microscope = Microscope(dose=20_000.0, pixel_size=3.0, focus_depth=-50.0)
     signal, truth = simulate_4dstem(
-        specimen, microscope, detector_shape=(32, 32), slice_thickness=4.0, seed=2
+        specimen, microscope, detector_shape=(32, 32), slice_thickness=4.0, beams="many"
     )
     rows, columns = signal.data.shape[:2]
-    text = f"{specimen.crystal}, {len(specimen.dislocations)} lines, two-beam diffraction"
+    text = f"{specimen.crystal}, {len(specimen.dislocations)} lines, many beams"
     steps("simulate", f"{text}; scan {columns} x {rows}, {signal.data.dtype}")
     signal.calibrate_disc(vacuum=truth.vacuum, show_progressbar=False)
     disc = signal.metadata.Stereo.Disc
@@ -169,7 +167,8 @@ def _pair(options: argparse.Namespace, steps: Steps):
     pair = pair.align()
     report = pair.metadata.Stereo.Alignment
     steps("align", f"{report.n_inliers} features, vertical residual {report.residual:.2f} px")
-    return _reconstructed(_shown(pair, options, steps), steps)
+    _save_pair(pair, options.out)
+    return _reported(_detected(pair, 0, options, steps).reconstruct(show_progressbar=False), steps)
 
 
 def _from_scan(
@@ -184,36 +183,33 @@ def _from_scan(
         true = np.rad2deg(np.hypot(*(left - right)) * true_mrad_per_px / 1000)
         text += f", off by {abs(pair.stereo_angle - true):.3f}°"
     steps("views", text)
-    _shown(pair, options, steps)
-    # Two views are for the eye; a band along the Kikuchi line finds more, and more precisely.
-    band = signal.virtual_stereo("band", show_progressbar=False)
-    if band._lazy:
-        band.compute(show_progressbar=False)
-    return _reconstructed(_detected(band, options), steps)
+    _save_pair(pair, options.out)
+    # Two views are for the eye; the lines come from all views along the Kikuchi band.
+    views = signal.virtual_stereo("light field", show_progressbar=False)
+    maps = _detected(views, views.n_views // 2 + 4, options, steps)
+    return _reported(maps.reconstruct(show_progressbar=False), steps)
 
 
-def _detected(views, options: argparse.Namespace):
+def _save_pair(pair, out: Path) -> None:
+    pair.save(out / "views.hspy", overwrite=True)
+    _save_figure(pair.plot_anaglyph(), out / "anaglyph.png")
+
+
+def _detected(views, shown: int, options: argparse.Namespace, steps: Steps):
+    """Return the map of the lines in views, and draw it on the view `shown`."""
     chosen = {} if options.method is None else {"method": options.method}
-    return views.detect_dislocations(show_progressbar=False, **chosen)
-
-
-def _shown(pair, options: argparse.Namespace, steps: Steps):
-    """Write the views, and the lines that are found in them; return their map."""
-    pair.save(options.out / "views.hspy", overwrite=True)
-    _save_figure(pair.plot_anaglyph(), options.out / "anaglyph.png")
-    maps = _detected(pair, options)
+    maps = views.detect_dislocations(show_progressbar=False, **chosen)
     share = 100 * maps.mask().mean()
-    _save_figure(maps.plot_overlay(), options.out / "detection.png")
+    _save_figure(maps.plot_overlay(shown), options.out / "detection.png")
     used = maps.metadata.Stereo.Detection.method
     steps("detect", f"{used}: {share:.1f} % of the pixels lie on lines")
     return maps
 
 
-def _reconstructed(maps, steps: Steps):
-    network = maps.reconstruct(show_progressbar=False)
+def _reported(network, steps: Steps):
     steps(
         "reconstruct",
-        f"{maps.n_views} views: {len(network.lines)} lines, {network.total_length:.0f} "
+        f"{len(network.incidence)} views: {len(network.lines)} lines, {network.total_length:.0f} "
         f"{network.units} in all, median sigma of depth {np.median(network.sigma):.1f} "
         f"{network.units}",
     )

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import numpy as np
 import pooch
@@ -19,6 +19,7 @@ import pooch
 from hyperspy_stereo.datasets.simulated import scan_as_signal, views_as_pair
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.stereo_pair import StereoPair
+from hyperspy_stereo.simulation.checks import require
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
 from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
@@ -71,10 +72,16 @@ def example_tilt_series() -> tuple[StereoPair, Truth]:
     return views_as_pair(views, "example tilt series", SEED, angles), views.truth
 
 
-def example_4dstem() -> tuple[Diffraction4DStereo, ScanTruth]:
+def example_4dstem(beams: Literal["two", "many"] = "two") -> tuple[Diffraction4DStereo, ScanTruth]:
     """A 4D-STEM scan of 64 x 64 patterns of 32 x 32 pixels, and its truth; cached.
 
     The scan is not calibrated yet; the truth has `vacuum` patterns for that.
+
+    Parameters
+    ----------
+    beams : {"two", "many"}
+        "two": GaN in a two-beam condition, focused on its middle. "many": nickel with the contrast
+        of a real crystal and 20,000 electrons per position, focused 50 nm above the foil.
 
     Examples
     --------
@@ -83,13 +90,19 @@ def example_4dstem() -> tuple[Diffraction4DStereo, ScanTruth]:
     <Diffraction4DStereo, title: example 4D-STEM scan, dimensions: (64, 64|32, 32)>
     """
 
+    require(beams in ("two", "many"), "beams", '"two" or "many"', beams)
+
     def simulate() -> Any:
         size = (192.0, 192.0)
+        if beams == "many":
+            foil = random_specimen(SEED, "Ni", size, 160.0, 6, ("line", "loop"), n_boundaries=0)
+            microscope = Microscope(dose=20_000.0, pixel_size=3.0, focus_depth=-50.0)
+            return scan_stack(foil, microscope, None, (32, 32), slice_thickness=4.0, beams=beams)
         foil = random_specimen(SEED, "GaN", size, 120.0, 5, "threading", n_boundaries=0)
         microscope = Microscope(dose=60_000.0, pixel_size=3.0)
         return scan_stack(foil, microscope, detector_shape=(32, 32), seed=SEED)
 
-    scan = _cached("4dstem", simulate)
+    scan = _cached("4dstem" if beams == "two" else "4dstem_many_beams", simulate)
     return scan_as_signal(scan, "example 4D-STEM scan", SEED, {}), scan.truth
 
 

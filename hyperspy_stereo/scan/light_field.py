@@ -11,7 +11,7 @@ import numpy as np
 from hyperspy_stereo.scan.disc import Disc
 
 LAYOUT = "light field"
-# Middles of the rows from the middle of the band, in units of `row_pitch`; wider where less happens.
+# Middles of the rows from that of the band, in units of `row_pitch`; wider where less happens.
 _HALF = np.array([0.5, 1.5, 2.5, 3.5, 4.5, 5.6, 7.0, 9.0, 12.0])
 ROW_KNOTS = np.concatenate([-_HALF[::-1], _HALF])
 N_ROWS, N_COLUMNS = len(ROW_KNOTS) - 2, 8

@@ -12,6 +12,7 @@ from hyperspy_stereo.simulation import Microscope, random_specimen
 from hyperspy_stereo.simulation.geometric.scan import simulate_scan
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
 
+ONE_ROW = np.column_stack([np.zeros(7, int), np.arange(7)])
 VIEWS = np.ones((8, 32, 32))
 INCIDENCE = np.random.default_rng(0).normal(size=(8, 2))
 
@@ -165,16 +166,16 @@ def test_contrast_that_slides_along_parallel_lines_is_no_parallax():
     views = np.stack([1 + lines * (1 + 0.3 * np.cos((x - 2 * t) / 4 + y)) for t in incidence])
     views += np.random.default_rng(0).normal(0, 0.02, views.shape)
     with pytest.raises(ValueError, match="All lines run in one direction"):
-        parallax.parallax_direction([(views, incidence)])
+        parallax.parallax_direction(views, ONE_ROW, incidence)
 
 
 def test_of_a_large_scan_the_part_with_most_contrast_is_used(monkeypatch):
-    monkeypatch.setattr(parallax, "SETTINGS", parallax.ParallaxSettings(part=80))
+    monkeypatch.setattr(parallax, "PART_PX", 80)
     rng = np.random.default_rng(1)
     field = np.zeros((130, 100))
     field[60:125, 25:95] = gaussian_filter(rng.normal(size=(65, 70)), 2)
     incidence = np.linspace(-1, 1, 7)
     views = np.stack([1 + shift(field, (0.5 * t, 2 * t), mode="nearest") for t in incidence])
-    found = parallax.parallax_direction([(views, incidence)])
+    found = parallax.parallax_direction(views, ONE_ROW, incidence)
     assert abs(found.azimuth - np.rad2deg(np.arctan2(0.5, 2))) < 3
     assert found.n_windows <= 14**2

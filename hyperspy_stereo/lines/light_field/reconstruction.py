@@ -22,6 +22,9 @@ PIXEL_EVIDENCE = 0.4
 DEPTH_STEP_BINS = 0.8  # standard deviation of the change of depth from one pixel to the next
 MODE_WIDTH_BINS = 4.0  # beyond it a depth belongs to another line
 DEPTH_STIFFNESS = 30.0  # weight of the curvature of the depth along a line, px**4 per bin**2
+# Where the views say little, the network falls back on the middle of the foil. Along a line that
+# pull does not average out as noise does, so this much of it is undone.
+PRIOR_CORRECTION, MAX_STRETCH = 0.5, 1.4
 # The network is taught a width of its own, which is no error; and errors of neighbours add up.
 TAUGHT_VARIANCE_BINS, SIGMA_SCALE, MIN_SIGMA_BINS = 0.25, 0.8, 0.25
 # A half of the electrons confirms a point by this probability within a pixel and a plane.
@@ -66,9 +69,10 @@ def lines_from_cores(
     by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
     reasons = (CONFIRMED, UNCONFIRMED, "too short", "low confidence", "halves disagree")
     tally = {reason: np.zeros(2) for reason in reasons}
+    prior = _depth_moments(cores.probability)
     lines = []
     for path in trace_ridges(cores.probability):
-        line = _fitted_line(path, cores, by_both)
+        line = _fitted_line(path, cores, by_both, prior)
         length = arc_length(line.voxels[:, :2])[-1] * voxel_size
         size, fraction = np.array([len(path), length]), line.confirmed.mean()
         if length < min_length:
@@ -100,7 +104,17 @@ def lines_from_cores(
     )
 
 
-def _fitted_line(path: np.ndarray, cores: CoreVolume, by_both: np.ndarray) -> _Line:
+def _depth_moments(probability: np.ndarray) -> tuple[float, float]:
+    """Return the mean and the variance of the depth of all cores, in bins."""
+    weights = probability[:, probability.sum(axis=0) > 0.5].sum(axis=1) + 1e-9
+    bins = np.arange(len(weights))
+    mean = np.average(bins, weights=weights)
+    return float(mean), float(np.average((bins - mean) ** 2, weights=weights))
+
+
+def _fitted_line(
+    path: np.ndarray, cores: CoreVolume, by_both: np.ndarray, prior: tuple[float, float]
+) -> _Line:
     """Smooth a traced path, and give it the smooth depth that all its points agree on."""
     closed = len(path) > 10 and np.hypot(*(path[0, :2] - path[-1, :2])) < 1.5
     # Continued straight beyond its ends, a line does not shrink when it is smoothed.
@@ -120,6 +134,9 @@ def _fitted_line(path: np.ndarray, cores: CoreVolume, by_both: np.ndarray) -> _L
     mass = mode.sum(axis=1)
     mean = mode @ bins / mass
     variance = (mode * (bins - mean[:, None]) ** 2).sum(axis=1) / mass
+    prior_mean, prior_variance = prior
+    pull = PRIOR_CORRECTION * np.maximum(variance - TAUGHT_VARIANCE_BINS, 0) / (prior_variance + 1)
+    mean = prior_mean + (mean - prior_mean) / np.maximum(1 - pull, 1 / MAX_STRETCH)
     depth = _smoothed(mean, mass * presence / (variance + 0.1) + 1e-6)
     squared_error = variance + (mean - depth) ** 2 + (1 - mass) * MODE_WIDTH_BINS
     sigma = SIGMA_SCALE * np.sqrt(np.maximum(squared_error - TAUGHT_VARIANCE_BINS, 0))

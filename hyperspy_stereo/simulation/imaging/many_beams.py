@@ -28,7 +28,7 @@ from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
 from hyperspy_stereo.simulation.specimen import Specimen
 
-BANDS_WITH_DEFECTS = 2  # of the crossing ones; the weaker bands are those of a perfect, flat foil
+BANDS_WITH_DEFECTS = 1  # of the crossing ones; the weaker bands are those of a perfect, flat foil
 CROSSING_MARGIN = 8e-3  # rad beyond its edges up to which a crossing band is computed
 TRIANGLE_VARIANCE_PX = 1 / 6  # of the weights by which a direction is shared among pixels
 # Thermal diffuse scattering: a Gaussian of this standard deviation in reciprocal space.

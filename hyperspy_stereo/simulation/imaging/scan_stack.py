@@ -176,7 +176,8 @@ def scan_stack(
     if supersampling is None:
         # as many as a mean over the rocking fringes needs
         fringes = float(np.linalg.norm(g)) * specimen.thickness * cone / radius * 1e-3
-        supersampling = int(np.ceil(fringes)) + 1
+        # With many beams, the fringes of the direct and the diffracted discs mostly cancel.
+        supersampling = int(np.ceil(fringes / (2 if beams == "many" else 1))) + 1
     require(is_whole(supersampling, 1), "supersampling", "a whole number above 0", supersampling)
     path = scan_path(microscope.scan, shape, microscope.pixel_size, rng)
 

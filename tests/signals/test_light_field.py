@@ -1,0 +1,119 @@
+"""The main job: `reconstruct()` of a scan, at once and step by step."""
+
+import json
+
+import hyperspy.api as hs
+import numpy as np
+import pytest
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
+from hyperspy_stereo.lines.light_field import volume
+from hyperspy_stereo.simulation import depth_errors, simulate_scan
+
+
+def as_signal(counts, step=2.0):
+    signal = Diffraction4DStereo(counts)
+    for axis in signal.axes_manager.navigation_axes:
+        axis.scale, axis.units = step, "nm"
+    return signal
+
+
+@pytest.fixture(scope="module")
+def truth():
+    return simulate_scan((56, 64), (32, 32), seed=5, n_lines=3, thickness=160.0)
+
+
+@pytest.fixture(scope="module")
+def scan(truth):
+    signal = as_signal(truth.stack).calibrate_disc(60).calibrate_kikuchi()
+    return signal.calibrate_rotation(truth.scan_rotation)
+
+
+@pytest.fixture(scope="module")
+def lines(scan):
+    return scan.reconstruct()
+
+
+@pytest.fixture(scope="module")
+def maps(scan):
+    return scan.virtual_stereo("light field").detect_dislocations()
+
+
+def test_what_only_the_user_knows_is_asked_for(truth):
+    with pytest.raises(ValueError, match="give convergence_angle"):
+        as_signal(truth.stack).reconstruct()
+    with pytest.raises(ValueError, match="defocus_sign"):
+        as_signal(truth.stack).reconstruct(60, defocus_sign=2)
+
+
+def test_lines_lie_on_the_truth(lines, truth):
+    errors = depth_errors(lines.points_in_scan, truth.lines, truth.pixel_size)
+    assert np.mean(np.abs(errors) < 0.12 * truth.thickness) > 0.9
+    assert "both halves" in repr(lines)
+
+
+def test_steps_and_lazy_scans_give_the_same(scan, lines, maps):
+    np.testing.assert_allclose(maps.reconstruct().points, lines.points, atol=0.05)
+    assert scan.as_lazy().virtual_stereo("light field")._lazy
+    np.testing.assert_allclose(scan.as_lazy().reconstruct().points, lines.points, atol=0.05)
+
+
+def test_the_map_shows_the_lines_as_each_view_sees_them(lines, maps):
+    for view in (0, maps.n_views - 1):
+        x, y = np.rint(np.concatenate(lines.reproject(maps.incidence[view]))).astype(int).T
+        inside = (x >= 0) & (y >= 0) & (x < maps.data.shape[2]) & (y < maps.data.shape[1])
+        assert maps.mask()[view, y[inside], x[inside]].mean() > 0.8
+    assert maps.plot_overlay(60).images
+    assert maps.edit().network.n_lines == lines.n_lines
+
+
+def test_map_and_network_survive_saving(lines, maps, tmp_path):
+    maps.save(tmp_path / "maps.hspy")
+    np.testing.assert_allclose(hs.load(tmp_path / "maps.hspy").reconstruct().points, lines.points)
+    assert repr(DislocationNetwork.load(lines.save(tmp_path / "lines.vtp"))) == repr(lines)
+
+
+def test_what_does_not_apply_is_refused(scan, maps):
+    with pytest.raises(ValueError, match="cropped"):
+        maps.isig[4:, :].reconstruct()
+    with pytest.raises(ValueError, match="Leave them out"):
+        maps.reconstruct(disparity_range=(0, 5))
+    with pytest.raises(ValueError, match="detectors of its own"):
+        scan.virtual_stereo("light field", radius=3)
+    with pytest.raises(TypeError, match="weights and device"):
+        scan.virtual_stereo("light field").detect_dislocations(augment=True)
+
+
+def test_tiles_agree_with_the_whole(scan, lines, monkeypatch):
+    monkeypatch.setattr(volume, "TILE_PX", 48)
+    tiled = scan.reconstruct()
+    assert tiled.total_length == pytest.approx(lines.total_length, rel=0.1)
+    assert np.median(cKDTree(lines.points).query(tiled.points)[0]) < 3
+
+
+def test_a_fine_scan_far_from_the_focus_is_binned():
+    settings = {"pixel_size": 1.0, "thickness": 120.0, "focus_depth": -300.0, "n_lines": 3}
+    fine = simulate_scan((112, 112), (32, 32), seed=2, dose=10_000, **settings)
+    signal = as_signal(fine.stack, 1.0).calibrate_disc(60).calibrate_rotation(fine.scan_rotation)
+    errors = depth_errors(signal.reconstruct().points_in_scan, fine.lines, 1.0)
+    assert np.mean(np.abs(errors) < 0.12 * fine.thickness) > 0.75
+
+
+def test_noise_alone_gives_no_lines_and_few_electrons_warn():
+    empty = simulate_scan((48, 48), (32, 32), n_lines=0, dose=400)
+    signal = as_signal(empty.stack).calibrate_disc(60).calibrate_kikuchi(37.0)
+    with pytest.warns(UserWarning, match="too few electrons"):
+        assert signal.calibrate_rotation(0.0).reconstruct().n_lines == 0
+
+
+def test_a_scan_of_another_program_blind(shared_data):
+    folder = shared_data / "many_beam"
+    if not folder.is_dir():
+        pytest.skip("the many-beam scans are not there")
+    known = json.loads((folder / "nickel.json").read_text())
+    signal = as_signal(np.load(folder / "nickel.npz")["counts"], known["step_nm"])
+    network = signal.reconstruct(known["alpha_mrad"], known["defocus_sign"])
+    cores = [np.array(line["points_nm"]) for line in known["lines"] if line["points_nm"]]
+    errors = depth_errors(network.points_in_scan, cores, known["step_nm"])
+    assert np.mean(np.abs(errors - np.nanmedian(errors)) < 0.12 * known["thickness_nm"]) > 0.8
