@@ -186,7 +186,7 @@ def _from_scan(
     _save_pair(pair, options.out)
     # Two views are for the eye; the lines come from all views along the Kikuchi band.
     views = signal.virtual_stereo("light field", show_progressbar=False)
-    maps = _detected(views, views.n_views // 2 + 4, options, steps)
+    maps = _detected(views, views.n_views // 2, options, steps)
     return _reported(maps.reconstruct(show_progressbar=False), steps)
 
 

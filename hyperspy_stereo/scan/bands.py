@@ -17,7 +17,9 @@ PROFILE_STEP = 0.02
 BAND_WINDOW = 0.3  # standard deviation of the window in which the edges of one band are sought
 ODD_WEIGHT = 0.6  # of a profile that is odd about its middle, as that of two beams, against even
 MIN_STRIPE_CONTRAST = 0.004  # rms over the disc, relative; a smooth shading stays below it
-MIN_STRIPE_RATIO = 2.5  # power of the stripes along a band over that in the median direction
+# A stripe that is both wider and fainter than this is a smooth trough, whose direction is unsure.
+BROAD_WIDTH, FAINT_CONTRAST = 0.42, 0.015
+MIN_STRIPE_RATIO = 3.5  # power of the stripes along a band over the lower quartile of all
 MIN_RIVAL_POWER = 0.15  # of the strongest band; fainter ones are not listed
 
 
@@ -70,7 +72,7 @@ def find_bands(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None = None) 
         return []
     azimuths = np.arange(180.0)
     power = np.array([pixels.stripe_power(azimuth) for azimuth in azimuths])
-    if power.max() < max(MIN_STRIPE_CONTRAST**2, MIN_STRIPE_RATIO * np.quantile(power, 0.25)):
+    if power.max() < _min_power(pixels):
         return []
     peaks, _ = signal.find_peaks(np.tile(power, 3), prominence=MIN_RIVAL_POWER * power.max())
     peaks = peaks[(peaks >= 180) & (peaks < 360)] - 180
@@ -78,7 +80,7 @@ def find_bands(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None = None) 
     for peak in peaks[np.argsort(-power[peaks])][:4]:
         azimuth = _refined_azimuth(pixels, azimuths[peak]) % 180
         bands.append(Band(azimuth, _edges(pixels, azimuth), float(power[peak])))
-    return bands
+    return [] if not bands or _is_trough(bands[0], disc) else bands
 
 
 def band_along(
@@ -86,9 +88,22 @@ def band_along(
 ) -> Band | None:
     """Return the band of a known direction, or None if the mean pattern shows none there."""
     pixels = _disc_pixels(pattern, disc, dead)
-    if pixels is None or (power := pixels.stripe_power(azimuth)) < MIN_STRIPE_CONTRAST**2:
+    if pixels is None:
         return None
-    return Band(azimuth, _edges(pixels, azimuth), power)
+    power = pixels.stripe_power(azimuth)
+    band = Band(azimuth, _edges(pixels, azimuth), power)
+    return None if power < _min_power(pixels) or _is_trough(band, disc) else band
+
+
+def _is_trough(band: Band, disc: Disc) -> bool:
+    width = (band.edges[1] - band.edges[0]) / disc.radius
+    return width > BROAD_WIDTH and band.power < FAINT_CONTRAST**2
+
+
+def _min_power(pixels: _Pixels) -> float:
+    """Return the power of stripes below which they may be noise or shading."""
+    usual = np.quantile([pixels.stripe_power(azimuth) for azimuth in range(0, 180, 5)], 0.25)
+    return max(MIN_STRIPE_CONTRAST**2, MIN_STRIPE_RATIO * float(usual))
 
 
 def _disc_pixels(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None) -> _Pixels | None:
@@ -111,8 +126,8 @@ def _disc_pixels(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None) -> _P
 
 def _shading_terms(x: np.ndarray, y: np.ndarray) -> np.ndarray:
     """Return smooth functions (n, k) of the position in the disc, for what is no band."""
-    squared = x**2 + y**2
-    return np.column_stack([np.ones_like(x), x, y, x * x, x * y, y * y, squared**2, squared**4])
+    powers = [x**i * y**j for i in range(5) for j in range(5 - i)]
+    return np.column_stack([*powers, (x**2 + y**2) ** 4])
 
 
 def _edges(pixels: _Pixels, azimuth: float) -> tuple[float, float]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -13,7 +14,13 @@ from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.light_field import light_field_masks
-from hyperspy_stereo.scan.line_shifts import LineShifts, common_motion, measure_line_shifts
+from hyperspy_stereo.scan.line_shifts import (
+    LineShifts,
+    band_pass,
+    common_motion,
+    measure_line_shifts,
+    relative_to_background,
+)
 from hyperspy_stereo.scan.parallax import parallax_direction
 from hyperspy_stereo.scan.projection import read_views
 
@@ -21,7 +28,12 @@ if TYPE_CHECKING:
     from dask.array import Array
 
 
+LIKE = 0.9  # correlation over the band: 0.96 and more if only its strength varies, else below 0.6
 UNCERTAIN, UNKNOWN = 3.5, 20.0  # degrees
+# Rows along the Kikuchi line, disc radii: the excitation error is about even over their height.
+N_ROWS, ROW_HEIGHT = 7, 0.12
+# Views along the line, and the part of the disc that they fill, disc radii.
+N_COLUMNS, REACH = 11, 0.9
 
 
 @dataclass(frozen=True)
@@ -70,7 +82,9 @@ def scan_rotation(
     """Measure the rotation between scan and detector from a 4D-STEM scan of lines.
 
     Views along the Kikuchi line differ by parallax alone. The rotation is the one with which they
-    can be refocused best, each part of the image on a depth of its own.
+    can be refocused best, each part of the image on a depth of its own. Where the band has no sharp
+    edges and the picture keeps its shape all over it, parallax across the band can be used, too:
+    then `fit_rotation` follows the lines through views from the whole band.
 
     Parameters
     ----------
@@ -79,7 +93,8 @@ def scan_rotation(
     disc, descan, odd
         From `fit_disc` and `fit_descan`, and (H, W) bool, dead pixels to leave out.
     kikuchi_azimuth, band
-        From `kikuchi_azimuth`. Without `band` the line passes through the disc centre.
+        From `kikuchi_azimuth`. Without `band` the line passes through the disc centre, and the
+        band is 0.35 disc radii wide.
     convergence_angle, pixel_size
         Semi-angle of the disc in mrad, and step of the scan; they scale `defocus`.
     scan_flip
@@ -108,26 +123,136 @@ def scan_rotation(
             f"Only {stack.shape[1]} x {stack.shape[0]} positions: the rotation can be measured "
             "from 24 x 24. Give the scan rotation."
         )
-    centre = 0.0 if band is None else float(np.mean(band.get("edges", band["w0"])))
+    band = {"w0": 0.0, "width": 0.35 * disc.radius} | (band or {})
+    unsure = None
+    if "edges" not in band:
+        rigid = _rigid_views(stack, disc, kikuchi_azimuth, band, descan, odd)
+        if rigid is not None:
+            try:
+                return fit_rotation(
+                    rigid[0],
+                    rigid[1] * convergence_angle,
+                    kikuchi_azimuth,
+                    pixel_size=pixel_size,
+                    scan_flip=scan_flip,
+                    defocus_sign=defocus_sign,
+                    max_shift=max_shift,
+                )
+            except ValueError as too_few:  # what moves along the Kikuchi line need not be a line
+                unsure = too_few
+
+    centre = float(np.mean(band.get("edges", band["w0"])))
     masks, grid = light_field_masks(
         disc, stack.shape[2:], kikuchi_azimuth, centre, convergence_angle, odd
     )
+    _require_views(masks, disc)
+    views = without_lost_frames(read_views(stack, masks, descan))
+    phi = np.deg2rad(kikuchi_azimuth)
+    along = incidence_of(masks, disc) @ (np.cos(phi), np.sin(phi)) / disc.radius
+    try:
+        parallax = parallax_direction(views, grid, along, 2 * max_shift)
+        angle = parallax.azimuth - (-kikuchi_azimuth if scan_flip else kikuchi_azimuth)
+        depth = parallax.depth / convergence_angle
+        fit = RotationFit(angle, parallax.sigma, depth, parallax.residual, parallax.n_windows, 0)
+        depth_sigma = parallax.depth_sigma / convergence_angle
+        return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=4)
+    except ValueError as nothing:
+        raise unsure or nothing from None
+
+
+def _require_views(masks: np.ndarray, disc: Disc) -> None:
     if not len(masks):
         raise ValueError(
             f"The disc of radius {disc.radius:.1f} px at {disc.centre} holds no row of views along "
             "the Kikuchi line: check calibrate_disc and calibrate_kikuchi."
         )
+
+
+def _rigid_views(
+    stack: np.ndarray | Array,
+    disc: Disc,
+    azimuth: float,
+    band: dict,
+    descan: np.ndarray | None,
+    dead: np.ndarray | None,
+) -> tuple[np.ndarray, np.ndarray] | None:
+    """Return the views of a band and their incidences in disc radii, if all show one picture."""
+    centre, width = band["w0"] / disc.radius, band["width"] / disc.radius
+    masks, centres, row = row_masks(disc, stack.shape[2:], azimuth, centre, dead)
+    _require_views(masks, disc)
     views = without_lost_frames(read_views(stack, masks, descan))
-    phi = np.deg2rad(kikuchi_azimuth)
-    along = incidence_of(masks, disc) @ (np.cos(phi), np.sin(phi)) / disc.radius
-    parallax = parallax_direction(views, grid, along, 2 * max_shift)
-    angle = parallax.azimuth - (-kikuchi_azimuth if scan_flip else kikuchi_azimuth)
-    depth, depth_sigma = (
-        parallax.depth / convergence_angle,
-        parallax.depth_sigma / convergence_angle,
-    )
-    fit = RotationFit(angle, parallax.sigma, depth, parallax.residual, parallax.n_windows, 0)
-    return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=4)
+    rows = [(views[row == r], centres[row == r, 0]) for r in np.unique(row)]
+    if not likeness_across(rows) > LIKE:
+        return None
+    in_band = np.abs(centres[:, 1] - centre) < max(1.3 * width, 0.2)
+    cos, sin = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
+    return views[in_band], centres[in_band] @ [[cos, sin], [-sin, cos]]
+
+
+def row_masks(
+    disc: Disc,
+    shape: tuple[int, int],
+    azimuth: float,
+    offset: float,
+    dead: np.ndarray | None = None,
+) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+    """Detectors in rows along the Kikuchi line: masks, centres along and across it, and rows."""
+    # `offset` and centres are in disc radii. Masks hold shares of pixels: with whole ones the
+    # centres of a row would scatter about the line, each at an excitation error of its own.
+    phi, fine = np.deg2rad(azimuth), 6  # parts along each side of a pixel
+    part = (np.arange(fine) + 0.5) / fine - 0.5
+    u = ((np.arange(shape[1])[:, None] + part).ravel() - disc.centre[0]) / disc.radius
+    v = ((np.arange(shape[0])[:, None] + part).ravel() - disc.centre[1])[:, None] / disc.radius
+    along, across = u * np.cos(phi) + v * np.sin(phi), v * np.cos(phi) - u * np.sin(phi)
+    half = N_ROWS * ROW_HEIGHT / 2
+    column = np.floor((along + REACH) * N_COLUMNS / (2 * REACH)).astype(int)
+    row = np.floor((across - offset + half) / ROW_HEIGHT).astype(int)
+    inside = (np.hypot(u, v) < REACH) & (np.abs(across - offset) < half)
+    if dead is not None:
+        inside &= ~dead.repeat(fine, axis=0).repeat(fine, axis=1)
+    whole = 2 * REACH / N_COLUMNS * ROW_HEIGHT * (disc.radius * fine) ** 2
+    masks, centres, rows = [], [], []
+    for r, c in np.ndindex(N_ROWS, N_COLUMNS):
+        cell = inside & (row == r) & (column == c)
+        if cell.sum() >= 0.6 * whole:
+            masks.append(cell.reshape(shape[0], fine, shape[1], fine).mean((1, 3)))
+            centres.append((along[cell].mean(), across[cell].mean()))
+            rows.append(r)
+    return np.array(masks, np.float32), np.reshape(centres, (-1, 2)), np.array(rows)
+
+
+def likeness_across(rows: list[tuple[np.ndarray, np.ndarray]]) -> float:
+    """Median correlation of neighbouring rows of views: 1 if only their contrast differs."""
+    # It is corrected for noise by the correlation of two halves of the same row (C. Spearman, Am.
+    # J. Psychol. 15 (1904) 72), and NaN where fewer than two rows show contrast.
+    shape = tuple(np.subtract(rows[0][0].shape[1:], 14))
+
+    def covariance(image, other):
+        """Largest over shifts up to 5 px."""
+        product = np.fft.irfft2(image * np.conj(other), s=shape) / np.prod(shape)
+        around = np.arange(-5, 6)
+        return float(product[np.ix_(around, around)].max())
+
+    halves = []
+    for views, incidence in rows:
+        if len(views) < 5:
+            continue
+        near = np.argsort(np.abs(incidence))[:6]
+        near = near[np.argsort(incidence[near])]
+        spectra = []
+        for half in (views[near[::2]], views[near[1::2]]):
+            image = relative_to_background(half.mean(axis=0, dtype=np.float64))
+            image = band_pass(image, 1.6, 8.0)[7:-7, 7:-7]
+            spectra.append(np.fft.rfft2(image - image.mean()))
+        halves.append((spectra, covariance(*spectra)))
+    # images with far less contrast than the best are mostly noise
+    least = max(1e-8, *(own / 16 for _, own in halves)) if halves else 0.0
+    halves = [(spectra, own) for spectra, own in halves if own > least]
+    found = [
+        np.mean([covariance(a, b) for a in one for b in other]) / np.sqrt(own * others)
+        for (one, own), (other, others) in pairwise(halves)
+    ]
+    return float(np.median(found)) if found else float("nan")
 
 
 def fit_rotation(

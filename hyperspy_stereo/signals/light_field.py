@@ -22,7 +22,7 @@ THRESHOLD = 0.5
 MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
 MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
 MIN_SCAN_PX = 16
-MIN_COUNTS = 1000.0  # per position, in all views; about as many electrons in the disc
+MIN_ELECTRONS = 1000.0  # per position, in the disc
 MIN_AGREEMENT = 0.6
 
 
@@ -133,9 +133,9 @@ def _in_disc_radii(views: ViewStack) -> np.ndarray:
 
 def _warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) -> None:
     reasons = []
-    if cores.counts < MIN_COUNTS:
+    if cores.electrons < MIN_ELECTRONS:
         reasons.append(
-            f"The scan has too few electrons: its noise is that of about {cores.counts:.0f} per "
+            f"The scan has too few electrons: its noise is that of about {cores.electrons:.0f} per "
             "position, and faint lines will be missed. Raise the dwell time or the probe current "
             "to 10,000 or more, or bin the scan."
         )

@@ -23,6 +23,7 @@ from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
 from hyperspy_stereo.scan.light_field import LAYOUT, light_field_masks
 from hyperspy_stereo.scan.projection import project, read_views
 from hyperspy_stereo.scan.rectified import rectified_frame, rectify, rectify_many
+from hyperspy_stereo.scan.rotation import row_masks
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.stacking import length_unit
@@ -83,14 +84,14 @@ def write_kikuchi(signal, azimuth: float, band: dict) -> None:
     )
 
 
-def band_centre(signal, line: tuple[float, float]) -> float:
-    """Return the middle of the band of a line (azimuth, offset) in px, else the line's offset."""
-    state = scan_state.read(signal)
-    if state.pattern is None:
-        return line[1]
+def band_of_line(signal, line: tuple[float, float]) -> dict:
+    """Return what is known of the band of a line (azimuth, offset), as `kikuchi_azimuth` does."""
+    state, band = scan_state.read(signal), {"w0": line[1]}
+    if signal.metadata.has_item("Stereo.kikuchi_width"):  # measured and not given
+        band["width"] = float(signal.metadata.Stereo.kikuchi_width)
     dead = scan_state.dead_for_masks(signal, state.descan)
-    band = band_along(state.pattern, state.disc, line[0], dead)
-    return line[1] if band is None else band.centre
+    sharp = None if state.pattern is None else band_along(state.pattern, state.disc, line[0], dead)
+    return band if sharp is None else band | {"edges": sharp.edges}
 
 
 def light_field_detectors(signal, line: tuple[float, float]) -> tuple[np.ndarray, dict]:
@@ -98,7 +99,7 @@ def light_field_detectors(signal, line: tuple[float, float]) -> tuple[np.ndarray
     state = scan_state.read(signal)
     disc, dead = state.disc, scan_state.dead_for_masks(signal, state.descan)
     angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
-    centre = band_centre(signal, line)
+    centre = float(np.mean(band_of_line(signal, line).get("edges", line[1])))
     masks, grid = light_field_masks(disc, signal.data.shape[2:], line[0], centre, angle, dead)
     if len(masks) < 2:
         raise ValueError(
@@ -135,7 +136,11 @@ def clear_slit(signal, line: tuple[float, float], show_progressbar: bool | None)
     also = []
     if signal._lazy and not stereo.has_item("scan_rotation"):
         # The rotation is measured next, in these views.
-        also.append(light_field_detectors(signal, line)[0])
+        if "edges" in band_of_line(signal, line):
+            also.append(light_field_detectors(signal, line)[0])
+        else:
+            frame = signal.data.shape[2:]
+            also.append(row_masks(disc, frame, azimuth, offset / disc.radius, dead)[0])
     with checks.progress(show_progressbar):
         return clearest_slit(signal.data, disc, azimuth, offset, state.descan, dead, also)
 

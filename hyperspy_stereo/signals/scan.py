@@ -251,7 +251,7 @@ class Diffraction4DStereo(ElectronDiffraction2D):
                     self.data,
                     state.disc,
                     float(stereo.kikuchi_azimuth),
-                    {"w0": projecting.band_centre(self, line)},
+                    projecting.band_of_line(self, line),
                     descan=state.descan,
                     convergence_angle=float(self.metadata.get_item(scan_state.CONVERGENCE_ANGLE)),
                     pixel_size=abs(float(self.axes_manager.navigation_axes[0].scale)),

@@ -65,7 +65,7 @@ def test_the_map_shows_the_lines_as_each_view_sees_them(lines, maps):
         inside = (x >= 0) & (y >= 0) & (x < maps.data.shape[2]) & (y < maps.data.shape[1])
         assert maps.mask()[view, y[inside], x[inside]].mean() > 0.8
     assert maps.plot_overlay(60).images
-    assert maps.edit().network.n_lines == lines.n_lines
+    assert maps.edit().lines.n_lines == lines.n_lines
 
 
 def test_map_and_network_survive_saving(lines, maps, tmp_path):

@@ -22,15 +22,15 @@ class CoreVolume:
         Depth of the first bin below the focus.
     binning : int
         Pixels of the views along each side of a pixel of the volume.
-    counts : float
-        Electrons per pixel that the noise of all views amounts to.
+    electrons : float
+        Electrons in the disc for each pixel, as roughly as the noise tells.
     """
 
     probability: np.ndarray
     halves: np.ndarray
     first_depth: float
     binning: int
-    counts: float
+    electrons: float
 
     @property
     def bins_per_plane(self) -> int:

@@ -20,8 +20,8 @@ PATH_SIGMA_PX = 1.5  # by which a path is smoothed in the image
 # Neighbouring pixels share most of what they know: each counts as this fraction of a measurement.
 PIXEL_EVIDENCE = 0.4
 DEPTH_STEP_BINS = 0.8  # standard deviation of the change of depth from one pixel to the next
-MODE_WIDTH_BINS = 4.0  # beyond it a depth belongs to another line
-DEPTH_STIFFNESS = 30.0  # weight of the curvature of the depth along a line, px**4 per bin**2
+MODE_WIDTH_BINS = 5.0  # beyond it a depth belongs to another line
+DEPTH_STIFFNESS = 20.0  # weight of the curvature of the depth along a line, px**4 per bin**2
 # Where the views say little, the network falls back on the middle of the foil. Along a line that
 # pull does not average out as noise does, so this much of it is undone.
 PRIOR_CORRECTION, MAX_STRETCH = 0.5, 1.4

@@ -35,6 +35,8 @@ TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees be
 SURVEY_PX = 96  # side of the windows in which the range of depths is sought
 MAX_DEFOCUS_PX = 40.0
 SMALL_SCAN_PIXELS = 160**2  # up to here all four mirror images are averaged, else two
+# Interpolation and shared detector pixels make views smoother than their counts alone would.
+ELECTRONS_PER_WEIGHT = 0.45
 MAX_BINNING, MIN_BINNED_PX = 8, 48
 
 
@@ -85,7 +87,8 @@ def find_cores(
         field, network, plane_depths(n_planes) + middle, show_progressbar
     )
     first_depth = focus + middle - n_planes / 2 + 0.5 / BINS_PER_PLANE
-    return CoreVolume(whole, halves, first_depth, binning, float(field.weight.sum()))
+    electrons = ELECTRONS_PER_WEIGHT * float(field.weight.sum())
+    return CoreVolume(whole, halves, first_depth, binning, electrons)
 
 
 def _light_field(views: Views, binning: int) -> LightField:
