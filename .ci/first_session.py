@@ -36,6 +36,7 @@ pair.save("pair.hspy")
 assert np.array_equal(hs.load("pair.hspy").data, pair.data)
 lines = pair.detect_dislocations().reconstruct()  # the weights came along
 assert lines.units == "nm" and len(lines.points) > 50, lines
+assert scan.reconstruct().n_lines >= 3  # and those of the light field
 for ending in ("csv", "npz", "vtp"):
     lines.save(f"lines.{ending}")
 assert np.allclose(DislocationNetwork.load("lines.csv").points, lines.points, atol=1e-3)

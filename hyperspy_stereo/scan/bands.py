@@ -107,8 +107,8 @@ def _min_power(pixels: _Pixels) -> float:
 
 
 def _disc_pixels(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None) -> _Pixels | None:
-    row, column = np.indices(pattern.shape)
-    x, y = (column - disc.centre[0]) / disc.radius, (row - disc.centre[1]) / disc.radius
+    centre = np.reshape(disc.centre[::-1], (2, 1, 1))
+    y, x = (np.indices(pattern.shape) - centre) / disc.radius
     used = (np.hypot(x, y) < USED_RADIUS) & (pattern > 0)
     if dead is not None:
         used &= ~dead
@@ -147,7 +147,7 @@ def _edges(pixels: _Pixels, azimuth: float) -> tuple[float, float]:
 
 def _refined_azimuth(pixels: _Pixels, start: float) -> float:
     """Return the direction along which one profile explains the band best; others are outliers."""
-    centre = np.mean(_edges(pixels, start)) / pixels.radius
+    centre = sum(_edges(pixels, start)) / 2 / pixels.radius
     near = np.flatnonzero(np.abs(pixels.across(start) - centre) < 0.4)
     near = near[:: len(near) // 3000 + 1]
     spacing = max(0.8 / pixels.radius, 0.03)

@@ -312,7 +312,8 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         Raises
         ------
         ValueError
-            If the convergence angle is not known, or the scan shows no disc, band or parallax.
+            If the convergence angle is not known, there is no disc, or there are lines but no band
+            or no parallax to calibrate by.
 
         Warns
         -----
@@ -334,14 +335,29 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
         if other_angle or not self.metadata.has_item(scan_state.DISC):
             self.calibrate_disc(convergence_angle, show_progressbar=show_progressbar)
-        if known("Stereo.kikuchi_azimuth") is None:
-            projecting.write_kikuchi(self, *projecting.find_kikuchi(self, show_progressbar))
         other_sign = (defocus_sign or 0) * known("Stereo.defocus", default=0.0) < 0
-        if other_sign or known("Stereo.scan_rotation") is None:
-            self.calibrate_rotation(defocus_sign=defocus_sign, show_progressbar=show_progressbar)
-        views = projecting.light_field_views(self, "auto", None, show_progressbar, compute=True)
+        refusal = None
+        try:
+            if known("Stereo.kikuchi_azimuth") is None:
+                projecting.write_kikuchi(self, *projecting.find_kikuchi(self, show_progressbar))
+            if other_sign or known("Stereo.scan_rotation") is None:
+                self.calibrate_rotation(None, None, defocus_sign, show_progressbar)
+        except ValueError as error:
+            refusal = error
+        # A foil without lines has little to calibrate by, and shows none at any angles.
+        direction = 0.0 if known("Stereo.kikuchi_azimuth") is None else "auto"
+        rotation = known("Stereo.scan_rotation", default=0.0)
+        views = projecting.light_field_views(
+            self, direction, rotation, show_progressbar, compute=True
+        )
         cores, _ = light_field.detect_cores(views, {}, show_progressbar)
         lines = light_field.traced_network(views, cores, confidence, min_length)
+        if refusal is not None:
+            if lines.n_lines:
+                raise refusal
+            warnings.warn(
+                f"The scan shows no lines, and is not calibrated. {refusal}", stacklevel=2
+            )
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 
     def virtual_stereo(

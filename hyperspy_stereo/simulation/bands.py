@@ -73,8 +73,8 @@ def crossing_bands(specimen: Specimen, microscope: Microscope) -> list[Systemati
             if is_allowed(material, tuple(hkl.tolist())):
                 g = order * h
                 s = tilt @ g[:2] - g[2] - wavelength * (g @ g) / 2
-                potential = _row_potential(material, hkl, microscope.voltage)
-                coupling = coupling_matrix(*potential, 1 / beam.xi_0_abs)
+                elastic, absorptive = _row_potential(material, hkl, microscope.voltage)
+                coupling = coupling_matrix(elastic, absorptive, 1 / beam.xi_0_abs)
                 bands.append(SystematicRow(g, float(s), coupling, wavelength))
                 break
     bands = [band for band in bands if abs(band.centre) - band.width / 2 < cone]

@@ -107,6 +107,19 @@ def test_noise_alone_gives_no_lines_and_few_electrons_warn():
         assert signal.calibrate_rotation(0.0).reconstruct().n_lines == 0
 
 
+def test_a_foil_without_lines_needs_no_calibration():
+    empty = as_signal(simulate_scan((48, 48), (32, 32), n_lines=0).stack)
+    with pytest.warns(UserWarning, match="shows no lines"):
+        assert empty.reconstruct(60, defocus_sign=1).n_lines == 0
+    assert not empty.metadata.has_item("Stereo.scan_rotation")
+
+
+def test_a_mirrored_detector_gives_the_same_lines(truth, lines):
+    mirrored = as_signal(truth.stack[:, :, ::-1]).calibrate_disc(60)
+    other = mirrored.calibrate_rotation(truth.scan_rotation, scan_flip=True).reconstruct()
+    assert np.median(cKDTree(lines.points_in_scan).query(other.points_in_scan)[0]) < 1.5
+
+
 def test_a_scan_of_another_program_blind(shared_data):
     folder = shared_data / "many_beam"
     if not folder.is_dir():

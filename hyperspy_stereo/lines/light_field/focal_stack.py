@@ -36,7 +36,8 @@ def focal_stack(field: LightField, depths: Tensor, margin: int) -> Tensor:
     # Both moments of a row have the same noise.
     moments = torch.stack([fraction, fraction * offset / baseline.clamp(min=0.05)[:, None]])
     across = (fraction * field.incidence[..., 1]).sum(dim=1)
-    inner = (..., *(slice(margin, size - margin) for size in field.shape))
+    height, width = field.shape
+    inner = ..., slice(margin, height - margin), slice(margin, width - margin)
     mean, moment = _refocused_moments(field, moments * gain[:, None], across, depths)[inner]
 
     lever = (baseline / USUAL_BASELINE)[:, None, None]

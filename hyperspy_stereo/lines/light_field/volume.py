@@ -96,8 +96,12 @@ def _light_field(views: Views, binning: int) -> LightField:
     inside = functional.avg_pool2d(torch.from_numpy(views.inside).float()[None], binning)[0].floor()
     images = torch.zeros(N_ROWS, N_COLUMNS, *inside.shape)
     counts, incidence = torch.zeros(N_ROWS, N_COLUMNS), torch.zeros(N_ROWS, N_COLUMNS, 2)
-    for (row, column), view, area, direction in zip(
-        views.grid, views.counts, views.area, views.incidence, strict=True
+    rows, columns = views.grid.T
+    # The network wants the rows in the order of y; a mirrored detector has them the other way.
+    if (rows - rows.mean()) @ views.incidence[:, 1] < 0:
+        rows = N_ROWS - 1 - rows
+    for row, column, view, area, direction in zip(
+        rows, columns, views.counts, views.area, views.incidence, strict=True
     ):
         binned = functional.avg_pool2d(torch.tensor(view, dtype=torch.float32)[None], binning)[0]
         images[row, column] = binned / area

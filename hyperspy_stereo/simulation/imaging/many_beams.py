@@ -113,7 +113,7 @@ def many_beam_planes(
         return shift_px(incidence) + margin
 
     flat = replace(specimen, dislocations=(), kinds=(), faults=(), wedge=0 * specimen.wedge)
-    middle = np.array(specimen.size)[:, None] / 2
+    middle_x, middle_y = np.array(specimen.size)[:, None] / 2
     perfect = np.zeros((len(planes), 1, 1), np.float32)
     bands = [main, *crossing_bands(specimen, microscope)]
     for number, row in enumerate(tqdm(bands, unit=" bands", disable=not show_progressbar)):
@@ -122,7 +122,8 @@ def many_beam_planes(
         elif number <= BANDS_WITH_DEFECTS:
             add(planes, RowColumns(specimen, row, x, y, camera.cone, *slicing), positions)
         else:
-            add(perfect, RowColumns(flat, row, *middle, camera.cone, *slicing), np.zeros_like)
+            one_column = RowColumns(flat, row, middle_x, middle_y, camera.cone, *slicing)
+            add(perfect, one_column, np.zeros_like)
     planes += perfect * (plain / plain.mean())
     np.maximum(planes, 0, out=planes)
     _scatter_inelastically(planes, camera, microscope, specimen.thickness)
