@@ -298,7 +298,7 @@ class Diffraction4DStereo(ElectronDiffraction2D):
         min_confidence : float
             Least mean probability of a core along a line.
         min_length : float, optional
-            Shortest line as seen in the image, in the unit of the scan; by default 8 px.
+            Shortest line as seen in the image, in the unit of the scan; by default 6 px.
         foil_thickness : float, optional
             Thickness for the density of the lines, in the unit of the scan.
         show_progressbar : bool, optional

@@ -11,15 +11,17 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
-from hyperspy_stereo.lines.light_field.tracing import trace_ridges
+from hyperspy_stereo.lines.light_field.tracing import MIN_POINTS, trace_ridges
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
-MIN_LENGTH_PX = 8.0
+MIN_LENGTH_PX = 6.0
 PATH_SIGMA_PX = 1.5  # by which a path is smoothed in the image
 # Neighbouring pixels share most of what they know: each counts as this fraction of a measurement.
 PIXEL_EVIDENCE = 0.4
 DEPTH_STEP_BINS = 0.8  # standard deviation of the change of depth from one pixel to the next
+# A path may have strayed onto another line: it is cut where its depth jumps by this many bins.
+JUMP_PROBABILITY, JUMP_BINS = 1e-2, 3.0
 MODE_WIDTH_BINS = 5.0  # beyond it a depth belongs to another line
 DEPTH_STIFFNESS = 20.0  # weight of the curvature of the depth along a line, px**4 per bin**2
 # Where the views say little, the network falls back on the middle of the foil. Along a line that
@@ -61,7 +63,7 @@ def lines_from_cores(
     min_confidence : float
         Least mean probability of a core along a line.
     min_length : float, optional
-        Shortest line as seen in the image, in the units of `geometry`; by default 8 px.
+        Shortest line as seen in the image, in the units of `geometry`; by default 6 px.
     """
     voxel_size = cores.binning * geometry.pixel_size
     min_length = MIN_LENGTH_PX * voxel_size if min_length is None else min_length
@@ -71,7 +73,8 @@ def lines_from_cores(
     tally = {reason: np.zeros(2) for reason in reasons}
     prior = _depth_moments(cores.probability)
     lines = []
-    for path in trace_ridges(cores.probability):
+    paths = trace_ridges(cores.probability)
+    for path in (part for path in paths for part in _cut_at_jumps(path, cores.probability)):
         line = _fitted_line(path, cores, by_both, prior)
         length = arc_length(line.voxels[:, :2])[-1] * voxel_size
         size, fraction = np.array([len(path), length]), line.confirmed.mean()
@@ -112,6 +115,22 @@ def _depth_moments(probability: np.ndarray) -> tuple[float, float]:
     return float(mean), float(np.average((bins - mean) ** 2, weights=weights))
 
 
+def _depth_profiles(probability: np.ndarray, xy: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Return the probability (n,) of a core at positions, and those (n, bins) of its depth."""
+    planes = [ndimage.map_coordinates(p, xy.T[::-1], order=1, mode="nearest") for p in probability]
+    profiles = np.column_stack(planes) + 1e-5
+    presence = profiles.sum(axis=1)
+    return presence, profiles / presence[:, None]
+
+
+def _cut_at_jumps(path: np.ndarray, probability: np.ndarray) -> list[np.ndarray]:
+    """Return the parts of a path between the jumps of its most probable depth."""
+    _, profiles = _depth_profiles(probability, path[:, :2])
+    depth = _depth_posterior(profiles, JUMP_PROBABILITY).argmax(axis=1)
+    parts = np.split(path, np.flatnonzero(np.abs(np.diff(depth)) >= JUMP_BINS) + 1)
+    return [part for part in parts if len(part) >= MIN_POINTS]
+
+
 def _fitted_line(
     path: np.ndarray, cores: CoreVolume, by_both: np.ndarray, prior: tuple[float, float]
 ) -> _Line:
@@ -120,16 +139,10 @@ def _fitted_line(
     # Continued straight beyond its ends, a line does not shrink when it is smoothed.
     padded = np.pad(path[:, :2], ((6, 6), (0, 0)), mode="reflect", reflect_type="odd")
     xy = ndimage.gaussian_filter1d(padded, PATH_SIGMA_PX, axis=0)[6:-6]
-    profiles = np.column_stack(
-        [
-            ndimage.map_coordinates(plane, xy.T[::-1], order=1, mode="nearest")
-            for plane in cores.probability
-        ]
-    )
-    presence, bins = profiles.sum(axis=1), np.arange(profiles.shape[1])
-    profiles = (profiles + 1e-5) / (profiles + 1e-5).sum(axis=1, keepdims=True)
+    presence, profiles = _depth_profiles(cores.probability, xy)
+    bins = np.arange(profiles.shape[1])
 
-    guide = _depth_posterior(profiles) @ bins
+    guide = _depth_posterior(profiles, 1e-12) @ bins
     mode = profiles * np.exp(-((((bins - guide[:, None]) / MODE_WIDTH_BINS) ** 2) ** 2) / 2) + 1e-12
     mass = mode.sum(axis=1)
     mean = mode @ bins / mass
@@ -150,10 +163,10 @@ def _fitted_line(
     return _Line(voxels, sigma, presence, confirmed)
 
 
-def _depth_posterior(profiles: np.ndarray) -> np.ndarray:
+def _depth_posterior(profiles: np.ndarray, jump: float) -> np.ndarray:
     """Return the probabilities (n, bins) of the depth of each point, given those of all others."""
     bins = np.arange(profiles.shape[1])
-    transition = np.exp(-0.5 * ((bins[:, None] - bins) / DEPTH_STEP_BINS) ** 2) + 1e-12
+    transition = np.exp(-0.5 * ((bins[:, None] - bins) / DEPTH_STEP_BINS) ** 2) + jump
     evidence = profiles**PIXEL_EVIDENCE
     posterior = evidence.copy()
     for order in (range(len(profiles)), range(len(profiles) - 1, -1, -1)):

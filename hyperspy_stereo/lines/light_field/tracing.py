@@ -13,12 +13,12 @@ from scipy import ndimage
 from hyperspy_stereo.compiled import compiled
 
 # Probabilities of a core at which a line begins, and below which it has a gap.
-SEED_PROBABILITY, GAP_PROBABILITY = 0.5, 0.22
-MAX_GAP_PX = 4
+SEED_PROBABILITY, GAP_PROBABILITY = 0.5, 0.38
+MAX_GAP_PX = 3
 MAX_SHARED_PX = 9  # that a line may run on top of another before they count as one
 SAME_DEPTH_BINS = 3
 LOOK_AHEAD_PX = 4
-TURN_STEP, TURN_STEPS, TURN_STD = 0.13, 5, 0.6  # rad; directions that are tried in each step
+TURN_STEP, TURN_STEPS, TURN_STD = 0.07, 5, 0.6  # rad; directions that are tried in each step
 OTHER_DEPTH_WEIGHT = 0.15  # of a core at another depth than believed, relative to one at it
 MIN_POINTS = 4
 
