@@ -104,6 +104,8 @@ def light_field_masks(
     v = (y[pixels, None] + dy - disc.centre[1]).ravel() / disc.radius
     cos, sin = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
     along, across = u * cos + v * sin, v * cos - u * sin
+    # A pixel belongs to one column only, so that columns count different electrons.
+    along = along.reshape(len(pixels), -1).mean(axis=1).repeat(parts**2)
     alive = np.ones(len(pixels), bool) if dead is None else ~dead.ravel()[pixels]
 
     pitch = row_pitch(convergence_angle)

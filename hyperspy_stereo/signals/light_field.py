@@ -111,15 +111,16 @@ def traced_network(
 ) -> DislocationNetwork:
     """Trace the lines of a volume in the frame of `views`; warn if the halves agree on little."""
     from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
-    from hyperspy_stereo.lines.summary import agreement_of_halves
+    from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
     network = lines_from_cores(cores, views.view_geometry, angle, min_confidence, min_length)
-    agreement = agreement_of_halves(network)
-    if agreement is not None and agreement < MIN_AGREEMENT:
+    lengths = network.rejected.set_index("reason")["length"]
+    probable = lengths[[CONFIRMED, UNCONFIRMED, "halves disagree"]].sum()
+    if network.n_lines and (agreement := lengths[CONFIRMED] / probable) < MIN_AGREEMENT:
         warnings.warn(
-            f"Two independent halves of the electrons agree on only {agreement:.0%} of the lines' "
-            "length. Record with a higher dose, or tilt the specimen away from the zone axis until "
+            f"Two independent halves of the electrons agree on only {agreement:.0%} of what was "
+            "traced. Record with a higher dose, or tilt the specimen away from the zone axis until "
             "one Kikuchi band runs through the disc.",
             stacklevel=3,
         )

@@ -30,8 +30,10 @@ PRIOR_CORRECTION, MAX_STRETCH = 0.5, 1.4
 # The network is taught a width of its own, which is no error; and errors of neighbours add up.
 TAUGHT_VARIANCE_BINS, SIGMA_SCALE, MIN_SIGMA_BINS = 0.25, 0.8, 0.25
 # A half of the electrons confirms a point by this probability within a pixel and a plane.
-HALF_PROBABILITY = 0.2
-MIN_CONFIRMED_FRACTION = 0.3  # of a line
+HALF_PROBABILITY = 0.35
+MIN_CONFIRMED_FRACTION = 0.7  # of a line
+# A true line is clear somewhere: its best tenth must exceed the least confidence by this factor.
+BEST_TENTH_FACTOR = 1.3
 JUNCTION_PX, JUNCTION_BINS = 3.0, 4.0  # an end this near to another line meets it
 
 
@@ -78,9 +80,11 @@ def lines_from_cores(
         line = _fitted_line(path, cores, by_both, prior)
         length = arc_length(line.voxels[:, :2])[-1] * voxel_size
         size, fraction = np.array([len(path), length]), line.confirmed.mean()
+        best_tenth = np.quantile(line.presence, 0.9)
+        is_faint = best_tenth < min(BEST_TENTH_FACTOR * min_confidence, (1 + min_confidence) / 2)
         if length < min_length:
             tally["too short"] += size
-        elif line.presence.mean() < min_confidence:
+        elif is_faint or line.presence.mean() < min_confidence:
             tally["low confidence"] += size
         elif fraction < MIN_CONFIRMED_FRACTION:
             tally["halves disagree"] += size
