@@ -76,7 +76,7 @@ def lines_from_cores(
     prior = _depth_moments(cores.probability)
     lines = []
     paths = trace_ridges(cores.probability)
-    for path in (part for path in paths for part in _cut_at_jumps(path, cores.probability)):
+    for path in (part for whole in paths for part in _cut_at_jumps(whole, cores.probability)):
         line = _fitted_line(path, cores, by_both, prior)
         length = arc_length(line.voxels[:, :2])[-1] * voxel_size
         size, fraction = np.array([len(path), length]), line.confirmed.mean()
