@@ -116,7 +116,7 @@ def _noise_per_count(field: LightField) -> float:
 
     Neighbours in a row show nearly the same: their second difference is noise.
     """
-    centre = field.window(*(n // 2 - SURVEY_PX // 2 for n in field.shape), SURVEY_PX, SURVEY_PX)
+    centre = _survey_windows(field, 0)[0]
     differences = centre.contrast.diff(n=2, dim=1)[..., centre.inside > 0]
     inverse = 1 / field.weight
     expected = inverse[:, :-2] + 4 * inverse[:, 1:-1] + inverse[:, 2:]
@@ -144,11 +144,11 @@ def _sharpest_depth(field: LightField) -> float:
     depths = torch.arange(-MAX_DEFOCUS_PX, MAX_DEFOCUS_PX, 0.5)
     along = field.incidence[..., 0]
     first, second = torch.triu_indices(N_COLUMNS, N_COLUMNS, 1)
-    products = 0
+    products = torch.zeros(())
     for window in _survey_windows(field, 16):
         spectra = torch.fft.rfft(blur(window.contrast, 1.0) * field.weight[..., None, None])
         products = products + torch.einsum("rcyk,rdyk->rcdk", spectra, spectra.conj())
-    pairs = torch.as_tensor(products)[:, first, second]
+    pairs = products[:, first, second]
     pairs = pairs / field.weight.sum(dim=1).clamp(min=1e-12)[:, None, None]
     frequencies = torch.fft.rfftfreq(SURVEY_PX + 32)
     rate = -2 * math.pi * (along[:, first] - along[:, second])[..., None] * frequencies

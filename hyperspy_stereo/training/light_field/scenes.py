@@ -311,7 +311,7 @@ def _add_surfaces(
         by_row = 1 + rng.uniform(0, 0.4) * rng.uniform(-1, 1, N_ROWS).repeat(N_COLUMNS)
         views *= 1 + (shadow - 1) * by_row[:, None, None]
     if len(textures) and rng.random() < 0.25:
-        picture = np.rot90(textures[rng.integers(len(textures))], rng.integers(4))
+        picture = np.rot90(textures[int(rng.integers(len(textures)))], int(rng.integers(4)))
         top, left = (rng.integers(max(n - 112, 0) + 1) for n in picture.shape)
         patch = picture[top : top + 112, left : left + 112]
         patch = log_uniform(rng, 0.004, 0.04) * (patch - patch.mean()) / (patch.std() + 1e-9)
