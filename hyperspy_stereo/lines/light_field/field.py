@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, replace
-from functools import lru_cache
 
 import torch
 from scipy.fft import next_fast_len
 from torch import Tensor
+
+from hyperspy_stereo.lines.light_field.filters import blur
 
 BACKGROUND_SIGMA_PX = 6.0
 MIN_BACKGROUND = 0.05  # fraction of a view's mean; below it contrast would be noise alone
@@ -50,12 +51,12 @@ class LightField:
 
         `inside` is (H, W), or (R, C, H, W) where each view has a border of its own.
         """
-        coverage = blur(inside, BACKGROUND_SIGMA_PX).clamp(min=1e-3)
+        coverage = blurred(inside, BACKGROUND_SIGMA_PX).clamp(min=1e-3)
         inside, coverage = inside.expand_as(views), coverage.expand_as(views)
         contrast, backgrounds = torch.zeros_like(views), torch.zeros_like(views[:, 0])
         fraction = weight / weight.sum(dim=1, keepdim=True).clamp(min=1e-12)
         for row, row_views in enumerate(views):
-            background = blur(row_views * inside[row], BACKGROUND_SIGMA_PX) / coverage[row]
+            background = blurred(row_views * inside[row], BACKGROUND_SIGMA_PX) / coverage[row]
             floor = MIN_BACKGROUND * background.mean(dim=(1, 2), keepdim=True).abs() + 1e-12
             background = torch.maximum(background, floor)
             contrast[row] = (row_views / background - 1) * inside[row]
@@ -90,11 +91,11 @@ class LightField:
         """Return the light field whose depth 0 is `depth` of this one."""
         height, width = self.shape
         size = [next_fast_len(n + math.ceil(abs(depth)) + 2, real=True) for n in self.shape]
-        ky = torch.fft.fftfreq(size[0], device=self.weight.device)
-        kx = torch.fft.rfftfreq(size[1], device=self.weight.device)
+        ky = torch.fft.fftfreq(size[0])
+        kx = torch.fft.rfftfreq(size[1])
         contrast = torch.empty_like(self.contrast)
         for row, shift in enumerate(depth * self.incidence):
-            ramp = phase_ramp(shift[:, 1], ky)[:, :, None] * phase_ramp(shift[:, 0], kx)[:, None]
+            ramp = _phase_ramp(shift[:, 1], ky)[:, :, None] * _phase_ramp(shift[:, 0], kx)[:, None]
             spectrum = torch.fft.rfft2(self.contrast[row], s=size) * ramp
             contrast[row] = torch.fft.irfft2(spectrum, s=size)[:, :height, :width]
         return replace(self, contrast=contrast)
@@ -122,29 +123,13 @@ class LightField:
             incidence=self.incidence[:, columns],
         )
 
-    def to(self, device: torch.device) -> LightField:
-        """Return the same light field on another device."""
-        return LightField(*(tensor.to(device) for tensor in vars(self).values()))
 
-
-def phase_ramp(shift: Tensor, frequencies: Tensor) -> Tensor:
+def _phase_ramp(shift: Tensor, frequencies: Tensor) -> Tensor:
     """Return the factors (..., n) of a spectrum that move its image by `shift` (...) px."""
     angle = -2 * math.pi * shift[..., None] * frequencies
     return torch.complex(angle.cos(), angle.sin())
 
 
-def blur(images: Tensor, sigma: float, binning: int = 1) -> Tensor:
-    """Blur images (..., H, W) by a Gaussian of `sigma` px, and bin them; outside they are 0."""
-    height, width = images.shape[-2:]
-    down = _gaussian_matrix(height, sigma, binning).to(images.device)
-    along = _gaussian_matrix(width, sigma, binning).to(images.device)
-    return down @ (images @ along.T)
-
-
-@lru_cache(maxsize=32)
-def _gaussian_matrix(size: int, sigma: float, binning: int) -> Tensor:
-    """For images of this size a product of matrices is faster than a convolution."""
-    centres = torch.arange(size // binning) * binning + (binning - 1) / 2
-    distance = (torch.arange(size) - centres[:, None]) / sigma
-    weights = torch.exp(-0.5 * distance.clamp(-5, 5) ** 2) * (distance.abs() < 4)
-    return weights / (sigma * math.sqrt(2 * math.pi))
+def blurred(images: Tensor, sigma: float) -> Tensor:
+    """Blur images (..., H, W) by a Gaussian of `sigma` px; outside they are 0."""
+    return torch.from_numpy(blur(images.numpy(), sigma))

@@ -25,7 +25,7 @@ from hyperspy_stereo.lines.light_field.core_net import (
     plane_depths,
 )
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
-from hyperspy_stereo.lines.light_field.field import LightField, blur
+from hyperspy_stereo.lines.light_field.field import LightField, blurred
 from hyperspy_stereo.lines.light_field.focal_stack import focal_stack
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.weights.loading import file_of, load_weights, restore, stamp_of
@@ -146,7 +146,7 @@ def _sharpest_depth(field: LightField) -> float:
     first, second = torch.triu_indices(N_COLUMNS, N_COLUMNS, 1)
     products = torch.zeros(())
     for window in _survey_windows(field, 16):
-        spectra = torch.fft.rfft(blur(window.contrast, 1.0) * field.weight[..., None, None])
+        spectra = torch.fft.rfft(blurred(window.contrast, 1.0) * field.weight[..., None, None])
         products = products + torch.einsum("rcyk,rdyk->rcdk", spectra, spectra.conj())
     pairs = products[:, first, second]
     pairs = pairs / field.weight.sum(dim=1).clamp(min=1e-12)[:, None, None]
@@ -215,8 +215,8 @@ def _logits(network: CoreNet, fields: list[LightField], depths: Tensor, margin: 
     results = []
     for first in range(0, len(fields), 2):
         pair = fields[first : first + 2]
-        stacks = [focal_stack(field.to(device), depths.to(device), margin) for field in pair]
-        results.append(network(torch.stack(stacks)).cpu())
+        stacks = [focal_stack(field, depths, margin) for field in pair]
+        results.append(network(torch.stack(stacks).to(device)).cpu())
     return torch.cat(results)
 
 

@@ -18,7 +18,7 @@ from hyperspy_stereo.training.recipe.noise import log_uniform
 SCENE_SHAPE = (72, 96)  # px
 CRYSTALS = {"TiAl": 0.24, "CrMnFeCoNi": 0.22, "Ni": 0.17, "Al": 0.2, "GaN": 0.11, "Si": 0.06}
 VOLTAGES = {80.0: 0.06, 120.0: 0.08, 200.0: 0.48, 300.0: 0.38}  # kV
-CONTRASTS = {"many beams": 0.68, "two beams": 0.22, "drawn": 0.1}
+CONTRASTS = {"many beams": 0.58, "two beams": 0.34, "drawn": 0.08}
 # Parallax of the disc's rim across the foil, px.
 MIN_PARALLAX_PX, MAX_PARALLAX_PX = 1.2, 10.0
 
@@ -38,7 +38,7 @@ def random_conditions(rng: np.random.Generator) -> Conditions:
     contrast = _weighted_choice(rng, CONTRASTS)
     cone = rng.uniform(50, 70) if rng.random() < 0.5 else log_uniform(rng, 20, 100)
     thickness = float(np.clip(185 * rng.lognormal(0, 0.38), 50, 500))
-    usual_step = 3.2 if contrast == "many beams" else 2.0
+    usual_step = 3.2 if contrast == "many beams" else 1.7
     step = np.clip(usual_step * rng.lognormal(0, 0.4), 1.4, 8.0)
     parallax = 1e-3 * cone * thickness
     step = float(np.clip(step, parallax / MAX_PARALLAX_PX, max(parallax / MIN_PARALLAX_PX, 1.4)))
@@ -61,9 +61,9 @@ def _weighted_choice(rng: np.random.Generator, probabilities: dict):
 
 
 def _random_foil(rng: np.random.Generator, microscope: Microscope, thickness: float) -> Specimen:
-    """Draw a specimen with g along y; one in twelve has no lines."""
+    """Draw a specimen with g along y; one in ten has no lines."""
     height, width = microscope.pixel_size * np.array(SCENE_SHAPE)
-    n_lines = 0 if rng.random() < 1 / 12 else int(rng.integers(3, 15))
+    n_lines = 0 if rng.random() < 0.1 else int(rng.integers(3, 15))
     kinds = ("line", "threading", "pile-up", "loop") if rng.random() < 0.3 else None
     while True:
         foil = random_orientation(crystal(_weighted_choice(rng, CRYSTALS)), rng)

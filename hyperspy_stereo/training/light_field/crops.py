@@ -15,7 +15,7 @@ from hyperspy_stereo.lines.light_field.core_net import (
     MIN_PLANES,
     plane_depths,
 )
-from hyperspy_stereo.lines.light_field.field import LightField, blur
+from hyperspy_stereo.lines.light_field.field import LightField, blurred
 from hyperspy_stereo.lines.light_field.focal_stack import focal_stack
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.training.light_field.scenes import EXPOSURES, Scene
@@ -119,7 +119,8 @@ def _noise_banks() -> list[torch.Tensor]:
     generator = torch.Generator().manual_seed(0)
     banks = []
     for sigma, shared in ((0.3, 0.1), (0.42, 0.15), (0.42, 0.3), (0.48, 0.2)):
-        noise = blur(torch.randn(2 * N_ROWS, 2 * N_COLUMNS, 112, 112, generator=generator), sigma)
+        white = torch.randn(2 * N_ROWS, 2 * N_COLUMNS, 112, 112, generator=generator)
+        noise = blurred(white, sigma)
         noise = noise + shared * (noise.roll(1, 0) + noise.roll(-1, 0))
         banks.append(noise / noise.std())
     return banks

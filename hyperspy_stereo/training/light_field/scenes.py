@@ -35,6 +35,7 @@ from hyperspy_stereo.training.recipe.noise import log_uniform
 EXPOSURES = 3  # of each specimen, each with another focus and other errors of calibration
 SLICE_THICKNESS = 3.2  # nm
 LATTICE_STEP = 1.3e-3  # rad, across a band
+SPHERICAL_AS_DEFOCUS = 0.56  # slope of the straight line nearest to a cubic along a row
 # Lines with g.b = 0, or in a grain far from the Bragg condition, show faintly at best.
 FAINT_WEIGHT = 0.25
 
@@ -133,8 +134,11 @@ def _expose(
 
     foil_slope = rng.normal(0, 0.09, 2) * (rng.random() < 0.5)
     views = _refocused(rng, views, incidence * cone, defocus / step, foil_slope, margin)
-    cores = _cores(conditions, foil_slope)
-    if conditions.contrast == "drawn":
+    # To the views, aberrations are a change of focus: as an error they would teach vague depths.
+    apparent_shift = astigmatism[0] + SPHERICAL_AS_DEFOCUS * spherical * cone**2
+    is_drawn = conditions.contrast == "drawn"
+    cores = _cores(conditions, foil_slope, 0.0 if is_drawn else apparent_shift)
+    if is_drawn:
         views *= _drawn_lines(rng, cores, incidence, detectors.band_centre, step)
         cores = [np.column_stack([line[:, :3], np.ones(len(line))]) for line in cores]
     _add_surfaces(rng, views, conditions, incidence, textures)
@@ -235,8 +239,8 @@ def _refocused(
     )
 
 
-def _cores(conditions: Conditions, foil_slope: np.ndarray) -> list[np.ndarray]:
-    """Return the points (n, 4) of each line inside the foil, as in `Scene.cores`."""
+def _cores(conditions: Conditions, foil_slope: np.ndarray, shift: float) -> list[np.ndarray]:
+    """Return the points (n, 4) of each line in the foil, `shift` nm deeper; see `Scene.cores`."""
     specimen, step = conditions.specimen, conditions.microscope.pixel_size
     cone = 1e-3 * conditions.microscope.convergence_angle
     size = np.array(specimen.size)
@@ -248,7 +252,7 @@ def _cores(conditions: Conditions, foil_slope: np.ndarray) -> list[np.ndarray]:
         inside &= (z > 0) & (z < specimen.thickness_at(*xy.T))
         deviation = np.array(specimen.grain_deviations)[grain_of(specimen.boundaries, points)]
         strong = (abs(specimen.beam.g @ line.burgers) > 0.1) & (np.abs(deviation) < 0.12)
-        depth = z - specimen.thickness / 2 + (xy - (size - step) / 2) @ foil_slope
+        depth = z + shift - specimen.thickness / 2 + (xy - (size - step) / 2) @ foil_slope
         weight = np.where(strong, 1.0, FAINT_WEIGHT)
         if inside.any():
             lines.append(np.column_stack([xy / step, depth * cone / step, weight])[inside])
