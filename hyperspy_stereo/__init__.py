@@ -10,6 +10,9 @@ from hyperspy_stereo import _moved
 from hyperspy_stereo._version import __version__
 
 _PUBLIC = {
+    "AlignmentWarning": "warning_classes",
+    "CalibrationWarning": "warning_classes",
+    "ImageQualityWarning": "warning_classes",
     "AtomicImage": "signals.atomic_image",
     "ColumnMap": "signals.column_map",
     "Diffraction4DStereo": "signals.scan",
@@ -20,7 +23,7 @@ _PUBLIC = {
     "RadialDistribution": "particles.radial_distribution",
     "StereoPair": "signals.stereo_pair",
     "TopologyScore": "topology.result",
-    "load": "files.loading",
+    "load": "signals.loading",
     "stitch": "signals.mosaic",
 }
 _FOLDERS = (

@@ -94,6 +94,23 @@ MOVED = {
     "viewer.plot_specimen": "widgets.plot_specimen",
     "viewer.view3d": "widgets.view3d",
     "views": "scan",
+    "detection.line_width": "lines.line_width",
+    "detection.particles.profile": "particles.profile",
+    "detection.resampling": "image.tiles",
+    "detection.ridge": "lines.ridge_detector",
+    "detection.tiling": "image.tiles",
+    "loading": "signals.loading",
+    "files.loading": "signals.loading",
+    "matching.joint_fit.curve_basis": "legacy.spline_curves",
+    "matching.joint_fit.fitted_curves": "lines.fit.curves",
+    "matching.joint_fit.layout": "legacy.spline_curves",
+    "training.checkpoint": "training.engine",
+    "viewer.colours": "plotting.style",
+    "viewer.turntable": "plotting.turntable",
+    "views.alignment": "registration.pair",
+    "views.burnt_in": "image.burnt_in",
+    "views.disc": "scan.disc",
+    "views.line_correlation": "registration.by_lines",
     "views.Alignment": "registration.Alignment",
     "views.align_tilted": "registration.align_tilted",
     "views.mib": "files.merlin",
@@ -106,6 +123,8 @@ class MovedModules(MetaPathFinder, Loader):
     """Finds modules by their old name; what is asked of them comes from the new ones."""
 
     def find_spec(self, fullname: str, path: Any, target: Any = None) -> ModuleSpec | None:
+        if not fullname.startswith(PACKAGE):
+            return None
         new = MOVED.get(fullname.removeprefix(PACKAGE))
         if new is None or importlib.util.find_spec(PACKAGE + new) is None:
             return None

@@ -17,7 +17,10 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
     """Decorate a function as ``numba.njit(cache=True)`` does, and notice all changes."""
 
     def decorate(function: Callable) -> Callable:
-        kernel = numba.njit(cache=True, **options)(function)
+        try:
+            kernel = numba.njit(cache=True, **options)(function)
+        except RuntimeError:  # no folder can be written: it is compiled in each process
+            return numba.njit(**options)(function)
         # Not public: where a version of numba keeps it elsewhere, its own rule is left.
         kept = getattr(getattr(kernel, "_cache", None), "_cache_file", None)
         parts = function.__module__.split(".")

@@ -16,6 +16,8 @@ from pathlib import Path
 
 import numpy as np
 
+from hyperspy_stereo.files.writing import replacing
+
 
 class Steps:
     """Prints each step with its figures and the time it took."""
@@ -224,7 +226,8 @@ def _disc_text(disc) -> str:
 def _save_figure(axes, path: Path) -> None:
     import matplotlib.pyplot as plt
 
-    axes.figure.savefig(path, dpi=150, bbox_inches="tight")
+    with replacing(path) as temporary:
+        axes.figure.savefig(temporary, dpi=150, bbox_inches="tight")
     plt.close(axes.figure)
 
 

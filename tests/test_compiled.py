@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import hyperspy_stereo
+from hyperspy_stereo.compiled import compiled
 
 INNER = """
 from hyperspy_stereo.compiled import compiled
@@ -44,3 +45,11 @@ def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     assert result(1) == [2, 0]
     assert result(1) == [2, 1]  # kept
     assert result(5) == [10, 0]
+
+
+def test_a_function_runs_where_no_cache_can_be_written(monkeypatch):
+    def refuse(self):
+        raise PermissionError
+
+    monkeypatch.setattr("numba.core.caching._CacheLocator.ensure_cache_path", refuse)
+    assert compiled()(lambda x: x + 1)(1) == 2

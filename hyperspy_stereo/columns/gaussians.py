@@ -7,12 +7,13 @@ from dataclasses import dataclass, replace
 import numpy as np
 from scipy import fft, sparse
 from scipy import ndimage as ndi
-from scipy.sparse.linalg import splu
+from scipy.sparse.linalg import SuperLU, splu
+from scipy.spatial import cKDTree
 from scipy.special import ndtr
-from skimage.feature import peak_local_max
 from skimage.transform import downscale_local_mean
 
 from hyperspy_stereo.columns.found import FoundColumns
+from hyperspy_stereo.image.peaks import far_from_earlier, find_peaks
 
 
 @dataclass(frozen=True, eq=False)
@@ -48,6 +49,8 @@ class FitSettings:
 
 
 SETTINGS = FitSettings()
+TILE_PX = 384  # the equations of all columns at once grow faster than the image
+TILE_MARGIN_WIDTHS = 10
 
 
 def lattice_spacing(image: np.ndarray, largest: float) -> float | None:
@@ -101,10 +104,10 @@ def fit_columns(
     smooth = ndi.gaussian_filter(image, settings.blur * spacing)
     ground = float(np.percentile(smooth, 5))
     least = settings.faint * (np.percentile(smooth, 99) - ground)
-    peaks = peak_local_max(smooth, separation, threshold_abs=ground + least, exclude_border=False)
+    peaks = find_peaks(smooth, separation, ground + least)
     places, width = peaks[:, ::-1].astype(float), settings.first_width * spacing
     height = smooth[peaks[:, 0], peaks[:, 1]] - ground
-    fitted = _fit(image, places, height, width, ground, noise, settings)
+    fitted = _fit_in_tiles(image, places, height, width, ground, noise, settings)
     for _ in range(settings.rounds):
         fitted = _trusted(fitted, spacing, settings, image.shape)
         rest = image - painted(fitted, image.shape, settings.reach)
@@ -113,15 +116,15 @@ def fit_columns(
         # what noise leaves after this blur
         quiet = np.sqrt(noise[0]) / (np.sqrt(np.pi) * fitted.width)
         level = max(settings.faint * usual, 2 * quiet)
-        found = peak_local_max(rest, separation, threshold_abs=level, exclude_border=False)
+        found = find_peaks(rest, separation, level)
         if len(fitted.places) and len(found):
-            gap = np.linalg.norm(found[:, None, ::-1] - fitted.places, axis=-1).min(axis=1)
+            gap, _ = cKDTree(fitted.places).query(found[:, ::-1])
             found = found[gap > settings.separation * spacing]
         if not len(found):
             break
         places = np.vstack([fitted.places, found[:, ::-1]])
         height = np.concatenate([fitted.height, rest[found[:, 0], found[:, 1]]])
-        fitted = _fit(image, places, height, fitted.width, fitted.ground, noise, settings)
+        fitted = _fit_in_tiles(image, places, height, fitted.width, fitted.ground, noise, settings)
     return _trusted(fitted, spacing, settings, image.shape)
 
 
@@ -146,6 +149,39 @@ def _window(x: float, y: float, reach: float, shape: tuple[int, int]) -> list[np
     return found
 
 
+def _fit_in_tiles(
+    image: np.ndarray,
+    places: np.ndarray,
+    height: np.ndarray,
+    width: float,
+    ground: float,
+    noise: tuple[float, float],
+    settings: FitSettings,
+) -> FittedColumns:
+    """Fit a large image tile by tile, with the width and background of the fullest tile."""
+    if max(image.shape) <= 1.5 * TILE_PX or len(places) == 0:
+        return _fit(image, places, height, width, ground, noise, settings)
+    tiles = (np.clip(places, 0, None) // TILE_PX).astype(int)
+    corners, counts = np.unique(tiles, axis=0, return_counts=True)
+    margin = int(TILE_MARGIN_WIDTHS * width)
+    positions, sigma = np.empty((2, len(places), 2))
+    heights, height_sigma = np.empty((2, len(places)))
+    for number, tile in enumerate(corners[np.argsort(-counts, kind="stable")]):
+        start, stop = np.maximum(tile * TILE_PX - margin, 0), (tile + 1) * TILE_PX + margin
+        own = (tiles == tile).all(axis=1)
+        near = own | ((places > start - width) & (places < stop + width)).all(axis=1)
+        part = image[start[1] : stop[1], start[0] : stop[0]]
+        if part.size == 0:  # columns that have strayed far beyond the image
+            positions[own], sigma[own], heights[own], height_sigma[own] = places[own], 0, 0, 0
+            continue
+        start_values = places[near] - start, height[near], width, ground
+        fitted = _fit(part, *start_values, noise, settings, shared_is_known=number > 0)
+        width, ground, kept = fitted.width, fitted.ground, own[near]
+        positions[own], sigma[own] = fitted.places[kept] + start, fitted.sigma[kept]
+        heights[own], height_sigma[own] = fitted.height[kept], fitted.height_sigma[kept]
+    return FittedColumns(positions, sigma, heights, height_sigma, width, ground)
+
+
 def _fit(
     image: np.ndarray,
     places: np.ndarray,
@@ -154,6 +190,7 @@ def _fit(
     ground: float,
     noise: tuple[float, float],
     settings: FitSettings,
+    shared_is_known: bool = False,
 ) -> FittedColumns:
     """Gauss-Newton steps for positions, heights, the common width and the background."""
     values = np.concatenate([places[:, 0], places[:, 1], height, [width, ground]])
@@ -190,6 +227,8 @@ def _fit(
         own = [slope[by] for by in range(3) for slope in slopes]
         root = np.sqrt(weight)
         entries = np.concatenate([*own, by_width.ravel(), np.ones(size)]) * root[pixels]
+        if shared_is_known:
+            entries[-2 * size :] = 0
         weighted = sparse.csc_matrix((entries, pixels, ends), shape=(size, len(values)))
         normal = (weighted.T @ weighted).tocsc()
         gradient = weighted.T @ (root * rest)
@@ -209,7 +248,13 @@ def _fit(
 
 def _damped_step(normal: sparse.csc_matrix, gradient: np.ndarray, damping: float) -> np.ndarray:
     diagonal = sparse.diags(normal.diagonal() * damping + 1e-12)
-    return splu((normal + diagonal).tocsc()).solve(gradient)
+    return _factorised(normal + diagonal).solve(gradient)
+
+
+def _factorised(normal: sparse.spmatrix) -> SuperLU:
+    """The matrix is positive definite: pivoting would only fill it."""
+    options = {"SymmetricMode": True}
+    return splu(normal.tocsc(), "MMD_AT_PLUS_A", diag_pivot_thresh=0.0, options=options)
 
 
 def _inverse_diagonal(normal: sparse.csc_matrix) -> np.ndarray:
@@ -219,7 +264,7 @@ def _inverse_diagonal(normal: sparse.csc_matrix) -> np.ndarray:
     tried = np.linspace(0, size - 3, min(60, size - 2)).astype(int)
     units = np.zeros((size, len(tried)))
     units[tried, np.arange(len(tried))] = 1
-    together = splu(normal + sparse.diags(1e-9 * normal.diagonal() + 1e-12, format="csc"))
+    together = _factorised(normal + sparse.diags(1e-9 * normal.diagonal() + 1e-12))
     found = together.solve(units)[tried, np.arange(len(tried))]
     return alone * max(float(np.median(found / alone[tried])), 1.0)
 
@@ -233,11 +278,8 @@ def _trusted(
     keep = fitted.height > np.maximum(settings.clear * fitted.height_sigma, settings.faint * usual)
     keep &= (x > -0.5) & (y > -0.5) & (x < shape[1] - 0.5) & (y < shape[0] - 0.5)
     order = np.argsort(-fitted.height)
-    for position, k in enumerate(order):
-        stronger = order[:position][keep[order[:position]]]
-        gap = np.linalg.norm(fitted.places[stronger] - fitted.places[k], axis=1)
-        if keep[k] and gap.min(initial=np.inf) < settings.separation * spacing:
-            keep[k] = False
+    order = order[keep[order]]
+    keep[order] = far_from_earlier(fitted.places[order], settings.separation * spacing)
     per_column = ("places", "sigma", "height", "height_sigma")
     return replace(fitted, **{name: getattr(fitted, name)[keep] for name in per_column})
 

@@ -9,6 +9,8 @@ from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
 from skimage.feature import peak_local_max
 
+FIRST_COLUMNS = 800  # that are compared all against all
+
 
 @dataclass(frozen=True, eq=False)
 class Lattice:
@@ -89,13 +91,19 @@ def find_lattice(
     weights = np.ones(len(places)) if weights is None else np.asarray(weights, float)
     if len(places) < 6:
         return None
-    cell = _vectors(places, weights)
+    # The cell is found in the middle, and refined on more and more columns: its error adds up.
+    from_middle = np.linalg.norm(places - np.median(places, axis=0), axis=1)
+    rank = np.argsort(np.argsort(from_middle, kind="stable"))
+    first = rank < FIRST_COLUMNS
+    cell = _vectors(places[first], weights[first])
     if cell is None:
         return None
-    lattice = _folded(places, weights, cell, tolerance)
-    for _ in range(6):
+    lattice = _folded(places[first], weights[first], cell, tolerance)
+    n_doublings = max(int(np.ceil(np.log2(len(places) / FIRST_COLUMNS))), 0)
+    for doublings in [0] * 6 + list(range(1, n_doublings + 1)):
         index, sites = lattice.nearest(places)
         on = np.linalg.norm(places - sites, axis=1) < tolerance
+        on &= rank < FIRST_COLUMNS * 2**doublings
         if on.sum() < 6:
             return None
         root = np.sqrt(weights[on])[:, None]
@@ -152,10 +160,10 @@ def _folded(places: np.ndarray, weights: np.ndarray, cell: np.ndarray, tolerance
     shares = (places @ np.linalg.inv(cell)) % 1
     basis: list[np.ndarray] = []
     left, full = weights.copy(), 0.0
+    away = shares[:, None] - shares
+    gap = np.linalg.norm((away - np.round(away)) @ cell, axis=-1)
+    near = gap < tolerance
     while True:
-        away = shares[:, None] - shares
-        gap = np.linalg.norm((away - np.round(away)) @ cell, axis=-1)
-        near = gap < tolerance
         crowd = near @ left
         best = int(crowd.argmax())
         if basis and crowd[best] < 0.5 * full:

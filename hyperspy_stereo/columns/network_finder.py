@@ -12,13 +12,16 @@ import numpy as np
 from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
 from scipy.special import expit, logit
-from skimage.feature import peak_local_max
 
 from hyperspy_stereo.columns.counting import neighbours_of
 from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
 from hyperspy_stereo.columns.lattice import Lattice, find_lattice
 from hyperspy_stereo.columns.network_input import CLEAREST, PIXEL, network_input
+from hyperspy_stereo.image.peaks import find_peaks
 from hyperspy_stereo.image.tiles import in_tiles, resized
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 from hyperspy_stereo.weights.loading import file_of, load_weights, restore, stamp_of
 
 if TYPE_CHECKING:
@@ -97,13 +100,14 @@ def find_by_network(
     own = info["calibration"]["lattice" if lattice is not None else "alone"]
     confidence = expit(evidence @ np.asarray(own))
     places, confidence = places[keep := confidence > settings.likely], confidence[keep]
-    clear = (peak_local_max(found[0], 4, threshold_abs=0.5)[:, ::-1] + 0.5) * PIXEL
+    clear = (find_peaks(found[0], 4, 0.5, border=4)[:, ::-1] + 0.5) * PIXEL
     # nearer ones may be the light columns of the same particle
     astray = clear[cKDTree(places).query(clear)[0] > 2.8]
     if len(astray) >= 15 and find_lattice(astray) is not None:
         warnings.warn(
             f"{len(astray)} columns stand on another lattice than the others, and are left out. "
             "Are there two particles or grains? Crop the image to one of them with isig[...].",
+            ImageQualityWarning,
             stacklevel=3,
         )
     rows, columns = np.floor(places.T[::-1] / PIXEL).astype(int)
@@ -120,7 +124,7 @@ def candidates(
     """Positions (N, 2) that may be columns, the evidence (N, 6) for each, and their lattice."""
     centre = ndi.gaussian_filter(centre, 0.5)
     distance = max(round(settings.separation / PIXEL), 1)
-    peaks = peak_local_max(centre, distance, threshold_abs=settings.possible, exclude_border=False)
+    peaks = find_peaks(centre, distance, settings.possible)
     strength = centre[peaks[:, 0], peaks[:, 1]]
     places = (_refined(centre, peaks)[:, ::-1] + 0.5) * PIXEL
     clear = strength > 3 * settings.possible

@@ -25,6 +25,9 @@ from hyperspy_stereo.crystal.structure import (
     face_centred_families,
 )
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, transformed
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+)
 
 if TYPE_CHECKING:
     from diffpy.structure.spacegroupmod import SpaceGroup
@@ -287,7 +290,7 @@ def crystal_from_lattice(
     if np.shape(lattice) == (6,) and min(lattice[:3]) > LIMITS.likely_angstrom:
         warnings.warn(
             f"the shortest edge of this cell is {min(lattice[:3]):g} nm: are these Angstrom?",
-            UserWarning,
+            CalibrationWarning,
             stacklevel=2,
         )
     made = _bare(name, lattice, group)

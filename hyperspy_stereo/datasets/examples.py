@@ -6,7 +6,6 @@ import hashlib
 import importlib
 import json
 import os
-import tempfile
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
@@ -17,6 +16,7 @@ import numpy as np
 import pooch
 
 from hyperspy_stereo.datasets.simulated import scan_as_signal, views_as_pair
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.simulation.checks import require
@@ -115,11 +115,9 @@ def cache_folder() -> Path:
 def _cached(name: str, simulate: Callable[[], Any]) -> Any:
     """A result from its file, or simulated and then saved if the folder can be written."""
     path = cache_folder() / f"{name}-{_fingerprint()}.npz"
-    if path.is_file():
-        try:
+    with suppress(OSError, ValueError):  # if it is damaged, it is simulated anew and replaced
+        if path.is_file():
             return load_result(path)
-        except ValueError:
-            path.unlink(missing_ok=True)  # damaged: simulated anew and replaced
     result = simulate()
     with suppress(OSError):  # on a read-only or full disk the next call simulates again
         save_result(path, result)
@@ -155,10 +153,8 @@ def save_result(path: str | Path, result: Any) -> Path:
 
     text = json.dumps(described(result))
     path.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=path.parent, suffix=".part") as folder:
-        temporary = Path(folder) / "result.npz"
-        np.savez_compressed(temporary, description=np.array(text), **arrays)  # type: ignore[arg-type]
-        temporary.replace(path)
+    with replacing(path) as temporary, temporary.open("wb") as file:
+        np.savez_compressed(file, description=np.array(text), **arrays)  # type: ignore[arg-type]
     return path
 
 

@@ -12,7 +12,10 @@ from pathlib import Path
 import dask
 import dask.array as da
 import numpy as np
+from natsort import natsorted
 from numpy.typing import NDArray
+
+from hyperspy_stereo.files.paths import whole_file
 
 # Frames whose time stamps are read to find rows; of later ones those at the ends of rows.
 _STAMPS = 10_000
@@ -102,15 +105,19 @@ def inspect_mib(path: str | Path) -> MibInfo:
             "read: record with the raw mode of Merlin's software off, or convert the file with "
             "it or with LiberTEM"
         )
-    width, height, pixels = int(fields[4]), int(fields[5]), np.dtype(_PIXELS[fields[6]])
-    frame_bytes = int(fields[2]) + width * height * pixels.itemsize
+    with whole_file(path, ".mib file"):
+        number, header_bytes, n_chips, width, height = (int(field) for field in fields[1:6])
+        if min(header_bytes, n_chips, width, height) < 1:
+            raise ValueError(f"its first header begins {','.join(fields[:6])}")
+    pixels = np.dtype(_PIXELS[fields[6]])
+    frame_bytes = header_bytes + width * height * pixels.itemsize
     frames, left_over = divmod(path.stat().st_size, frame_bytes)
     if frames == 0:
         raise ValueError(
             f"{path.name} is cut within its first frame: it holds {left_over} of "
             f"{frame_bytes} bytes; copy it again from the detector's computer"
         )
-    layout = fields[7].strip()
+    layout = fields[7].strip().removesuffix("G")  # G: with gaps between the chips
     header = {}
     if (file := header_file(path)) is not None:
         lines = file.read_text(encoding="latin-1").splitlines()
@@ -126,9 +133,9 @@ def inspect_mib(path: str | Path) -> MibInfo:
         # Continuous acquisitions announce 0 frames.
         announced=(int(announced) or None) if announced.isdigit() else None,
         quad=layout == "2x2",
-        chips={"2x2": (2, 2), "Nx1": (1, int(fields[3]))}.get(layout, (1, 1)),
+        chips={"2x2": (2, 2), "Nx1": (1, n_chips)}.get(layout, (1, 1)),
         pixels=pixels,
-        number=int(fields[1]),
+        number=number,
         header=header,
         parts=((path, frames),),
     )
@@ -245,6 +252,13 @@ def scan_rows(
     wanted = columns * rows
     if wanted > frames:
         if navigation_shape is None:  # a part of the scan
+            if frames == info.frames:
+                warnings.warn(
+                    f"The header of {name} announces a scan of {columns} x {rows} positions, but "
+                    f"there are {frames} frames, which are loaded as a series. Give "
+                    "navigation_shape=(columns, rows) if they are a scan.",
+                    stacklevel=4,
+                )
             return None
         complete = frames // columns
         if rows == 1 or complete == 0:
@@ -335,7 +349,8 @@ def frame_waits(info: MibInfo, frames: Iterable[int]) -> NDArray[np.int64] | Non
                 stream.seek((frame - start) * info.frame_bytes)
                 fields = stream.read(info.header_bytes).split(b",")
                 # Older software writes only the local time.
-                stamp = fields[fields.index(b"MQ1A") + 1] if b"MQ1A" in fields else fields[9]
+                at = fields.index(b"MQ1A") + 1 if b"MQ1A" in fields else 9
+                stamp = fields[at] if at < len(fields) else b"damaged"
                 stamps.append(stamp.rstrip(b"Z").decode("ascii", errors="replace"))
     try:
         times = np.array(stamps, "datetime64[ns]").astype(np.int64)
@@ -367,10 +382,12 @@ def load_mib(
     signal = LazySignal2D(data) if lazy else Signal2D(data.compute())
     with info.path.open("rb") as stream:
         fields = stream.read(768).decode("ascii", errors="replace").split(",")
-    date, _, time = fields[9].partition(" ")
+    with whole_file(info.path, ".mib file"):
+        date, _, time = fields[9].partition(" ")
+        dwell_time = float(fields[10])
     general = {"original_filename": info.path.name, "date": date, "time": time.split(".")[0]}
     signal.metadata.add_dictionary({"General": general})
-    signal.metadata.set_item("Acquisition_instrument.dwell_time", float(fields[10]))
+    signal.metadata.set_item("Acquisition_instrument.dwell_time", dwell_time)
     signal.original_metadata.add_dictionary({"hdr_file": info.header} if info.header else {})
     signal.set_signal_type("electron_diffraction" if data.ndim == 2 else "Diffraction4D-Stereo")
     seams = quad_cross(info)
@@ -392,8 +409,53 @@ def acquisition(path: Path) -> MibInfo:
         return info
     parts = [inspect_mib(found[n]) for n in sorted(found)]
     # Frames are numbered through all files of an acquisition.
-    through = all(b.number == a.number + a.frames for a, b in pairwise(parts))
-    return joined(parts) if through or sum(p.frames for p in parts) == info.announced else info
+    by_number = sorted(parts, key=lambda part: part.number)
+    through = all(b.number == a.number + a.frames for a, b in pairwise(by_number))
+    restarted = len({part.number for part in parts}) == 1
+    is_whole = sum(part.frames for part in parts) == info.announced
+    share_a_header = info.announced is not None and not restarted
+    return joined(parts) if through or is_whole or share_a_header else info
+
+
+def in_recorded_order(parts: Sequence[MibInfo]) -> Sequence[MibInfo]:
+    """Sort files by their frame numbers, and refuse gaps and repeats.
+
+    Different files whose frames are all numbered from the start stay in the given order.
+    """
+    paths = [part.path for part in parts]
+    if len({part.number for part in parts}) == 1 and len(set(paths)) == len(paths):
+        if paths == sorted(paths) != natsorted(paths):
+            warnings.warn(
+                "The files are separate acquisitions, and are joined in the order given, which is "
+                f"not that of their numbers: {', '.join(path.name for path in paths[:4])}, ... "
+                "Load them by a name with a wildcard to have them sorted.",
+                stacklevel=5,
+            )
+        return parts
+    parts = sorted(parts, key=lambda part: part.number)
+    for before, after in pairwise(parts):
+        expected, names = before.number + before.frames, (before.path.name, after.path.name)
+        if after.number < expected:
+            raise ValueError(
+                f"{names[0]} and {names[1]} both hold frame {after.number}: one is a copy, or "
+                "belongs to another acquisition. Leave it out."
+            )
+        if after.number > expected:
+            lost = _next_name(before.path) if before.left_over == 0 else f"the end of {names[0]}"
+            raise ValueError(
+                f"Frames {expected} to {after.number - 1} are missing between {names[0]} and "
+                f"{names[1]}: copy {lost} from the detector's computer, or load a list of the "
+                "files before the gap with navigation_shape=(columns, rows)."
+            )
+    return parts
+
+
+def _next_name(path: Path) -> str:
+    """Return the name of the file that follows in a numbered series."""
+    number = re.search(r"\d+$", path.stem)
+    if number is None:
+        return "the missing file"
+    return f"{path.stem[: number.start()]}{int(number[0]) + 1:0{len(number[0])}}{path.suffix}"
 
 
 def joined(parts: Sequence[MibInfo]) -> MibInfo:
@@ -406,8 +468,16 @@ def joined(parts: Sequence[MibInfo]) -> MibInfo:
                 f"{first.path.name} of {first.shape[::-1]} px ({first.pixels.name}): they are no "
                 "files of one scan. Load them one by one."
             )
+    parts = in_recorded_order(parts)
+    first = parts[0]
     # Where each file has a header of its own, that does not describe them all.
     shared = first.announced is not None and first.announced > first.frames
+    if shared and first.number > 1 and sum(part.frames for part in parts) != first.announced:
+        warnings.warn(
+            f"{first.path.name} begins with frame {first.number}: the start of the acquisition is "
+            "missing, and the scan begins there.",
+            stacklevel=4,
+        )
     return replace(
         first,
         frames=sum(part.frames for part in parts),

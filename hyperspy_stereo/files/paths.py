@@ -2,27 +2,13 @@
 
 from __future__ import annotations
 
-import xml.etree.ElementTree as ET
-import zipfile
-import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-# Raised on reading a file that was truncated, edited or written by another program. zipfile raises
-# NotImplementedError for an unknown compression.
-DAMAGED = (
-    ValueError,
-    TypeError,
-    LookupError,
-    AttributeError,
-    EOFError,
-    NotImplementedError,
-    ET.ParseError,
-    zipfile.BadZipFile,
-    zlib.error,
-)
+# No fault of the file. On damage, zipfile, NumPy and the parsers raise some twenty other kinds.
+NOT_DAMAGE = (FileNotFoundError, PermissionError, IsADirectoryError, MemoryError, Warning)
 
 
 class NewerFormatError(ValueError):
@@ -35,11 +21,6 @@ def path_to_write(
     """Return a path that can be written, and its suffix."""
     path = Path(path)
     suffix = _suffix(path, suffixes)
-    if not path.parent.is_dir():
-        raise FileNotFoundError(
-            f"There is no folder {str(path.parent)!r}; create it, for example with "
-            "pathlib.Path(...).mkdir(parents=True), and save again."
-        )
     if path.exists() and not overwrite:
         raise FileExistsError(f"{path} exists; give overwrite=True or another name.")
     return path, suffix
@@ -61,7 +42,9 @@ def whole_file(path: Path, what: str) -> Iterator[None]:
         yield
     except NewerFormatError as error:
         raise NewerFormatError(f"{path.name} {error}") from None
-    except DAMAGED as error:
+    except NOT_DAMAGE:
+        raise
+    except Exception as error:
         raise ValueError(
             f"{path.name} is not a whole {what} ({type(error).__name__}: {error})."
         ) from error

@@ -14,6 +14,8 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.files.tables import END_KEY, END_MARK
+
 DECIMAL_COMMA = re.compile(r"\s*[-+]?\d*,\d+([eE][-+]?\d+)?\s*")
 THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(,\d{3})+")  # 54,064 may be that, 0,064 cannot
 TRUTH = {"true": "1", "false": "0"}
@@ -33,12 +35,8 @@ class TextTable:
     """A table with names of its columns, and lines ``# key: JSON`` that describe it."""
 
     def __init__(self, path: Path) -> None:
-        raw = path.read_bytes()
-        wide = raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        try:
-            text = raw.decode("utf-16" if wide else "utf-8-sig")
-        except UnicodeDecodeError:  # a spreadsheet's plain "CSV"
-            text = raw.decode("cp1252", errors="replace")
+        text = decoded(path.read_bytes())
+        self._file_name, self._ends_a_line = path.name, text.endswith(("\n", "\r"))
         self._separator = _separator(text)
         self._names: list[str] = []
         self._rows: list[tuple[int, list[str]]] = []  # line and cells of the rows below the names
@@ -79,6 +77,18 @@ class TextTable:
                 "that begin with # from the file as it was saved"
             )
 
+    def check_end(self, is_marked: bool) -> None:
+        """Refuse or warn of a table that lost its end; older formats had no mark of it."""
+        if END_KEY in self.description or (self._ends_a_line and not is_marked):
+            return
+        remedy = f"copy the file again or, if it is meant so, add the line '{END_MARK}'"
+        if not self._ends_a_line and is_marked:
+            raise ValueError(f"it ends within a line, without the mark of its end: {remedy}")
+        warnings.warn(
+            f"{self._file_name} may have lost its end, after {len(self._rows)} rows: {remedy}.",
+            stacklevel=5,
+        )
+
     def columns(self, names: Sequence[str]) -> np.ndarray:
         """Numbers of some columns by their names, whatever their order in the file."""
         for name in names:
@@ -111,6 +121,15 @@ class TextTable:
                     "points for separators of thousands; open the file there with '.' for decimals"
                 )
         return table
+
+
+def decoded(raw: bytes) -> str:
+    """Return the text of a file in any encoding that spreadsheets use."""
+    wide = raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    try:
+        return raw.decode("utf-16" if wide else "utf-8-sig")
+    except UnicodeDecodeError:  # a spreadsheet's plain "CSV"
+        return raw.decode("cp1252", errors="replace")
 
 
 def _separator(text: str) -> str:

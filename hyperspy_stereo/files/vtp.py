@@ -9,12 +9,16 @@ length in bytes (header_type) followed by the bytes.
 from __future__ import annotations
 
 import base64
+import re
 import xml.etree.ElementTree as ET
+import zlib
+from pathlib import Path
 
 import numpy as np
 
 VTK_TYPES = {"f8": "Float64", "f4": "Float32", "i8": "Int64", "i4": "Int32", "u1": "UInt8"}
 POINT_ARRAYS = ("sigma", "confidence", "line")
+CHECKSUM = re.compile(rb"<!-- crc32 ([0-9a-f]{8}) -->")
 
 
 def write_vtp(arrays: dict[str, np.ndarray], metadata: str, units: str = "px") -> str:
@@ -51,8 +55,28 @@ def write_vtp(arrays: dict[str, np.ndarray], metadata: str, units: str = "px") -
     lines = ET.SubElement(piece, "Lines")
     append_array(lines, "connectivity", np.arange(len(points)))
     append_array(lines, "offsets", ends)
+    return document_text(root)
+
+
+def document_text(root: ET.Element) -> str:
+    """Return the text of a file, which ends in a comment with its checksum."""
     ET.indent(root)
-    return '<?xml version="1.0"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
+    text = '<?xml version="1.0"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
+    return f"{text}<!-- crc32 {_checksum(text.encode()):08x} -->\n"
+
+
+def read_document(path: Path) -> ET.Element:
+    """Parse a file, and refuse it if it has a checksum that does not fit."""
+    raw = path.read_bytes()
+    stated = CHECKSUM.search(raw)
+    if stated and int(stated[1], 16) != _checksum(raw[: stated.start()]):
+        raise ValueError("its checksum differs; if you edited it, delete its last line")
+    return ET.fromstring(raw)
+
+
+def _checksum(raw: bytes) -> int:
+    """Line ends and a byte order mark do not count: copying may change them."""
+    return zlib.crc32(raw.removeprefix(b"\xef\xbb\xbf").translate(None, b"\r\n"))
 
 
 def read_metadata(root: ET.Element) -> str:
@@ -81,7 +105,7 @@ def append_text(parent: ET.Element, name: str, text: str) -> None:
         parent, "Array", type="String", Name=name, NumberOfTuples="1", format="ascii"
     )
     # VTK writes the codes of its characters, with a zero at the end.
-    element.text = " ".join(str(code) for code in [*text.encode("utf-8"), 0])
+    element.text = " ".join(str(code) for code in [*text.encode("utf-8", "replace"), 0])
 
 
 def append_array(

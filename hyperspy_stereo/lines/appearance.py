@@ -12,6 +12,7 @@ import numpy as np
 from scipy.ndimage import uniform_filter
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.image.limits import LARGE_PIXELS
 from hyperspy_stereo.image.smoothing import gaussian
 from hyperspy_stereo.weights.loading import file_of, load_weights, stamp_of
 
@@ -311,6 +312,16 @@ def describe(
     >>> describe(np.eye(32), state).shape
     (24, 32, 32)
     """
+    return _descriptors(image, weights, along_rows, as_bytes=False)
+
+
+def _descriptors(
+    image: np.ndarray,
+    weights: str | Path | Mapping[str, Any] | None,
+    along_rows: bool,
+    as_bytes: bool,
+) -> np.ndarray:
+    """Return what `describe` does; `as_bytes`, as int8 vectors of length 127."""
     import torch
 
     image = np.asarray(image, np.float32)
@@ -336,7 +347,7 @@ def describe(
     height, width = image.shape
     padded = np.pad(descriptor_input(image), ((_PAD[0], _PAD[0]), (0, 0)), mode="edge")
     order = (len(bias), width) if along_rows else (width, len(bias))
-    out = np.empty((height, *order), np.float32)
+    out = np.empty((height, *order), np.int8 if as_bytes else np.float32)
     with torch.inference_mode():
         for top in range(0, height, _TILE):
             rows = min(_TILE, height - top)
@@ -345,6 +356,7 @@ def describe(
             found = model(part.to(bias.dtype, memory_format=torch.channels_last))
             found = torch.nn.functional.normalize(found.float(), dim=1)[0]
             found = found[:, _PAD[0] : _PAD[0] + rows]
+            found = (127 * found).round() if as_bytes else found
             out[top : top + rows] = found.permute((1, 0, 2) if along_rows else (1, 2, 0)).numpy()
     return out.transpose((1, 0, 2) if along_rows else (2, 0, 1))
 
@@ -377,7 +389,7 @@ class Described:
     # (H, W) float32: As those of `Appearance`.
     flat: np.ndarray
     smooth: np.ndarray
-    # (C, H, W) float32: From `describe`.
+    # (C, H, W) float32: From `describe`; of large views int8, as only their directions count.
     vectors: np.ndarray
 
 
@@ -413,7 +425,8 @@ def described_appearance(
 ) -> Described:
     """Precompute what `similarity_volume` needs of one view to compare learned descriptors."""
     flat = flat_field(image)
-    return Described(flat, gaussian(flat, 1.5), describe(image, weights, along_rows))
+    vectors = _descriptors(image, weights, along_rows, as_bytes=flat.size > LARGE_PIXELS)
+    return Described(flat, gaussian(flat, 1.5), vectors)
 
 
 def _half_shift(image, axis):

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import pairwise
 
 import numpy as np
@@ -11,6 +12,13 @@ from scipy.ndimage import uniform_filter1d
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.lines.appearance import Appearance, Described, similarity_volume
+from hyperspy_stereo.lines.bands import (
+    SAMPLED_PX,
+    across_parallax,
+    bands,
+    in_strips,
+    part_of_chains,
+)
 from hyperspy_stereo.lines.matches import MatchSettings
 from hyperspy_stereo.lines.tracing import Chains
 from hyperspy_stereo.threads import in_threads
@@ -18,6 +26,10 @@ from hyperspy_stereo.threads import in_threads
 BEYOND = -2  # in place of a hit where a label leads outside the other view
 UNREAL = 0.3  # weight of points where no line was detected
 SEARCH = 0.16  # of the longer side: the greatest disparity that is looked for, either way
+MAX_RANGE_LABELS = 401
+# Cost by which a line must prefer a disparity beyond the range. It rises where lines times
+# disparities are more than usual, as each is a chance for a false match.
+CERTAIN_LOSS, USUAL_CHANCES = 60.0, 100_000
 NO_HIT = 2.5  # px; a line farther away than this is not met
 
 
@@ -121,6 +133,39 @@ def lines_of(
             contrast[a:b] = uniform_filter1d(value[a:b], 9, mode="nearest")
         contrast = np.log(np.maximum(np.abs(contrast), 0.02)).astype(np.float32)
     return Lines(chains, *candidate_map(chains, shape), contrast)
+
+
+def parts_of_views(
+    strict: list[Lines], permissive: list[Lines], choose: Callable[[np.ndarray], np.ndarray]
+) -> tuple[list[Lines], list[Lines]]:
+    """Return both kinds of lines with only the points that `choose` picks from (N, 2)."""
+    parts = [_part(lines, choose(lines.chains.points)) for lines in strict]
+    if all(a is b for a, b in zip(strict, permissive, strict=True)):
+        return parts, parts
+    return parts, [_part(lines, choose(lines.chains.points)) for lines in permissive]
+
+
+def _part(lines: Lines, chosen: np.ndarray) -> Lines:
+    if chosen.all():
+        return lines
+    numbers = np.append(np.where(chosen, np.cumsum(chosen) - 1, -1), -1).astype(np.int32)
+    candidates = _renumbered(lines.candidates, numbers)
+    return Lines(
+        part_of_chains(lines.chains, chosen), lines.slot, candidates, lines.contrast[chosen]
+    )
+
+
+@compiled(nogil=True)
+def _renumbered(candidates, numbers):
+    """Give candidates their new numbers; those without one go, and the others move up."""
+    out = np.full(candidates.shape, -1, np.int32)
+    for row in range(len(candidates)):
+        count = 0
+        for k in range(candidates.shape[1]):
+            if numbers[candidates[row, k]] >= 0:
+                out[row, count] = numbers[candidates[row, k]]
+                count += 1
+    return out
 
 
 def candidate_map(chains: Chains, shape: tuple[int, int]) -> tuple[np.ndarray, np.ndarray]:
@@ -442,48 +487,70 @@ def estimate_range(
         costs = ("appearance", "descriptors", "distance", "orientation", "contrast", "belief")
         doubled = {name: 2 * getattr(settings, name) for name in (*costs, "steepest")}
         settings = replace(settings, **doubled)
-    solved = solve_labels(strict, permissive, appearances, offsets, labels, settings, rounds=1)
-    # Lines of fewer than 6 points match anywhere; of the others every fifth point is used.
-    pieces = [
-        (each, slice(a, b))
-        for lines, each in zip(strict, solved, strict=True)
-        for a, b in pairwise(lines.chains.bounds)
-        if b - a >= 6
-    ]
-    if not pieces:
+    across = across_parallax(offsets)
+    if max(shape) > SAMPLED_PX:
+        sample = partial(in_strips, direction=across, side=max(shape))
+        strict, permissive = parts_of_views(strict, permissive, sample)
+
+    # Ranges are compared in groups of labels, as there are as many as their number squared.
+    group = int(np.ceil(len(labels) / MAX_RANGE_LABELS))
+    firsts = np.arange(0, len(labels), group)
+    cost, n_pieces = np.zeros((len(firsts), len(firsts))), 0
+    witnesses: list[list[tuple[np.ndarray, slice]]] = [[] for _ in strict]
+    for band in bands([lines.chains.points for lines in permissive], across, len(labels)):
+        parts = parts_of_views(strict, permissive, band.contains)
+        solved = solve_labels(*parts, appearances, offsets, labels, settings, rounds=1)
+        for view, marginals, used in _pieces(parts[0], solved):
+            grouped = np.minimum.reduceat(marginals, firsts, axis=1) if group > 1 else marginals
+            # No line has more than 40 against a range: it may have no counterpart at all.
+            _add_cost(grouped[::5], 40.0, cost)
+            n_pieces += 1
+            if used is not None:
+                witnesses[view].append((grouped.copy(), used))
+        del solved  # before the next band is solved
+    if n_pieces == 0:
         return -reach, reach
 
     # The range that suits all lines, and is no wider than it must be: that a line lies anywhere in
     # a wider range is less likely. Lines that run side by side find a counterpart in the wrong
     # neighbour, too, and all of them do at once; without this cost such matches would widen it.
-    cost = np.zeros((len(labels), len(labels)))
-    for each, own in pieces:
-        # No line has more than 40 against a range: it may have no counterpart at all.
-        _add_cost(each.marginals[own][::5], 40.0, cost)
     first, last = np.indices(cost.shape)
     # Ranges below 8 px hardly differ, lest all lines be pressed into one depth.
-    cost += 7.0 * len(pieces) * np.log(np.maximum(last - first, 0) + 8.0)
+    cost += 7.0 * n_pieces * np.log(group * np.maximum(last - first, 0) + 8.0)
     cost[last < first + 2] = np.inf
     low, high = (int(i) for i in np.unravel_index(cost.argmin(), cost.shape))
 
     # Labels of lines that lie beyond it for certain, as those of another layer, or one that runs
     # through the foil from a network at one depth. They count where lines of all views say so.
     claims = np.ones(len(labels), bool)
-    for view in solved:
+    certain = CERTAIN_LOSS * (1 + np.log(max(n_pieces * len(labels) / USUAL_CHANCES, 1.0)))
+    for of_view in witnesses:
         claimed = np.zeros(len(labels), bool)
-        for own in (own for each, own in pieces if each is view):
-            marginals = view.marginals[own]
-            best = marginals.argmin(1)
+        for marginals, used in of_view:
             loss = marginals[:, low : high + 1].min(1) - marginals.min(1)
-            hits = view.hits[:, np.arange(own.start, own.stop), best]
-            smooth = np.abs(np.diff(best)).max() <= 2  # else it jumps to another line
-            if smooth and loss.max() > 60.0 and np.any(hits >= 0, axis=0).mean() > 0.5:
-                claimed[best.min() : best.max() + 1] = True
+            claimed[used] |= loss.max() > certain
         claims &= claimed
-    chosen = labels[[low, high, *np.flatnonzero(claims)]]
+    ends = group * low, min(group * (high + 1), len(labels)) - 1
+    chosen = labels[[*ends, *np.flatnonzero(claims)]]
     # By so much n values that are spread evenly over a range fall short of it on each side.
-    margin = 1.0 + (chosen.max() - chosen.min()) / (len(pieces) + 1)
+    margin = 1.0 + (chosen.max() - chosen.min()) / (n_pieces + 1)
     return float(max(chosen.min() - margin, -reach)), float(min(chosen.max() + margin, reach))
+
+
+def _pieces(
+    strict: list[Lines], solved: list[Labelling]
+) -> Iterator[tuple[int, np.ndarray, slice | None]]:
+    """Yield the view and marginals of each line, and its labels if it is matched convincingly."""
+    for view, (lines, labelling) in enumerate(zip(strict, solved, strict=True)):
+        for start, stop in pairwise(lines.chains.bounds):
+            if stop - start < 6:  # so short a line matches anywhere
+                continue
+            marginals = labelling.marginals[start:stop]
+            best = marginals.argmin(1)
+            hits = labelling.hits[:, np.arange(start, stop), best]
+            smooth = np.abs(np.diff(best)).max() <= 2  # else it jumps to another line
+            convincing = smooth and np.any(hits >= 0, axis=0).mean() > 0.5
+            yield view, marginals, slice(best.min(), best.max() + 1) if convincing else None
 
 
 @compiled(nogil=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -10,8 +11,12 @@ from numpy.typing import ArrayLike
 from scipy.ndimage import gaussian_filter, gaussian_filter1d
 
 from hyperspy_stereo.geometry.polyline import bridge
+from hyperspy_stereo.lines.drawn_evidence import drawn_confidence
 from hyperspy_stereo.lines.fit.refined_network import refine_network
 from hyperspy_stereo.lines.fit.reprojection import Projection, in_space
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -76,9 +81,19 @@ def with_drawn_line(
     reference = tuple(views.incidence[0])
     frame = Projection(network.geometry, network.image_centre, reference, views.azimuth)
     xyz = in_space(np.column_stack([path, np.full(len(path), middle)]), frame)
-    return _fitted(
-        network, views, xyz * network.pixel_size, np.full(len(xyz), range_ / 2 * network.pixel_size)
-    )
+    sigma = np.full(len(xyz), range_ / 2 * network.pixel_size)
+    result = _fitted(network, views, xyz * network.pixel_size, sigma, np.ones(len(xyz)))
+    paths = [result.reproject(incidence)[-1] for incidence in views.incidence]
+    confidence = drawn_confidence(views.images, paths)
+    result.confidence[-len(xyz) :] = confidence
+    if confidence < 0.5:
+        warnings.warn(
+            f"The views do not both show a line there: the drawn one has a confidence of "
+            f"{confidence:.2f}, and its depth may be wrong. undo() takes it back.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+    return result
 
 
 def with_joined_lines(
@@ -109,11 +124,19 @@ def with_joined_lines(
     kept[np.concatenate(parts)] = False
     # What is joined is not left out.
     others = network.keep(kept).replaced(rejected=network._rejected)
-    return _fitted(others, views, points, sigma)
+    bridged = np.full(len(gap), network.confidence[ends].min())
+    confidence = np.concatenate(
+        [network.confidence[parts[0]], bridged, network.confidence[parts[1]]]
+    )
+    return _fitted(others, views, points, sigma, confidence)
 
 
 def _fitted(
-    network: DislocationNetwork, views: EditedViews, points: np.ndarray, sigma: np.ndarray
+    network: DislocationNetwork,
+    views: EditedViews,
+    points: np.ndarray,
+    sigma: np.ndarray,
+    confidence: np.ndarray,
 ) -> DislocationNetwork:
     """The network with one more line, whose depth alone is fitted."""
     number = network.n_lines
@@ -121,7 +144,7 @@ def _fitted(
         points=np.concatenate([network.points, points]),
         line_index=np.append(network.line_index, np.full(len(points), number)),
         sigma=np.concatenate([network.sigma, sigma]),
-        confidence=np.append(network.confidence, np.ones(len(points))),
+        confidence=np.append(network.confidence, confidence),
     )
     return refine_network(
         more, views.images, views.incidence, views.azimuth, only=np.array([number])

@@ -9,7 +9,10 @@ from numpy.typing import NDArray
 from scipy.optimize import linear_sum_assignment
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.geometry.polyline import evenly, point_lengths
+
+SAMPLING_PX = 0.5
+CLOSED_PX = 2.0  # between the ends of a loop
 
 
 def link_lines(
@@ -19,8 +22,8 @@ def link_lines(
 
     Parameters
     ----------
-    frames : sequence of sequences of (N, 2) ndarray
-        Lines of each frame, x and y in px.
+    frames : sequence of sequences of (N, 2) or (N, 3) ndarray
+        Lines of each frame in px; they are linked by x and y.
     reach : float
         Farthest that a line moves between two frames, on average over its length.
     gap : int
@@ -65,20 +68,36 @@ def link_lines(
 
 
 def _distance(one: NDArray, other: NDArray) -> float:
-    """Mean distance of the shorter line from the longer one: a part is found again."""
-    short, long = sorted((evenly(one, 1.0), evenly(other, 1.0)), key=len)
+    """Mean distance in the image of the shorter line from the longer one: a part is found again."""
+    short, long = sorted((evenly(one[:, :2], 1.0), evenly(other[:, :2], 1.0)), key=len)
     return float(cKDTree(long).query(short)[0].mean())
 
 
 def swept_area(before: NDArray, after: NDArray) -> float:
-    """Area between two lines over the length that both have, in the plane of the image."""
-    before, after = evenly(before, 1.0), evenly(after, 1.0)
-    to_after, to_before = cKDTree(after).query(before)[1], cKDTree(before).query(after)[1]
-    if np.corrcoef(np.arange(len(before)), to_after)[0, 1] < 0:
-        after, to_before = after[::-1], to_before[::-1]
-        to_after = len(after) - 1 - to_after
-    # what lies beyond the other's end was not swept, but found or lost there
-    one = before[to_before.min() : to_before.max() + 1]
-    two = after[to_after.min() : to_after.max() + 1]
-    x, y = np.concatenate([one, two[::-1]]).T
-    return float(abs(x @ np.roll(y, -1) - y @ np.roll(x, -1)) / 2)
+    """Area between two lines (N, 2) or (N, 3) in px, over the length that both have."""
+    return swept_ribbon(before, after)[0]
+
+
+def swept_ribbon(before: NDArray, after: NDArray) -> tuple[float, float]:
+    """Return the area and the length of the ribbon between two lines, in px.
+
+    Each piece of one line sweeps its length times its distance from the other, to whichever side.
+    """
+    before, after = evenly(before, SAMPLING_PX), evenly(after, SAMPLING_PX)
+    area, length = np.mean([_swept_by(before, after), _swept_by(after, before)], axis=0)
+    return float(area), float(length)
+
+
+def _swept_by(line: NDArray, other: NDArray) -> tuple[float, float]:
+    """Return the area that `line` sweeps on its way to `other`, and how much of it does."""
+    nearest = cKDTree(other).query(line)[1]
+    tangent = np.gradient(other, axis=0)[nearest]
+    tangent /= np.maximum(np.linalg.norm(tangent, axis=1, keepdims=True), 1e-12)
+    offset = line - other[nearest]
+    along = np.sum(offset * tangent, axis=1)
+    distance = np.linalg.norm(offset - along[:, None] * tangent, axis=1)
+    # What lies beyond the other's end was not swept, but found or lost there.
+    is_closed = np.linalg.norm(other[0] - other[-1]) < CLOSED_PX
+    beyond = np.isin(nearest, (0, len(other) - 1)) & (np.abs(along) > SAMPLING_PX / 2)
+    lengths = point_lengths(line, np.zeros(len(line))) * (is_closed | ~beyond)
+    return float(lengths @ distance), float(lengths.sum())

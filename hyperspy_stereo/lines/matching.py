@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from hyperspy_stereo.lines.appearance import (
     prepare_appearance,
     shipped_weights,
 )
+from hyperspy_stereo.lines.bands import OVERLAP_PX, across_parallax, bands
 from hyperspy_stereo.lines.binning import binned, binning_factor, unbinned
 from hyperspy_stereo.lines.confidence import (
     FEATURES,
@@ -33,6 +35,7 @@ from hyperspy_stereo.lines.disparity import (
     Lines,
     estimate_range,
     lines_of,
+    parts_of_views,
     solve_labels,
 )
 from hyperspy_stereo.lines.matches import MatchedLines, MatchSettings, MatchStatus
@@ -275,26 +278,59 @@ def raw_matches(
         sets.append(candidates | masks)
     jobs = [job for each in sets for job in zip(each, appearances, ridges, strict=True)]
     lines = in_threads(traced, jobs)
+    del jobs, ridges  # as large as several views
     strict, permissive = lines[:n_views], lines[-n_views:]
-    solved: list[Labelling] = []
-    labels = np.zeros(0)
-    if any(len(lines.chains) for lines in strict):
-        if span is None:
-            span = estimate_range(strict, permissive, appearances, offsets, shape, settings)
-        # On multiples of the step, so that whole-pixel shifts are among them.
-        step = settings.label_step
-        first, last = np.floor(span[0] / step), np.ceil(span[1] / step)
-        labels = step * np.arange(first, max(last, first + 2) + 1)
-        solved = solve_labels(strict, permissive, appearances, offsets, labels, settings)
+    matches = [_unmatched(each.chains, isinstance(appearances[0], Described)) for each in strict]
+    if not any(len(each.chains) for each in strict):
+        return matches
+    if span is None:
+        span = estimate_range(strict, permissive, appearances, offsets, shape, settings)
+    # On multiples of the step, so that whole-pixel shifts are among them.
+    step = settings.label_step
+    first, last = np.floor(span[0] / step), np.ceil(span[1] / step)
+    labels = step * np.arange(first, max(last, first + 2) + 1)
+
+    across = across_parallax(offsets)
+    overlap = OVERLAP_PX + np.abs(labels).max() * np.ptp(offsets @ across)
+    for band in bands([each.chains.points for each in permissive], across, len(labels)):
+        widened = partial(band.contains, margin=overlap)
+        parts = parts_of_views(strict, permissive, widened)
+        found = _matches_of(*parts, appearances, offsets, labels, settings)
+        for whole, part in zip(matches, found, strict=True):
+            target, source = band.contains(whole.chains.points), band.contains(part.chains.points)
+            for name in ("disparity", "features", "outside", "alone"):
+                getattr(whole, name)[target] = getattr(part, name)[source]
+    for match in matches:  # of the whole line, not of what a band has of it
+        n_points = np.diff(match.chains.bounds)[match.chains.line]
+        match.features[:, FEATURES.index("length")] = np.log(n_points)
+    return matches
+
+
+def _unmatched(chains: Chains, learned: bool) -> RawMatch:
+    """Return room for the matches of all points."""
+    n = len(chains)
+    flags = np.zeros((2, n), bool)
+    return RawMatch(chains, np.zeros(n), np.zeros((n, len(FEATURES))), flags[0], flags[1], learned)
+
+
+def _matches_of(
+    strict: list[Lines],
+    permissive: list[Lines],
+    appearances: Sequence[Appearance | Described | None],
+    offsets: np.ndarray,
+    labels: np.ndarray,
+    settings: MatchSettings,
+) -> list[RawMatch]:
+    """Choose among the disparities `labels` for all given points at once."""
+    solved = solve_labels(strict, permissive, appearances, offsets, labels, settings)
 
     def finished(v: int) -> RawMatch:
         chains = strict[v].chains
         if len(chains) == 0:
-            nothing = np.zeros((0, len(FEATURES)))
-            return RawMatch(chains, np.zeros(0), nothing, *np.zeros((2, 0), bool))
+            return _unmatched(chains, False)
         return _measured(v, chains, permissive, solved[v], offsets, labels, appearances[v])
 
-    return in_threads(finished, range(n_views))
+    return in_threads(finished, range(len(strict)))
 
 
 def _measured(

@@ -13,6 +13,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import point_lengths
+from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
 from hyperspy_stereo.lines.combining import network_from_matches
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
@@ -35,7 +36,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.line_editor import LineEditor
 
 
-class DislocationNetwork:
+class DislocationNetwork(Calibrated):
     """Dislocation lines in space, with the error of every point and what was left out.
 
     Usually made by ``DislocationMap.reconstruct()``, by :meth:`from_matches` or by :meth:`load`.
@@ -209,6 +210,53 @@ class DislocationNetwork:
         if self.foil_thickness_error is not None:
             new.set_foil_thickness(self.foil_thickness, self.foil_thickness_error)
         return new
+
+    def rescale(
+        self,
+        pixel_size: float | None = None,
+        stereo_angle: float | None = None,
+        units: str | None = None,
+    ) -> DislocationNetwork:
+        """Return the result as it would be with a corrected calibration.
+
+        Parameters
+        ----------
+        pixel_size : float, optional
+            True size of a pixel of the views, in `units`.
+        stereo_angle : float, optional
+            True angle between the outermost views, degrees; depths and their errors follow it.
+        units : str, optional
+            "px" or a length such as "nm". Without `pixel_size`, all lengths are converted.
+
+        Notes
+        -----
+        A thickness that was set in a unit of length stays that length. With another angle,
+        ``fit`` is None.
+
+        Examples
+        --------
+        >>> lines = DislocationNetwork([[0, 0, 0], [30, 0, 40]], [0, 0])
+        >>> lines.rescale(pixel_size=2.0, units="nm").total_length
+        100.0
+        """
+        change = rescaling(self.view_geometry, pixel_size, stereo_angle, units)
+        network = type(self).seen_by(
+            change.after,
+            change.points(self.points),
+            self.line_index,
+            self.sigma * change.axial,
+            self.confidence,
+            views=self._views,
+            rejected={
+                reason: (count, length * change.lateral)
+                for reason, (count, length) in self._rejected.items()
+            },
+        )
+        if self._foil_thickness is not None:
+            thickness, error = self._foil_thickness
+            network._foil_thickness = thickness * change.given, error * change.given
+        network.fit = None if change.changes_angle else self.fit
+        return network
 
     # Lines -----------------------------------------------------------------------------------
 

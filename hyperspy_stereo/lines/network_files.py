@@ -5,8 +5,9 @@ from __future__ import annotations
 import base64
 import io
 import json
+import math
 import warnings
-import xml.etree.ElementTree as ET
+import zipfile
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,8 +15,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
+from hyperspy_stereo.files.tables import table_text
 from hyperspy_stereo.files.text_table import TextTable
-from hyperspy_stereo.files.vtp import read_metadata, read_vtp, write_vtp
+from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
+from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.lines.matches import ViewPoints
 
 if TYPE_CHECKING:
@@ -140,10 +143,9 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
 
 SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
-VERSION = 1
+VERSION = 2  # 1 had no mark at the end of a .csv and no checksum in a .vtp
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
-BLOB_WIDTH = 120
 
 
 def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool = True) -> Path:
@@ -151,13 +153,13 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
     arrays, meta = network_state(network)
     if suffix == ".npz":
-        with path.open("wb") as file:
+        with replacing(path) as temporary, temporary.open("wb") as file:
             text = np.array(json.dumps(meta))
             np.savez_compressed(file, metadata=text, **arrays)  # type: ignore[arg-type]  # none is "allow_pickle"
     elif suffix == ".csv":
-        path.write_text(_to_csv(arrays, meta), encoding="utf-8")
+        write_file(path, _to_csv(arrays, meta))
     else:
-        path.write_text(write_vtp(arrays, json.dumps(meta), network.units), encoding="utf-8")
+        write_file(path, write_vtp(arrays, json.dumps(meta), network.units))
     return path
 
 
@@ -244,14 +246,29 @@ def _from_state(
 
 
 def _from_npz(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
-    with np.load(path, allow_pickle=False) as file:
-        meta = json.loads(str(file["metadata"]))
-        check_format(meta, FORMAT, VERSION)
-        return {name: file[name] for name in file.files if name != "metadata"}, meta
+    arrays = _arrays_of(path.read_bytes())
+    meta = json.loads(str(arrays.pop("metadata")))
+    check_format(meta, FORMAT, VERSION)
+    return arrays, meta
+
+
+def _arrays_of(raw: bytes) -> dict[str, np.ndarray]:
+    """Read an ``.npz``; NumPy alone would allocate whatever a damaged header claims."""
+    arrays = {}
+    with zipfile.ZipFile(io.BytesIO(raw)) as archive:
+        for name in archive.namelist():
+            stream = io.BytesIO(archive.read(name))
+            np.lib.format.read_magic(stream)
+            shape, _, dtype = np.lib.format.read_array_header_1_0(stream)
+            if math.prod(shape) * dtype.itemsize > len(stream.read()):
+                raise ValueError(f"{name} is shorter than its shape {shape} needs")
+            stream.seek(0)
+            arrays[name.removesuffix(".npy")] = np.load(stream, allow_pickle=False)
+    return arrays
 
 
 def _from_vtp(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
-    root = ET.fromstring(path.read_bytes())
+    root = read_document(path)
     meta = json.loads(read_metadata(root))
     check_format(meta, FORMAT, VERSION)
     return read_vtp(root), meta
@@ -259,32 +276,28 @@ def _from_vtp(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
 
 def _to_csv(arrays: dict[str, np.ndarray], meta: dict[str, Any]) -> str:
     """Rows of points; what has no row (matches of the views) as text lines at the end."""
-    lines = [f"# {key}: {json.dumps(value)}" for key, value in meta.items()]
-    lines.append(",".join(COLUMNS))
     columns = (arrays["line"], *arrays["points"].T, arrays["sigma"], arrays["confidence"])
-    # repr of a float is the shortest text that reads back as the same number.
-    lines += [",".join(map(repr, row)) for row in zip(*(c.tolist() for c in columns), strict=True)]
+    blob = ""
     rest = {name: a for name, a in arrays.items() if name.startswith(("view", "fit_"))}
     if rest:
         buffer = io.BytesIO()
         np.savez_compressed(buffer, **rest)  # type: ignore[arg-type]  # none is "allow_pickle"
         blob = base64.b64encode(buffer.getvalue()).decode("ascii")
-        lines.append("# matched points of the views, and the fit (base64 of an .npz):")
-        lines += [f"#@{blob[i : i + BLOB_WIDTH]}" for i in range(0, len(blob), BLOB_WIDTH)]
-    return "\n".join(lines) + "\n"
+    title = "matched points of the views, and the fit (base64 of an .npz)"
+    return table_text(meta, dict(zip(COLUMNS, columns, strict=True)), blob, title)
 
 
 def _from_csv(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
     text = TextTable(path)
     check_format(text.description, FORMAT, VERSION)
+    text.check_end(is_marked=text.description["version"] > 1)
     table = text.columns(COLUMNS)
     arrays = {
-        "line": table[:, 0].astype(np.int64),
+        "line": table[:, 0],
         "points": table[:, 1:4],
         "sigma": table[:, 4],
         "confidence": table[:, 5],
     }
     if text.blob:
-        with np.load(io.BytesIO(base64.b64decode(text.blob)), allow_pickle=False) as file:
-            arrays |= {name: file[name] for name in file.files}
+        arrays |= _arrays_of(base64.b64decode(text.blob))
     return arrays, text.description

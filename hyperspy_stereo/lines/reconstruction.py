@@ -19,6 +19,11 @@ from hyperspy_stereo.registration.foreshortening import foreshortening, stretche
 from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit
 from hyperspy_stereo.registration.series import misplaced_views
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
+from hyperspy_stereo.warning_classes import (
+    AlignmentWarning,
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 
 
 @dataclass(frozen=True, eq=False)
@@ -74,11 +79,15 @@ def reconstruct_lines(
     if len(first.chosen) == 2 and _along_rows(replace(seen, incidence=first.incidence)):
         if first.images is not None and np.array_equal(*first.images):
             # from_images() says so, too, but does not read lazy images
-            warnings.warn("Both views are the same image, which holds no depth.", stacklevel=3)
+            warnings.warn(
+                "Both views are the same image, which holds no depth.",
+                ImageQualityWarning,
+                stacklevel=3,
+            )
         lines = views.lines[first.chosen]
         placed = None if views.registered else placement(lines)
         for reason in pair_warnings(lines, placed):
-            warnings.warn(reason, UserWarning, stacklevel=3)
+            warnings.warn(reason, AlignmentWarning, stacklevel=3)
         below = round(vertical_misfit(lines, placed))
     if not views.registered and n_views > 2 and _along_rows(seen):
         shifts = misplaced_views(
@@ -92,6 +101,7 @@ def reconstruct_lines(
                 "Some views lie elsewhere than the depths in the others want them, and lines can "
                 f"be matched wrongly or twice (x, y in px: {found}). Register the images before "
                 "detect_dislocations(): views.align().",
+                AlignmentWarning,
                 stacklevel=3,
             )
 
@@ -119,7 +129,7 @@ def reconstruct_lines(
             probability = level(views.lines[each.chosen])
             matches = with_existence(matches, probability, part.offsets, views.threshold)
         for reason in chance_warnings(matches, shape, disparity_range) if n_views == 2 else ():
-            warnings.warn(reason, stacklevel=3)
+            warnings.warn(reason, AlignmentWarning, stacklevel=3)
         network = network_from_matches(
             DislocationNetwork, matches, part, None, min_confidence, min_length
         )
@@ -137,6 +147,7 @@ def reconstruct_lines(
             f"The lines span {span:.3g} {seen.units} of depth, {span / width:.0f} times the "
             f"width of the images. The stereo angle is {stereo_angle(network.incidence):.2g} "
             "degrees: check that stereo_angle was given in degrees and incidences in mrad.",
+            CalibrationWarning,
             stacklevel=3,
         )
 

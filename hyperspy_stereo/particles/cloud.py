@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from copy import deepcopy
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.affine import apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import (
+    ViewGeometry,
     as_incidence,
     check_geometry,
     project,
@@ -30,7 +34,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 
-class ParticleCloud:
+class ParticleCloud(Calibrated):
     """Particles in space, with the error of each.
 
     Usually made by ``ParticleMap.reconstruct()`` or :meth:`load`. Coordinates are those of
@@ -126,6 +130,52 @@ class ParticleCloud:
         from hyperspy_stereo.lines.selection import selected_particles
 
         return selected_particles(self, particles)
+
+    def rescale(
+        self,
+        pixel_size: float | None = None,
+        stereo_angle: float | None = None,
+        units: str | None = None,
+    ) -> ParticleCloud:
+        """Return the result as it would be with a corrected calibration.
+
+        Parameters
+        ----------
+        pixel_size : float, optional
+            True size of a pixel of the views, in `units`.
+        stereo_angle : float, optional
+            True angle between the outermost views, degrees; depths and their errors follow it.
+        units : str, optional
+            "px" or a length such as "nm". Without `pixel_size`, all lengths are converted.
+
+        Notes
+        -----
+        A thickness that was set in a unit of length stays that length.
+
+        Examples
+        --------
+        >>> cloud = ParticleCloud([[0, 0, 0]], radius=[2.5], units="nm")
+        >>> cloud.rescale(units="Å").diameter
+        50.0
+        """
+        frame = self.incidence, self.geometry, self.image_shape, self.pixel_size, self.units
+        change = rescaling(ViewGeometry(*frame), pixel_size, stereo_angle, units)
+        lateral, after, cloud = change.lateral, change.after, deepcopy(self)
+        vars(cloud).update(
+            pixel_size=after.pixel_size, units=after.units, incidence=after.incidence
+        )
+        cloud.points = change.points(self.points)
+        cloud.sigma *= (lateral, lateral, change.axial)
+        cloud.radius *= lateral
+        cloud.sigma_radius *= lateral
+        cloud.outline *= (lateral**2, lateral, lateral, 1, 1)
+        for name in ("depth_range", "depth_middle"):
+            if cloud.info.get(name) is not None:
+                cloud.info[name] = np.multiply(cloud.info[name], change.axial).tolist()
+        if self._thickness is not None:
+            thickness, error = self._thickness
+            cloud._thickness = thickness * change.given, error * change.given
+        return cloud
 
     # Size of the slab --------------------------------------------------------------------------
 
@@ -375,14 +425,15 @@ class ParticleCloud:
         Parameters
         ----------
         spectrum_image : HyperSpy signal
-            Two navigation axes in the frame of the images, with their origin: x and y as those of
-            the particles.
+            Two navigation axes with the coordinates of the axes of the images or the scan: it may
+            be cropped or binned as they were, or otherwise.
 
         Returns
         -------
         signal
             Of the class of the spectrum image, so that exspy quantifies it; navigation axis =
-            particle. ``metadata.Stereo.positions_summed`` says how many spectra are in each.
+            particle. ``metadata.Stereo.positions_summed`` says how many spectra are in each;
+            the live time is multiplied by it, so that it is an array where particles differ.
 
         Raises
         ------
@@ -396,7 +447,9 @@ class ParticleCloud:
         >>> cloud.spectra(Signal1D(np.ones((9, 9, 50)))).data[:, 0]
         array([9., 9.])
         """
-        return particle_spectra(self.points, self.radius, self.units, spectrum_image)
+        to_field = as_affine(self.info.get("to_field"))
+        centres = self.pixel_size * apply_affine(to_field, self.points[:, :2] / self.pixel_size)
+        return particle_spectra(centres, self.radius, self.units, spectrum_image)
 
     # Output ------------------------------------------------------------------------------------
 
@@ -439,7 +492,7 @@ class ParticleCloud:
         return project(self.points / self.pixel_size, incidence, self.geometry, centre)
 
     def save(self, path: str | Path, overwrite: bool = True) -> Path:
-        """Write to ``.csv``, ``.vtp`` (ParaView) or ``.xyz``; :meth:`load` reads .csv and .vtp.
+        """Write to ``.csv``, ``.vtp`` (ParaView) or ``.xyz``, which keeps only the positions.
 
         See :func:`hyperspy_stereo.particles.cloud_files.save_cloud`.
         """

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import warnings
 import xml.etree.ElementTree as ET
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -11,10 +10,19 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
+from hyperspy_stereo.files.tables import table_text
 from hyperspy_stereo.files.text_table import TextTable
-from hyperspy_stereo.files.vtp import append_array, append_text, array_values, read_metadata
-from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.files.vtp import (
+    append_array,
+    append_text,
+    array_values,
+    document_text,
+    read_document,
+    read_metadata,
+)
+from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.particles.profile import OUTLINE
+from hyperspy_stereo.particles.xyz_file import read_xyz, xyz_text
 
 if TYPE_CHECKING:
     from hyperspy_stereo.particles.cloud import ParticleCloud
@@ -22,7 +30,7 @@ if TYPE_CHECKING:
 
 SUFFIXES = (".csv", ".vtp", ".xyz")
 FORMAT = "hyperspy_stereo particle cloud"
-VERSION = 3  # 1 had no errors of the radius, 2 no outlines
+VERSION = 4  # 1 had no errors of the radius, 2 no outlines, 3 no end mark or checksum
 COLUMNS = (
     "x",
     "y",
@@ -38,26 +46,14 @@ COLUMNS = (
     "sigma_radius",
     *OUTLINE,
 )
-ELEMENT = "Au"  # an .xyz file names an element for every point
 
 
 def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -> Path:
     """Write a cloud to a file."""
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
     if suffix == ".xyz":
-        scale, unit = METRES.get(cloud.units, 0.0) / METRES["Angstrom"], "Angstrom"
-        if not scale:
-            scale, unit = 1.0, f"{cloud.units}, not calibrated"
-            warnings.warn(
-                f"{path.name} holds positions in {cloud.units}, which viewers take for Angstrom: "
-                "give the views a pixel size for the right scale.",
-                UserWarning,
-                stacklevel=3,
-            )
-        lines = [f"{ELEMENT} {x:.4f} {y:.4f} {z:.4f}" for x, y, z in scale * cloud.points]
-        lines = [str(len(cloud)), f"{FORMAT}, {unit}", *lines]
-        path.write_text("\n".join(lines) + "\n", encoding="utf-8")
-        return path
+        text = xyz_text(cloud.points, cloud.units, cloud.info.get("element"), FORMAT, path.name)
+        return write_file(path, text)
     rest = [np.asarray(getattr(cloud, name), dtype=float) for name in COLUMNS[6:12]]
     outlined = bool(np.isfinite(cloud.outline).all())  # round particles have no such columns
     columns = COLUMNS if outlined else COLUMNS[:12]
@@ -76,27 +72,27 @@ def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -
         "info": cloud.info,
     }
     if suffix == ".vtp":
-        path.write_text(_vtp(rows, meta), encoding="utf-8")
-        return path
-    head = [f"# {key}: {json.dumps(value)}" for key, value in meta.items()]
-    body = [",".join(map(repr, row)) for row in rows.tolist()]
-    path.write_text("\n".join([*head, ",".join(columns), *body]) + "\n", encoding="utf-8")
-    return path
+        return write_file(path, _vtp(rows, meta))
+    return write_file(path, table_text(meta, dict(zip(columns, rows.T, strict=True))))
 
 
 def load_cloud(cls: type[ParticleCloud], path: str | Path) -> ParticleCloud:
-    """Read a cloud that :func:`save_cloud` wrote as ``.csv`` or ``.vtp``."""
-    path, suffix = path_to_read(path, (".csv", ".vtp"))
+    """Read a cloud that :func:`save_cloud` wrote."""
+    path, suffix = path_to_read(path, SUFFIXES)
     with whole_file(path, "file written by ParticleCloud.save"):
+        if suffix == ".xyz":
+            points, units, element = read_xyz(path)
+            return cls(points, units=units, info={"element": element} if element else None)
         if suffix == ".csv":
             table = TextTable(path)
             meta = table.description
         else:
-            root = ET.fromstring(path.read_bytes())
+            root = read_document(path)
             meta = json.loads(read_metadata(root))
         check_format(meta, FORMAT, VERSION)
         columns = COLUMNS[: 17 if meta.get("outlined") else 12 if meta["version"] > 1 else 11]
         if suffix == ".csv":
+            table.check_end(is_marked=meta["version"] > 3)
             rows = table.columns(columns)
         else:
             piece = "PolyData/Piece"
@@ -154,5 +150,4 @@ def _vtp(rows: np.ndarray, meta: dict[str, Any]) -> str:
     verts = ET.SubElement(piece, "Verts")
     append_array(verts, "connectivity", np.arange(len(rows), dtype=np.int64))
     append_array(verts, "offsets", np.arange(1, len(rows) + 1, dtype=np.int64))
-    ET.indent(root)
-    return ET.tostring(root, encoding="utf-8", xml_declaration=True).decode() + "\n"
+    return document_text(root)

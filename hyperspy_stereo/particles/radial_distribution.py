@@ -17,6 +17,7 @@ from hyperspy_stereo.particles.depth_uncertainty import (
     fitted_law,
     sharpened,
 )
+from hyperspy_stereo.particles.distribution_file import save_distribution
 from hyperspy_stereo.particles.first_peak import Peak, fitted_peak
 from hyperspy_stereo.particles.pair_counts import expected_by_depth, expected_pairs, pair_counts
 
@@ -243,12 +244,7 @@ class RadialDistribution:
         path = Path(path)
         if path.suffix.lower() != ".csv":
             raise ValueError(f"A g(r) is written as .csv; {path.name!r} was given.")
-        head = (
-            f"# r in {self.units}; correction: {self.correction}; particles: {self.n_points}; "
-            f"sigma_z: {self.sigma_z:g}; thickness: {self.thickness:g}\n"
-        )
-        path.write_text(head + self.to_dataframe().to_csv(index=False), encoding="utf-8")
-        return path
+        return save_distribution(self, path)
 
     def plot(self, other: RadialDistribution | None = None, **kwargs: Any) -> Axes:
         """Draw g(r) with its error band, and a second one to compare.

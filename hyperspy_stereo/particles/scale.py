@@ -17,6 +17,9 @@ from hyperspy_stereo.lines.ridge_detector import despike
 from hyperspy_stereo.particles import ground, kernels
 from hyperspy_stereo.particles.fit import Cameras, Prior, fit_particles, one_view, own_sigma
 from hyperspy_stereo.particles.profile import SETTINGS, ParticleShape, matched_filter, profile_table
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 
 Image = NDArray[np.float32]
 
@@ -107,6 +110,7 @@ def find_shape(
         "the image. If all particles touch, or the background varies much, give their size: "
         "detect_particles(diameter=...). If they are not round, find them by their outlines: "
         'detect_particles(method="outlines").',
+        ImageQualityWarning,
         stacklevel=2,
     )
     return found

@@ -23,7 +23,7 @@ def stretched(cloud: ParticleCloud, factor: float) -> ParticleCloud:
     """The cloud that would have been reconstructed with another stereo angle."""
     one, scale = copy(cloud), np.array([1.0, 1.0, float(factor)])
     one.points, one.sigma = cloud.points * scale, cloud.sigma * scale
-    one.incidence = cloud.incidence / factor
+    vars(one).update(incidence=cloud.incidence / factor)
     if cloud._thickness is not None:
         one.set_thickness(*(factor * t for t in cloud._thickness))
     return one

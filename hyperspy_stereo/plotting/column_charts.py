@@ -11,7 +11,7 @@ from numpy.typing import ArrayLike
 from scipy.spatial import KDTree
 
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image
-from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, colour_limits
+from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, colour_limits, literal
 
 
 def plot_columns(
@@ -56,6 +56,6 @@ def plot_counts(
     ax = chart_axes(ax, 6, 3.2)
     errors = np.abs(counts[:, 1:] - counts[:, :1]).T
     ax.errorbar(times, counts[:, 0], errors, fmt="o-", color=OKABE_ITO["blue"], capsize=3)
-    ax.set(xlabel=f"time ({units})", ylabel=f"atoms in {where}")
+    ax.set(xlabel=f"time ({literal(units)})", ylabel=f"atoms in {where}")
     ax.locator_params("y", integer=True)
     return ax

@@ -14,9 +14,10 @@ from matplotlib.axes import Axes
 from matplotlib.collections import LineCollection
 from PIL import Image
 
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.plotting.meshes import segments
 from hyperspy_stereo.plotting.overlay import circles
-from hyperspy_stereo.plotting.style import colour_limits, new_figure, png_of
+from hyperspy_stereo.plotting.style import colour_limits, literal, new_figure, png_of
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -38,7 +39,8 @@ def film(
         draw(figure.subplots())
         pictures.append(Image.open(BytesIO(png_of(figure))).convert("RGB"))
     first, *others = pictures
-    first.save(path, save_all=True, append_images=others, duration=1000 * seconds, loop=0)
+    with replacing(path) as temporary:
+        first.save(temporary, save_all=True, append_images=others, duration=1000 * seconds, loop=0)
     return path
 
 
@@ -65,14 +67,14 @@ def frame_drawings(series: Any, tracks: pd.DataFrame | None) -> list[Callable[[A
             depth = pieces[..., 2].mean(axis=1)
             marks = LineCollection(list(pieces[..., :2]), array=depth, lw=2.5, **style)
             ax.add_collection(marks)
-        ax.figure.colorbar(marks, ax=ax, label=f"depth ({result.units})", shrink=0.8)
+        ax.figure.colorbar(marks, ax=ax, label=f"depth ({literal(result.units)})", shrink=0.8)
         if tracks is not None:
             numbers = tracks[tracks.frame == frame].sort_values("row")[kind]
             for number, (x, y) in zip(numbers, centres, strict=True):
                 ax.annotate(str(number), (x, y), (5, 5), textcoords="offset points", fontsize=8)
         time = f"{series.times[frame]:g}"
-        title = f"frame {time}" if series.units == "frame" else f"{time} {series.units}"
+        title = f"frame {time}" if series.units == "frame" else f"{time} {literal(series.units)}"
         ax.set(xlim=limits[0], ylim=limits[1][::-1], aspect="equal", title=title)
-        ax.set(xlabel=f"x ({result.units})", ylabel=f"y ({result.units})")
+        ax.set(xlabel=f"x ({literal(result.units)})", ylabel=f"y ({literal(result.units)})")
 
     return [partial(draw, frame) for frame in range(len(results))]

@@ -16,7 +16,7 @@ from scipy import ndimage
 from skimage.transform import estimate_transform, warp
 
 from hyperspy_stereo.plotting.scene import Scene, from_y_up, pixels_of
-from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
+from hyperspy_stereo.plotting.style import literal, new_figure, plain_style, png_of
 
 
 def sweep(points: np.ndarray, line_index: np.ndarray) -> np.ndarray:
@@ -158,7 +158,9 @@ def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
     halo = [withStroke(linewidth=2.5, foreground="white", alpha=0.85)]
     for label in scene.labels:
         x, y = project(label.position)[:2]
-        text = ax.text(x, y, label.text, color=label.colour, fontsize=11, fontweight="bold")
+        text = ax.text(
+            x, y, literal(label.text), color=label.colour, fontsize=11, fontweight="bold"
+        )
         text.set(ha="center", va="center", zorder=7, path_effects=halo)
 
 
@@ -167,11 +169,13 @@ def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
 
     scalar = scene.scalar
     if scalar.legend:
-        handles = [Line2D([], [], color=c, lw=3.5, label=name) for name, c in scalar.legend]
+        handles = [
+            Line2D([], [], color=c, lw=3.5, label=literal(name)) for name, c in scalar.legend
+        ]
         ax.set_axis_off()
         ax.legend(
             handles=handles,
-            title=scalar.label.replace(" ", "\n", 1),
+            title=literal(scalar.label).replace(" ", "\n", 1),
             loc="center",
             frameon=False,
             fontsize=label_size,
@@ -195,7 +199,7 @@ def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:
     def write(factor: float) -> None:
         size, pad = factor * (label_size - 1), factor * 3.5
         bar.ax.tick_params(labelsize=size, pad=pad, width=0.5, length=3 * factor)
-        bar.set_label(scalar.label, fontsize=factor * label_size, labelpad=factor * 4)
+        bar.set_label(literal(scalar.label), fontsize=factor * label_size, labelpad=factor * 4)
 
     write(1.0)
     # Long numbers, such as those of depths in µm, push the label out of the figure.

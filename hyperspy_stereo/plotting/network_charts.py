@@ -12,7 +12,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.plotting.meshes import segments
 from hyperspy_stereo.plotting.scene import AXIS_COLOURS
-from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes
+from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, literal
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -201,10 +201,10 @@ def plot_depths(network: DislocationNetwork, bins: int = 40, ax: Axes | None = N
         blue, red = OKABE_ITO["blue"], OKABE_ITO["vermilion"]
         ax.barh(edges[:-1], total, np.diff(edges), align="edge", color=blue, ec="white", lw=0.3)
         sigma, middle = float(np.median(network.sigma)), float(np.mean(edges[[0, -1]]))
-        label = f"median σ {sigma:.2g} {units}"
+        label = f"median σ {sigma:.2g} {literal(units)}"
         ax.errorbar(1.06 * total.max(), middle, sigma, color=red, capsize=4, lw=1.6, label=label)
         ax.legend(frameon=False, fontsize=9, loc="lower right")
-    ax.set(xlabel=f"length of lines ({units})", ylabel=f"depth z ({units})")
+    ax.set(xlabel=f"length of lines ({literal(units)})", ylabel=f"depth z ({literal(units)})")
     ax.yaxis.set_inverted(True)  # idempotent, for axes that are reused
     ax.spines[["top", "right"]].set_visible(False)
     return ax
@@ -228,14 +228,14 @@ def plot_lengths(network: DislocationNetwork, bins: int = 20, ax: Axes | None = 
     ax = chart_axes(ax, 4.8, 3.6)
     if network.n_lines:
         ax.hist(network.line_lengths, bins=bins, color=OKABE_ITO["blue"], ec="white", lw=0.3)
-    title = f"{network.n_lines} lines, {network.total_length:.4g} {network.units}"
+    title = f"{network.n_lines} lines, {network.total_length:.4g} {literal(network.units)}"
     if np.isfinite(network.density):
         title += (
             f"\ndensity ({network.density:.2e} ± {network.density_error:.1e}) "
-            f"{network.density_units.replace('^-2', '⁻²')}"
+            f"{literal(network.density_units).replace('^-2', '⁻²')}"
         )
     ax.set_title(title, fontsize=10)
-    ax.set(xlabel=f"length of a line ({network.units})", ylabel="lines")
+    ax.set(xlabel=f"length of a line ({literal(network.units)})", ylabel="lines")
     ax.locator_params(axis="y", integer=True)
     ax.spines[["top", "right"]].set_visible(False)
     return ax

@@ -24,6 +24,7 @@ from hyperspy_stereo.plotting.style import (
     chart_axes,
     colour_limits,
     either_spelling,
+    literal,
     new_figure,
     plain_style,
     png_of,
@@ -242,7 +243,7 @@ def scale_bar(ax: Axes, shape: tuple[float, ...], pixel_size: float, units: str)
     bar = AnchoredSizeBar(
         ax.transData,
         length / pixel_size,
-        f"{length:g} {units}",
+        f"{length:g} {literal(units)}",
         loc="lower right",
         pad=0.5,
         borderpad=0.6,
@@ -466,7 +467,7 @@ def plot_reprojection(
     pieces.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
     ax.add_collection(pieces, autolim=False)
     if has_bar:
-        label = f"depth z ({network.units})"
+        label = f"depth z ({literal(network.units)})"
         ax.figure.colorbar(pieces, ax=ax, label=label, shrink=0.85, pad=0.02)
     halo = [withStroke(linewidth=2.5, foreground="white")]
     for number, line in enumerate(drawn if numbers else []):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 from dataclasses import asdict
 from html import escape
 from importlib.resources import files
@@ -22,17 +23,16 @@ def scene_html(scene: Scene) -> str:
         return files("hyperspy_stereo.plotting").joinpath(name).read_text(encoding="utf-8")
 
     scripts = ("page_solids.js", "page_pictures.js", "page.js", "page_measure.js")
-    # "</" inside a script would end it.
-    data = json.dumps(scene_data(scene), separators=(",", ":")).replace("</", "<\\/")
-    page = text_of("page.html")
-    for mark, text in (
-        ("@TITLE@", escape(scene.title)),
-        ("@STYLE@", text_of("page.css")),
-        ("@SCRIPT@", "\n".join(map(text_of, scripts))),
-        ("@DATA@", data),
-    ):
-        page = page.replace(mark, text)
-    return page
+    # Within a script, "</" would end it and "<!--" hide what follows.
+    data = json.dumps(scene_data(scene), separators=(",", ":")).replace("<", "\\u003c")
+    parts = {
+        "@TITLE@": escape(scene.title),
+        "@STYLE@": text_of("page.css"),
+        "@SCRIPT@": "\n".join(map(text_of, scripts)),
+        "@DATA@": data,
+    }
+    # In one pass, so that a mark within a user's text stays text.
+    return re.sub("|".join(parts), lambda mark: parts[mark[0]], text_of("page.html"))
 
 
 def scene_data(scene: Scene) -> dict[str, Any]:

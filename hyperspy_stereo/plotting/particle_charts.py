@@ -12,7 +12,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.plotting.overlay import circles, scale_bar, show_image
 from hyperspy_stereo.plotting.scene import LINE_COLOURS
-from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, new_figure
+from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, literal, new_figure
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -78,7 +78,10 @@ def plot_particle_histogram(
     units = {"azimuth": "°", "inclination": "°", "area": f"{cloud.units}²"}
     units |= dict.fromkeys(("x", "y", "z", "radius", "nearest_neighbour"), cloud.units)
     unit = cloud.units if column.startswith("sigma") else units.get(column)
-    ax.set(xlabel=column.replace("_", " ") + (f" ({unit})" if unit else ""), ylabel="particles")
+    ax.set(
+        xlabel=column.replace("_", " ") + (f" ({literal(unit)})" if unit else ""),
+        ylabel="particles",
+    )
     return ax
 
 
@@ -118,7 +121,9 @@ def plot_radial_distribution(
         shown = np.isfinite(value) & np.isfinite(error)
         r, value, error = d.r[shown], value[shown], error[shown]
         ax.fill_between(r, value - 2 * error, value + 2 * error, color=colour, alpha=0.2, lw=0)
-        ax.plot(r, value, color=colour, lw=1.4, label=None if labels is None else labels[k])
+        ax.plot(
+            r, value, color=colour, lw=1.4, label=None if labels is None else literal(labels[k])
+        )
         peak = d.first_peak()
         if np.isfinite(peak.position) and not potential:
             ax.axvline(peak.position, color=colour, lw=0.8, ls=":")
@@ -128,7 +133,7 @@ def plot_radial_distribution(
         top = max(float(band.max(initial=1.5)) for band in bands)
         ax.set_ylim(-0.03 * top, 1.08 * top)
     ax.axhline(0.0 if potential else 1.0, color="#777777", lw=0.7)
-    ax.set(xlabel=f"r ({units.pop()})", ylabel="U(r) (kT)" if potential else "g(r)")
+    ax.set(xlabel=f"r ({literal(units.pop())})", ylabel="U(r) (kT)" if potential else "g(r)")
     if labels is not None:
         ax.legend(frameon=False)
     return ax
@@ -145,8 +150,8 @@ def plot_angle_effect(table: pd.DataFrame) -> Figure:
     units = table.attrs.get("units", "px")
     figure = new_figure(9, 3, layout="constrained")
     shown = (
-        ("thickness", f"thickness ({units})"),
-        ("first_peak", f"first peak of g(r) ({units})"),
+        ("thickness", f"thickness ({literal(units)})"),
+        ("first_peak", f"first peak of g(r) ({literal(units)})"),
         ("log_likelihood", "log-likelihood of one distance law"),
     )
     for ax, (column, label) in zip(figure.subplots(1, 3), shown, strict=True):

@@ -51,6 +51,11 @@ def plain_style(draw: Callable[P, T]) -> Callable[P, T]:
     return plain
 
 
+def literal(text: object) -> str:
+    """Return a user's text such that matplotlib does not read a formula in it."""
+    return str(text).replace("$", r"\$")
+
+
 def either_spelling(draw: Callable[P, T]) -> Callable[P, T]:
     """Let a function with a `colour` parameter accept `color` as well."""
 

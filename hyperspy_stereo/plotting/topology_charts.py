@@ -12,7 +12,7 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch, Rectangle
 
 from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey, stretch
-from hyperspy_stereo.plotting.style import OKABE_ITO
+from hyperspy_stereo.plotting.style import OKABE_ITO, literal
 
 if TYPE_CHECKING:
     from hyperspy_stereo.topology.result import TopologyScore
@@ -87,7 +87,7 @@ def plot_topology_score(score: TopologyScore) -> Figure:
                 scale_bar(axes[0], mask.shape, score.pixel_size, score.units)
         plot_segmentation(mask, truth, axes[-1])
         colour, weight = (green, "bold") if column == best else ("black", "normal")
-        axes[0].set_title(label, color=colour, fontweight=weight, fontsize=10)
+        axes[0].set_title(literal(label), color=colour, fontweight=weight, fontsize=10)
 
     # Relative distances, filtration by condition.
     for dimension, values in enumerate(score.matrix[:2]):
@@ -110,7 +110,7 @@ def plot_topology_score(score: TopologyScore) -> Figure:
     if len(known):
         errors = np.abs(score.interval[known] - final[known, None]).T
         ax.errorbar(known, final[known], yerr=errors, fmt="none", ecolor="black", capsize=3)
-    ax.set_xticks(range(count), score.labels)
+    ax.set_xticks(range(count), [literal(label) for label in score.labels])
     ax.set(xlim=(-0.5, count - 0.5), ylabel="score (0 is the truth)")
     ax.spines[["top", "right"]].set_visible(False)
     patches = [Patch(color=colour, label=f"{name} lines") for name, colour in TINTS.items()]

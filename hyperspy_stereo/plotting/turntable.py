@@ -13,6 +13,7 @@ from PIL import Image
 from scipy.spatial.transform import Rotation
 from tqdm.auto import tqdm
 
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.plotting.matplotlib_view import figure_of, scene_share
 from hyperspy_stereo.plotting.scene import Camera, Scene
 
@@ -134,12 +135,16 @@ def save_turntable(
     if not path.suffix:
         path.mkdir(parents=True, exist_ok=True)
         for number, frame in enumerate(frames):
-            Image.fromarray(frame).save(path / f"frame_{number:03d}.png")
+            with replacing(path / f"frame_{number:03d}.png") as temporary:
+                Image.fromarray(frame).save(temporary)
         return path
     pictures = [Image.fromarray(frame) for frame in frames]
     # One palette for all frames: separate ones make the background flicker.
     palette = Image.fromarray(palette_sample(np.asarray(pictures[0]))).quantize(255)
     pictures = [p.quantize(palette=palette, dither=Image.Dither.NONE) for p in pictures]
     each = max(round(1000 * seconds / n_frames), 20)
-    pictures[0].save(path, save_all=True, append_images=pictures[1:], duration=each, loop=0)
+    with replacing(path) as temporary:
+        pictures[0].save(
+            temporary, save_all=True, append_images=pictures[1:], duration=each, loop=0
+        )
     return path

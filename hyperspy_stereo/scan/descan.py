@@ -26,6 +26,10 @@ from hyperspy_stereo.scan.direct_reading import sum_frames, untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
 from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -84,7 +88,7 @@ def disc_of_scan(
         middle = detector_masks(mean.shape, [disc.centre], 0.5 * disc.radius)
         empty = lost_frames(np.asarray(project(stack, middle)))
         if empty.any():
-            warnings.warn(describe_lost_frames(empty), stacklevel=3)
+            warnings.warn(describe_lost_frames(empty), ImageQualityWarning, stacklevel=3)
 
     # The disc of a vacuum pattern must agree with that of the scan, if the scan shows one.
     own = _disc_if_any(filled(mean, dead)) if vacuum is not None and stack.ndim == 4 else None
@@ -97,12 +101,14 @@ def disc_of_scan(
                 f"{disc.radius:.1f} px in the vacuum pattern, which is used: if that has another "
                 f"camera length, all depths are wrong by {wider / own.radius:.0%}. Give a vacuum "
                 "pattern of the scan's own camera length, or none.",
+                CalibrationWarning,
                 stacklevel=3,
             )
         if shift >= least >= wider:
             warnings.warn(
                 f"The disc lies {shift:.1f} px away from that of the vacuum pattern: its position "
                 "is taken from the scan, its size and edge from the vacuum.",
+                CalibrationWarning,
                 stacklevel=3,
             )
             disc = replace(disc, centre=own.centre)
@@ -281,6 +287,7 @@ def fit_moving_disc(
             f"The disc wanders over the scan by {uneven:.1f} px (rms) about the plane that "
             "the detectors follow: views get dark where the rim reaches a detector. Calibrate a "
             "part of the scan, s.inav[...], or place detectors far from the rim (positions=...).",
+            CalibrationWarning,
             stacklevel=5,
         )
     return disc, np.column_stack([slopes / (columns, rows), np.zeros(2)])

@@ -14,6 +14,9 @@ from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.line_shifts import white_noise
 from hyperspy_stereo.scan.projection import project
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+)
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -117,6 +120,7 @@ def _band_of_pattern(
             f"axis; the one at {band.azimuth:.0f} degrees shows most contrast and is taken. Give "
             "another by calibrate_kikuchi(azimuth=...), or tilt the specimen some degrees further "
             "along the band that you want.",
+            CalibrationWarning,
             stacklevel=5,
         )
     for length in ("w0", "width", "w0_sigma"):

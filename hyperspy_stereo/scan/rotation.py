@@ -23,6 +23,9 @@ from hyperspy_stereo.scan.line_shifts import (
 )
 from hyperspy_stereo.scan.parallax import parallax_direction
 from hyperspy_stereo.scan.projection import read_views
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+)
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -401,6 +404,7 @@ def _settled(
         warnings.warn(
             f"The rotation is uncertain by {sigma:.0f} degrees. Give it from a calibration "
             "specimen, or record with more defocus, more lines or more counts.",
+            CalibrationWarning,
             stacklevel=stacklevel,
         )
     degrees = (angle + 90) % 180 - 90
@@ -417,6 +421,7 @@ def _settled(
             f"({depth * 1e3 * pixel_size:.3g} +- {depth_sigma * 1e3 * pixel_size:.2g}): the sign "
             "of the defocus can hardly tell the rotation from its opposite. Check the sign of "
             "depth, or give the rotation.",
+            CalibrationWarning,
             stacklevel=stacklevel,
         )
     return replace(fit, angle=float(degrees), defocus=float(depth * 1e3 * pixel_size))

@@ -14,8 +14,13 @@ from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
 from hyperspy_stereo.columns.gaussians import find_by_fit
 from hyperspy_stereo.columns.network_finder import find_by_network
 from hyperspy_stereo.columns.network_input import CLEAREST
+from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
+from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 
 #: Kinds of image that `detect_columns` accepts.
 MODES = ("auto", "HAADF", "HRTEM")
@@ -25,7 +30,7 @@ COARSEST = 1.0
 FAINTEST = 0.9
 
 
-class AtomicImage(Signal2D):
+class AtomicImage(SafeSaving, Signal2D):
     """One high-resolution image, or a series of them over time (navigation axis).
 
     Frames of a series must show the particle at one position: align them first, for example by
@@ -100,8 +105,10 @@ class AtomicImage(Signal2D):
                 "a series of images has one navigation axis, time; this signal has "
                 f"{self.axes_manager.navigation_dimension}: take one by inav[...]."
             )
+        check_size(self.data.shape, "detect_columns")
         first = frame_of(self, 0)
         _checks.finite_image(_checks.image_array(first, "the image"), "the image")
+        _checks.has_contrast(first, "The image")
         mode = self._mode(first, pixel) if mode == "auto" else mode
         summed = self._summed(self._frames_to_add(first, pixel, mode) if add is None else add)
         result: ColumnMap = (LazyColumnMap if summed._lazy else ColumnMap)(
@@ -175,12 +182,14 @@ def _warn(result: ColumnMap, found: list[FoundColumns], mode: str, pixel: float)
         warnings.warn(
             f"no column was found in this {mode} image. If it is of the other kind, say so: "
             f"detect_columns({'HRTEM' if mode == 'HAADF' else 'HAADF'!r}).",
+            ImageQualityWarning,
             stacklevel=3,
         )
     if (number := particles_among(found[0].places)) > 1:
         warnings.warn(
             f"the columns form {number} separate particles, whose atoms would be counted as those "
             "of one: crop the image to each of them with isig[...].",
+            ImageQualityWarning,
             stacklevel=3,
         )
     if mode == "HRTEM":
@@ -190,6 +199,7 @@ def _warn(result: ColumnMap, found: list[FoundColumns], mode: str, pixel: float)
                 f"the signal-to-noise ratio is {ratio:.2g} in a pixel of 0.25 Angstrom "
                 f"({16 * ratio**2:.0f} electrons per square Angstrom), and below 1 many columns "
                 "are missed or false: add more frames.",
+                ImageQualityWarning,
                 stacklevel=3,
             )
         elif ratio > 1.5 * CLEAREST:
@@ -197,5 +207,6 @@ def _warn(result: ColumnMap, found: list[FoundColumns], mode: str, pixel: float)
                 f"the signal-to-noise ratio is {ratio:.3g} in a pixel of 0.25 Angstrom, a higher "
                 f"dose than the network was trained on (up to {CLEAREST:g}): check the result with "
                 "plot(). If the image was filtered, give it as it was recorded.",
+                ImageQualityWarning,
                 stacklevel=3,
             )

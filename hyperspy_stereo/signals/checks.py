@@ -10,6 +10,9 @@ from numbers import Real
 import numpy as np
 
 from hyperspy_stereo.geometry.views import check_stereo_angle
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+)
 
 
 def real_number(value: object, name: str, unit: str) -> float:
@@ -57,12 +60,14 @@ def stereo_angles(values: Iterable[object], stacklevel: int) -> list[float]:
         warnings.warn(
             f"stereo_angle is in degrees, and no two images of a foil are {largest:g} degrees "
             f"apart: {as_mrad}",
+            CalibrationWarning,
             stacklevel=stacklevel,
         )
     if largest < 0.3:  # lines in a foil would hardly move by a pixel
         warnings.warn(
             f"stereo_angle is in degrees, and {largest:.3g} degrees hold hardly any parallax: if "
             f"it was meant in radians, give {np.rad2deg(largest):.3g}.",
+            CalibrationWarning,
             stacklevel=stacklevel,
         )
     return angles
@@ -111,6 +116,15 @@ def finite_image(image: np.ndarray, name: str) -> np.ndarray:
             "by numpy.nan_to_num(image, nan=numpy.nanmedian(image)) of each image."
         )
     return image
+
+
+def has_contrast(image: np.ndarray, name: str) -> None:
+    """Refuse an image of one value."""
+    if image.min() == image.max():
+        raise ValueError(
+            f"{name} has the value {image.flat[0]:g} in every pixel, and shows nothing: check that "
+            "the right file and frame were loaded."
+        )
 
 
 def wanted(show: bool | None) -> bool:

@@ -24,6 +24,11 @@ from hyperspy_stereo.columns.registration import mismatch, placed
 from hyperspy_stereo.columns.scattering import ScanSettings, cross_sections
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -39,6 +44,11 @@ USUAL, MOST = 12, 40
 SHOWN = (
     *("frame", "column", "x", "y", "sigma_x", "sigma_y", "confidence"),
     *("element", "atoms", "probability", "lowest", "highest", "thickness"),
+)
+#: Columns of the table that come from the detection; a count adds the others.
+DETECTED = (
+    *("frame", "time", "column", "x", "y", "sigma_x", "sigma_y", "confidence"),
+    *("cross_section", "cross_section_sigma", "guess"),
 )
 #: Columns of a map's table that are lengths; the metadata hold them in Angstrom.
 LENGTHS = ("x", "y", "sigma_x", "sigma_y")
@@ -83,7 +93,7 @@ class AtomTotal(NamedTuple):
     highest: float
 
 
-class ColumnMap(Signal2D):
+class ColumnMap(SafeSaving, Signal2D):
     """Atomic columns: the images that they were found in, with a table of the columns.
 
     Made by :meth:`AtomicImage.detect_columns`. The columns lie in ``metadata.Stereo.Columns`` and
@@ -127,7 +137,14 @@ class ColumnMap(Signal2D):
         table = self._table()
         return table[[name for name in SHOWN if name in table]]
 
-    def _table(self, frame: int | None = None) -> pd.DataFrame:
+    def _detected_table(self) -> pd.DataFrame:
+        """The columns in view as they were detected, without anything that a count has added."""
+        table = self._table(with_empty=True)
+        if "detected_x" in table:
+            table[["x", "y"]] = table[["detected_x", "detected_y"]] / angstrom(self)
+        return table[[name for name in DETECTED if name in table]]
+
+    def _table(self, frame: int | None = None, with_empty: bool = False) -> pd.DataFrame:
         """The full table of the columns in view, with the probability of each number of atoms."""
         import pandas as pd
 
@@ -145,6 +162,8 @@ class ColumnMap(Signal2D):
             inside &= ((share > -0.5) & (share < each.size - 0.5)).to_numpy()
         if frame is not None:
             inside &= table["frame"].to_numpy() == frame
+        if "atoms" in table and not with_empty:
+            inside &= table["atoms"].to_numpy() > 0
         return table[inside].reset_index(drop=True)
 
     def _corner(self) -> np.ndarray:
@@ -259,7 +278,7 @@ class ColumnMap(Signal2D):
         """
         from hyperspy_stereo.crystal import crystal as crystal_of
 
-        table = self._table()
+        table = self._detected_table()
         if table.empty:
             raise ValueError(
                 "there are no columns to count: look at plot(), and give detect_columns() a "
@@ -280,6 +299,7 @@ class ColumnMap(Signal2D):
                     f"a probe of {settings.convergence_angle:g} mrad and a detector from {inner:g} "
                     f"to {outer:g} mrad are assumed: if yours differ, counts are wrong. Give "
                     "convergence_angle= and detector_angles=.",
+                    CalibrationWarning,
                     stacklevel=2,
                 )
             counted = self._by_cross_section(table, projection, settings, scale, curve)
@@ -289,8 +309,9 @@ class ColumnMap(Signal2D):
         result = self.deepcopy()
         own = {name: table[name].to_numpy() for name in table} | counted
         own |= {name: own[name] * angstrom(self) for name in LENGTHS}
-        if "atoms" in own:
-            own = {name: values[own["atoms"] > 0] for name, values in own.items()}
+        if "x" in counted:  # the fit has moved the columns
+            own |= {f"detected_{name}": table[name].to_numpy() * angstrom(self) for name in "xy"}
+        del result.metadata.get_item(TABLE).Table  # else that of an earlier count is merged in
         about = {
             "Table": own,
             "crystal": material.name,
@@ -318,13 +339,14 @@ class ColumnMap(Signal2D):
         # cross-sections need no lattice, and a twinned particle has none
         lattice = find_lattice(table.query("frame == 0")[["x", "y"]].to_numpy() * angstrom(self))
         if lattice is not None and (reason := mismatch(lattice, placed(crystal, lattice))):
-            warnings.warn(reason, stacklevel=3)
+            warnings.warn(reason, CalibrationWarning, stacklevel=3)
         measured = table["cross_section"].to_numpy()
         if scale is None:
             warnings.warn(
                 "this image is not normalised to the beam, so that only relative thickness can be "
                 "measured, not numbers of atoms: give beam=, what the image would show with the "
                 "whole beam on the detector, or detector=(dark, bright).",
+                CalibrationWarning,
                 stacklevel=3,
             )
             return {"thickness": measured / np.median(measured)}
@@ -335,6 +357,7 @@ class ColumnMap(Signal2D):
                 f"the scan step of {pixel:.2g} Angstrom is too coarse for a probe of "
                 f"{settings.convergence_angle:g} mrad: above {finest:.2g} Angstrom cross-sections "
                 "scatter by more than a tenth, and counts are less certain than stated.",
+                ImageQualityWarning,
                 stacklevel=3,
             )
         measured = measured / scale
@@ -351,6 +374,7 @@ class ColumnMap(Signal2D):
             warnings.warn(
                 f"some columns scatter as much as {chance.shape[1] - 1} atoms or more, the end of "
                 "the simulated curve: their counts are too low. Is the image normalised correctly?",
+                CalibrationWarning,
                 stacklevel=3,
             )
         return _counted(chance, crystal)
@@ -399,6 +423,7 @@ class ColumnMap(Signal2D):
                     f"no particle up to {most} atoms thick explains frame {frame} "
                     "well: do not trust its counts. Give the aberrations of your microscope, "
                     "optics=Optics(defocus=..., cs=...), and an image that was not filtered.",
+                    ImageQualityWarning,
                     stacklevel=3,
                 )
             tilt = float(np.degrees(np.hypot(*fit.tilt)))
@@ -406,6 +431,7 @@ class ColumnMap(Signal2D):
                 warnings.warn(
                     f"the particle is tilted by about {tilt:.1f} degrees off the zone axis: counts "
                     "are less certain than those of a particle on it.",
+                    ImageQualityWarning,
                     stacklevel=3,
                 )
         x, y = (places + corner).T / unit
@@ -525,7 +551,11 @@ class ColumnMap(Signal2D):
             units=str(x.units),
             pixel_size=x.scale,
             image_shape=(y.size, x.size),
-            info={"heights": "columns are centred on z = 0: one image does not give their height"},
+            info={
+                "heights": "columns are centred on z = 0: one image does not give their height",
+                "element": str(table["element"].iloc[0]) if len(table) else None,
+                "to_field": [[1, 0, x.offset / x.scale], [0, 1, y.offset / y.scale]],
+            },
         )
 
     # Pictures ----------------------------------------------------------------------------------

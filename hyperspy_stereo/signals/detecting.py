@@ -17,12 +17,16 @@ from hyperspy_stereo.image.burnt_in import (
     partners,
     picture_rows,
 )
+from hyperspy_stereo.image.limits import LARGE_PIXELS
 from hyperspy_stereo.lines.ridge_detector import PERMISSIVE, STRICT, ridge_probability
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
 from hyperspy_stereo.threads import shared_threads
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -74,7 +78,7 @@ def detected(
         maps = _in_blocks(both, *compared)
     else:
         tasks = [dask.delayed(both)(*images) for images in zip(*compared, strict=True)]
-        workers = min(AT_ONCE, len(tasks))
+        workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
         with progress(show_progressbar, SHORT), shared_threads(workers):
             maps = np.stack(dask.compute(*tasks, scheduler="threads", num_workers=workers), axis=1)
         rows = slice(None) if len(compared) == 1 else rows_without_strips(looked_at)
@@ -122,7 +126,7 @@ def warn_of_strips(rows: slice, height: int, stacklevel: int = 4) -> None:
             f"Only rows {rows.start} to {rows.stop - 1} of the images show the specimen; the rest "
             f"is a data strip and was left out. Crop it off, isig[:, {kept}], so that it does not "
             "count as area of the specimen either.",
-            UserWarning,
+            ImageQualityWarning,
             stacklevel=stacklevel,
         )
 
@@ -187,7 +191,7 @@ def _warn(
             reasons.setdefault(reason, []).append(number)
     for reason, numbers in reasons.items():
         named = ", ".join(str(number) for number in numbers)
-        warnings.warn(f"view {named}: {reason}", UserWarning, stacklevel=stacklevel)
+        warnings.warn(f"view {named}: {reason}", ImageQualityWarning, stacklevel=stacklevel)
 
 
 def _by_ridges(settings: dict) -> tuple[Callable, dict]:

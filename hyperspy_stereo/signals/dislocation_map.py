@@ -8,11 +8,15 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
+from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals import light_field
 from hyperspy_stereo.signals.detecting import as_map, in_memory, warn_of_views
 from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -149,6 +153,7 @@ class DislocationMap(ViewStack):
             warnings.warn(
                 f"{100 * covered:.0f} % of a view is marked as line. Masks are True, or 1, on the "
                 "lines: where yours are dark lines on white, give ~masks or 1 - masks.",
+                ImageQualityWarning,
                 stacklevel=2,
             )
         return as_map(pair, array.astype(np.float32), None, {"method": "masks"})
@@ -241,6 +246,8 @@ class DislocationMap(ViewStack):
         True
         """
         from hyperspy_stereo.lines.reconstruction import DetectedViews, reconstruct_lines
+
+        check_size(self.data.shape, "reconstruct")
 
         self._check_images(2)
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
@@ -388,6 +395,7 @@ class DislocationMap(ViewStack):
         >>> DislocationMap(truth).topology_score(truth).final
         0.0
         """
+        check_size(self.data.shape, "topology_score")
 
         self._check_images(1)
         return scored(self, ground_truth, weights, settings)

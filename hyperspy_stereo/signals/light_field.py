@@ -13,6 +13,9 @@ from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -122,6 +125,7 @@ def traced_network(
             f"Two independent halves of the electrons agree on only {agreement:.0%} of what was "
             "traced. Record with a higher dose, or tilt the specimen away from the zone axis until "
             "one Kikuchi band runs through the disc.",
+            ImageQualityWarning,
             stacklevel=3,
         )
     return network
@@ -151,4 +155,4 @@ def _warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) ->
             "mrad. Choose a condenser aperture in that range."
         )
     for reason in reasons:
-        warnings.warn(reason, stacklevel=4)
+        warnings.warn(reason, ImageQualityWarning, stacklevel=4)

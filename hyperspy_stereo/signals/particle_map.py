@@ -14,6 +14,7 @@ from scipy import ndimage as ndi
 from hyperspy_stereo.geometry.affine import invert_affine
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.burnt_in import burnt_in, painted_over, partners, picture_rows
+from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.lines.ridge_detector import dead_area
 from hyperspy_stereo.particles.classical import contour_particles, hough_particles
 from hyperspy_stereo.particles.cloud import ParticleCloud
@@ -29,6 +30,10 @@ from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
 from hyperspy_stereo.signals.detecting import SHORT, bears_text, plain, warn_of_strips
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -127,6 +132,7 @@ def particle_map(
     import dask.array as da
     import numba
 
+    check_size(pair.data.shape, "detect_particles")
     if labels is None:
         _checks.method_options(method, settings, METHODS, "detect_particles")
     if method == "matched" and pair.metadata.has_item(RECORDED):
@@ -151,6 +157,7 @@ def particle_map(
             known["false_alarms"], "false_alarms", "a share of the particles"
         )
         image, drawn = pictures[0].compute(scheduler="synchronous")
+        _checks.has_contrast(image, "The first view")
         shape = find_shape(image[picture_rows(drawn)], diameter, known["polarity"])
         run = partial(_matched, diameter=diameter, shape=shape, **known)
     elif labels is not None:
@@ -190,6 +197,7 @@ def particle_map(
                 f"The particles found are {sizes[0] * pixel_size:.3g} {units} across, not "
                 f"{diameter * pixel_size:.3g} {units} as given, and others may be missing. Leave "
                 "the diameter out to find it from the images.",
+                ImageQualityWarning,
                 stacklevel=3,
             )
 
@@ -239,6 +247,7 @@ def _warn_of_shapes(image: np.ndarray, found: Detections) -> None:
         warnings.warn(
             f"{count} round particles were found where {len(outline)} long ones seem to be: find "
             'particles of any shape by detect_particles(method="outlines").',
+            ImageQualityWarning,
             stacklevel=4,
         )
 
@@ -319,6 +328,7 @@ def _window(maps: ViewStack) -> tuple[int, int, int, int] | None:
 
 def particle_cloud(maps: ViewStack, depth_range):
     """Match the particles of all views and return a ParticleCloud."""
+    check_size(maps.data.shape, "reconstruct")
     pixel_size, units = maps._image_axes()
     detections, geometry, inside = read_detections(maps), maps.geometry, maps._inside_scan()
     shows = _showing(detections)
@@ -357,6 +367,7 @@ def particle_cloud(maps: ViewStack, depth_range):
                 f"The particles take away {taken:.0%} of the light, two that overlap less than "
                 "twice as much: their depths are wrong. If the images count light from zero, take "
                 "-np.log(images + 1) in their place.",
+                ImageQualityWarning,
                 stacklevel=3,
             )
     _check_directions(match, incidence, geometry, all_depths=depth_range is None)
@@ -372,6 +383,7 @@ def particle_cloud(maps: ViewStack, depth_range):
         "view_slopes_mrad": (1000 * errors.slopes).tolist(),
         "view_errors_known": bool(np.isfinite(errors.shifts_error)),
         "detections": match.rejected,
+        "to_field": maps._to_field().tolist(),
     }
     outline_units = (pixel_size**2, pixel_size, pixel_size, 1, 1)
     return ParticleCloud(
@@ -408,6 +420,7 @@ def _showing(detections: list[Detections]) -> np.ndarray:
         f"{np.median(count[~blank]):.0f}: "
         + ("it is left out." if enough else "there is no second view to match them with.")
         + " Look at it by plot_particles(view=...): is it empty, or of another area?",
+        ImageQualityWarning,
         stacklevel=4,
     )
     return ~blank if enough else np.ones(len(count), dtype=bool)
@@ -435,6 +448,7 @@ def _check_directions(match, incidence: np.ndarray, geometry: str, all_depths: b
             "The particles do not fit the directions of the views"
             + (f", which seem {off / given:.0%} off" if rotated else ": hardly any match")
             + f". Depths are wrong if {where}",
+            CalibrationWarning,
             stacklevel=4,
         )
 

@@ -28,6 +28,9 @@ from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 
 
 def image_axes(signal) -> list[dict]:
@@ -259,6 +262,7 @@ def virtual_views(
             _rectified, azimuth, many, chunks=block, meta=views._meta
         )
 
+    scan_origin = [axis["offset"] / axis["scale"] for axis in axes[::-1]] if azimuth else None
     for axis, size in zip(axes, shape, strict=True):
         axis.update(size=size, offset=0.0 if azimuth else axis["offset"])
     axes = [{"name": "view", "size": len(views), "navigate": True}, *axes]
@@ -274,6 +278,7 @@ def virtual_views(
         parallax_azimuth=parallax,
         kikuchi_azimuth=kikuchi,
         scan_shape=list(scan_shape),
+        scan_origin=scan_origin,
         Detector={**details, "incidence": in_detector},
         Disc={"centre": list(state.disc.centre), "radius": state.disc.radius},
     )
@@ -293,6 +298,7 @@ def _rectified(views: np.ndarray, azimuth: float, many: bool) -> np.ndarray:
     if lost.any():
         warnings.warn(
             f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
+            ImageQualityWarning,
             stacklevel=4,
         )
         views = without_lost_frames(views)

@@ -22,8 +22,13 @@ from hyperspy_stereo.scan.regions import (
 )
 from hyperspy_stereo.scan.rotation import scan_rotation
 from hyperspy_stereo.signals import checks, light_field, projecting, scan_state
+from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -36,7 +41,7 @@ with warnings.catch_warnings():
     from pyxem.signals import ElectronDiffraction2D
 
 
-class Diffraction4DStereo(ElectronDiffraction2D):
+class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     """A 4D-STEM scan with a convergent probe: two scan axes, two detector axes.
 
     Everything of pyxem's :class:`~pyxem.signals.ElectronDiffraction2D` works on it too. What the
@@ -117,6 +122,7 @@ class Diffraction4DStereo(ElectronDiffraction2D):
                 f"but the convergence semi-angle is given as {angle:g} mrad{hint} Depths follow "
                 f"the angle that is given: give convergence_angle={by_axes:.3g}, or correct the "
                 "scale of the axes.",
+                CalibrationWarning,
                 stacklevel=2,
             )
         self.metadata.set_item(scan_state.CONVERGENCE_ANGLE, angle)
@@ -266,6 +272,7 @@ class Diffraction4DStereo(ElectronDiffraction2D):
                     "one alike. Give defocus_sign=1 if the specimen lies beyond the focus of the "
                     "probe (overfocus), -1 if before it, or rotation=... from a calibration "
                     "specimen.",
+                    CalibrationWarning,
                     stacklevel=2,
                 )
         scan_state.write(
@@ -356,7 +363,9 @@ class Diffraction4DStereo(ElectronDiffraction2D):
             if lines.n_lines:
                 raise refusal
             warnings.warn(
-                f"The scan shows no lines, and is not calibrated. {refusal}", stacklevel=2
+                f"The scan shows no lines, and is not calibrated. {refusal}",
+                ImageQualityWarning,
+                stacklevel=2,
             )
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 
@@ -616,6 +625,7 @@ def _semi_angle(value: float | None) -> float:
         warnings.warn(
             f"A probe of {angle:g} mrad sees hardly any depth; {angle:g} degrees would be "
             f"{np.deg2rad(angle) * 1000:.1f} mrad.",
+            CalibrationWarning,
             stacklevel=3,
         )
     return angle

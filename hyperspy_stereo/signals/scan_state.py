@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import lru_cache
@@ -31,13 +32,20 @@ def complete(signal) -> None:
         return
     shape = tuple(signal.axes_manager.signal_shape[::-1])
     whole = tuple(layout.get_item("merlin_size", default=()))
-    in_a_row = layout.get_item("detector_geometry") == "Nx1"
-    chips = (1, max(1, shape[1] // 256)) if in_a_row else (2, 2)
+    path = Path(str(layout.get_item("path")))
     quad = layout.get_item("assembly_size") == "quad"
-    if quad and shape == whole and not signal.metadata.has_item("Stereo.dead_pixels"):
+    if (
+        quad
+        and shape in (whole, whole[::-1])
+        and not signal.metadata.has_item("Stereo.dead_pixels")
+    ):
+        # HyperSpy's reader does not know the layouts with gaps.
+        in_a_row = layout.get_item("detector_geometry") == "Nx1" or shape[1] > 3 * shape[0]
+        chips = (1, max(1, shape[1] // 256)) if in_a_row else (2, 2)
+        with suppress(OSError, ValueError):  # the file may be gone
+            chips = inspect_mib(path).chips
         signal.metadata.set_item("Stereo.dead_pixels", seam_cross(shape, chips))
     scan = tuple(signal.axes_manager.navigation_shape)
-    path = Path(str(layout.get_item("path")))
     if scan != tuple(layout.get_item("navigation_shape", default=()))[::-1] or not path.is_file():
         return
     file, status = untouched_file(signal.data), path.stat()

@@ -11,6 +11,10 @@ from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
 from hyperspy_stereo.signals.checks import number_array, stereo_angles
 from hyperspy_stereo.signals.detecting import dense_groups, plain
 from hyperspy_stereo.signals.view_stack import INCIDENCE, KIKUCHI, RECORDED, ViewStack
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 
 
 def segment_angles(
@@ -45,6 +49,7 @@ def segment_angles(
                 warnings.warn(
                     f"The width of {len(own)} segments of a ring is not known, and {span:g} "
                     "degrees are assumed: give width=90 if they are quadrants.",
+                    CalibrationWarning,
                     stacklevel=3,
                 )
         if not (0 <= start < end and alpha > 0 and 0 < span <= 360):
@@ -79,6 +84,7 @@ def segment_incidence(
         warnings.warn(
             f"azimuths are in degrees, and {phi.tolist()} lie nearly in one direction: if they "
             f"were meant in radians, give {np.rad2deg(phi).round(1).tolist()}.",
+            CalibrationWarning,
             stacklevel=3,
         )
     numbers = angles if isinstance(angles, Iterable) and np.ndim(angles) else [angles] * n_views
@@ -112,6 +118,7 @@ def with_same_contrast(views: ViewStack) -> ViewStack:
             f"These views lie across the Kikuchi line, which runs at {azimuth:.0f} degrees in the "
             "images, and show dislocations in different contrast: do not trust their depths. Take "
             "segments that lie along the line.",
+            ImageQualityWarning,
             stacklevel=3,
         )
         return views
@@ -125,6 +132,7 @@ def with_same_contrast(views: ViewStack) -> ViewStack:
         f"{azimuth:.0f} degrees in the images: they are detected in views {left} from one side "
         f"and {right} from the other"
         + (f"; views {left_out[0]} are left out." if left_out else "."),
+        ImageQualityWarning,
         stacklevel=3,
     )
     means, recorded = (
@@ -167,6 +175,7 @@ def _kikuchi_azimuth(views: ViewStack) -> float | None:
             "All views are used, but those that do not lie along the Kikuchi line show "
             f"dislocations in another contrast, which spoils depths, and {why}. Give its azimuth, "
             "that of g plus 90 degrees: StereoPair.from_segments(..., kikuchi=...).",
+            ImageQualityWarning,
             stacklevel=4,
         )
     return azimuth

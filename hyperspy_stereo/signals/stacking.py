@@ -12,6 +12,10 @@ from hyperspy.signals import BaseSignal
 from hyperspy_stereo.files.axes import pixel_along, restore_pixel_sizes
 from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
 
 
 def as_list(images) -> list:
@@ -73,6 +77,7 @@ def stacked(images: dict, pixel_size: float | None, units: str | None) -> dict[s
             warnings.warn(
                 f"{name} and {following} are the same image, and the same view twice holds no "
                 "depth: is a file loaded twice?",
+                ImageQualityWarning,
                 stacklevel=3,
             )
     data = np.stack(list(arrays.values()))  # a dask array if any of them is one
@@ -156,9 +161,12 @@ def _axes(
         if size <= 0:
             raise ValueError(f"pixel_size must be above 0, got {size:g}.")
         if units is None:
-            raise ValueError(
-                f'pixel_size={size:g} needs its unit: give units="nm" or another length as well, '
-                'or units="px".'
+            units = "px" if first is None else pixel_along(first.axes_manager.signal_axes[0])[1]
+            warnings.warn(
+                f"pixel_size={size:g} was given without its unit, and lengths are labelled "
+                f'"{units}": give units="nm" or another length as well.',
+                CalibrationWarning,
+                stacklevel=4,
             )
         if units != "px" and not known_pixel_size(size, units):
             raise ValueError(
@@ -190,6 +198,7 @@ def _axes(
             warnings.warn(
                 f"The images have no pixel size, and 1 {units} is taken: give "
                 f'pixel_size=..., units="{units}".',
+                CalibrationWarning,
                 stacklevel=4,
             )
     image = [

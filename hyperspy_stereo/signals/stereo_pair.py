@@ -15,12 +15,16 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair, rotate_incidence
 from hyperspy_stereo.image.burnt_in import without_text
+from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks, light_field
 from hyperspy_stereo.signals.detecting import DEFAULT_METHOD, detected
 from hyperspy_stereo.signals.segments import segment_angles, segment_incidence, with_same_contrast
 from hyperspy_stereo.signals.stacking import as_list, stacked
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
+from hyperspy_stereo.warning_classes import (
+    AlignmentWarning,
+)
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -73,8 +77,8 @@ class StereoPair(ViewStack):
             In `units`. By default that of the images' axes, else 1 px. A scale of 0, -1 or another
             impossible size counts as unknown.
         units : str, optional
-            Of `pixel_size`, of all lengths and of the depth: "px" or a length such as "nm";
-            needed with `pixel_size`. By default that of the images' axes, else "px".
+            Of `pixel_size`, of all lengths and of the depth: "px" or a length such as "nm".
+            By default that of the images' axes, else "px".
 
         Raises
         ------
@@ -229,6 +233,7 @@ class StereoPair(ViewStack):
         from hyperspy_stereo.registration.series import align_series
 
         self._check_images(2)
+        check_size(self.data.shape, "align")
         if self.metadata.has_item(RECORDED):
             raise ValueError(
                 "these views were cleaned by denoise(), and those recorded must be aligned with "
@@ -284,6 +289,7 @@ class StereoPair(ViewStack):
                 "the images do not show the direction of the tilt axis; it is taken as vertical, "
                 "and depths are wrong where it is not. Give it if you know it: "
                 "align(tilt_axis=...).",
+                AlignmentWarning,
                 stacklevel=2,
             )
         # Two tilts at one magnification never differ by 1.8 % in scale, and are hardly rotated.
@@ -298,7 +304,7 @@ class StereoPair(ViewStack):
                     "look rotated. Go on without align() where the images are registered already."
                 )
         for doubt in doubts:
-            warnings.warn(doubt, stacklevel=2)
+            warnings.warn(doubt, AlignmentWarning, stacklevel=2)
 
         axes = [axis.get_axis_dictionary() for axis in self.axes_manager._axes]
         for axis, size in zip(axes[1:], stack.shape[1:], strict=True):
@@ -355,6 +361,7 @@ class StereoPair(ViewStack):
         """
         from hyperspy_stereo.signals.denoising import denoised_views
 
+        check_size(self.data.shape, "denoise")
         return denoised_views(self, mask, steps, show_progressbar)
 
     def detect_dislocations(
@@ -418,6 +425,7 @@ class StereoPair(ViewStack):
         >>> pair.detect_dislocations(show_progressbar=False).mask().shape
         (2, 64, 64)
         """
+        check_size(self.data.shape, "detect_dislocations")
         if weights is not None:
             settings["weights"] = weights
         if self.axes_manager.navigation_dimension == 2:

@@ -161,8 +161,9 @@ class TimeSeries(Sequence[Any]):
             A row for each particle or line of each frame: its number (`particle` or `line`, the
             same in all frames), `frame`, `time`, `row` (its index in the result of that frame),
             `born` and `died` (its first and last frame). Of particles x, y, z without the drift,
-            their sigma, radius and the `speed`; of lines `length`, `swept` (area in the plane of
-            the image since it was last seen) and `speed` (that area over length and time).
+            their sigma, radius and the `speed`; of lines `length`, `swept` (area in space since it
+            was last seen, to whichever side), `speed` (that area over the time, and over the length
+            that both frames show) and `swept_in_image`. Noise of the depths adds to the first two.
 
         Raises
         ------
@@ -187,7 +188,7 @@ class TimeSeries(Sequence[Any]):
             steps = table.groupby(name)[["x", "y", "z"]].diff()
             table["speed"] = np.sqrt((steps**2).sum(axis=1, min_count=3)) / since
         else:
-            table["speed"] = table.swept / table.length / since
+            table["speed"] = table.pop("moved") / since
         table.attrs = {"units": self.results[0].units, "time_units": self.units}
         return table
 
@@ -210,19 +211,28 @@ class TimeSeries(Sequence[Any]):
 
     def _lines(self, reach: float | None, gap: int) -> Iterator[dict[str, Any]]:
         """Columns of the table of each frame."""
-        from hyperspy_stereo.lines.linking import link_lines
+        from hyperspy_stereo.lines.linking import link_lines, swept_ribbon
 
         pixel = self.results[0].pixel_size
-        lines = [[line[:, :2] / pixel for line in network.lines] for network in self.results]
-        numbers, swept = link_lines(lines, 20.0 if reach is None else reach / pixel, gap)
+        lines = [[line / pixel for line in network.lines] for network in self.results]
+        in_image = [[line[:, :2] for line in frame] for frame in lines]
+        numbers, projected = link_lines(in_image, 20.0 if reach is None else reach / pixel, gap)
+        last_seen: dict[int, np.ndarray] = {}
         for frame, network in enumerate(self.results):
+            area, length = np.full((2, network.n_lines), np.nan)
+            for row, (number, line) in enumerate(zip(numbers[frame], lines[frame], strict=True)):
+                if number in last_seen:
+                    area[row], length[row] = swept_ribbon(last_seen[number], line)
+                last_seen[number] = line
             yield {
                 "frame": frame,
                 "time": self.times[frame],
                 "row": np.arange(network.n_lines),
                 "line": numbers[frame],
                 "length": network.line_lengths,
-                "swept": swept[frame] * pixel**2,
+                "swept": area * pixel**2,
+                "swept_in_image": projected[frame] * pixel**2,
+                "moved": area / np.where(length > 0, length, np.nan) * pixel,
             }
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.3, link: bool = True) -> Path:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import warnings
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -12,11 +13,15 @@ import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
 
 from hyperspy_stereo.files.axes import calibrate, restore_pixel_sizes
-from hyperspy_stereo.geometry.affine import compose_affine
+from hyperspy_stereo.geometry.affine import affine_scale, compose_affine
 from hyperspy_stereo.geometry.views import ViewGeometry, check_geometry, stereo_angle
 from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+)
 
 
 def grid_of(signal) -> dict:
@@ -75,7 +80,7 @@ SEEN_FROM = "Stereo.Detection.seen_from"
 KIKUCHI = "Stereo.kikuchi_direction"
 
 
-class ViewStack(Signal2D):
+class ViewStack(SafeSaving, Signal2D):
     """A stack of views of one specimen: navigation axis = view, signal axes = image.
 
     The incidence of each view lives in ``metadata.Stereo.incidence`` (N x 2, mrad) and is
@@ -106,8 +111,11 @@ class ViewStack(Signal2D):
 
     def __repr__(self) -> str:
         """HyperSpy's line with the stereo angle and the size of a pixel, where they are known."""
-        text, angle = super().__repr__().removesuffix(">"), self.metadata.get_item("Stereo.angle")
-        text += "" if angle is None else f", stereo angle {angle:.3g}°"
+        text = super().__repr__().removesuffix(">")
+        incidence = self.metadata.get_item(INCIDENCE)
+        if incidence is not None and np.size(incidence) > 2:
+            with suppress(ValueError):  # of incidences that were edited by hand
+                text += f", stereo angle {stereo_angle(np.reshape(incidence, (-1, 2))):.3g}°"
         x = self.axes_manager.signal_axes[:1]
         if x and isinstance(x[0].units, str) and x[0].units != "px":
             text += f", {abs(x[0].scale):.3g} {x[0].units}/px"
@@ -135,7 +143,23 @@ class ViewStack(Signal2D):
                 f"There are {self.n_views} views but {len(incidence)} incidences in "
                 "metadata.Stereo.incidence: call set_incidence() with one row for each view."
             )
+        self._warn_of_edited_angle(incidence)
         return incidence
+
+    def _warn_of_edited_angle(self, incidence: np.ndarray) -> None:
+        """The angle in the metadata only reports the incidences: say so if they differ."""
+        stated = self.metadata.get_item("Stereo.angle")
+        if stated is None or len(incidence) < 2:
+            return
+        angle = stereo_angle(incidence)
+        if not np.isclose(stated, angle, rtol=1e-3):
+            warnings.warn(
+                f"metadata.Stereo.angle is {stated:.4g} degrees, but depths come from the "
+                f"incidences, which are {angle:.4g} degrees apart. Correct the views by "
+                "set_incidence(...), or the result by rescale(stereo_angle=...).",
+                CalibrationWarning,
+                stacklevel=3,
+            )
 
     @property
     def geometry(self) -> str:
@@ -196,6 +220,7 @@ class ViewStack(Signal2D):
                 "rows (theta_x, theta_y) are in mrad, and the largest tilt is only "
                 f"{np.rad2deg(largest / 1000):.2g} degrees: if they were meant in degrees, give "
                 'one number for each view, set_incidence([-4, 0, 4], "tilt").',
+                CalibrationWarning,
                 stacklevel=2,
             )
         if rows.shape != (self.n_views, 2) or not np.isfinite(rows).all():
@@ -366,6 +391,20 @@ class ViewStack(Signal2D):
             self.view_transform,
             self._scan_shape(),
         )
+
+    def _to_field(self) -> np.ndarray:
+        """Affine (2, 3) from px of the images to the coordinates of their axes, in these px.
+
+        Views that were rotated out of a scan have the coordinates of that scan.
+        """
+        transform = self.view_transform
+        origin = self.metadata.get_item("Stereo.scan_origin")
+        if origin is not None and transform is not None:
+            return (transform + np.column_stack([np.zeros((2, 2)), origin])) / affine_scale(
+                transform
+            )
+        scale, offset = (np.array(grid_of(self)[key]) for key in ("scale", "offset"))
+        return np.column_stack([np.diag(np.sign(scale)), offset / np.abs(scale)])
 
     def _scan_shape(self) -> tuple[int, int] | None:
         """Rows and columns of the scan that the views were made from, if any."""

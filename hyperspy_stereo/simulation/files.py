@@ -10,6 +10,8 @@ from typing import Literal
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
+from hyperspy_stereo.files.writing import replacing
+
 
 def write_dm4(
     path: str | Path,
@@ -93,7 +95,7 @@ def write_dm4(
         dimensional_calibrations=[Calibration(0.0, float(pixel_size), units)] * 2,
         metadata={"Microscope Info": tags},
     )
-    with path.open("wb") as stream:
+    with replacing(path) as temporary, temporary.open("wb") as stream:
         save_image(exposure, stream, 4)
     return path
 
@@ -165,6 +167,19 @@ def write_mib(
     if not 1 <= len(scan) <= 2 or min(scan) < 1:
         raise ValueError(f"scan must be (rows, columns) or (frames,), not {tuple(scan)}")
     blocks = [frames.reshape(-1, *frames.shape[-2:])] if isinstance(frames, np.ndarray) else frames
+    with replacing(path) as temporary:
+        _write_acquisition(temporary, blocks, scan, counter_depth, detector, dwell_ms)
+    return path
+
+
+def _write_acquisition(
+    path: Path,
+    blocks: Iterable[NDArray],
+    scan: tuple[int, ...],
+    counter_depth: int,
+    detector: str,
+    dwell_ms: float,
+) -> None:
     size, _, layout, _ = _DETECTORS[detector]
     count = 0
     with path.open("wb") as stream:
@@ -183,7 +198,7 @@ def write_mib(
                 for number in range(count, count + len(block))
             ]
             record["data"] = block[:, ::-1]
-            record.tofile(stream)
+            stream.write(record.data)
             count += len(block)
     if count != np.prod(scan):
         raise ValueError(f"{count} frames were given for a scan of {tuple(scan)}")
@@ -197,8 +212,7 @@ def write_mib(
         "Readout System": "Merlin Quad" if detector == "quad" else "Merlin",
     }
     text = "HDR,\t\n" + "".join(f"{key}:\t{value}\n" for key, value in lines.items()) + "End\t"
-    path.with_suffix(".hdr").write_text(text.ljust(2048), encoding="ascii")
-    return path
+    path.with_suffix(".hdr").write_bytes(text.ljust(2048).encode("ascii"))
 
 
 def _header(number, shape, columns, counter_depth, detector, dwell_ms) -> bytes:

@@ -12,6 +12,8 @@ from typing import Any
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.files.paths import whole_file
+from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.topology.comparison import compare, mask_topology
 from hyperspy_stereo.topology.degradations import DEGRADATIONS, degrade
 from hyperspy_stereo.topology.filtrations import FAMILIES
@@ -223,8 +225,7 @@ def save_weights(weights: ScoreWeights, path: str | Path) -> Path:
         "errors": [[None if np.isnan(e) else round(e, 6) for e in row] for row in weights.errors],
         "provenance": dict(weights.provenance),
     }
-    path.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
-    return path
+    return write_file(path, json.dumps(content, indent=1) + "\n")
 
 
 def load_weights(path: str | Path) -> ScoreWeights:
@@ -243,7 +244,7 @@ def load_weights(path: str | Path) -> ScoreWeights:
         known = tuple(content["families"])
         values = np.array(content["weights"], dtype=float)
         errors = np.array(content["errors"], dtype=float)
-    except (KeyError, TypeError, json.JSONDecodeError) as error:
+    except (KeyError, TypeError, ValueError) as error:
         raise ValueError(
             f"{path} holds no weights of a score: write it with topology.save_weights()."
         ) from error
@@ -252,7 +253,8 @@ def load_weights(path: str | Path) -> ScoreWeights:
             f"{path} holds weights of {known}, but the filtrations are {FAMILIES}: fit new ones "
             "with topology.fit_weights()."
         )
-    return ScoreWeights(values, errors, content.get("provenance", {}))
+    with whole_file(path, "file of weights"):
+        return ScoreWeights(values, errors, content.get("provenance", {}))
 
 
 @cache

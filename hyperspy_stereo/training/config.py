@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from hyperspy_stereo.files.writing import write_file
+
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
@@ -160,7 +162,7 @@ def save_config(config: Any, path: str | Path) -> None:
     """Write a configuration as JSON, every value spelled out; its folder is made if needed."""
     Path(path).parent.mkdir(parents=True, exist_ok=True)
     text = json.dumps(dataclasses.asdict(config), indent=2) + "\n"
-    Path(path).write_text(text, encoding="utf-8")
+    write_file(path, text)
 
 
 def config_from(values: Any, kind: type[T], where: str = "") -> T:

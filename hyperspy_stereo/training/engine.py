@@ -7,7 +7,6 @@ import dataclasses
 import json
 import logging
 import math
-import shutil
 import signal
 import threading
 import time
@@ -23,6 +22,7 @@ import torch
 from safetensors import safe_open
 from safetensors.torch import load_file, save_file
 
+from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.training.config import EngineSettings, load_config
 from hyperspy_stereo.weights.loading import working_precision
 
@@ -207,9 +207,7 @@ class _Run:
         record = {key: getattr(self, key) for key in RECORDED}
         record["best_score"] = None if math.isnan(self.best_score) else self.best_score
         record |= {"settings": dataclasses.asdict(self.settings), "tensors": name}
-        partial = self.out / (CHECKPOINT + ".part")
-        partial.write_text(json.dumps(record, indent=2) + "\n", encoding="utf-8")
-        partial.replace(self.out / CHECKPOINT)
+        write_file(self.out / CHECKPOINT, json.dumps(record, indent=2) + "\n")
         for old in self.out.glob("checkpoint_*.safetensors"):
             if old.name != name:
                 old.unlink()
@@ -303,7 +301,7 @@ class _Run:
         score = scores.get(select, math.nan)
         if not select or not scores or not score <= self.best_score:  # the first beats NaN
             self.best_step, self.best_score = self.step, score
-            shutil.copyfile(path, self.out / "best.safetensors")
+            write_file(self.out / "best.safetensors", path.read_bytes())
         return scores
 
     def log(self, scores: Mapping[str, float]) -> None:
@@ -315,7 +313,7 @@ class _Run:
         self.rows.append(row)
         self.sums, self.counted = {}, 0
         log = pd.DataFrame(self.rows)
-        log.to_csv(self.out / "log.csv", index=False)
+        write_file(self.out / "log.csv", log.to_csv(index=False, lineterminator="\n"))
         LOGGER.info("%s", ", ".join(f"{name} {value:.4g}" for name, value in row.items()))
         if scores or self.step == self.settings.steps:
             log = log.set_index("step").drop(columns=["seconds", "learning_rate"])
@@ -347,7 +345,8 @@ def draw_curves(losses: pd.DataFrame, scores: pd.DataFrame, picture: Path) -> No
             axes.legend(fontsize=7)
     left.set(ylabel="loss", yscale="log")
     right.set_ylabel("validation score")
-    figure.savefig(picture, dpi=110)
+    with replacing(picture) as temporary:
+        figure.savefig(temporary, dpi=110)
 
 
 def prepared(
@@ -400,12 +399,10 @@ def _stop_signal() -> Iterator[threading.Event]:
 
 
 def save_state(path: str | Path, state: Mapping[str, torch.Tensor], **info: Any) -> None:
-    """Write tensors to a safetensors file, atomically, so that no partial file is left."""
-    path = Path(path)
+    """Write tensors to a safetensors file."""
     tensors = {name: value.detach().cpu().contiguous() for name, value in state.items()}
-    partial = path.with_name(path.name + ".part")
-    save_file(tensors, partial, metadata={name: json.dumps(value) for name, value in info.items()})
-    partial.replace(path)
+    with replacing(path) as temporary:
+        save_file(tensors, temporary, {name: json.dumps(value) for name, value in info.items()})
 
 
 def load_state(path: str | Path) -> tuple[dict[str, torch.Tensor], dict[str, Any]]:

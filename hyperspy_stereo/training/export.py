@@ -13,6 +13,7 @@ from typing import Any
 import pandas as pd
 import torch
 
+from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.appearance import NAME, descriptor_network
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns
 from hyperspy_stereo.training.columns.train import ColumnsConfig
@@ -313,7 +314,7 @@ def _write(to: str | Path | None, state: dict, info: dict, **values: Any) -> Pat
     }
     card = Path(__file__).parent / "cards" / f"{info['kind']}.md"
     text = Template(card.read_text(encoding="utf-8")).substitute(known | values)
-    path.with_suffix(".md").write_text(text, encoding="utf-8")
+    write_file(path.with_suffix(".md"), text)
     return path
 
 

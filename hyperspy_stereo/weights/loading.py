@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from hyperspy_stereo.files.writing import replacing
+
 if TYPE_CHECKING:
     import torch
 
@@ -116,10 +118,9 @@ def save_weights(
     except (TypeError, ValueError) as error:
         raise ValueError(f"info is not plain data that JSON can hold: {error}.") from error
     path.parent.mkdir(parents=True, exist_ok=True)
-    for file, content in ((path, blob), (path.with_suffix(".json"), text.encode())):
-        partial = file.with_name(f".{file.name}.partial")  # a reader never sees half of it
-        partial.write_bytes(content)
-        partial.replace(file)
+    with replacing(path) as temporary:
+        temporary.write_bytes(blob)
+        temporary.with_suffix(".json").write_bytes(text.encode())
     return path
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any
@@ -17,6 +18,9 @@ from hyperspy_stereo.lines.network import DislocationNetwork, drawn_along
 from hyperspy_stereo.plotting.network_scene import for_both_eyes
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image, views_of
 from hyperspy_stereo.plotting.style import OKABE_ITO, new_figure, png_of
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
 from hyperspy_stereo.widgets.canvas import live_canvas
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
 
@@ -212,13 +216,18 @@ class LineEditor(LastingPanel):
     def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
         """Apply a correction; errors go to the status line, where the user sees them."""
         try:
-            correct(*positions)
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always", ImageQualityWarning)
+                correct(*positions)
         except ValueError as error:
             self._refresh()
             self._status.value = in_red(error)
         else:
             last = f"<code>{escape(self.history[-1])}</code>" if self.history else "as detected"
-            self._status.value = f"{self.lines.n_lines} lines; {last}"
+            doubts = [
+                in_red(each.message) for each in caught if each.category is ImageQualityWarning
+            ]
+            self._status.value = "<br>".join([f"{self.lines.n_lines} lines; {last}", *doubts])
 
     def _refresh(self) -> None:
         """Redraw the lines and the pending clicks."""

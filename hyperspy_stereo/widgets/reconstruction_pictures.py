@@ -97,7 +97,7 @@ def crystal_page(crystal: CrystalLines) -> tuple[bytes, str]:
             text = f"{escape(row[name])} ± {error:.0f}°"
         return text + (f", or {others} more" if others > 0 else "")
 
-    units = crystal.network.units
+    units = escape(crystal.network.units)
     cells = [
         ("line", f"length ({units})", "direction", "habit plane", "b", "decided by", "g·b", "∠ b")
     ]

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import ipywidgets as widgets
 import numpy as np
 
+from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.measuring import Measurement, measure_points, with_error
 from hyperspy_stereo.plotting.matplotlib_view import bar_png, figure_of
@@ -373,13 +374,13 @@ class View3D(LastingPanel):
                 f"size=(width, height) in px, times scale at least 40; {pixels} was given."
             )
         if source != "browser":
-            path.write_bytes(self._picture(pixels, scale))
+            write_file(path, self._picture(pixels, scale))
         if source != "matplotlib" and self._widget is not None:
             figure = self.figure
 
             def write(data: str) -> None:
                 figure.on_screenshot(write, remove=True)
-                path.write_bytes(base64.b64decode(data.partition(",")[2]))
+                write_file(path, base64.b64decode(data.partition(",")[2]))
 
             figure.on_screenshot(write)
             figure.screenshot(width=int(pixels[0] * scale), height=int(pixels[1] * scale))
@@ -394,8 +395,7 @@ class View3D(LastingPanel):
             If the name does not end with ``.html``.
         """
         path = _with_suffix(path, ".html")
-        path.write_text(scene_html(self.scene), encoding="utf-8")
-        return path
+        return write_file(path, scene_html(self.scene))
 
     def save_turntable(self, path: str | Path, **settings: Any) -> Path:
         """Save the rotating scene as ``.gif``, or as pictures into a folder.

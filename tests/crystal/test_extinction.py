@@ -17,7 +17,7 @@ from hyperspy_stereo.crystal.extinction import (
 )
 from hyperspy_stereo.crystal.structure import crystal, face_centred_cubic
 
-REFERENCE = Path(__file__).resolve().parents[3] / "shared/reference/two_beam/extinction.json"
+REFERENCE = Path(__file__).resolve().parents[1] / "data/two_beam/extinction.json"
 PRESETS = ["TiAl", "GaN", "CrMnFeCoNi", "Al", "Ni", "Si"]
 
 
@@ -27,8 +27,6 @@ def fcc(debye_waller=0.0086, occupancy=None):
 
 
 def test_agrees_with_the_reference():
-    if not REFERENCE.is_file():
-        pytest.skip("no reference numbers beside this checkout")
     cases = json.loads(REFERENCE.read_text())
     assert len(cases) >= 50
     for case, expected in cases.items():

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from hyperspy.signals import Signal1D, Signal2D
 
-from hyperspy_stereo import ParticleCloud
+from hyperspy_stereo import AlignmentWarning, ParticleCloud, StereoPair
 
 
 @pytest.mark.parametrize("lazy", [False, True])
@@ -33,3 +33,36 @@ def test_other_signals_and_units_are_refused():
         cloud.spectra(Signal2D(np.ones((4, 4, 4))))
     with pytest.raises(ValueError, match="calibrate both"):
         cloud.spectra(Signal1D(np.ones((4, 4, 4))))
+
+
+@pytest.mark.parametrize("lazy", [False, True])
+def test_cropped_views_and_spectra_meet_by_their_axes(lazy):
+    y, x = np.mgrid[:128, :128]
+    spots = [
+        np.exp(-((x - a) ** 2 + (y - b) ** 2) / 18) for a, b in ((60, 70), (100, 55), (90, 105))
+    ]
+    noise = np.random.default_rng(0).normal(0, 0.02, (2, 128, 128))
+    pair = StereoPair.from_images(*(sum(spots) + noise), 6, "tiltless", 1.0, "nm")
+    cloud = pair.isig[40:, 30:].detect_particles().reconstruct()
+    image = Signal1D(np.stack(spots, axis=-1))
+    for axis in image.axes_manager.navigation_axes:
+        axis.units = "nm"
+    if lazy:
+        image = image.as_lazy()
+        image.data = image.data.rechunk((35, 50, 2))
+    for part in (image, image.inav[40:, 30:]):
+        sums = np.asarray(cloud.spectra(part).data)
+        assert sorted(sums.argmax(axis=1)) == [0, 1, 2]
+        assert sums.max(axis=1).min() > 40
+    with pytest.warns(AlignmentWarning, match="2 of 3 particles"):
+        cloud.spectra(image.inav[:75, :])
+
+
+def test_the_live_time_is_that_of_all_positions():
+    image, name = (
+        Signal1D(np.ones((30, 30, 2))),
+        "Acquisition_instrument.TEM.Detector.EDS.live_time",
+    )
+    image.metadata.set_item(name, 0.01)
+    spectra = ParticleCloud([[8, 8, 0], [20, 20, 0]], [2.0, 5.0]).spectra(image)
+    np.testing.assert_allclose(spectra.data[:, 0] / spectra.metadata.get_item(name), 100)

@@ -101,7 +101,8 @@ def test_lines_keep_their_numbers_and_sweep_an_area(tmp_path):
     tracks = series.link()
     moving = tracks[tracks.line == tracks[(tracks.frame == 2)].line.iloc[0]]
     assert moving.row.tolist() == [1, 0, 0] and moving.died.tolist() == [2, 2, 2]
-    np.testing.assert_allclose(moving.swept.iloc[1:], 5 * 90, rtol=0.03)
+    np.testing.assert_allclose(moving.swept_in_image.iloc[1:], 5 * 90, rtol=0.03)
+    np.testing.assert_allclose(moving.swept.iloc[1:], 5 * np.hypot(90, 40), rtol=0.03)
     assert series.save_film(tmp_path / "lines.gif").exists()
     with pytest.raises(ValueError, match="above 0"):
         series.link(reach=0)

@@ -17,17 +17,14 @@ from hyperspy_stereo.simulation.two_beam import (
     perfect_crystal,
 )
 
-REFERENCE = Path(__file__).resolve().parents[3] / "shared" / "reference" / "two_beam"
+REFERENCE = Path(__file__).resolve().parents[1] / "data" / "two_beam"
 THICKNESS = 200.0
 
 seeds = st.integers(0, 2**32 - 1)
 
 
 def reference(name):
-    path = REFERENCE / f"{name}.npz"
-    if not path.is_file():
-        pytest.skip("no reference numbers beside this checkout")
-    stored = np.load(path)
+    stored = np.load(REFERENCE / f"{name}.npz")
     return stored, json.loads(str(stored["params"]))
 
 

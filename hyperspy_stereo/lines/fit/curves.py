@@ -13,6 +13,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import as_incidence
 from hyperspy_stereo.image.smoothing import gaussian
 from hyperspy_stereo.lines.fit.depth import line_start
+from hyperspy_stereo.lines.fit.ignored import warn_of_ignored
 from hyperspy_stereo.lines.fit.refine import RefinedLines, refine_lines, with_parallax
 from hyperspy_stereo.lines.fit.reprojection import (
     Projection,
@@ -56,8 +57,10 @@ class FittedCurves:
         As given to ``fit_curves``.
     scene : RefinedLines
         The fit, for ``predicted_views``.
-    kappa, gains, rotation, rotation_sigma, converged, unknowns, shared
-        Kept for programs written for 0.1.0: zeros, ones, 0, 0, True and two empty arrays.
+    converged : bool
+        Whether the views gave evidence for the depth of most points of every line.
+    kappa, gains, rotation, rotation_sigma, unknowns, shared
+        Not computed, and kept for programs written for 0.1.0: NaN, and two empty arrays.
     """
 
     lines: list[np.ndarray]
@@ -122,8 +125,8 @@ def fit_curves(
         0 holds the views in place; otherwise shifts of three views or more are found and taken out.
         Default 0 for "tiltless", 0.3 for "tilt".
     wander, rotation_sigma, background_sigma
-        Without effect; kept for programs written for 0.1.0. `background_sigma` (px) must still be
-        at least twice `width`.
+        Without effect, and warned of; kept for programs written for 0.1.0. `background_sigma` (px)
+        must still be at least twice `width`.
 
     Raises
     ------
@@ -146,6 +149,12 @@ def fit_curves(
     theta = as_incidence(incidence)
     images = _bright_views(views, len(theta))
     _check_numbers(width, wander, shift_sigma, rotation_sigma, background_sigma)
+    warn_of_ignored(
+        "fit_curves",
+        wander=wander is not None,
+        rotation_sigma=rotation_sigma != 0,
+        background_sigma=background_sigma != 5.0,
+    )
     _as_variance(variance, images)
     x, y = ((images.shape[2] - 1) / 2, (images.shape[1] - 1) / 2) if centre is None else centre
     frame = Projection(geometry, (x, y), (reference[0], reference[1]), float(parallax_azimuth))
@@ -197,17 +206,17 @@ def fit_curves(
         contrast=contrast,
         asymmetry=asymmetry,
         width=np.array(widths),
-        kappa=np.zeros(len(lines)),
-        gains=np.ones((len(lines), len(theta))),
+        kappa=np.full(len(lines), np.nan),
+        gains=np.full((len(lines), len(theta)), np.nan),
         chi2=fit.chi2,
         aligned=fit.aligned,
         crossing=fit.crossing,
         shifts=shifts - shifts.mean(axis=0),
         shifts_sigma=shifts_sigma,
-        rotation=0.0,
-        rotation_sigma=0.0,
+        rotation=np.nan,
+        rotation_sigma=np.nan,
         wander=(0.3, 0.1) if wander is None else wander,
-        converged=True,
+        converged=all(flags.mean() > 0.5 for flags in fit.fitted),
         incidence=theta,
         projection=frame,
         scene=fit,

@@ -39,6 +39,7 @@ class DepthSettings:
     trust: float = 3.0  # sigmas of the match beyond which it pulls less and less (Cauchy)
     closed: float = 0.1  # disparity by which the two ends of a closed line may differ
     step: float = 0.5  # disparity between the depths that are tried
+    sweep: float = 64.0  # disparity beyond those of the match up to which they are tried
     slope: float = 3.0  # cost, half a chi-square, of 1 px of disparity from point to point
     path_jump: float = 30.0  # cost of a jump of the path
     pull: float = 0.3  # weight of the match against that of the views when all depths are tried
@@ -221,6 +222,9 @@ def path_through_depths(scene: Scene, line: LineStart) -> np.ndarray:
     """The smooth path (n,) through all depths, px, at which the views agree best."""
     s, per_depth = SETTINGS, scene.geometry.per_depth
     labels = np.arange(scene.span[0], scene.span[1] + s.step, s.step)
+    matched = per_depth * line.depth
+    near = np.abs(labels - matched.clip(labels[0], labels[-1]).mean()) < s.sweep + np.ptp(matched)
+    labels = labels[near]
     # Every second point says as much: views are smoothed by 1 px.
     whole, some = (
         line,

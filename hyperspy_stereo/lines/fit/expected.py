@@ -17,6 +17,7 @@ from hyperspy_stereo.lines.fit.depth import (
     line_start,
     stiffness,
 )
+from hyperspy_stereo.lines.fit.ignored import warn_of_ignored
 from hyperspy_stereo.lines.fit.refine import ALIGNED, with_parallax
 from hyperspy_stereo.lines.fit.reprojection import Projection
 
@@ -149,7 +150,7 @@ def expected_sigma(
     geometry, centre, reference, parallax_azimuth
         As in ``fit_curves``.
     shift_sigma, rotation_sigma
-        No effect: errors of the views that look like depth are none by definition.
+        No effect, and warned of: errors of the views that look like depth are none by definition.
 
     Returns
     -------
@@ -173,6 +174,9 @@ def expected_sigma(
     >>> bool(low[0][0] > high[0][0])
     True
     """
+    warn_of_ignored(
+        "expected_sigma", shift_sigma=shift_sigma is not None, rotation_sigma=rotation_sigma != 0
+    )
     theta = as_incidence(incidence)
     spread = np.asarray(noise, dtype=np.float64)
     if not np.all(spread > 0):

@@ -16,6 +16,7 @@ from hyperspy_stereo.columns.multislice import GRID, Optics, exit_wave, image_of
 from hyperspy_stereo.columns.network_input import MOST, PIXEL, network_input
 from hyperspy_stereo.columns.projection import projected
 from hyperspy_stereo.crystal import crystal
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.simulation.crystallite import random_crystallite
 
 LOGGER = logging.getLogger(__name__)
@@ -99,10 +100,9 @@ def _write(folder: Path, settings: ImageSettings, first: int) -> None:
     drawn = [draw(seed, settings, steep=seed % 2 == 1) for seed in range(first, first + SHARD)]
     painted = [labels(columns, (SIDE, SIDE)) for _, columns in drawn]
     centre, atoms = (np.stack(part) for part in zip(*painted, strict=True))
-    partial_ = folder / f".{first:06d}.npz"
     images = np.stack([images for images, _ in drawn])
-    np.savez(partial_, images=images, centre=centre.astype(np.float16), atoms=atoms.astype("u1"))
-    partial_.replace(folder / f"{first:06d}.npz")
+    with replacing(folder / f"{first:06d}.npz") as path:
+        np.savez(path, images=images, centre=centre.astype(np.float16), atoms=atoms.astype("u1"))
 
 
 class Images:

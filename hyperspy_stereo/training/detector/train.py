@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 import torch
 
+from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.network_detector import normalised
 from hyperspy_stereo.lines.unet import ResidualUNet
 from hyperspy_stereo.training.config import load_config, save_config
@@ -62,7 +63,7 @@ def run(
     batches = batches_of(data, config.data, config.engine.seed, scenes)
     validation = Validation(config.validation, data, watch)
     save_config(config, out / "config.json")
-    record.write_text(json.dumps(scenes, indent=2) + "\n", encoding="utf-8")
+    write_file(record, json.dumps(scenes, indent=2) + "\n")
     loss = loss_of(config)
     return train(model, batches, loss, config.engine, out, validate=validation, resume=resume)
 

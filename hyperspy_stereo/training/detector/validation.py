@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 import torch
 
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.lines.detector_weights import calibrated, fit_calibration
 from hyperspy_stereo.lines.network_detector import normalised, unet_probability
 from hyperspy_stereo.training.config import CALIBRATION, CRUDE, VALID
@@ -184,4 +185,5 @@ def _draw(curves: dict[str, Any], picture: Path) -> None:
         axes.plot(curve.said[shown], curve.true[shown], "o-", markersize=4, label=label)
     axes.set(xlabel="probability", ylabel="share that is true", xlim=(0, 1), ylim=(0, 1))
     axes.legend(fontsize=8, title="expected calibration error")
-    figure.savefig(picture, dpi=110)
+    with replacing(picture) as temporary:
+        figure.savefig(temporary, dpi=110)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import numpy as np
 
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.training.light_field.scenes import EXPOSURES, Scene, render_scenes
 from hyperspy_stereo.training.recipe.real_grounds import ENDINGS
 
@@ -29,9 +30,8 @@ class SceneStore:
         for exposure, scene in enumerate(render_scenes(seed, _pictures(self.textures))):
             path = self._path(seed, exposure)
             arrays = {**vars(scene), "views": (scene.views - 1).astype(np.float16)}
-            with path.with_suffix(".part").open("wb") as file:
-                np.savez(file, **arrays)
-            path.with_suffix(".part").replace(path)
+            with replacing(path) as temporary:
+                np.savez(temporary, **arrays)
 
     def load(self, seed: int, exposure: int) -> Scene:
         """Return one exposure of a specimen that was drawn."""

@@ -16,6 +16,7 @@ from sklearn.exceptions import ConvergenceWarning
 from sklearn.isotonic import IsotonicRegression
 from sklearn.neural_network import MLPClassifier, MLPRegressor
 
+from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines import confidence
 from hyperspy_stereo.lines.detector_weights import thresholds
 from hyperspy_stereo.lines.matches import MatchSettings
@@ -52,7 +53,7 @@ def calibrate(
         "made_by": f"{command} --scenes {scenes}",
         **fit_constants(features, errors, numbers),
     }
-    (Path(to) / FILES[kind]).write_text(json.dumps(constants) + "\n")
+    write_file(Path(to) / FILES[kind], json.dumps(constants) + "\n")
     wrong = 100 * np.mean(np.abs(errors) > RIGHT)
     LOGGER.info("%d points, %.2f %% wrong -> %s", len(errors), wrong, FILES[kind])
     return constants

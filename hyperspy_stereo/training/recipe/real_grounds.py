@@ -9,6 +9,7 @@ from pathlib import Path
 import numpy as np
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.canvas import Canvas
 from hyperspy_stereo.training.recipe.noise import log_uniform
@@ -67,7 +68,9 @@ def emptied(folder: str | Path, cache: str | Path) -> list[Ground]:
             line, boundary = unet_probability(picture)
             dark, bright = np.percentile(picture, (0.5, 99.5))
             share = 0.02 + 0.9 * np.clip((picture - dark) / max(bright - dark, 1e-9), 0, 1.1)
-            np.savez(file, picture=without_lines(share, line > 0.1), boundary=boundary > 0.5)
+            emptied_picture = without_lines(share, line > 0.1)
+            with replacing(file) as temporary:
+                np.savez(temporary, picture=emptied_picture, boundary=boundary > 0.5)
         with np.load(file) as arrays:
             grounds.append(Ground(**arrays))
     return grounds

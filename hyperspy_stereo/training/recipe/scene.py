@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.topology.masks import near
 
 LINE = 1  #: a visible line, 3 px wide
@@ -80,9 +80,8 @@ def kept(path: Path, make: Callable[[], Mapping[str, Any]]) -> dict[str, Any]:
     if not path.exists():
         made = make()
         path.parent.mkdir(parents=True, exist_ok=True)
-        partial = path.with_name(f".{os.getpid()}_{path.name}")  # another process may make the same
-        np.savez_compressed(partial, **{**made, "info": np.array(json.dumps(made["info"]))})
-        partial.replace(path)
+        with replacing(path) as temporary:
+            np.savez_compressed(temporary, **{**made, "info": np.array(json.dumps(made["info"]))})
     with np.load(path) as file:
         found: dict[str, Any] = dict(file)
     return found | {"info": json.loads(str(found["info"]))}

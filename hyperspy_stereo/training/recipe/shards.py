@@ -13,6 +13,7 @@ import numba
 import numpy as np
 from tqdm.auto import tqdm
 
+from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.training.config import training_seed
 from hyperspy_stereo.training.recipe.painted import painted_scene
 from hyperspy_stereo.training.recipe.physical import physical_scene
@@ -37,9 +38,10 @@ def write_shard(shard: Path, scenes: Sequence[Scene]) -> None:
     """Write scenes of one size into a folder."""
     shard.mkdir(parents=True, exist_ok=True)
     for name, dtype in TYPES.items():
-        np.save(shard / f"{name}.npy", np.stack([getattr(s, name) for s in scenes]).astype(dtype))
+        with replacing(shard / f"{name}.npy") as temporary:
+            np.save(temporary, np.stack([getattr(s, name) for s in scenes]).astype(dtype))
     # written last: its presence says that the shard is whole
-    (shard / "info.json").write_text(json.dumps([scene.info for scene in scenes]))
+    write_file(shard / "info.json", json.dumps([scene.info for scene in scenes]))
 
 
 def render_shard(folder: Path, renderer: str, first: int, side: int, grounds: str | None) -> None:

@@ -13,9 +13,13 @@ import hyperspy.api as hs
 import numpy as np
 from natsort import natsorted
 
+from hyperspy_stereo.files import nexus
 from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import check_frames, load_mib
+from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.pictures import picture, stack_of_files, without_colour
+from hyperspy_stereo.signals import result_files
+from hyperspy_stereo.signals.saving import SafeSaving
 
 HDF5 = ("h5", "hdf5")
 SCAN_TYPE = "Diffraction4D-Stereo"
@@ -34,7 +38,7 @@ def load(
     lazy: bool = True,
     **reader_arguments: object,
 ):
-    """Load a 4D-STEM scan, a series of patterns or images through HyperSpy.
+    """Load a 4D-STEM scan, patterns or images through HyperSpy, or a result that was saved.
 
     ``hyperspy.api.load`` works as well; this adds the checks that its readers leave out.
 
@@ -60,6 +64,9 @@ def load(
     hyperspy.api.signals.Signal2D
         For images and series of images, ready for
         :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`.
+    object
+        For a file of this package, what was saved: views, a map, a network, a cloud, a g(r) or the
+        weights of a score.
 
     Raises
     ------
@@ -89,6 +96,8 @@ def load(
                 f"{navigation_shape!r}."
             )
         shape = (sides[0], sides[1])
+    if len(paths) == 1 and path.suffix.lower() in result_files.SUFFIXES and not reader_arguments:
+        return result_files.load_result_file(path)
     if {p.suffix.lower() for p in paths} == {".mib"} and set(reader_arguments) <= MIB_ARGUMENTS:
         return load_mib(paths, shape, lazy, **reader_arguments)  # type: ignore[arg-type]
     _check_companion(path)
@@ -97,6 +106,9 @@ def load(
         known.pop("file_format", None)
     arguments = {**known, **reader_arguments}
     signal = _read(path, arguments, lazy and path.suffix.lower() not in PICTURES)
+    if path.suffix.lower() == nexus.SUFFIX:
+        with whole_file(path, "NeXus file"):
+            signal = nexus.restore_metadata(path, signal)
     if len(paths) > 1:
         while signal.axes_manager.navigation_size == 1:  # a series of one image
             signal = signal.inav[0]
@@ -106,6 +118,8 @@ def load(
             )
         stack = stack_of_files(paths, signal.data)
         signal = _restacked(signal, stack if lazy else stack.compute(), ["z"])
+    if isinstance(signal, SafeSaving) and signal._signal_type != SCAN_TYPE and shape is None:
+        return signal
     restore_pixel_sizes(signal)
     if patterns_first(signal):
         signal = signal.T
@@ -145,7 +159,8 @@ def _paths(filename: str | Path | Sequence[str | Path]) -> list[Path]:
             raise ValueError(
                 f"{str(path)!r} is a folder: give the file in it that is to be loaded."
             )
-    return paths
+    # A lazy signal opens its files again later, maybe from another working folder.
+    return [path.absolute() for path in paths]
 
 
 def _check_companion(path: Path) -> None:
@@ -180,6 +195,8 @@ def _reader_arguments(path: Path, shape: tuple[int, int] | None) -> dict:
     if ending == "mib":
         check_frames(path, shape)
         return {} if shape is None else {"navigation_shape": shape}
+    if path.suffix.lower() == nexus.SUFFIX:  # else each array of the metadata is a data set
+        return {"nxdata_only": True}
     if ending == "tvips":
         if not path.stem.endswith("000"):
             raise ValueError(

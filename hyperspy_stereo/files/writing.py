@@ -1,0 +1,59 @@
+"""The one way in which files are written: next to their target, which they replace when whole."""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+
+@contextmanager
+def replacing(path: str | os.PathLike) -> Iterator[Path]:
+    """Yield a path to write to; what is there at the end takes the place of `path`.
+
+    It has the same name, in a hidden folder next to `path`. It may become a folder, and files that
+    are written beside it are moved too. After an error nothing has changed.
+    """
+    name, target = Path(path).name, Path(path).resolve()  # a link stays a link
+    if not target.parent.is_dir():
+        raise FileNotFoundError(
+            f"There is no folder {str(target.parent)!r}; create it, for example with "
+            "pathlib.Path(...).mkdir(parents=True), and save again."
+        )
+    if target.exists() and not os.access(target, os.W_OK):  # renaming would not ask
+        raise PermissionError(errno.EACCES, "The file is write-protected", str(path))
+    with tempfile.TemporaryDirectory(".part", ".", target.parent) as folder:
+        staging = Path(folder) / "new"
+        staging.mkdir()
+        yield staging / name
+        for written in list(staging.iterdir()):
+            destination = target if written.name == name else Path(path).with_name(written.name)
+            _move(written, destination, Path(folder) / f"old_{written.name}")
+
+
+def write_file(path: str | os.PathLike, content: str | bytes) -> Path:
+    """Write bytes, or text as UTF-8 with its line ends unchanged on every system."""
+    with replacing(path) as temporary:
+        temporary.write_bytes(content.encode() if isinstance(content, str) else content)
+    return Path(path)
+
+
+def _move(written: Path, destination: Path, spare: Path) -> None:
+    if written.is_file():
+        with written.open("rb+") as file:  # some disks report only now that they are full
+            os.fsync(file.fileno())
+    if destination.exists() and destination.is_dir() == written.is_dir():
+        shutil.copymode(destination, written)
+    if not (written.is_dir() and destination.is_dir()):
+        written.replace(destination)
+        return
+    destination.rename(spare)  # no system replaces a full folder in one step
+    try:
+        written.rename(destination)
+    except BaseException:
+        spare.rename(destination)
+        raise

@@ -1,0 +1,60 @@
+"""Recognise the files of results, which HyperSpy does not read, and open them."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+from hyperspy_stereo.files.paths import whole_file
+
+SUFFIXES = (".csv", ".vtp", ".npz", ".xyz", ".json", ".safetensors", ".html")
+
+
+def load_result_file(path: Path) -> Any:
+    """Return the network, cloud, g(r) or weights in a file with one of `SUFFIXES`."""
+    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.particles import cloud_files, distribution_file
+    from hyperspy_stereo.particles.cloud import ParticleCloud
+    from hyperspy_stereo.particles.radial_distribution import RadialDistribution
+
+    suffix = path.suffix.lower()
+    if suffix == ".html":
+        raise ValueError(
+            f"{path.name} is a page to look at: open it in a browser. To load a result again, keep "
+            'it by save("name.vtp").'
+        )
+    if suffix == ".safetensors" or (suffix == ".json" and _describes_weights(path)):
+        raise ValueError(
+            f"{path.name} belongs to the weights of a neural network: give them to the step that "
+            f"uses them, detect_dislocations(weights={path.with_suffix('.safetensors').name!r})."
+        )
+    if suffix == ".json":
+        from hyperspy_stereo.topology.weights import load_weights
+
+        return load_weights(path)
+    description = _description(path)
+    if suffix == ".xyz" or cloud_files.FORMAT in description:
+        return ParticleCloud.load(path)
+    if description.startswith(distribution_file.START):
+        return distribution_file.load_distribution(RadialDistribution, path)
+    return DislocationNetwork.load(path)
+
+
+def _describes_weights(path: Path) -> bool:
+    return path.with_suffix(".safetensors").exists()
+
+
+def _description(path: Path) -> str:
+    """Return what a ``.csv`` or ``.vtp`` file says of its format; of others, nothing."""
+    from hyperspy_stereo.files.text_table import decoded
+    from hyperspy_stereo.files.vtp import read_document, read_metadata
+
+    with whole_file(path, "file of a result"):
+        if path.suffix.lower() == ".vtp":
+            return str(json.loads(read_metadata(read_document(path)))["format"])
+        if path.suffix.lower() == ".csv":
+            lines = decoded(path.read_bytes()).splitlines()
+            starts = ("# format:", "# r in ")
+            return next((line for line in lines if line.lstrip('"').startswith(starts)), "")
+    return ""
