@@ -17,7 +17,7 @@ UNCALIBRATED = "not calibrated"
 
 
 def xyz_text(points: np.ndarray, units: str, element: object, title: str, name: str) -> str:
-    """Return the text of the file `name` with `points` (N, 3) in Angstrom, if `units` is a length."""
+    """Return the text of the file `name`: `points` (N, 3) in Angstrom, if `units` is a length."""
     if units in METRES:
         points, unit = points * (METRES[units] / METRES["Angstrom"]), "Angstrom"
     else:
