@@ -55,6 +55,7 @@ test: style
 style: $(READY)
 	$(PY) -m ruff check .
 	$(PY) -m ruff format --check .
+	$(VENV)/bin/lint-imports --no-cache --no-logo
 
 types: $(READY)
 	$(PY) -m mypy

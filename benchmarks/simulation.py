@@ -1,204 +1,218 @@
-"""Speed of the two-beam simulator beside a plain NumPy program and the limits of the machine.
+"""Two-beam images beside the reference numbers, and their convergence in the slice thickness.
 
-    python benchmarks/simulation.py [--repeats 5] [--side 512] [--stack 128]
+Run ``python -m benchmarks simulation [slice thickness in nm, 0.5]``. The reference is
+`shared/reference/two_beam` beside the checkout; without it only convergence and speed are printed.
 
-One scene: 40 curved dislocations in a foil of 200 nm, 100 slices of 2 nm, a field of 512 nm. The
-peer is the algorithm that published programs use, written here as the plain formula: for every
-slice the displacement of every (straight) line on the whole image, its derivative along the beam
-at the middle of the slice, and the product of the slice's 2 x 2 matrix with the two beams, each as
-NumPy arrays. It cannot bend its lines, so it gets the chords, and it runs on a smaller image,
-since at the full size it takes minutes; both are compared at that size. Each timed thing runs
-once untimed, then the median of the runs is taken. Numba uses both cores, and so may NumPy.
+"next" are the two pixels next to a core, "away" all others. In `V1_detector_radius` the reference
+sums 13 x 13 incidences over the detector (13 for a slit); "next" are all pixels that the core comes
+within 0.5 nm of for one of them. The reference was integrated there with midpoint slopes of 0.5 nm
+slices, which do not resolve the field within 0.5 nm of a core: "midpoint" is that scheme, written
+here anew, beside the reference at the same pixels. "contrast" is 1 - min / max of our profile.
+
+Last, `field="nearest"` beside `field="segments"` for single defects, slices of 1 nm.
 """
 
 from __future__ import annotations
 
-import argparse
-import resource
+import json
+import sys
 import time
+from pathlib import Path
 
-import numba
 import numpy as np
 
 from hyperspy_stereo.simulation.beam import TwoBeam
-from hyperspy_stereo.simulation.contrast.columns import column_images
 from hyperspy_stereo.simulation.dislocation import Dislocation
-from hyperspy_stereo.simulation.geometric.curves import dislocation_lines
-from hyperspy_stereo.simulation.specimen import Specimen
+from hyperspy_stereo.simulation.two_beam import bright_dark_field, perfect_crystal
 
-FIELD, THICKNESS, SLICE = 512.0, 200.0, 2.0
-# One column-slice: the phase turns phi_g, a complex 2 x 2 matrix turns both: 5 complex products.
-FMA_PER_COLUMN_SLICE = 5 * 4
-BYTES_PER_COLUMN_SLICE = 8  # its phase factor, complex64
-STEREO = np.deg2rad(3.0)
+REFERENCE = Path(__file__).resolve().parents[1] / "tests" / "data" / "two_beam"
 
 
-def scene() -> Specimen:
-    rng = np.random.default_rng(1)
-    # 90 degrees: along y, across the parallax
-    lines = dislocation_lines(40, (FIELD, FIELD), THICKNESS, rng, direction=90.0, spread=60.0)
-    shift = np.array([0.0, 0.0, THICKNESS / 2])
-    burgers = np.array([[0.1, 0.2, 0.1], [0.0, 0.2, 0.1], [0.2, -0.2, 0.0]])
-    dislocations = tuple(Dislocation(line + shift, burgers[i % 3]) for i, line in enumerate(lines))
-    beam = TwoBeam([0.0, 5.0, 0.0], 0.01, 65.0, 900.0, 800.0)
-    kinds = ("line",) * len(dislocations)
-    return Specimen((FIELD, FIELD), THICKNESS, beam, dislocations, kinds, crystal="TiAl", seed=1)
+def load(name: str) -> tuple[dict, dict]:
+    with np.load(REFERENCE / f"{name}.npz") as stored:
+        return dict(stored), json.loads(str(stored["params"]))
 
 
-def grid(side: int) -> np.ndarray:
-    return (np.arange(side) + 0.5) * FIELD / side
+def condition(params: dict, s: float) -> TwoBeam:
+    g = params.get("g", [5.0, 0.0, 0.0])
+    return TwoBeam(g, s, params["xi_g"], params["xi_gp"], params["xi_0p"])
 
 
-def views(specimen: Specimen, side: int) -> np.ndarray:
-    x = grid(side)
-    incidence = np.array([[STEREO, 0.0], [-STEREO, 0.0]])
-    return column_images(specimen, incidence, x, x, THICKNESS / 2, slice_thickness=SLICE)[0]
+def line_through(point: list, params: dict) -> Dislocation:
+    sense = np.array(params["u"], float)
+    return Dislocation([point - sense, point + sense], params["b"])
 
 
-def plain_formula(specimen: Specimen, side: int, theta: float) -> np.ndarray:
-    """Bright field of one view by dense NumPy arrays, slice after slice."""
-    beam, nu = specimen.beam.at((theta, 0.0)), 0.3
-    x, y = np.meshgrid(grid(side), grid(side))
-    q = 1 / beam.xi_g + 1j / beam.xi_g_abs
-    phi0, phig = np.ones_like(x, complex), np.zeros_like(x, complex)
-    step = 1e-3
-    for k in range(round(THICKNESS / SLICE)):
-        z = (k + 0.5) * SLICE
-        gradient = np.zeros_like(x)
-        for line in specimen.dislocations:
-            for sign in (0.5, -0.5):
-                depth = z + sign * step
-                ray = np.stack(
-                    [x + theta * (depth - THICKNESS / 2), y, np.full_like(x, depth)], axis=-1
+def report(name: str, error: np.ndarray, near: np.ndarray) -> None:
+    """Print the largest errors of (BF, DF); the last axis of `error` is that of `near`."""
+    error = np.abs(error)
+    away, close = error[..., ~near], error[..., near]
+    cells = [f"{part.max():.1e}" if part.size else "-" for part in (away[0], away[1])]
+    cells += [f"{part.max():.1e}" if part.size else "-" for part in (close[0], close[1])]
+    print(f"{name:20s} away {cells[0]:>8s} {cells[1]:>8s}   next {cells[2]:>8s} {cells[3]:>8s}")
+
+
+def agreement(dz: float) -> None:
+    print(f"largest error at dz = {dz:g} nm: |BF|, |DF|")
+    stored, params = load("P_perfect")
+    found = np.array([perfect_crystal(condition(params, s), stored["t"]) for s in params["s"]])
+    wanted = np.stack([stored["I0_exact"], stored["Ig_exact"]])
+    report("P_perfect", found.transpose(1, 0, 2) - wanted, np.zeros(len(stored["t"]), bool))
+    for name in ("S1_screw_gb1", "D1_screw_gb0", "D3_edge_bz_gb0"):
+        stored, params = load(name)
+        errors = np.empty_like(stored["I"])
+        for i, s in enumerate(params["s"]):
+            for j, depth in enumerate(params["zd"]):
+                line = line_through([0, 0, depth], params)
+                images = bright_dark_field(
+                    line, condition(params, s), params["t"], stored["x"], [0.0], slice_thickness=dz
                 )
-                phase = straight_line_phase(line, beam.g, ray, nu)
-                gradient += np.sign(sign) * phase / step
-        s = beam.s + np.where(np.abs(gradient) < 50, gradient, 0.0)
-        sigma = np.sqrt(s**2 + q**2)
-        c, t = np.cos(np.pi * sigma * SLICE), 1j * np.sin(np.pi * sigma * SLICE) / sigma
-        decay = np.exp(-np.pi * SLICE / beam.xi_0_abs) * np.exp(1j * np.pi * s * SLICE)
-        phi0, phig = (
-            decay * ((c - t * s) * phi0 + t * q * phig),
-            decay * (t * q * phi0 + (c + t * s) * phig),
+                errors[i, j] = np.array(images)[:, 0] - stored["I"][i, j]
+        report(name, errors.transpose(2, 0, 1, 3), np.abs(stored["x"]) < 1)
+    stored, params = load("I1_inclined_screw")
+    line, x = line_through(params["point_on_line"], params), stored["x"]
+    errors = np.array(
+        [
+            bright_dark_field(line, condition(params, s), params["t"], x, x, slice_thickness=dz)
+            for s in params["s"]
+        ]
+    )
+    report(
+        "I1_inclined_screw", (errors - stored["I"]).transpose(1, 0, 2, 3), np.abs(x) < params["px"]
+    )
+
+
+def detector_agreement(dz: float) -> None:
+    stored, params = load("V1_detector_radius")
+    beam, line = condition(params, params["s0"]), line_through([0, 0, params["zd"]], params)
+    grid, y = np.linspace(-1, 1, 13), stored["y"]
+    disc = [(a, b) for a in grid for b in grid if a * a + b * b <= 1 + 1e-9]
+    print("V1_detector_radius, BF only: away, next; midpoint slopes next")
+    for i, (radius, shape) in enumerate(zip(params["deltas_mrad"], params["shapes"], strict=True)):
+        offsets = 1e-3 * radius * np.array([(0, b) for b in grid] if shape == "slit" else disc)
+        views = params["theta0"] + (offsets if radius else offsets[:1])
+        sums, midpoint = np.zeros(len(y)), np.zeros(len(y))
+        for view in views:
+            sums += bright_dark_field(line, beam, params["t"], [0.0], y, view, params["zf"], dz)[0][
+                :, 0
+            ]
+            midpoint += midpoint_slopes(params, y, view)
+        error, theirs = (np.abs(part / len(views) - stored["BF"][i]) for part in (sums, midpoint))
+        near = np.abs(y - 0.05 * (params["zf"] - params["zd"])) < 0.5 + 0.1 * radius
+        print(
+            f"  {shape} {radius:2d} mrad        away {error[~near].max():8.1e}   "
+            f"next {error[near].max():8.1e}   midpoint {theirs[near].max():8.1e}   "
+            f"contrast {1 - sums.min() / sums.max():.3f}"
         )
-    return np.abs(phi0) ** 2
 
 
-def straight_line_phase(line: Dislocation, g, ray, nu: float) -> np.ndarray:
-    """g.R of an infinite straight line through the ends (Hirth and Lothe)."""
-    u = line.points[-1] - line.points[0]
-    u /= np.linalg.norm(u)
-    edge = line.burgers - (line.burgers @ u) * u
-    first = edge / np.linalg.norm(edge)
-    second = np.cross(u, first)
-    offset = ray - line.points[0]
-    a, b = offset @ first, offset @ second
-    phi, log = np.arctan2(b, a), 0.5 * np.log(a**2 + b**2 + 1e-6)
-    cross = g @ np.cross(line.burgers, u)
-    return (
-        (g @ line.burgers) * phi
-        + (g @ edge) * np.sin(2 * phi) / (4 * (1 - nu))
-        + cross * ((1 - 2 * nu) * log / (2 * (1 - nu)) + np.cos(2 * phi) / (4 * (1 - nu)))
-    ) / (2 * np.pi)
+def midpoint_slopes(params: dict, y: np.ndarray, view: np.ndarray, dz: float = 0.5) -> np.ndarray:
+    """Bright field of the screw along x with the slope at the middle of every slice."""
+    phi = np.zeros((2, len(y)), complex)
+    phi[0] = 1
+    g_b = np.dot(params["g"], params["b"])
+    s = params["s0"] - view @ np.array(params["g"][:2])
+    for middle in np.arange(dz / 2, params["t"], dz):
+        across, along = y + view[1] * (middle - params["zf"]), middle - params["zd"]
+        slope = g_b / (2 * np.pi) * (across - along * view[1]) / (across**2 + along**2)
+        q = 1 / params["xi_g"] + 1j / params["xi_gp"]
+        sigma = np.sqrt((s + slope) ** 2 + q**2)
+        c, d = np.cos(np.pi * sigma * dz), 1j * np.sin(np.pi * sigma * dz) / sigma
+        phi = np.array(
+            [
+                (c - d * (s + slope)) * phi[0] + d * q * phi[1],
+                d * q * phi[0] + (c + d * (s + slope)) * phi[1],
+            ]
+        ) * np.exp(-np.pi * dz / params["xi_0p"])
+    return np.abs(phi[0]) ** 2
 
 
-def median_time(call, repeats: int) -> float:
-    call()
+def convergence() -> None:
+    print("rms error of BF and DF against dz = 0.02 nm, and the order between neighbours")
+    thicknesses = [4.0, 2.0, 1.0, 0.5, 0.25]
+    print(f"{'dz / nm':26s}" + "".join(f"{dz:16g}" for dz in thicknesses))
+    beam = TwoBeam([5, 0, 0], 0.01, 40.0, 660.0, 600.0)
+    cases = {
+        "screw, g.b = 1": ([1, 0, 0], [0.2, 0, 0], (0, 0)),
+        "mixed, g.b = 2": ([1, 2, 0], [0.4, 0.1, 0.1], (0, 0)),
+        "mixed, inclined 45 deg": ([1, 0, 1], [0.2, 0.1, 0.1], (0, 0)),
+        "screw, incidence 50 mrad": ([1, 0, 0], [0.2, 0, 0], (0, 0.05)),
+    }
+    y = np.arange(-59.5, 60)
+    for name, (sense, burgers, incidence) in cases.items():
+        point = np.array([0, 0, 85.0])
+        line = Dislocation([point - sense, point + sense], burgers)
+
+        def at(dz: float, line=line, incidence=incidence) -> np.ndarray:
+            return np.array(bright_dark_field(line, beam, 200.0, [0.0], y, incidence, 85.0, dz))
+
+        exact = at(0.02)
+        for label, near in (("> 5 nm", np.abs(y) > 5), ("< 1 nm", np.abs(y) < 1)):
+            errors = [np.sqrt(np.mean((at(dz) - exact)[:, near] ** 2)) for dz in thicknesses]
+            orders = ["", *(f"({o:.2f})" for o in np.log2(np.divide(errors[:-1], errors[1:])))]
+            cells = (f"{e:9.1e} {o:>6s}" for e, o in zip(errors, orders, strict=True))
+            print(f"{name:24s} {label}" + "".join(cells))
+
+
+def speed() -> None:
+    angle = np.linspace(0, 3, 21)
+    corners = np.stack([64 + 30 * np.cos(angle), 40 * angle, 20 + 50 * angle], axis=1)
+    line, x = Dislocation(corners, [0.2, 0.1, 0.1]), np.arange(128.0)
+    beam = TwoBeam([5, 0, 0], 0.01, 40.0, 660.0, 600.0)
     times = []
-    for _ in range(repeats):
+    for _ in range(5):
         start = time.perf_counter()
-        call()
+        bright_dark_field(line, beam, 200.0, x, x, slice_thickness=0.5)
         times.append(time.perf_counter() - start)
-    return float(np.median(times))
-
-
-@numba.njit(parallel=True, fastmath=True)
-def _multiply_add(values, rounds):
-    lanes = 16
-    for block in numba.prange(values.shape[0]):
-        for i in range(0, values.shape[1], 12 * lanes):
-            part = values[block, i : i + 12 * lanes]
-            for _ in range(rounds):
-                for j in range(12 * lanes):
-                    part[j] = part[j] * np.float32(0.999) + np.float32(0.001)
-
-
-@numba.njit(parallel=True)
-def _read(values):
-    total = 0.0
-    for block in numba.prange(values.shape[0]):
-        part = np.float32(0.0)
-        for i in range(values.shape[1]):
-            part += values[block, i]
-        total += part
-    return total
-
-
-def machine_limits(threads: int, repeats: int) -> tuple[float, float]:
-    """ns per column-slice and thread that arithmetic and reading from memory allow."""
-    values, rounds = np.ones((threads, 12 * 16), np.float32), 2_000_000
-    seconds = median_time(lambda: _multiply_add(values, rounds), repeats)
-    per_fma = seconds / (rounds * values.shape[1])
-    big = np.ones((64 * threads, 1 << 20), np.float32)
-    per_byte = median_time(lambda: _read(big), repeats) * threads / big.nbytes
-    return 1e9 * per_fma * FMA_PER_COLUMN_SLICE, 1e9 * per_byte * BYTES_PER_COLUMN_SLICE
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--repeats", type=int, default=5)
-    parser.add_argument("--side", type=int, default=512)
-    parser.add_argument("--peer-side", type=int, default=128)
-    parser.add_argument("--stack", type=int, default=128, help="side of scan and patterns")
-    options = parser.parse_args()
-    threads, specimen = numba.get_num_threads(), scene()
-    slices = round(THICKNESS / SLICE)
-    print(f"{threads} threads, medians of {options.repeats} runs; {slices} slices, 40 lines")
-
-    seconds = median_time(lambda: views(specimen, options.side), options.repeats)
-    count = 2 * options.side**2 * slices
-    print(f"\nstereo pair {options.side} x {options.side}: {seconds:.3f} s")
-    print(f"  with the lines' field: {1e9 * seconds * threads / count:.2f} ns per column-slice")
-    bare = Specimen(specimen.size, specimen.thickness, specimen.beam)
-    alone = median_time(lambda: views(bare, options.side), options.repeats)
-    print(f"  propagation alone:     {1e9 * alone * threads / count:.2f} ns per column-slice")
-    compute, memory = machine_limits(threads, options.repeats)
-    print(f"  arithmetic limit:      {compute:.2f} ns ({FMA_PER_COLUMN_SLICE} float32 FMA)")
-    print(f"  memory limit:          {memory:.2f} ns (phase factors read from memory, 8 bytes)")
-
-    peer_side = options.peer_side
-    ours = median_time(lambda: views(specimen, peer_side), options.repeats)
-    start = time.perf_counter()
-    peer = np.stack([plain_formula(specimen, peer_side, t) for t in (STEREO, -STEREO)])
-    dense = time.perf_counter() - start
-    per_slice = 1e9 * dense * threads / (2 * peer_side**2 * slices)
-    print(f"\nthe same pair, {peer_side} x {peer_side}")
-    print(f"  project      {ours:.3f} s")
+    work = len(x) ** 2 * 400 * (len(corners) - 1)
+    median = np.median(times[1:])
     print(
-        f"  plain NumPy  {dense:.1f} s, {dense / ours:.0f} x; {per_slice:.0f} ns per column-slice"
-    )
-    difference = np.abs(views(specimen, peer_side) - peer)
-    print(
-        f"  bright field differs by {np.median(difference):.3f} in the median (chords for curves)"
+        f"128 x 128 pixels, 400 slices, 20 segments: {median:.2f} s, {1e9 * median / work:.1f} ns"
     )
 
-    stack_times(specimen, options.stack)
+
+def bulk() -> None:
+    """Bright field of the fast field beside that of the exact one."""
+    beam, x = TwoBeam([5, 0, 0], 0.0, 40.0, 660.0, 600.0), np.arange(96) - 47.3
+    along, turn = np.linspace(-80, 80, 81), np.linspace(0, 2 * np.pi, 49)
+    lines = {
+        "straight, g.b = 1": ([[-10, -20, 50], [10, 20, 70]], [0.2, 0.1, 0.0]),
+        "straight, g.b = 2": ([[-10, -20, 50], [10, 20, 70]], [0.4, 0.0, 0.1]),
+        "curved, radius 150 nm": (
+            np.column_stack([along**2 / 300, along, 60 + along / 2]),
+            [0.2, 0.1, 0.1],
+        ),
+        "helix, radius 10 nm": (
+            np.column_stack([10 * np.cos(along / 6), along, 60 + 10 * np.sin(along / 6)]),
+            [0.0, 0.2, 0.2],
+        ),
+    }
+    for radius in (40, 15, 8):
+        ring = np.column_stack([np.cos(turn), 0.9 * np.sin(turn), 0.4 * np.sin(turn)])
+        ring[-1] = ring[0]
+        lines[f"loop, radius {radius} nm"] = (radius * ring + [0, 0, 60], [0.2, 0.0, 0.1])
+    print("nearest beside segments, BF: rms, 99 %, contrast (standard deviation) of the image")
+    for name, (points, burgers) in lines.items():
+        line = Dislocation(points, burgers)
+        exact, fast = (
+            bright_dark_field(line, beam, 120.0, x, x, field=field)[0]
+            for field in ("segments", "nearest")
+        )
+        error = np.abs(fast - exact)
+        print(
+            f"  {name:22s} {np.sqrt((error**2).mean()):.4f}  {np.percentile(error, 99):.4f}  "
+            f"{exact.std():.4f}"
+        )
 
 
-def stack_times(specimen: Specimen, side: int) -> None:
-    from hyperspy_stereo.simulation.imaging.microscope import Microscope
-    from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
-
-    microscope = Microscope(pixel_size=FIELD / side)
-    before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1e6
-    scan_stack(specimen, microscope, (16, 16), (side, side), seed=1)  # compiles
-    start = time.perf_counter()
-    scan = scan_stack(specimen, microscope, (side, side), (side, side), seed=1)
-    seconds = time.perf_counter() - start
-    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1e6
-    print(f"\n4D stack {scan.stack.shape} {scan.stack.dtype}: {seconds:.1f} s")
-    print(f"  largest memory of the process {peak:.2f} GB, {before:.2f} GB before it")
+def main(dz: float = 0.5) -> None:
+    if REFERENCE.is_dir():
+        agreement(dz)
+        detector_agreement(dz)
+    convergence()
+    bulk()
+    speed()
 
 
 if __name__ == "__main__":
-    main()
+    main(*(float(a) for a in sys.argv[1:]))

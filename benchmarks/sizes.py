@@ -1,6 +1,6 @@
 """Time and peak memory of detection and reconstruction as the images grow.
 
-    python benchmarks/sizes.py [lines particles HAADF HRTEM] [--sides 512 1620 4096]
+    python -m benchmarks sizes [lines particles HAADF HRTEM] [--sides 512 1620 4096]
 
 Each size runs in a process of its own, after a small image has loaded and compiled everything.
 Time is that of the processor; "growth" is its ratio to the size before, for ten times the pixels.
@@ -118,7 +118,7 @@ def main() -> None:
     for subject in options.subjects:
         before = None
         for side in options.sides:
-            command = [sys.executable, __file__, subject, "--here", "--sides", str(side)]
+            command = [sys.executable, "-m", __spec__.name, subject, "--here", "--sides", str(side)]
             row = json.loads(subprocess.check_output(command).splitlines()[-1])
             per_pixel = (row["detect"] + row["finish"]) / side**2
             growth = "" if before is None else f"{10 * per_pixel / before:.1f}"

@@ -23,7 +23,7 @@ from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, simulat
 from hyperspy_stereo.geometry import apply_affine, invert_affine
 from hyperspy_stereo.geometry import project as project_points
 from hyperspy_stereo.particles import RadialDistribution
-from hyperspy_stereo.particles.stereo_angle import stereo_angle_effect
+from hyperspy_stereo.particles.distribution.stereo_angle import stereo_angle_effect
 from hyperspy_stereo.plotting import (
     plot_angle_effect,
     plot_convergence,

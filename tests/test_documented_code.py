@@ -78,7 +78,7 @@ def small(monkeypatch):
     """Few lines, coarse volumes, no training: the pages' own would take minutes."""
     from hyperspy_stereo import simulation, topology
     from hyperspy_stereo.columns import wave_fit
-    from hyperspy_stereo.lines.detector_weights import DetectorWeights
+    from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
     from hyperspy_stereo.training.detector import adapting
 
     monkeypatch.setattr(adapting, "adapt", lambda labels, to, weights: DetectorWeights.DEFAULT)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from evaluation.systems import Weights
+from benchmarks.evaluation.systems import Weights
 from hyperspy_stereo.training.evaluation.frozen import FOLDER, FROZEN_PAIRS
 
 _LOG = logging.getLogger(__name__)
@@ -74,13 +74,13 @@ def _weights(options: argparse.Namespace) -> Weights:
 
 
 def _crude_seeds(options: argparse.Namespace) -> Sequence[int]:
-    from evaluation.detection import CRUDE_SEEDS
+    from benchmarks.evaluation.detection import CRUDE_SEEDS
 
     return CRUDE_SEEDS[: 3 * options.pairs]
 
 
 def _detection(options: argparse.Namespace) -> str:
-    from evaluation.detection import detection_tables
+    from benchmarks.evaluation.detection import detection_tables
 
     return detection_tables(
         FROZEN_PAIRS[: options.pairs],
@@ -94,7 +94,7 @@ def _detection(options: argparse.Namespace) -> str:
 
 
 def _matching(options: argparse.Namespace) -> str:
-    from evaluation.matching import matching_tables
+    from benchmarks.evaluation.matching import matching_tables
 
     return matching_tables(
         FROZEN_PAIRS[: options.pairs], _weights(options), options.folder, options.workers
@@ -102,7 +102,7 @@ def _matching(options: argparse.Namespace) -> str:
 
 
 def _reliability(options: argparse.Namespace) -> str:
-    from evaluation.reliability import reliability
+    from benchmarks.evaluation.reliability import reliability
 
     return reliability(
         FROZEN_PAIRS[: options.pairs],
@@ -115,7 +115,7 @@ def _reliability(options: argparse.Namespace) -> str:
 
 
 def _robustness(options: argparse.Namespace) -> str:
-    from evaluation.robustness import robustness
+    from benchmarks.evaluation.robustness import robustness
 
     return robustness(
         _weights(options),
@@ -127,13 +127,13 @@ def _robustness(options: argparse.Namespace) -> str:
 
 
 def _tables(options: argparse.Namespace) -> str:
-    from evaluation.published_network import published_network_tables
+    from benchmarks.evaluation.published_network import published_network_tables
 
     return published_network_tables(_weights(options), options.runs, options.workers)
 
 
 def _curves(options: argparse.Namespace) -> str:
-    from evaluation.training_curves import training_curves
+    from benchmarks.evaluation.training_curves import training_curves
 
     return training_curves(options.runs, options.pictures / "networks_training.png")
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import numpy as np
 
-from evaluation.report import in_processes, mean_scores, table
-from evaluation.systems import Weights, detect, detectors, thresholds_of
+from benchmarks.evaluation.report import in_processes, mean_scores, table
+from benchmarks.evaluation.systems import Weights, detect, detectors, thresholds_of
 from hyperspy_stereo.training.config import CRUDE
 from hyperspy_stereo.training.evaluation.crude import crude_pair
 from hyperspy_stereo.training.evaluation.frozen import FOLDER, FrozenPair, PairRecipe, make_pairs

@@ -10,8 +10,8 @@ from typing import Any
 
 import numpy as np
 
-from evaluation.report import in_processes, mean_scores, table
-from evaluation.systems import (
+from benchmarks.evaluation.report import in_processes, mean_scores, table
+from benchmarks.evaluation.systems import (
     SEMIGLOBAL,
     Matcher,
     Weights,

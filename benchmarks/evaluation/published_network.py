@@ -8,10 +8,10 @@ from pathlib import Path
 
 import numpy as np
 
-from evaluation.report import in_processes, mean_scores, table
-from evaluation.systems import Weights
-from hyperspy_stereo.lines.published_matcher import load_network, raw_disparity, refine_disparity
-from hyperspy_stereo.lines.published_network import SCMNet
+from benchmarks.evaluation.report import in_processes, mean_scores, table
+from benchmarks.evaluation.systems import Weights
+from hyperspy_stereo.legacy.scm_matcher import load_network, raw_disparity, refine_disparity
+from hyperspy_stereo.legacy.scm_net import SCMNet
 from hyperspy_stereo.training.config import FROZEN, load_config
 from hyperspy_stereo.training.detector.config import ValidationSettings
 from hyperspy_stereo.training.detector.validation import recorded
@@ -48,7 +48,7 @@ class _Job:
 
 def published_network_tables(weights: Weights, runs: Path, workers: int = 2) -> str:
     """Lay out the depth error against the stereo angle, and the effect of the losses."""
-    from hyperspy_stereo.weights.loading import shipped
+    from hyperspy_stereo.neural.weights import shipped
 
     head = f"true masks, {len(SEEDS)} frozen specimens"
     parts = []

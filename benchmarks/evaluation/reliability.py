@@ -9,9 +9,9 @@ from pathlib import Path
 import numpy as np
 from scipy import ndimage as ndi
 
-from evaluation.detection import CRUDE_SEEDS, SIDE
-from evaluation.report import in_processes, table
-from evaluation.systems import (
+from benchmarks.evaluation.detection import CRUDE_SEEDS, SIDE
+from benchmarks.evaluation.report import in_processes, table
+from benchmarks.evaluation.systems import (
     Weights,
     best_detector,
     best_matcher,

@@ -10,8 +10,8 @@ from pathlib import Path
 import numpy as np
 from scipy import ndimage as ndi
 
-from evaluation.report import in_processes, mean_scores, table
-from evaluation.systems import (
+from benchmarks.evaluation.report import in_processes, mean_scores, table
+from benchmarks.evaluation.systems import (
     Weights,
     best_detector,
     best_matcher,
@@ -19,7 +19,7 @@ from evaluation.systems import (
     matchers,
     thresholds_of,
 )
-from hyperspy_stereo.lines.trust import line_statistics, warnings_for
+from hyperspy_stereo.lines.detection.trust import line_statistics, warnings_for
 from hyperspy_stereo.registration.misplaced import pair_warnings
 from hyperspy_stereo.training.config import FROZEN
 from hyperspy_stereo.training.evaluation.frozen import FOLDER, FrozenPair, PairRecipe, make_pairs

@@ -6,7 +6,7 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.lines.appearance import flat_field
+from hyperspy_stereo.lines.matching.appearance import flat_field
 
 WINDOW = 5  # px, side of the square over which differences are summed
 SMALL, LARGE = 0.25, 1.0  # penalties of a step by one and of a jump, in units of a usual cost

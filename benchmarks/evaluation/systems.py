@@ -9,8 +9,8 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.matches import MatchedLines, MatchSettings
-from hyperspy_stereo.lines.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.training.recipe.scene import Scene
 
 RIDGE, UNET, AUGMENTED = "ridge filter", "U-Net", "U-Net, augmented"
@@ -39,7 +39,7 @@ class Answer:
 
 def detectors(weights: Weights, augmented: bool = True) -> tuple[str, ...]:
     """Names of the detectors that can run with these weights."""
-    from hyperspy_stereo.weights.loading import shipped
+    from hyperspy_stereo.neural.weights import shipped
 
     if weights.detector is None and not shipped("detector"):
         return (RIDGE,)
@@ -54,11 +54,11 @@ def best_detector(weights: Weights) -> str:
 def detect(name: str, image: np.ndarray, weights: Weights) -> tuple[np.ndarray, np.ndarray]:
     """Probability of lines and of boundaries in a view, (H, W) each."""
     if name == RIDGE:
-        from hyperspy_stereo.lines.ridge_detector import ridge_probability
+        from hyperspy_stereo.image.ridge_detector import ridge_probability
 
         return ridge_probability(image, polarity="auto")
     if name in (UNET, AUGMENTED):
-        from hyperspy_stereo.lines.network_detector import unet_probability
+        from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 
         return unet_probability(image, weights=weights.detector, augment=name == AUGMENTED)
     raise ValueError(f"no detector {name!r}; there are {RIDGE!r}, {UNET!r} and {AUGMENTED!r}.")
@@ -68,8 +68,8 @@ def thresholds_of(name: str, weights: Weights) -> tuple[float, float]:
     """Probabilities above which a detector calls a pixel a line, and a candidate."""
     if name == RIDGE:
         return STRICT, PERMISSIVE
-    from hyperspy_stereo.lines.detector_weights import thresholds
-    from hyperspy_stereo.lines.network_detector import detector_info
+    from hyperspy_stereo.lines.detection.detector_weights import thresholds
+    from hyperspy_stereo.lines.detection.neural_detector import detector_info
 
     return thresholds(detector_info(weights.detector)[1])
 
@@ -80,7 +80,7 @@ def best_matcher(weights: Weights) -> str:
 
 
 def _descriptors(weights: Weights) -> tuple[str, ...]:
-    from hyperspy_stereo.lines.appearance import shipped_weights
+    from hyperspy_stereo.lines.matching.appearance import shipped_weights
 
     learned = weights.matcher is not None or shipped_weights() is not None
     return ("correlation", "learned") if learned else ("correlation",)
@@ -91,7 +91,7 @@ Matcher = Callable[[np.ndarray, np.ndarray, Scene], Answer]
 
 def matchers(weights: Weights) -> dict[str, Matcher]:
     """Functions of images (2, H, W), probabilities (2, H, W) and the scene, by name."""
-    from hyperspy_stereo.weights.loading import shipped
+    from hyperspy_stereo.neural.weights import shipped
 
     levels = thresholds_of(best_detector(weights), weights)
     found: dict[str, Matcher] = {SEMIGLOBAL: partial(_semiglobal, levels=levels)}
@@ -106,7 +106,7 @@ def matchers(weights: Weights) -> dict[str, Matcher]:
 
 
 def _semiglobal(images, probability, scene, levels) -> Answer:
-    from evaluation.semiglobal import semiglobal_disparity
+    from benchmarks.evaluation.semiglobal import semiglobal_disparity
 
     low, high = np.nanmin(scene.disparity), np.nanmax(scene.disparity)
     disparity = semiglobal_disparity(images, float(low), float(high))
@@ -114,13 +114,13 @@ def _semiglobal(images, probability, scene, levels) -> Answer:
 
 
 def _scm_raw(images, probability, scene, levels, weights) -> Answer:
-    from hyperspy_stereo.lines.published_matcher import raw_disparity
+    from hyperspy_stereo.legacy.scm_matcher import raw_disparity
 
     return Answer(raw_disparity(images, probability[0] > levels[0], weights)[0])
 
 
 def _scm_refined(images, probability, scene, levels, weights) -> Answer:
-    from hyperspy_stereo.lines.published_matcher import scm_disparity
+    from hyperspy_stereo.legacy.scm_matcher import scm_disparity
 
     return Answer(scm_disparity(images, probability > levels[0], weights)[0])
 
@@ -146,7 +146,7 @@ def _fitted(images, probability, scene, levels, kind, weights) -> Answer:
 
 
 def _matches(images, probability, levels, kind, weights) -> list[MatchedLines]:
-    from hyperspy_stereo.lines.matching import match_views
+    from hyperspy_stereo.lines.matching.match import match_views
 
     return match_views(
         images,

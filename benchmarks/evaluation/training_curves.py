@@ -7,7 +7,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from evaluation.report import table
+from benchmarks.evaluation.report import table
 
 #: Columns of the log, and what they are measured on.
 SETS = {

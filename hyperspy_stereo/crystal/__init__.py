@@ -1,7 +1,5 @@
-"""Crystals: structure, extinction, Burgers vectors, and lines in the frame of the crystal."""
+"""Crystals: structure, orientation, extinction and Burgers vectors."""
 
-import lazy_loader
+from hyperspy_stereo.lazy import attach
 
-__getattr__, __dir__, __all__ = lazy_loader.attach(
-    __name__, submod_attrs={"structure": ["Crystal", "crystal"]}
-)
+__getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -59,7 +59,7 @@ def example_atoms(
         raise ValueError(f"dose and frames must be above zero; got {dose!r} and {frames!r}.")
     instrument: dict[str, float | str] = {"beam_energy": 300.0}
     if mode == "HAADF":
-        # Share of the beam on the detector, made by benchmarks/platinum.py.
+        # Share of the beam on the detector, made by benchmarks/columns/platinum.py.
         with np.load(Path(__file__).parent / "platinum.npz") as file:
             image, step, columns = file["image"], float(file["step"]), file["columns"]
         source = 0.35  # Angstrom, standard deviation of the probe's source

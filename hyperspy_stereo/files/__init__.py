@@ -1,10 +1,5 @@
 """Files as instruments and programs save them: reading, and where results are written."""
 
-import lazy_loader
+from hyperspy_stereo.lazy import attach
 
-__getattr__, __dir__, __all__ = lazy_loader.attach(
-    __name__,
-    submod_attrs={
-        "merlin": ["seam_cross"],
-    },
-)
+__getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -10,7 +10,7 @@ import numpy as np
 from scipy import ndimage as ndi
 from skimage.measure import label, regionprops
 
-from hyperspy_stereo.scan.dead_pixels import filled
+from hyperspy_stereo.image.bad_pixels import filled
 
 
 @dataclass(frozen=True)

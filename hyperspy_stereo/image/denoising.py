@@ -68,7 +68,7 @@ def denoised(
     """
     import torch
 
-    from hyperspy_stereo.lines.unet import ResidualUNet
+    from hyperspy_stereo.neural.unet import ResidualUNet
 
     shape = views.shape[1:]
     recorded = np.ones(shape, bool) if known is None else known

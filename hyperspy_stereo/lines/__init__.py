@@ -1,15 +1,5 @@
 """Dislocation lines: detect, trace, match, combine, fit; and the network that comes out."""
 
-import lazy_loader
+from hyperspy_stereo.lazy import attach
 
-__getattr__, __dir__, __all__ = lazy_loader.attach(
-    __name__,
-    submod_attrs={
-        "matches": ["CurveMatch", "MatchSettings", "MatchStatus", "MatchedLines", "ViewPoints"],
-        "matching": ["match_views"],
-        "network": ["DislocationNetwork"],
-        "published_matcher": ["load_network", "raw_disparity", "refine_disparity", "scm_disparity"],
-        "published_network": ["SCMNet"],
-        "ridge_detector": ["ridge_probability"],
-    },
-)
+__getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -12,12 +12,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.geometry.polyline import point_lengths
-from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
-from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
-from hyperspy_stereo.lines.combining import network_from_matches
-from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
-from hyperspy_stereo.lines.points import (
+from hyperspy_stereo.geometry.points import (
     as_line_index,
     as_number,
     as_points,
@@ -25,12 +20,17 @@ from hyperspy_stereo.lines.points import (
     check_thickness,
     per_point,
 )
+from hyperspy_stereo.geometry.polyline import point_lengths
+from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
+from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
+from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
+from hyperspy_stereo.lines.matching.combining import network_from_matches
 
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.crystal.lines import CrystalLines
     from hyperspy_stereo.crystal.orientation import FoilOrientation
+    from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.signals.view_stack import ViewStack
     from hyperspy_stereo.widgets.line_editor import LineEditor
@@ -388,8 +388,8 @@ class DislocationNetwork(Calibrated):
         return "m^-2" if self.units in METRES else f"{self.units}^-2"
 
     def in_crystal(self, foil: FoilOrientation, lateral: float | None = None) -> CrystalLines:
-        """Directions, habit planes, Burgers vectors: `crystal.lines.crystal_lines`."""
-        from hyperspy_stereo.crystal.lines import crystal_lines
+        """Directions, habit planes, Burgers vectors: `crystallography.lines.crystal_lines`."""
+        from hyperspy_stereo.crystallography.lines import crystal_lines
 
         return crystal_lines(self, foil, lateral)
 

@@ -1,26 +1,22 @@
-"""Parts of a network or of a cloud: what is left when false or unsure parts are taken out."""
+"""Parts of a network: what is left when false or unsure parts are taken out."""
 
 from __future__ import annotations
 
-from copy import copy, deepcopy
 from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.points import as_choice
 from hyperspy_stereo.geometry.polyline import runs
+from hyperspy_stereo.lazy import elsewhere
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
-    from hyperspy_stereo.particles.cloud import ParticleCloud
 
 
 REASON = "taken out"
-OF_EACH = (
-    *("points", "radius", "sigma_radius", "sigma", "intensity", "significance"),
-    *("views_seen", "ambiguous", "outline"),
-)  # particle of a cloud
 
 
 def selected_part(network: DislocationNetwork, points: ArrayLike) -> DislocationNetwork:
@@ -59,7 +55,7 @@ def selected_part(network: DislocationNetwork, points: ArrayLike) -> Dislocation
     >>> selected_part(network, network.line_index != 0).points[:, 2].tolist()
     [2.0, 2.0]
     """
-    wanted = _checked(points, len(network.points), "network", "point", "lines.line_index != 3")
+    wanted = as_choice(points, len(network.points), "network", "point", "lines.line_index != 3")
     number = np.full(len(wanted), -1)
     parts = runs(np.flatnonzero(wanted), network.line_index)
     for k, part in enumerate(part for part in parts if len(part) > 1):
@@ -86,51 +82,4 @@ def selected_part(network: DislocationNetwork, points: ArrayLike) -> Dislocation
     )
 
 
-def selected_particles(cloud: ParticleCloud, particles: ArrayLike) -> ParticleCloud:
-    """The cloud of chosen particles.
-
-    Parameters
-    ----------
-    cloud : ParticleCloud
-        Stays as it is.
-    particles : array-like of shape (N,)
-        True for each particle to keep, such as ``~cloud.ambiguous`` or ``cloud.radius > 4``.
-
-    Returns
-    -------
-    ParticleCloud
-        In the same frame. A thickness that was set stays; one taken from the depths is that of the
-        particles which are left.
-
-    Raises
-    ------
-    TypeError
-        If `particles` are not True or False.
-    ValueError
-        If there is not one for each particle.
-
-    Examples
-    --------
-    >>> from hyperspy_stereo import ParticleCloud
-    >>> cloud = ParticleCloud([[0, 0, 0], [30, 0, 9]], radius=[2.0, 6.0])
-    >>> selected_particles(cloud, cloud.radius > 4).points.tolist()
-    [[30.0, 0.0, 9.0]]
-    """
-    wanted = _checked(particles, len(cloud), "cloud", "particle", "cloud.radius > 4")
-    part = copy(cloud)
-    for name in OF_EACH:
-        setattr(part, name, getattr(cloud, name)[wanted])
-    part.info = deepcopy(cloud.info)
-    return part
-
-
-def _checked(chosen: ArrayLike, count: int, whole: str, part: str, example: str) -> np.ndarray:
-    wanted = np.asarray(chosen)
-    if wanted.dtype != bool:
-        raise TypeError(
-            f"Tell for each {part} whether to keep it, True or False, such as {example}; an array "
-            f"of {wanted.dtype} was given."
-        )
-    if wanted.shape != (count,):
-        raise ValueError(f"The {whole} has {count} {part}s; {wanted.shape} values were given.")
-    return wanted
+__getattr__ = elsewhere(__name__, selected_particles="hyperspy_stereo.particles.selection")

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from html import escape
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.density import shows_thickness
+from hyperspy_stereo.summaries import format_length, html_table
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -23,18 +22,6 @@ def agreement_of_halves(network: DislocationNetwork) -> float | None:
         return None
     confirmed, unconfirmed = (network._rejected[row][1] for row in (CONFIRMED, UNCONFIRMED))
     return confirmed / max(confirmed + unconfirmed, 1e-300)
-
-
-def format_length(length: float, units: str) -> str:
-    """A length with the unit that keeps its number short."""
-    if not np.isfinite(length):
-        return "not known"
-    if units in METRES and length != 0:
-        metres = length * METRES[units]
-        unit = next((u for u in ("m", "µm", "nm", "pm") if abs(metres) >= 0.9999 * METRES[u]), "pm")
-        length, units = metres / METRES[unit], unit
-    text = f"{length:.0f}" if abs(length) >= 1000 else f"{length:.3g}"
-    return f"{text} {units}"
 
 
 def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
@@ -77,13 +64,3 @@ def summary_text(network: DislocationNetwork) -> str:
 def summary_html(network: DislocationNetwork) -> str:
     """A small table for notebooks."""
     return html_table("DislocationNetwork", summary_figures(network))
-
-
-def html_table(caption: str, figures: list[tuple[str, str]]) -> str:
-    """Names and values as a table for notebooks."""
-    rows = "".join(
-        f"<tr><th style='text-align:left'>{escape(name)}</th>"
-        f"<td style='text-align:left'>{escape(value)}</td></tr>"
-        for name, value in figures
-    )
-    return f"<table><caption>{escape(caption)}</caption>{rows}</table>"

@@ -12,6 +12,13 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.points import (
+    as_number,
+    as_points,
+    as_shape,
+    check_thickness,
+    per_point,
+)
 from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import (
     ViewGeometry,
@@ -20,12 +27,14 @@ from hyperspy_stereo.geometry.views import (
     project,
     projection_matrices,
 )
-from hyperspy_stereo.lines.points import as_number, as_points, as_shape, check_thickness, per_point
 from hyperspy_stereo.particles import statistics
 from hyperspy_stereo.particles.classes import Mixing, mixing, particle_classes
 from hyperspy_stereo.particles.cloud_files import load_cloud, save_cloud
+from hyperspy_stereo.particles.distribution.radial_distribution import (
+    RadialDistribution,
+    radial_distribution,
+)
 from hyperspy_stereo.particles.profile import OUTLINE
-from hyperspy_stereo.particles.radial_distribution import RadialDistribution, radial_distribution
 from hyperspy_stereo.particles.spectra import particle_spectra
 from hyperspy_stereo.particles.summary import cloud_html, cloud_text
 
@@ -126,8 +135,8 @@ class ParticleCloud(Calibrated):
         self._thickness: tuple[float, float] | None = None
 
     def keep(self, particles: ArrayLike) -> ParticleCloud:
-        """Part of the cloud, one bool for each particle: `lines.selection.selected_particles`."""
-        from hyperspy_stereo.lines.selection import selected_particles
+        """Part of the cloud, one bool for each particle: `selection.selected_particles`."""
+        from hyperspy_stereo.particles.selection import selected_particles
 
         return selected_particles(self, particles)
 

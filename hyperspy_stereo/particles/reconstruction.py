@@ -8,8 +8,8 @@ from dataclasses import replace
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from hyperspy_stereo.particles import ground
-from hyperspy_stereo.particles.detection import without
+from hyperspy_stereo.particles.detection import ground
+from hyperspy_stereo.particles.detection.matched import without
 from hyperspy_stereo.particles.fit import Cameras
 from hyperspy_stereo.particles.matching import (
     GroundViews,

@@ -8,7 +8,10 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.image.ground import flattened
 from hyperspy_stereo.image.tiles import binned
-from hyperspy_stereo.particles import ground, kernels
+from hyperspy_stereo.particles import kernels
+from hyperspy_stereo.particles.detection import ground
+from hyperspy_stereo.particles.detection.scale import learned_shape
+from hyperspy_stereo.particles.detection.search import residual_peaks, split_spots, suspects
 from hyperspy_stereo.particles.fit import (
     Cameras,
     Prior,
@@ -19,8 +22,6 @@ from hyperspy_stereo.particles.fit import (
 )
 from hyperspy_stereo.particles.matching import GroundViews, assign, hypotheses, scores
 from hyperspy_stereo.particles.profile import SETTINGS, ParticleShape, profile_table, template
-from hyperspy_stereo.particles.scale import learned_shape
-from hyperspy_stereo.particles.search import residual_peaks, split_spots, suspects
 from hyperspy_stereo.threads import in_threads
 
 

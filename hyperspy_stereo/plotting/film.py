@@ -15,8 +15,8 @@ from matplotlib.collections import LineCollection
 from PIL import Image
 
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.plotting.meshes import segments
 from hyperspy_stereo.plotting.overlay import circles
+from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.style import colour_limits, literal, new_figure, png_of
 
 if TYPE_CHECKING:

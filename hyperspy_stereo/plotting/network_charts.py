@@ -10,7 +10,7 @@ from matplotlib.patches import Circle
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.plotting.meshes import segments
+from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import AXIS_COLOURS
 from hyperspy_stereo.plotting.style import OKABE_ITO, chart_axes, literal
 

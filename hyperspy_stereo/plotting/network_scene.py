@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     import k3d
     from matplotlib.figure import Figure
 
-    from hyperspy_stereo.crystal.lines import CrystalLines
     from hyperspy_stereo.crystal.orientation import FoilOrientation
+    from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.widgets.view3d import View3D
 
@@ -114,11 +114,11 @@ def rendered(
             view.show()
         return view
     if backend == "matplotlib":
-        from hyperspy_stereo.plotting.matplotlib_view import figure_of
+        from hyperspy_stereo.plotting.renderers.matplotlib_view import figure_of
 
         return figure_of(scene, size)
     if backend == "k3d":
-        from hyperspy_stereo.plotting.k3d_view import plot_k3d
+        from hyperspy_stereo.plotting.renderers.k3d_view import plot_k3d
 
         return plot_k3d(scene, size)
     raise ValueError(f"backend is one of 'ipyvolume', 'matplotlib', 'k3d'; {backend!r} was given.")
@@ -179,7 +179,7 @@ def network_scene(
         "line": Scalar(line, "line", "lines", (0.0, float(len(network)))),
     }
     if crystal is not None:
-        from hyperspy_stereo.crystal.lines import CrystalLines
+        from hyperspy_stereo.crystallography.lines import CrystalLines
 
         known = crystal if isinstance(crystal, CrystalLines) else network.in_crystal(crystal)
         scalars["burgers"] = _burgers(known, network)
@@ -210,7 +210,7 @@ def network_scene(
 
 def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:
     """Index of each point's Burgers vector; -1 where it is not known."""
-    from hyperspy_stereo.crystal.candidates import SEVERAL, decided, line_labels
+    from hyperspy_stereo.crystallography.candidates import SEVERAL, decided, line_labels
 
     labels = line_labels(crystal)
     names = sorted({label for label in labels if decided(label)})

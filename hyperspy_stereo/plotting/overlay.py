@@ -16,7 +16,7 @@ from matplotlib.patheffects import withStroke
 from mpl_toolkits.axes_grid1.anchored_artists import AnchoredSizeBar
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.plotting.meshes import segments
+from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (
     EYES,

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
     from hyperspy_stereo.particles.cloud import ParticleCloud
-    from hyperspy_stereo.particles.radial_distribution import RadialDistribution
+    from hyperspy_stereo.particles.distribution.radial_distribution import RadialDistribution
 
 
 def plot_particle_image(
@@ -145,7 +145,7 @@ def plot_angle_effect(table: pd.DataFrame) -> Figure:
     Parameters
     ----------
     table : pandas.DataFrame
-        From :func:`hyperspy_stereo.particles.stereo_angle.stereo_angle_effect`.
+        From :func:`hyperspy_stereo.particles.distribution.stereo_angle.stereo_angle_effect`.
     """
     units = table.attrs.get("units", "px")
     figure = new_figure(9, 3, layout="constrained")

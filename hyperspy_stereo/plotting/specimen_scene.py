@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.plotting.meshes import fan, halves
+from hyperspy_stereo.plotting.renderers.meshes import fan, halves
 from hyperspy_stereo.plotting.scene import (
     Camera,
     Foil,

@@ -11,14 +11,14 @@ from matplotlib.collections import LineCollection
 from matplotlib.colors import to_rgba
 
 from hyperspy_stereo.crystal.indices import direction_label
-from hyperspy_stereo.crystal.lines import UNDETERMINED
+from hyperspy_stereo.crystallography.lines import UNDETERMINED
 from hyperspy_stereo.plotting.network_charts import stereographic
 from hyperspy_stereo.plotting.style import OKABE_ITO
 
 if TYPE_CHECKING:
     from orix.plot import StereographicPlot
 
-    from hyperspy_stereo.crystal.lines import CrystalLines
+    from hyperspy_stereo.crystallography.lines import CrystalLines
 
 
 def plot_stereogram(

@@ -14,7 +14,7 @@ from scipy.spatial.transform import Rotation
 from tqdm.auto import tqdm
 
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.plotting.matplotlib_view import figure_of, scene_share
+from hyperspy_stereo.plotting.renderers.matplotlib_view import figure_of, scene_share
 from hyperspy_stereo.plotting.scene import Camera, Scene
 
 

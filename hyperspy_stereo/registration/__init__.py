@@ -1,10 +1,5 @@
 """Images of a tilted specimen, registered so that parallax runs along the rows."""
 
-import lazy_loader
+from hyperspy_stereo.lazy import attach
 
-__getattr__, __dir__, __all__ = lazy_loader.attach(
-    __name__,
-    submod_attrs={
-        "pair": ["Alignment", "align_tilted"],
-    },
-)
+__getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -14,8 +14,9 @@ from hyperspy_stereo.geometry.affine import (
     invert_affine,
     rotation_affine,
 )
+from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.image.burnt_in import burnt_in
-from hyperspy_stereo.lines.ridge_detector import STRICT, ridge_probability
+from hyperspy_stereo.image.ridge_detector import STRICT, ridge_probability
 from hyperspy_stereo.registration.by_lines import (
     DEEP,
     Lines,
@@ -33,7 +34,6 @@ from hyperspy_stereo.registration.similarity import (
     rotation_of,
     warp,
 )
-from hyperspy_stereo.scan.dead_pixels import filled
 from hyperspy_stereo.scan.rectified import common_rectangle
 from hyperspy_stereo.threads import in_threads
 

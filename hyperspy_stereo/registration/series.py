@@ -13,6 +13,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.affine import compose_affine, rotation_affine
 from hyperspy_stereo.geometry.views import as_incidence
+from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.image.burnt_in import burnt_in
 from hyperspy_stereo.registration.by_lines import (
     VARIANCE,
@@ -30,7 +31,6 @@ from hyperspy_stereo.registration.pair import (
     resampled,
 )
 from hyperspy_stereo.registration.similarity import normalise
-from hyperspy_stereo.scan.dead_pixels import filled
 from hyperspy_stereo.scan.rectified import common_rectangle
 from hyperspy_stereo.threads import in_threads
 

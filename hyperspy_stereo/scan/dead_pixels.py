@@ -5,6 +5,8 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.image.bad_pixels import filled
+
 WIDEST_SEAM = 8  # px
 _FACTOR = 2.0  # between the counts of a dead or hot pixel and of its neighbours
 _LEAST = 0.3  # of the disc's brightness: darker pixels do no harm
@@ -59,35 +61,6 @@ def find_dead_pixels(pattern: np.ndarray) -> np.ndarray:
     dead = (image < low / _FACTOR) & (low - image > least)
     hot = (image > high * _FACTOR) & (image - high > least)
     return lost | seams | dead | hot
-
-
-def filled(pattern: np.ndarray, odd: np.ndarray) -> np.ndarray:
-    """A pattern, as float64, whose dead pixels hold the mean of the good ones nearby.
-
-    Parameters
-    ----------
-    pattern, odd
-        (H, W) counts, and bool that is True at dead pixels.
-
-    Examples
-    --------
-    >>> filled(np.array([[2.0, 0.0, 4.0]]), np.array([[False, True, False]]))
-    array([[2., 3., 4.]])
-    """
-    image, left = np.array(pattern, dtype=np.float64), np.asarray(odd, bool)
-    if left.all():
-        return image
-    good = (~left).astype(float)
-    clean = np.where(left, 0.0, image)
-    reach = 0.7
-    while left.any():
-        weight = ndimage.gaussian_filter(good, reach, mode="constant")
-        mean = ndimage.gaussian_filter(clean, reach, mode="constant") / np.maximum(weight, 1e-300)
-        near = left & (weight > 0.05)
-        image[near] = mean[near]
-        left = left & ~near
-        reach *= 1.6
-    return image
 
 
 def dead_for_moving_masks(

@@ -13,9 +13,9 @@ import numpy as np
 from scipy import ndimage
 from threadpoolctl import threadpool_limits
 
+from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.dead_pixels import (
     describe_lost_frames,
-    filled,
     find_dead_pixels,
     listed,
     lost_frames,

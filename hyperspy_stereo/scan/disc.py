@@ -10,12 +10,8 @@ from scipy.special import erfc
 from skimage.measure import label, regionprops
 from threadpoolctl import threadpool_limits
 
-from hyperspy_stereo.scan.dead_pixels import (
-    bright_level,
-    filled,
-    find_dead_pixels,
-    without_hot_pixels,
-)
+from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, without_hot_pixels
 
 _WHOLE = (
     "Keep more of the patterns if they were cropped; else move the disc to the middle of the "

@@ -12,8 +12,8 @@ from tqdm.auto import tqdm
 from hyperspy_stereo.columns.counting import particles_among
 from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
 from hyperspy_stereo.columns.gaussians import find_by_fit
-from hyperspy_stereo.columns.network_finder import find_by_network
-from hyperspy_stereo.columns.network_input import CLEAREST
+from hyperspy_stereo.columns.neural_finder import find_by_network
+from hyperspy_stereo.columns.neural_input import CLEAREST
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
@@ -93,18 +93,7 @@ class AtomicImage(SafeSaving, Signal2D):
         """
         if mode not in MODES:
             raise ValueError(f"mode is one of {', '.join(MODES)}; got {mode!r}.")
-        unit = angstrom(self)
-        pixel = self.axes_manager.signal_axes[0].scale * unit
-        if pixel > COARSEST:
-            raise ValueError(
-                f"pixels of {pixel:.3g} Angstrom are too large to see single columns; 0.1 to 0.4 "
-                "Angstrom are usual. Is the image calibrated in the right unit?"
-            )
-        if self.axes_manager.navigation_dimension > 1:
-            raise ValueError(
-                "a series of images has one navigation axis, time; this signal has "
-                f"{self.axes_manager.navigation_dimension}: take one by inav[...]."
-            )
+        pixel = self._checked_pixel()
         check_size(self.data.shape, "detect_columns")
         first = frame_of(self, 0)
         _checks.finite_image(_checks.image_array(first, "the image"), "the image")
@@ -129,6 +118,21 @@ class AtomicImage(SafeSaving, Signal2D):
         result._keep_columns(found, mode)
         _warn(result, found, mode, pixel)
         return result
+
+    def _checked_pixel(self) -> float:
+        """The size of a pixel in Angstrom, of images in which columns can be sought."""
+        pixel = self.axes_manager.signal_axes[0].scale * angstrom(self)
+        if pixel > COARSEST:
+            raise ValueError(
+                f"pixels of {pixel:.3g} Angstrom are too large to see single columns; 0.1 to 0.4 "
+                "Angstrom are usual. Is the image calibrated in the right unit?"
+            )
+        if self.axes_manager.navigation_dimension > 1:
+            raise ValueError(
+                "a series of images has one navigation axis, time; this signal has "
+                f"{self.axes_manager.navigation_dimension}: take one by inav[...]."
+            )
+        return pixel
 
     def _mode(self, image: np.ndarray, pixel: float) -> str:
         """What kind of image this is, from its metadata or its contrast."""

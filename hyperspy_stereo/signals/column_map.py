@@ -6,6 +6,7 @@ import os
 import warnings
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -13,21 +14,18 @@ import numpy as np
 from hyperspy.signals import LazySignal2D, Signal2D
 from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
-from tqdm.auto import tqdm
 
-from hyperspy_stereo.columns import counting, wave_fit
-from hyperspy_stereo.columns.found import FoundColumns, signal_to_noise
+from hyperspy_stereo.columns import counting, counts
+from hyperspy_stereo.columns.found import FoundColumns
 from hyperspy_stereo.columns.lattice import find_lattice, strain
-from hyperspy_stereo.columns.multislice import Optics, wavelength
-from hyperspy_stereo.columns.projection import ProjectedCrystal, projected
-from hyperspy_stereo.columns.registration import mismatch, placed
-from hyperspy_stereo.columns.scattering import ScanSettings, cross_sections
+from hyperspy_stereo.columns.multislice import Optics
+from hyperspy_stereo.columns.projection import projected
+from hyperspy_stereo.columns.scattering import ScanSettings
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
-    ImageQualityWarning,
 )
 
 if TYPE_CHECKING:
@@ -38,8 +36,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.particles.cloud import ParticleCloud
 
 TABLE = "Stereo.Columns"
-#: Atoms in the thickest column that cross-sections are simulated for, at first and at most.
-USUAL, MOST = 12, 40
 #: Columns of a map's table that users see; the others are for its methods.
 SHOWN = (
     *("frame", "column", "x", "y", "sigma_x", "sigma_y", "confidence"),
@@ -54,12 +50,6 @@ DETECTED = (
 LENGTHS = ("x", "y", "sigma_x", "sigma_y")
 #: Angstrom within which columns of two frames are the same.
 SAME = 0.9
-#: Largest share of the beam that an annular detector gets.
-LARGEST_SHARE = 0.8
-#: Degrees of tilt above which counts get worse.
-TILTED = 0.5
-#: Most columns that are fitted at once; memory grows with the square of their number.
-LARGEST_FIT = 1200
 
 
 def angstrom(signal: Signal2D) -> float:
@@ -138,10 +128,16 @@ class ColumnMap(SafeSaving, Signal2D):
         return table[[name for name in SHOWN if name in table]]
 
     def _detected_table(self) -> pd.DataFrame:
-        """The columns in view as they were detected, without anything that a count has added."""
+        """The columns in view as they were detected, in Angstrom, without what a count added."""
         table = self._table(with_empty=True)
+        if table.empty:
+            raise ValueError(
+                "there are no columns to count: look at plot(), and give detect_columns() a "
+                "particle of six columns or more, or more frames."
+            )
+        table[list(LENGTHS)] *= angstrom(self)
         if "detected_x" in table:
-            table[["x", "y"]] = table[["detected_x", "detected_y"]] / angstrom(self)
+            table[["x", "y"]] = table[["detected_x", "detected_y"]]
         return table[[name for name in DETECTED if name in table]]
 
     def _table(self, frame: int | None = None, with_empty: bool = False) -> pd.DataFrame:
@@ -279,185 +275,66 @@ class ColumnMap(SafeSaving, Signal2D):
         from hyperspy_stereo.crystal import crystal as crystal_of
 
         table = self._detected_table()
-        if table.empty:
-            raise ValueError(
-                "there are no columns to count: look at plot(), and give detect_columns() a "
-                "particle of six columns or more, or more frames."
-            )
         material = crystal_of(crystal)
         projection = projected(material, tuple(zone_axis))
         lens = optics or Optics()
         energy = beam_energy or self._instrument("beam_energy") or lens.beam_energy
+        pixel = self.axes_manager.signal_axes[0].scale * angstrom(self)
         if self.metadata.get_item(f"{TABLE}.mode") == "HAADF":
-            usual = ScanSettings()
-            angle = convergence_angle or self._instrument("convergence_angle")
-            inner, outer = detector_angles or usual.detector_angles
-            settings = ScanSettings(energy, angle or usual.convergence_angle, (inner, outer))
-            scale = self._scale(beam, detector)
-            if curve is None and scale is not None and not (angle and detector_angles):
-                warnings.warn(
-                    f"a probe of {settings.convergence_angle:g} mrad and a detector from {inner:g} "
-                    f"to {outer:g} mrad are assumed: if yours differ, counts are wrong. Give "
-                    "convergence_angle= and detector_angles=.",
-                    CalibrationWarning,
-                    stacklevel=2,
-                )
-            counted = self._by_cross_section(table, projection, settings, scale, curve)
+            beam = None if beam is None else _checks.real_number(beam, "beam", "unit of the image")
+            scan_of_detector = getattr(detector, "data", detector)
+            scale = counts.beam_intensity(frame_of(self, 0), beam, scan_of_detector)
+            is_simulated = curve is None and scale is not None
+            settings = self._scan_settings(energy, convergence_angle, detector_angles, is_simulated)
+            counted = counts.counts_by_cross_section(
+                table, pixel, projection, settings, scale, curve
+            )
         else:
-            lens = replace(lens, beam_energy=energy)
-            counted = self._by_wave(table, projection, lens, _checks.wanted(show_progressbar))
-        result = self.deepcopy()
-        own = {name: table[name].to_numpy() for name in table} | counted
-        own |= {name: own[name] * angstrom(self) for name in LENGTHS}
-        if "x" in counted:  # the fit has moved the columns
-            own |= {f"detected_{name}": table[name].to_numpy() * angstrom(self) for name in "xy"}
-        del result.metadata.get_item(TABLE).Table  # else that of an earlier count is merged in
-        about = {
-            "Table": own,
-            "crystal": material.name,
-            "zone_axis": [int(n) for n in zone_axis],
-            "spacing": projection.spacing,
-        }
-        for name, value in about.items():
-            result.metadata.set_item(f"{TABLE}.{name}", value)
+            lens, show = replace(lens, beam_energy=energy), _checks.wanted(show_progressbar)
+            images = partial(frame_of, self), pixel, self._corner()
+            counted = counts.counts_by_wave(table, *images, projection, lens, show)
+        result = self._with_counts(table, counted)
+        node = result.metadata.get_item(TABLE)
+        node.crystal, node.spacing = material.name, projection.spacing
+        node.zone_axis = [int(n) for n in zone_axis]
         return result
+
+    def _with_counts(self, table: pd.DataFrame, counted: dict[str, np.ndarray]) -> ColumnMap:
+        """A copy whose table is that of the detection with these counts, and no earlier ones."""
+        columns = {name: table[name].to_numpy() for name in table}
+        if "x" in counted:  # the fit has moved the columns
+            columns |= {"detected_x": columns["x"], "detected_y": columns["y"]}
+        result = self.deepcopy()
+        del result.metadata.get_item(TABLE).Table
+        result.metadata.set_item(f"{TABLE}.Table", columns | counted)
+        return result
+
+    def _scan_settings(
+        self,
+        energy: float,
+        convergence_angle: float | None,
+        detector_angles: tuple[float, float] | None,
+        is_simulated: bool,
+    ) -> ScanSettings:
+        """Probe and detector as given, in the metadata, or assumed with a warning."""
+        default = ScanSettings()
+        angle = convergence_angle or self._instrument("convergence_angle")
+        inner, outer = detector_angles or default.detector_angles
+        settings = ScanSettings(energy, angle or default.convergence_angle, (inner, outer))
+        if is_simulated and not (angle and detector_angles):
+            warnings.warn(
+                f"a probe of {settings.convergence_angle:g} mrad and a detector from {inner:g} to "
+                f"{outer:g} mrad are assumed: if yours differ, counts are wrong. Give "
+                "convergence_angle= and detector_angles=.",
+                CalibrationWarning,
+                stacklevel=3,
+            )
+        return settings
 
     def _instrument(self, name: str) -> float | None:
         """A number of the microscope from the metadata, None where it is not there."""
         value = self.metadata.get_item(f"Acquisition_instrument.TEM.{name}")
         return float(value) if isinstance(value, int | float) and value > 0 else None
-
-    def _by_cross_section(
-        self,
-        table: pd.DataFrame,
-        crystal: ProjectedCrystal,
-        settings: ScanSettings,
-        scale: float | None,
-        curve: Sequence[float] | None,
-    ) -> dict[str, np.ndarray]:
-        """Atoms of the columns of dark-field images, or their relative thickness."""
-        # cross-sections need no lattice, and a twinned particle has none
-        lattice = find_lattice(table.query("frame == 0")[["x", "y"]].to_numpy() * angstrom(self))
-        if lattice is not None and (reason := mismatch(lattice, placed(crystal, lattice))):
-            warnings.warn(reason, CalibrationWarning, stacklevel=3)
-        measured = table["cross_section"].to_numpy()
-        if scale is None:
-            warnings.warn(
-                "this image is not normalised to the beam, so that only relative thickness can be "
-                "measured, not numbers of atoms: give beam=, what the image would show with the "
-                "whole beam on the detector, or detector=(dark, bright).",
-                CalibrationWarning,
-                stacklevel=3,
-            )
-            return {"thickness": measured / np.median(measured)}
-        pixel = self.axes_manager.signal_axes[0].scale * angstrom(self)
-        finest = 1e3 * wavelength(settings.beam_energy) / (4 * settings.convergence_angle)
-        if pixel > 1.1 * finest:
-            warnings.warn(
-                f"the scan step of {pixel:.2g} Angstrom is too coarse for a probe of "
-                f"{settings.convergence_angle:g} mrad: above {finest:.2g} Angstrom cross-sections "
-                "scatter by more than a tenth, and counts are less certain than stated.",
-                ImageQualityWarning,
-                stacklevel=3,
-            )
-        measured = measured / scale
-        sigma = table["cross_section_sigma"].to_numpy() / scale
-        known = cross_sections(crystal, settings, USUAL) if curve is None else curve
-        if curve is None and measured.max(initial=0) > 0.95 * known[-1]:
-            known = cross_sections(crystal, settings, MOST)
-        chance = counting.count_by_cross_section(measured, sigma, np.asarray(known, float))
-        noise = sigma / np.gradient(known)[chance.argmax(axis=1)]
-        places = table[["x", "y"]].to_numpy()
-        for rows in table.groupby("frame").indices.values():
-            chance[rows] = counting.with_neighbours(chance[rows], noise[rows], places[rows])
-        if (chance.argmax(axis=1) == chance.shape[1] - 1).any():
-            warnings.warn(
-                f"some columns scatter as much as {chance.shape[1] - 1} atoms or more, the end of "
-                "the simulated curve: their counts are too low. Is the image normalised correctly?",
-                CalibrationWarning,
-                stacklevel=3,
-            )
-        return _counted(chance, crystal)
-
-    def _by_wave(
-        self, table: pd.DataFrame, crystal: ProjectedCrystal, optics: Optics, show: bool
-    ) -> dict[str, np.ndarray]:
-        """Atoms of the columns of high-resolution images, by a fit of each image."""
-        unit, corner = angstrom(self), self._corner()
-        most = wave_fit.SETTINGS.most
-        chance = np.zeros((len(table), most + 1))
-        places = table[["x", "y"]].to_numpy() * unit - corner
-        total_sigma = np.zeros(len(table))  # of the frame that each column is in
-        for frame, rows in table.groupby("frame").indices.items():
-            lattice = find_lattice(places[rows], table["confidence"].to_numpy()[rows])
-            if lattice is None:
-                raise ValueError(
-                    f"columns found in frame {frame}: {len(rows)}, and no lattice that most of "
-                    "them stand on. Counting needs one, and six columns or more: crop the image to "
-                    "one particle, or add more frames."
-                )
-            placement = placed(crystal, lattice)
-            if reason := mismatch(lattice, placement):
-                raise ValueError(reason)
-            if len(rows) > LARGEST_FIT:
-                raise ValueError(
-                    f"frame {frame} has {len(rows)} columns, and {LARGEST_FIT} can be fitted at "
-                    "once: count parts of it, isig[...]."
-                )
-            image = frame_of(self, int(frame)).astype(float)
-            with tqdm(total=100, desc="Atoms counted", delay=2.0, disable=not show) as bar:
-                fit = wave_fit.count_by_wave(
-                    image / image.mean(),
-                    self.axes_manager.signal_axes[0].scale * unit,
-                    1 / signal_to_noise(image),
-                    lattice.nearest(places[rows])[1],
-                    crystal,
-                    placement,
-                    optics,
-                    progress=lambda share: bar.update(int(100 * share) - bar.n),
-                )
-            chance[rows], places[rows] = fit.probability, fit.places
-            total_sigma[rows] = fit.total_sigma
-            if fit.unexplained > 0.65 or fit.probability[:, -1].mean() > 0.1:
-                warnings.warn(
-                    f"no particle up to {most} atoms thick explains frame {frame} "
-                    "well: do not trust its counts. Give the aberrations of your microscope, "
-                    "optics=Optics(defocus=..., cs=...), and an image that was not filtered.",
-                    ImageQualityWarning,
-                    stacklevel=3,
-                )
-            tilt = float(np.degrees(np.hypot(*fit.tilt)))
-            if tilt > TILTED:
-                warnings.warn(
-                    f"the particle is tilted by about {tilt:.1f} degrees off the zone axis: counts "
-                    "are less certain than those of a particle on it.",
-                    ImageQualityWarning,
-                    stacklevel=3,
-                )
-        x, y = (places + corner).T / unit
-        return _counted(chance, crystal) | {"x": x, "y": y, "total_sigma": total_sigma}
-
-    def _scale(self, beam: float | None, detector: Any) -> float | None:
-        """What the whole beam on the detector adds to the image; None if that is not known."""
-        if detector is not None:
-            values = np.asarray(getattr(detector, "data", detector), float)
-            if values.size != 2:  # a scan over the detector: what is dark, and what is bright
-                middle = (values.min() + values.max()) / 2
-                on = values > middle
-                values = np.array([np.median(values[~on]), values[on].mean()])
-            dark, bright = values.ravel()
-        elif beam is not None:
-            dark, bright = 0.0, _checks.real_number(beam, "beam", "unit of the image")
-        else:
-            image = frame_of(self, 0)
-            share = image.min() > -0.05 and image.max() < LARGEST_SHARE
-            return 1.0 if share else None
-        if not bright > dark:
-            raise ValueError(
-                f"with the beam on the detector the image shows more than without; got {bright:g} "
-                f"and {dark:g}."
-            )
-        return float(bright - dark)
 
     def total_atoms(self, frame: int = 0) -> AtomTotal:
         """Number of atoms of the counted element in a frame, with the range that is likely.
@@ -537,10 +414,7 @@ class ColumnMap(SafeSaving, Signal2D):
 
         table = self._counted_table(frame)
         spacing = float(self.metadata.get_item(f"{TABLE}.spacing")) / angstrom(self)
-        atoms = table["atoms"].to_numpy()
-        column = np.repeat(np.arange(len(atoms)), atoms)
-        number = np.arange(len(column)) - np.repeat(np.cumsum(atoms) - atoms, atoms)
-        depth = (number - (atoms[column] - 1) / 2) * spacing
+        column, depth = counts.stack_atoms(table["atoms"].to_numpy(), spacing)
         x, y = self.axes_manager.signal_axes
         places = table[["x", "y"]].to_numpy()[column] - [x.offset, y.offset]
         sigma = table[["sigma_x", "sigma_y"]].to_numpy()[column]
@@ -615,15 +489,15 @@ class ColumnMap(SafeSaving, Signal2D):
         table = self._counted_table()
         if column is None:
             rows = table.drop_duplicates("frame")
-            counts = np.array([self.total_atoms(frame) for frame in rows["frame"]])
+            atoms = np.array([self.total_atoms(frame) for frame in rows["frame"]])
         else:
             rows = table[table["column"] == column]
-            counts = rows[["atoms", "lowest", "highest"]].to_numpy()
+            atoms = rows[["atoms", "lowest", "highest"]].to_numpy()
         if rows.empty:
             raise ValueError(f"there is no column {column!r}: take one of .columns['column'].")
         units = [a.units for a in self.axes_manager.navigation_axes if isinstance(a.units, str)]
         where = "the particle" if column is None else f"column {column}"
-        return plot_counts(rows["time"], counts, units[0] if units else "frames", where, ax)
+        return plot_counts(rows["time"], atoms, units[0] if units else "frames", where, ax)
 
     def save_film(self, path: str | os.PathLike, seconds: float = 0.5) -> Path:
         """Save a series with its columns as an animated ``.gif`` of `seconds` per frame."""
@@ -652,17 +526,3 @@ class LazyColumnMap(LazySignal2D, ColumnMap):
     """Lazy twin of :class:`ColumnMap`."""
 
     plot = ColumnMap.plot  # not that of LazySignal2D
-
-
-def _counted(chance: np.ndarray, crystal: ProjectedCrystal) -> dict[str, np.ndarray]:
-    """Columns of the table that summarise the probabilities of each number of atoms."""
-    atoms = chance.argmax(axis=1)
-    lowest, highest = counting.likely_range(chance)
-    return {
-        "element": np.full(len(atoms), crystal.heavy),
-        "atoms": atoms,
-        "probability": chance.max(axis=1, initial=0),
-        "lowest": lowest,
-        "highest": highest,
-        **{f"p_{number}": chance[:, number] for number in range(chance.shape[1])},
-    }

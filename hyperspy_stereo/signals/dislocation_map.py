@@ -9,11 +9,11 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.lines.ridge_detector import PERMISSIVE, STRICT
+from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals import light_field
-from hyperspy_stereo.signals.detecting import as_map, in_memory, warn_of_views
-from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
+from hyperspy_stereo.signals.steps import light_field
+from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
+from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
 )
@@ -245,27 +245,13 @@ class DislocationMap(ViewStack):
         >>> bool(abs(np.median(maps.reconstruct().points[:, 2]) - 6 / 0.1) < 1)
         True
         """
-        from hyperspy_stereo.lines.reconstruction import DetectedViews, reconstruct_lines
+        from hyperspy_stereo.lines.reconstruction import reconstruct_lines
+        from hyperspy_stereo.signals.steps.reconstructing import checked_settings, detected_views
 
         check_size(self.data.shape, "reconstruct")
-
         self._check_images(2)
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
-        if refine is not None and str(refine) not in ("auto", "joint"):
-            raise ValueError(
-                'refine must be "joint" (lines are fitted to all views at once), None (depths as '
-                f'matched) or "auto" ("joint" but for series of tilts), got {refine!r}.'
-            )
-        if disparity_range is not None:
-            if np.shape(disparity_range) != (2,):
-                raise ValueError(
-                    f"disparity_range must be (smallest, largest) in px, got {disparity_range!r}."
-                )
-            low, high = (_checks.real_number(v, "disparity_range", "px") for v in disparity_range)
-            if high <= low:
-                raise ValueError(f"disparity_range must grow, got ({low:g}, {high:g}) px.")
-            disparity_range = low, high
-
+        disparity_range = checked_settings(disparity_range, refine)
         if self.metadata.has_item(light_field.CORES):
             if disparity_range is not None or refine == "joint":
                 raise ValueError(
@@ -279,33 +265,10 @@ class DislocationMap(ViewStack):
         if self._lazy:
             maps = in_memory(self, show_progressbar)
             warn_of_views(maps)
-        known = maps.metadata.get_item
-        seen_from = known(SEEN_FROM)
-        views = DetectedViews(
-            lines=_probabilities(np.asarray(maps._views_array())),
-            images=maps.attached("images"),
-            seen=maps.view_geometry,
-            threshold=float(known("Stereo.Detection.threshold", default=STRICT)),
-            candidate_threshold=float(
-                known("Stereo.Detection.candidate_threshold", default=PERMISSIVE)
-            ),
-            by_detector=known("Stereo.Detection.method") in ("unet", "ridge"),
-            registered=maps.geometry != "tilt" or maps.metadata.has_item("Stereo.Alignment"),
-            seen_from=None if seen_from is None else np.asarray(seen_from, dtype=float),
-            inside=maps._inside_scan(),
-            displaced=(
-                known("Stereo.Alignment.residual", default=0.0),
-                known("Stereo.Alignment.residual_along", default=0.0),
-            ),
-        )
-        network = reconstruct_lines(
-            views,
-            disparity_range,
-            confidence,
-            min_length,
-            refine,
-            _checks.wanted(show_progressbar),
-        )
+        probability = _probabilities(np.asarray(maps._views_array()))
+        views = detected_views(maps, probability, maps.attached("images"))
+        show = _checks.wanted(show_progressbar)
+        network = reconstruct_lines(views, disparity_range, confidence, min_length, refine, show)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
 
     def edit(self, **settings: Any) -> LineEditor:

@@ -15,20 +15,24 @@ from hyperspy_stereo.geometry.affine import invert_affine
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.burnt_in import burnt_in, painted_over, partners, picture_rows
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.lines.ridge_detector import dead_area
-from hyperspy_stereo.particles.classical import contour_particles, hough_particles
+from hyperspy_stereo.image.ridge_detector import dead_area
 from hyperspy_stereo.particles.cloud import ParticleCloud
-from hyperspy_stereo.particles.detection import detect_particles
-from hyperspy_stereo.particles.ground import bright_particles, correlate, noise_level
-from hyperspy_stereo.particles.outlines import as_labels, labelled_particles, outlined_particles
+from hyperspy_stereo.particles.detection.classical import contour_particles, hough_particles
+from hyperspy_stereo.particles.detection.ground import bright_particles, correlate, noise_level
+from hyperspy_stereo.particles.detection.matched import detect_particles
+from hyperspy_stereo.particles.detection.outlines import (
+    as_labels,
+    labelled_particles,
+    outlined_particles,
+)
+from hyperspy_stereo.particles.detection.scale import check_diameter, find_shape
 from hyperspy_stereo.particles.profile import OUTLINE, Detections, ParticleShape, matched_filter
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
-from hyperspy_stereo.particles.scale import check_diameter, find_shape
 from hyperspy_stereo.particles.statistics import nearest_neighbours, of_the_slab
 from hyperspy_stereo.scan.rectified import common_rectangle
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
-from hyperspy_stereo.signals.detecting import SHORT, bears_text, plain, warn_of_strips
+from hyperspy_stereo.signals.steps.detecting import SHORT, bears_text, plain, warn_of_strips
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,

@@ -14,9 +14,10 @@ SUFFIXES = (".csv", ".vtp", ".npz", ".xyz", ".json", ".safetensors", ".html")
 def load_result_file(path: Path) -> Any:
     """Return the network, cloud, g(r) or weights in a file with one of `SUFFIXES`."""
     from hyperspy_stereo.lines.network import DislocationNetwork
-    from hyperspy_stereo.particles import cloud_files, distribution_file
+    from hyperspy_stereo.particles import cloud_files
     from hyperspy_stereo.particles.cloud import ParticleCloud
-    from hyperspy_stereo.particles.radial_distribution import RadialDistribution
+    from hyperspy_stereo.particles.distribution import distribution_file
+    from hyperspy_stereo.particles.distribution.radial_distribution import RadialDistribution
 
     suffix = path.suffix.lower()
     if suffix == ".html":

@@ -20,9 +20,9 @@ from hyperspy_stereo.scan.regions import (
     find_regions,
     region_mean,
 )
-from hyperspy_stereo.scan.rotation import scan_rotation
-from hyperspy_stereo.signals import checks, light_field, projecting, scan_state
+from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.signals.steps import light_field, projecting
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
 from hyperspy_stereo.warning_classes import (
@@ -239,7 +239,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -18.0
         """
         scan_state.check_scan(self)
-        state, stereo = scan_state.read(self), self.metadata.Stereo
+        scan_state.read(self)  # refuses a scan whose disc is not calibrated
+        stereo = self.metadata.Stereo
         if scan_flip is not None and not isinstance(scan_flip, bool | np.bool_):
             raise TypeError(f"scan_flip must be True or False, got {scan_flip!r}.")
         flip = bool(stereo.get_item("scan_flip") if scan_flip is None else scan_flip)
@@ -251,20 +252,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         else:
             if not stereo.has_item("kikuchi_azimuth"):
                 self.calibrate_kikuchi(show_progressbar=show_progressbar)
-            line = projecting.line_of_detectors(self, "auto", show_progressbar)
-            with checks.progress(show_progressbar):
-                fit = scan_rotation(
-                    self.data,
-                    state.disc,
-                    float(stereo.kikuchi_azimuth),
-                    projecting.band_of_line(self, line),
-                    descan=state.descan,
-                    convergence_angle=float(self.metadata.get_item(scan_state.CONVERGENCE_ANGLE)),
-                    pixel_size=abs(float(self.axes_manager.navigation_axes[0].scale)),
-                    scan_flip=flip,
-                    defocus_sign=defocus_sign,
-                    odd=scan_state.dead_for_masks(self, state.descan),
-                )
+            fit = projecting.find_rotation(self, flip, defocus_sign, show_progressbar)
             angle, sigma, defocus = fit.angle, float(fit.sigma), fit.defocus
             if defocus_sign is None:
                 warnings.warn(
@@ -342,15 +330,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
         if other_angle or not self.metadata.has_item(scan_state.DISC):
             self.calibrate_disc(convergence_angle, show_progressbar=show_progressbar)
-        other_sign = (defocus_sign or 0) * known("Stereo.defocus", default=0.0) < 0
-        refusal = None
-        try:
-            if known("Stereo.kikuchi_azimuth") is None:
-                projecting.write_kikuchi(self, *projecting.find_kikuchi(self, show_progressbar))
-            if other_sign or known("Stereo.scan_rotation") is None:
-                self.calibrate_rotation(None, None, defocus_sign, show_progressbar)
-        except ValueError as error:
-            refusal = error
+        refusal = self._calibrate_missing_angles(defocus_sign, show_progressbar)
         # A foil without lines has little to calibrate by, and shows none at any angles.
         direction = 0.0 if known("Stereo.kikuchi_azimuth") is None else "auto"
         rotation = known("Stereo.scan_rotation", default=0.0)
@@ -368,6 +348,21 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 stacklevel=2,
             )
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
+
+    def _calibrate_missing_angles(
+        self, defocus_sign: int | None, show_progressbar: bool | None
+    ) -> ValueError | None:
+        """Find the band and the rotation where they are unknown; return why that failed."""
+        known = self.metadata.get_item
+        other_sign = (defocus_sign or 0) * known("Stereo.defocus", default=0.0) < 0
+        try:
+            if known("Stereo.kikuchi_azimuth") is None:
+                projecting.write_kikuchi(self, *projecting.find_kikuchi(self, show_progressbar))
+            if other_sign or known("Stereo.scan_rotation") is None:
+                self.calibrate_rotation(None, None, defocus_sign, show_progressbar)
+        except ValueError as error:
+            return error
+        return None
 
     def virtual_stereo(
         self,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from collections.abc import Iterable, Sequence
 from functools import partial
 from importlib.util import find_spec
@@ -12,19 +11,20 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D
 
-from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
-from hyperspy_stereo.geometry.views import check_geometry, incidence_pair, rotate_incidence
-from hyperspy_stereo.image.burnt_in import without_text
+from hyperspy_stereo.geometry.affine import compose_affine
+from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.signals import checks, light_field
-from hyperspy_stereo.signals.detecting import DEFAULT_METHOD, detected
-from hyperspy_stereo.signals.segments import segment_angles, segment_incidence, with_same_contrast
-from hyperspy_stereo.signals.stacking import as_list, stacked
+from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.steps import light_field
+from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, detected
+from hyperspy_stereo.signals.steps.segments import (
+    segment_angles,
+    segment_incidence,
+    with_same_contrast,
+)
+from hyperspy_stereo.signals.steps.stacking import as_list, stacked
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
-from hyperspy_stereo.warning_classes import (
-    AlignmentWarning,
-)
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -229,8 +229,7 @@ class StereoPair(ViewStack):
         >>> pair.align(tilt_axis=0).metadata.Stereo.Alignment.matrix.round()[:, 2]
         array([-20.,   6.])
         """
-        from hyperspy_stereo.registration.pair import align_tilted
-        from hyperspy_stereo.registration.series import align_series
+        from hyperspy_stereo.registration.views import register_views
 
         self._check_images(2)
         check_size(self.data.shape, "align")
@@ -244,84 +243,29 @@ class StereoPair(ViewStack):
                 f"min_inliers must be a whole number of at least 3, got {min_inliers!r}: two "
                 "features fit any similarity."
             )
-        # Direction of the parallax, degrees: towards the first view from the farthest one.
-        incidence = self.incidence
-        step = incidence[0] - incidence
-        x, y = step[np.hypot(*step.T).argmax()]
-        azimuth = float(np.degrees(np.arctan2(y, x)))
-        if tilt_axis is None:
-            # Within a degree of the vertical it is the usual axis, which nobody may have set.
-            tilt_axis = azimuth if abs(90 - (90 - azimuth) % 180) > 1 else None
-        else:
+        if tilt_axis is not None:
             tilt_axis = checks.real_number(tilt_axis, "tilt_axis", "degrees")
-        if tilt_axis is not None:  # an axis has no sign: above -90 and up to 90 degrees
-            tilt_axis = 90 - (90 - tilt_axis) % 180
-        images = without_text(np.asarray(self._views_array()))
+        incidence, images = self.incidence, np.asarray(self._views_array())
+        registered = register_views(images, incidence, tilt_axis, min_inliers)
+        result = self._with_images(registered.images, registered.to_input)
+        for key, value in registered.report.items():
+            result.metadata.set_item(f"Stereo.Alignment.{key}", value)
+        result.metadata.set_item("Stereo.epipolar_angle", 0.0)
+        result.set_incidence(registered.incidence)
+        return result
 
-        doubts = []
-        if self.n_views == 2:
-            pair = align_tilted(images[0], images[1], tilt_axis, min_inliers)
-            stack, to_input = np.stack([pair.left, pair.right]), invert_affine(pair.left_to_aligned)
-            names = ["tilt_axis", "tilt_axis_known", "n_inliers", "n_matches", "residual"]
-            names += ["parallax", "left_to_aligned", "right_to_aligned"]
-            report = {name: getattr(pair, name) for name in names}
-            report["matrix"] = pair.matrix_left_to_right
-            moved = [("the right image", "the left one", pair.matrix_left_to_right)]
-            if pair.residual > 0.008 * max(pair.left.shape):
-                doubts.append(
-                    f"features still lie {pair.residual:.1f} px from each other across the "
-                    "parallax after the alignment: look at plot_anaglyph() before you trust depths."
-                )
-        else:
-            # Along the tilt's own direction, whichever it has in the images.
-            tilts = rotate_incidence(incidence, -azimuth)
-            series = align_series(images, tilts, tilt_axis, min_inliers)
-            stack, to_input = series.views, invert_affine(series.to_aligned[series.reference])
-            names = ["tilt_axis", "tilt_axis_known", "reference", "moved", "to_aligned", "residual"]
-            report = {name: getattr(series, name) for name in (*names, "residual_along")}
-            reference, back = f"view {series.reference}", invert_affine(to_input)
-            moved = [
-                (f"view {view}", reference, compose_affine(invert_affine(matrix), back))
-                for view, matrix in enumerate(series.to_aligned)
-            ]
-        if not report["tilt_axis_known"]:
-            warnings.warn(
-                "the images do not show the direction of the tilt axis; it is taken as vertical, "
-                "and depths are wrong where it is not. Give it if you know it: "
-                "align(tilt_axis=...).",
-                AlignmentWarning,
-                stacklevel=2,
-            )
-        # Two tilts at one magnification never differ by 1.8 % in scale, and are hardly rotated.
-        for view, other, matrix in moved:
-            a, b = matrix[:, 0]
-            scale, turn = float(np.hypot(a, b)), float(np.degrees(np.arctan2(b, a)))
-            if abs(scale - 1) > 0.018 or abs(turn) > 3.0:
-                doubts.append(
-                    f"{view} was rotated by {-turn:.1f} degrees and scaled by {1 / scale:.3f} to "
-                    f"fit {other}. If magnification and scan rotation were the same for both, this "
-                    "and all depths are wrong: a few lines whose depth changes along the tilt axis "
-                    "look rotated. Go on without align() where the images are registered already."
-                )
-        for doubt in doubts:
-            warnings.warn(doubt, AlignmentWarning, stacklevel=2)
-
+    def _with_images(self, images: np.ndarray, to_input: np.ndarray) -> StereoPair:
+        """These views on another grid; the affine `to_input` leads from its px to the present."""
         axes = [axis.get_axis_dictionary() for axis in self.axes_manager._axes]
-        for axis, size in zip(axes[1:], stack.shape[1:], strict=True):
+        for axis, size in zip(axes[1:], images.shape[1:], strict=True):
             axis.update(size=size, offset=0.0)
-        result = StereoPair(stack, axes=axes)
+        result = StereoPair(images, axes=axes)
         result.metadata.add_dictionary(self.metadata.as_dictionary())
         result.original_metadata.add_dictionary(self.original_metadata.as_dictionary())
         if self.view_transform is not None:
             to_input = compose_affine(self.view_transform, to_input)
         result._write_view_transform(to_input)
-        for key, value in report.items():
-            result.metadata.set_item(f"Stereo.Alignment.{key}", value)
-        result.metadata.set_item("Stereo.epipolar_angle", 0.0)
-        # In images that were rotated until the parallax runs along rows.
-        opposite = np.cos(np.radians(azimuth - report["tilt_axis"])) < -0.1
-        rotated = rotate_incidence(incidence, (180 if opposite else 0) - azimuth)
-        return result.set_incidence(rotated.round(9))
+        return result
 
     def denoise(
         self,
@@ -359,7 +303,7 @@ class StereoPair(ViewStack):
         >>> bool(clean.data.std() < 0.5 * left.std())
         True
         """
-        from hyperspy_stereo.signals.denoising import denoised_views
+        from hyperspy_stereo.signals.steps.denoising import denoised_views
 
         check_size(self.data.shape, "denoise")
         return denoised_views(self, mask, steps, show_progressbar)
@@ -384,9 +328,9 @@ class StereoPair(ViewStack):
         show_progressbar : bool, optional
             Whether to show a bar after two seconds. By default HyperSpy's preference.
         **settings
-            "unet", to :func:`hyperspy_stereo.lines.network_detector.unet_probability`:
+            "unet", to :func:`hyperspy_stereo.lines.detection.neural_detector.unet_probability`:
             ``augment=True`` makes more passes, slower and a little better; ``scales``,
-            ``device``. "ridge", to :func:`hyperspy_stereo.lines.ridge_detector.ridge_probability`:
+            ``device``. "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
 
         Returns
@@ -461,7 +405,7 @@ class StereoPair(ViewStack):
         **settings
             ``polarity="auto"`` ("bright", "dark"). "matched": ``false_alarms=0.01``, the share
             of the particles found that may be noise. "hough", "contours": ``threshold``,
-            ``blur`` (px); see :mod:`hyperspy_stereo.particles.classical`.
+            ``blur`` (px); see :mod:`hyperspy_stereo.particles.detection.classical`.
 
         Returns
         -------

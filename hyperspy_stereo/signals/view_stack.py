@@ -202,18 +202,7 @@ class ViewStack(SafeSaving, Signal2D):
         largest = np.abs(rows).max(initial=0)
         if rows.shape == (self.n_views,):
             known = check_geometry(known or "tilt")
-            if known != "tilt":
-                raise ValueError(
-                    "one number for each view is the tilt of a specimen in degrees, but these "
-                    'views are of one exposure (geometry="tiltless"): give rows (theta_x, theta_y) '
-                    'in mrad, or set_incidence(tilts, "tilt").'
-                )
-            if not largest <= 85:  # a foil seen edge-on shows nothing
-                raise ValueError(
-                    f"tilts are in degrees, between -85 and 85, got {rows.tolist()}. Rows "
-                    "(theta_x, theta_y) are in mrad."
-                )
-            rows = np.column_stack([1000 * np.deg2rad(rows), np.zeros(len(rows))])
+            rows = _incidence_of_tilts(rows, known)
         elif known == "tilt" and 0 < largest <= 30 and np.allclose(rows, rows.round(1)):
             # Small round numbers are most likely the degrees of a stage.
             warnings.warn(
@@ -504,6 +493,22 @@ class ViewStack(SafeSaving, Signal2D):
                 f"isig[...] or inav[...], or rebin the pair before {maker}()."
             )
         return array.reshape(shape)
+
+
+def _incidence_of_tilts(tilts: np.ndarray, geometry: str) -> np.ndarray:
+    """Return the incidences (V, 2) in mrad of a specimen's tilts (V,) in degrees."""
+    if geometry != "tilt":
+        raise ValueError(
+            "one number for each view is the tilt of a specimen in degrees, but these "
+            'views are of one exposure (geometry="tiltless"): give rows (theta_x, theta_y) '
+            'in mrad, or set_incidence(tilts, "tilt").'
+        )
+    if not np.abs(tilts).max() <= 85:  # a foil seen edge-on shows nothing
+        raise ValueError(
+            f"tilts are in degrees, between -85 and 85, got {tilts.tolist()}. Rows "
+            "(theta_x, theta_y) are in mrad."
+        )
+    return np.column_stack([1000 * np.deg2rad(tilts), np.zeros(len(tilts))])
 
 
 def _without_directions(signal):

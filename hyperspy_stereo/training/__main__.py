@@ -43,8 +43,8 @@ def evaluate(arguments: Sequence[str]) -> None:
             "the tables about the networks are made in a checkout of the sources of "
             "hyperspy_stereo, by benchmarks/evaluation: run this command there."
         )
-    sys.path.append(str(benchmarks))
-    importlib.import_module("evaluation.command").run(arguments)
+    sys.path.insert(0, str(benchmarks.parent))
+    importlib.import_module("benchmarks.evaluation.command").run(arguments)
 
 
 def _parser() -> argparse.ArgumentParser:

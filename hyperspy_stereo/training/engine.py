@@ -23,8 +23,8 @@ from safetensors import safe_open
 from safetensors.torch import load_file, save_file
 
 from hyperspy_stereo.files.writing import replacing, write_file
+from hyperspy_stereo.neural.device import working_precision
 from hyperspy_stereo.training.config import EngineSettings, load_config
-from hyperspy_stereo.weights.loading import working_precision
 
 LOGGER = logging.getLogger(__name__)
 Batch = Mapping[str, Any]

@@ -1,10 +1,5 @@
 """Trained networks: files that hold numbers and nothing else, and what is known about each."""
 
-import lazy_loader
+from hyperspy_stereo.lazy import attach
 
-__getattr__, __dir__, __all__ = lazy_loader.attach(
-    __name__,
-    submod_attrs={
-        "loading": ["load_weights", "read_info", "restore", "save_weights", "shipped"],
-    },
-)
+__getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -156,7 +156,7 @@ class LineEditor(LastingPanel):
     @property
     def maps(self) -> DislocationMap:
         """The corrected lines as a map: labels for all views, with :attr:`code` in its metadata."""
-        from hyperspy_stereo.signals.detecting import as_map
+        from hyperspy_stereo.signals.steps.detecting import as_map
 
         masks, edges = (
             np.stack([self._mask(lines, theta) for theta in self._pair.incidence])

@@ -15,7 +15,7 @@ from hyperspy_stereo.plotting.scene import NAME_COLOURS, UNNAMED
 from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.crystal.lines import CrystalLines
+    from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 

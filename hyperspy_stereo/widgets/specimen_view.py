@@ -10,8 +10,8 @@ import numpy as np
 from matplotlib.figure import Figure
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.plotting.matplotlib_view import figure_of
 from hyperspy_stereo.plotting.overlay import boxed_text, scale_bar, show_image
+from hyperspy_stereo.plotting.renderers.matplotlib_view import figure_of
 from hyperspy_stereo.plotting.scene import Scene
 from hyperspy_stereo.plotting.specimen_scene import specimen_scene
 from hyperspy_stereo.plotting.style import either_spelling, new_figure, plain_style, png_of

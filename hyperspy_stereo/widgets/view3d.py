@@ -16,14 +16,14 @@ import numpy as np
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.measuring import Measurement, measure_points, with_error
-from hyperspy_stereo.plotting.matplotlib_view import bar_png, figure_of
-from hyperspy_stereo.plotting.page import scene_html
+from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png, figure_of
+from hyperspy_stereo.plotting.renderers.page import scene_html
 from hyperspy_stereo.plotting.scene import Label, Lines, Scene, Segment, from_y_up
 from hyperspy_stereo.plotting.style import png_of
 from hyperspy_stereo.widgets.cell_output import COPY, LastingPanel, running_cell
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.plotting.ipyvolume_view import IpyvolumeFigure
+    from hyperspy_stereo.plotting.renderers.ipyvolume_view import IpyvolumeFigure
 
 PAGE = """<iframe title="{title}" loading="lazy" srcdoc="{page}" style="display: block; border: 0;
 width: 100%; max-width: {width}px; height: {height}px"></iframe>"""
@@ -100,7 +100,7 @@ class View3D(LastingPanel):
 
     def _draw(self) -> IpyvolumeFigure:
         if self._drawn is None:
-            from hyperspy_stereo.plotting.ipyvolume_view import IpyvolumeFigure
+            from hyperspy_stereo.plotting.renderers.ipyvolume_view import IpyvolumeFigure
 
             self._drawn = IpyvolumeFigure(self.scene, self.size)
         return self._drawn

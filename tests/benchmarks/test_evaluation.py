@@ -2,16 +2,16 @@
 
 import numpy as np
 import pytest
-from evaluation import command
-from evaluation.detection import detection_tables
-from evaluation.matching import erased, matching_tables, surest_scores
-from evaluation.reliability import reliability
-from evaluation.report import in_processes, mean_scores, table
-from evaluation.robustness import SWEEPS, Sweep, altered, robustness
-from evaluation.semiglobal import semiglobal_disparity
-from evaluation.systems import Weights, best_detector, detect, detectors
-from evaluation.training_curves import run_curves, training_curves
 
+from benchmarks.evaluation import command
+from benchmarks.evaluation.detection import detection_tables
+from benchmarks.evaluation.matching import erased, matching_tables, surest_scores
+from benchmarks.evaluation.reliability import reliability
+from benchmarks.evaluation.report import in_processes, mean_scores, table
+from benchmarks.evaluation.robustness import SWEEPS, Sweep, altered, robustness
+from benchmarks.evaluation.semiglobal import semiglobal_disparity
+from benchmarks.evaluation.systems import Weights, best_detector, detect, detectors
+from benchmarks.evaluation.training_curves import run_curves, training_curves
 from hyperspy_stereo.lines import CurveMatch
 from hyperspy_stereo.training.config import FROZEN
 from hyperspy_stereo.training.evaluation.frozen import FROZEN_PAIRS, FrozenPair, PairRecipe
@@ -43,14 +43,13 @@ def drawn_pair(noise=0, shift=4):
 @pytest.fixture
 def folder(tmp_path, monkeypatch):
     """Frozen pairs that are drawn instead of simulated."""
-    from evaluation import systems
-
+    from benchmarks.evaluation import systems
     from hyperspy_stereo.training.evaluation import frozen
 
     monkeypatch.setattr(frozen, "make_pair", lambda recipe: drawn_pair(recipe.noise))
     # whatever weights there are: tests of tables do not depend on them
-    monkeypatch.setattr("hyperspy_stereo.weights.loading.shipped", lambda kind: [])
-    monkeypatch.setattr("hyperspy_stereo.lines.appearance.shipped_weights", lambda: None)
+    monkeypatch.setattr("hyperspy_stereo.neural.weights.shipped", lambda kind: [])
+    monkeypatch.setattr("hyperspy_stereo.lines.matching.appearance.shipped_weights", lambda: None)
     assert systems.detectors(NONE) == (systems.RIDGE,)
     return tmp_path / "frozen"
 
@@ -73,7 +72,7 @@ def test_processes_keep_the_order():
 
 
 def test_detection_table(folder, tmp_path, monkeypatch):
-    monkeypatch.setattr("evaluation.detection.SIDE", 96)
+    monkeypatch.setattr("benchmarks.evaluation.detection.SIDE", 96)
     text = detection_tables(RECIPES, NONE, tmp_path, folder, 1, crude_seeds=[4_000_001])
     assert "ridge filter" in text
     assert "2 frozen physical pairs" in text

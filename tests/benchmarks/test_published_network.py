@@ -4,10 +4,15 @@ from dataclasses import replace
 
 import pytest
 import torch
-from evaluation import published_network
-from evaluation.published_network import ANGLES, angle_scene, errors_at, published_network_tables
-from evaluation.systems import Weights
 
+from benchmarks.evaluation import published_network
+from benchmarks.evaluation.published_network import (
+    ANGLES,
+    angle_scene,
+    errors_at,
+    published_network_tables,
+)
+from benchmarks.evaluation.systems import Weights
 from hyperspy_stereo.lines import SCMNet
 from hyperspy_stereo.training.config import load_config, save_config
 from hyperspy_stereo.training.engine import save_state
@@ -52,5 +57,5 @@ def test_both_tables(tmp_path, monkeypatch):
 
 
 def test_nothing_to_evaluate(tmp_path, monkeypatch):
-    monkeypatch.setattr("hyperspy_stereo.weights.loading.shipped", lambda kind: [])
+    monkeypatch.setattr("hyperspy_stereo.neural.weights.shipped", lambda kind: [])
     assert published_network_tables(Weights(), tmp_path, workers=1) == ""

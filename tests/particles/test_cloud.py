@@ -5,8 +5,8 @@ import pandas as pd
 import pytest
 
 from hyperspy_stereo.particles import ParticleCloud
+from hyperspy_stereo.particles.distribution.stereo_angle import stereo_angle_effect, stretched
 from hyperspy_stereo.particles.statistics import fractal_dimension, slab_thickness
-from hyperspy_stereo.particles.stereo_angle import stereo_angle_effect, stretched
 from hyperspy_stereo.plotting import plot_angle_effect
 
 INCIDENCE = np.array([[20.0, 0.0], [0.0, 20.0], [-20.0, 0.0], [0.0, -20.0]])

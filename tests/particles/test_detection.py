@@ -15,9 +15,9 @@ from hyperspy_stereo.particles import (
     one_view,
     position_bound,
 )
-from hyperspy_stereo.particles.ground import correlate, noise_level, threshold
+from hyperspy_stereo.particles.detection.ground import correlate, noise_level, threshold
+from hyperspy_stereo.particles.detection.scale import peaks
 from hyperspy_stereo.particles.profile import template
-from hyperspy_stereo.particles.scale import peaks
 from hyperspy_stereo.simulation.particles import equilibrium, particle_views
 
 RADIUS = 2.4  # nm; 6 px

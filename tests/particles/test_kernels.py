@@ -8,11 +8,11 @@ from hyperspy_stereo.geometry import projection_matrices
 from hyperspy_stereo.image.ground import flattened
 from hyperspy_stereo.image.tiles import binned
 from hyperspy_stereo.particles import Cameras, ParticleShape, one_view
+from hyperspy_stereo.particles.detection.scale import peaks
+from hyperspy_stereo.particles.detection.search import residual_peaks
 from hyperspy_stereo.particles.fit import Prior, covariances, fit_particles, own_sigma
 from hyperspy_stereo.particles.kernels import add_to, climbed, first_blocks, normal_equations
 from hyperspy_stereo.particles.profile import profile_table, template
-from hyperspy_stereo.particles.scale import peaks
-from hyperspy_stereo.particles.search import residual_peaks
 from hyperspy_stereo.simulation.particles import segment_incidence
 
 

@@ -8,16 +8,20 @@ import pytest
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.particles import ParticleCloud, RadialDistribution
-from hyperspy_stereo.particles.depth_uncertainty import blur_matrix, depth_weights, fitted_law
-from hyperspy_stereo.particles.pair_counts import (
+from hyperspy_stereo.particles.distribution.depth_uncertainty import (
+    blur_matrix,
+    depth_weights,
+    fitted_law,
+)
+from hyperspy_stereo.particles.distribution.pair_counts import (
     box_overlap,
     expected_by_depth,
     expected_pairs,
     pair_counts,
     pairs_by_depth,
 )
-from hyperspy_stereo.particles.radial_distribution import radial_distribution
-from hyperspy_stereo.particles.stereo_angle import stereo_angle_effect
+from hyperspy_stereo.particles.distribution.radial_distribution import radial_distribution
+from hyperspy_stereo.particles.distribution.stereo_angle import stereo_angle_effect
 from hyperspy_stereo.simulation.particles import Interaction, equilibrium
 
 

@@ -7,9 +7,9 @@ import pytest
 from matplotlib.colors import to_hex
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.crystal.candidates import SEVERAL
+from hyperspy_stereo.crystallography.candidates import SEVERAL
 from hyperspy_stereo.plotting.network_scene import network_scene
-from hyperspy_stereo.plotting.page import scene_data
+from hyperspy_stereo.plotting.renderers.page import scene_data
 from hyperspy_stereo.plotting.scene import NAME_COLOURS, UNNAMED, Scalar, rgb_of
 from hyperspy_stereo.simulation import FoilOrientation, crystal_from_lattice
 from hyperspy_stereo.widgets.reconstruction_pictures import crystal_page

@@ -13,10 +13,10 @@ from scipy.ndimage import map_coordinates
 from hyperspy_stereo import StereoPair
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.plotting import plot_detectors
-from hyperspy_stereo.plotting.matplotlib_view import bar_png, scene_share
 from hyperspy_stereo.plotting.network_scene import face_pictures, network_foil, network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection, views_of
-from hyperspy_stereo.plotting.page import scene_data
+from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png, scene_share
+from hyperspy_stereo.plotting.renderers.page import scene_data
 from hyperspy_stereo.plotting.scene import from_y_up
 
 SHAPE = (90, 140)

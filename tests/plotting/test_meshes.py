@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hyperspy_stereo.plotting.meshes import ball_mesh, frames, tube_mesh
+from hyperspy_stereo.plotting.renderers.meshes import ball_mesh, frames, tube_mesh
 
 
 def volume(vertices, triangles):

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from hyperspy_stereo.plotting.matplotlib_view import render_balls, sweep
+from hyperspy_stereo.plotting.renderers.matplotlib_view import render_balls, sweep
 
 RED, BLUE = [1.0, 0, 0], [0, 0, 1.0]
 

@@ -14,10 +14,11 @@ from PIL import Image
 
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.particles import ParticleCloud
-from hyperspy_stereo.plotting import ipyvolume_view, plot_lines
-from hyperspy_stereo.plotting.matplotlib_view import bar_png
+from hyperspy_stereo.plotting import plot_lines
 from hyperspy_stereo.plotting.network_scene import network_scene
-from hyperspy_stereo.plotting.page import scene_html
+from hyperspy_stereo.plotting.renderers import ipyvolume_view
+from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png
+from hyperspy_stereo.plotting.renderers.page import scene_html
 from hyperspy_stereo.plotting.scene import to_y_up
 
 

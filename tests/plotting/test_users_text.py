@@ -7,7 +7,7 @@ import numpy as np
 
 from hyperspy_stereo import ParticleCloud
 from hyperspy_stereo.plotting.network_charts import plot_lengths
-from hyperspy_stereo.plotting.page import scene_html
+from hyperspy_stereo.plotting.renderers.page import scene_html
 
 
 def test_a_page_has_no_markup_of_the_user(network):

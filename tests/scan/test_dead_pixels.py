@@ -4,7 +4,8 @@ import numpy as np
 import pytest
 from scipy.special import erfc
 
-from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks, filled, find_dead_pixels
+from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks, find_dead_pixels
 from hyperspy_stereo.scan.disc import fit_disc
 
 

@@ -9,8 +9,8 @@ import pytest
 from PIL import Image, ImageDraw, ImageFont
 
 from hyperspy_stereo import StereoPair
-from hyperspy_stereo.lines.network_detector import unet_probability
-from hyperspy_stereo.signals.detecting import DEFAULT_METHOD
+from hyperspy_stereo.lines.detection.neural_detector import unet_probability
+from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
 
 
 @pytest.fixture

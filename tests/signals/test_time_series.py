@@ -7,10 +7,11 @@ from hyperspy.signals import Signal2D
 from PIL import Image
 
 from hyperspy_stereo import DislocationNetwork, StereoPair
-from hyperspy_stereo.lines.linking import link_lines
-from hyperspy_stereo.particles.linking import link_points
-from hyperspy_stereo.signals.time_series import MapSeries, TimeSeries
+from hyperspy_stereo.signals.time_series import MapSeries
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
+from hyperspy_stereo.tracking.lines import link_lines
+from hyperspy_stereo.tracking.particles import link_points
+from hyperspy_stereo.tracking.series import TimeSeries
 
 QUADRANTS = [45, 135, 225, 315]
 

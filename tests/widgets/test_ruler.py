@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from hyperspy_stereo.plotting.ipyvolume_view import clicked_point
+from hyperspy_stereo.plotting.renderers.ipyvolume_view import clicked_point
 from hyperspy_stereo.plotting.scene import from_y_up
 from hyperspy_stereo.widgets.view3d import line_fractions
 

@@ -15,7 +15,6 @@ from scipy.linalg import solveh_banded
 from scipy.ndimage import binary_dilation, gaussian_filter1d, uniform_filter1d
 
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.disparity import chain_marginals
 from hyperspy_stereo.lines.fit.pattern import (
     Comparison,
     compared,
@@ -26,11 +25,12 @@ from hyperspy_stereo.lines.fit.pattern import (
 )
 from hyperspy_stereo.lines.fit.reprojection import Reprojection
 from hyperspy_stereo.lines.fit.strips import FlatViews, OtherLines, strips_along
+from hyperspy_stereo.lines.matching.disparity import chain_marginals
 
 
 @dataclass(frozen=True)
 class DepthSettings:
-    """Chosen on the development seeds of ``benchmarks/joint_fit_scenes.py``."""
+    """Chosen on the development seeds of ``benchmarks/lines/scenes.py``."""
 
     # Lengths along a line and disparities are in px.
     bend: float = 0.15  # usual second difference of the disparity, of points 4 px apart

@@ -18,7 +18,7 @@ from hyperspy_stereo.geometry.views import parallax_axis
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-# Weights of :func:`signs_matrix`; from ``python benchmarks/joint_fit.py --calibrate --scenes 14
+# Weights of :func:`signs_matrix`; from ``python -m benchmarks lines joint-fit --calibrate --scenes 14
 # --pairs 12``.
 CALIBRATION = {
     "tiltless": (0.567, 0.564, 0.492, 0.027, 0.092, 0.018, 0.073, 0.163),

@@ -27,8 +27,8 @@ from hyperspy_stereo.lines.light_field.core_net import (
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.field import LightField, blurred
 from hyperspy_stereo.lines.light_field.focal_stack import focal_stack
+from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
-from hyperspy_stereo.weights.loading import file_of, load_weights, restore, stamp_of
 
 KIND, DEFAULT_WEIGHTS = "light_field", "light-field-1"
 TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees beyond on each side

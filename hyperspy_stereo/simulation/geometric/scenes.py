@@ -24,7 +24,7 @@ NOISE_LEVELS = (
     (80.0, 0.02, 0.4),
 )
 
-#: Seed, stereo angle (deg), noise level and emphasis of the 24 scenes of ``benchmarks/matching``.
+#: Seed, stereo angle (deg), noise level and emphasis of the 24 scenes that test the matcher.
 BENCHMARK_SCENES = tuple(
     (1000 + i, angle, i % 4, kind)
     for i, (angle, kind) in enumerate(

@@ -9,8 +9,8 @@ import torch
 from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.columns.network_finder import candidates
-from hyperspy_stereo.lines.unet import ResidualUNet
+from hyperspy_stereo.columns.neural_finder import candidates
+from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.training.columns.images import PIXEL, SIDE, ImageSettings, draw, labels, sample
 from hyperspy_stereo.training.evaluation.scores import reliability_of
 

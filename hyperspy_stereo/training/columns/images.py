@@ -13,7 +13,7 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.columns.multislice import GRID, Optics, exit_wave, image_of
-from hyperspy_stereo.columns.network_input import MOST, PIXEL, network_input
+from hyperspy_stereo.columns.neural_input import MOST, PIXEL, network_input
 from hyperspy_stereo.columns.projection import projected
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.files.writing import replacing

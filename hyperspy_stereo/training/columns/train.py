@@ -11,8 +11,8 @@ import torch
 from skimage.feature import peak_local_max
 from torch.nn import functional
 
-from hyperspy_stereo.columns.network_input import MOST
-from hyperspy_stereo.lines.unet import ResidualUNet
+from hyperspy_stereo.columns.neural_input import MOST
+from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.training.columns import images
 from hyperspy_stereo.training.columns.images import ImageSettings
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config

@@ -13,9 +13,10 @@ import numpy as np
 from tqdm.auto import tqdm
 
 from hyperspy_stereo.image.tiles import resized
-from hyperspy_stereo.lines.detector_weights import thresholds, weights_name
-from hyperspy_stereo.lines.line_width import line_width
-from hyperspy_stereo.lines.network_detector import BEST_WIDTH, SEEN_WELL, unet_probability
+from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
+from hyperspy_stereo.lines.detection.line_width import line_width
+from hyperspy_stereo.lines.detection.neural_detector import BEST_WIDTH, SEEN_WELL, unet_probability
+from hyperspy_stereo.neural.weights import load_weights, save_weights
 from hyperspy_stereo.training.config import EngineSettings, training_seed
 from hyperspy_stereo.training.detector.config import DataSettings, DetectorConfig, ModelSettings
 from hyperspy_stereo.training.detector.losses import LossWeights
@@ -26,7 +27,6 @@ from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene,
 from hyperspy_stereo.training.recipe.painted import painted_scene
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
 from hyperspy_stereo.training.recipe.shards import write_shard
-from hyperspy_stereo.weights.loading import load_weights, save_weights
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap

@@ -12,7 +12,7 @@ from hyperspy_stereo.training.detector.losses import LossWeights
 class ModelSettings:
     """The network."""
 
-    # Channels at each resolution, see `lines.unet.ResidualUNet`.
+    # Channels at each resolution, see `neural.unet.ResidualUNet`.
     widths: tuple[int, ...] = (24, 48, 64, 96)
 
 

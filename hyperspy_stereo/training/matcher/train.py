@@ -11,7 +11,12 @@ import numpy as np
 import torch
 from torch.nn import functional
 
-from hyperspy_stereo.lines.appearance import CHANNELS, WIDTHS, descriptor_input, descriptor_network
+from hyperspy_stereo.lines.matching.appearance import (
+    CHANNELS,
+    WIDTHS,
+    descriptor_input,
+    descriptor_network,
+)
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, train
 from hyperspy_stereo.training.recipe.augment import pair_sample

@@ -54,7 +54,7 @@ def emptied(folder: str | Path, cache: str | Path) -> list[Ground]:
     """The pictures of a folder without the lines that the shipped detector finds, cached."""
     from skimage import io
 
-    from hyperspy_stereo.lines.network_detector import unet_probability
+    from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 
     paths = sorted(p for p in Path(folder).iterdir() if p.suffix.lower() in ENDINGS)
     if not paths:

@@ -8,8 +8,8 @@ from pathlib import Path
 import numpy as np
 import torch
 
-from hyperspy_stereo.lines.network_detector import normalised
-from hyperspy_stereo.lines.unet import ResidualUNet
+from hyperspy_stereo.lines.detection.neural_detector import normalised
+from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.weights import save_weights
 
 STEPS, SIDE, BATCH = 500, 64, 8

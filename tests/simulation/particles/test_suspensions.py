@@ -4,7 +4,10 @@ import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.particles.radial_distribution import RadialDistribution, radial_distribution
+from hyperspy_stereo.particles.distribution.radial_distribution import (
+    RadialDistribution,
+    radial_distribution,
+)
 from hyperspy_stereo.simulation.particles import (
     Interaction,
     agglomerate,

@@ -6,8 +6,12 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.lines import MatchStatus, match_views
-from hyperspy_stereo.lines.confidence import FEATURES, calibration_constants, confidence_and_sigma
-from hyperspy_stereo.lines.matching import raw_matches
+from hyperspy_stereo.lines.matching.confidence import (
+    FEATURES,
+    calibration_constants,
+    confidence_and_sigma,
+)
+from hyperspy_stereo.lines.matching.match import raw_matches
 from hyperspy_stereo.training.matcher.calibration import (
     calibrate,
     errors_of,

@@ -1,0 +1,1 @@
+"""Every figure of the documentation is printed here: ``python -m benchmarks``."""

@@ -1,0 +1,66 @@
+"""Print the figures of the documentation.
+
+    python -m benchmarks SUBJECT [STUDY] [options of the study]
+
+A subject alone runs its first study; alone, some take a small sample of what the pages show.
+"""
+
+from __future__ import annotations
+
+import ast
+import runpy
+import sys
+from pathlib import Path
+
+# The studies of each subject are modules in its folder; a subject without any is one module.
+SUBJECTS = {
+    "lines": ["whole-lines", "joint-fit", "tilt-series", "real-pairs", "burgers", "tomography"],
+    "scans": ["light-field", "calibration", "detectors", "large-scan", "denoising"],
+    "detection": ["versions", "real-pictures", "adapting"],
+    "particles": ["accuracy", "crowded"],
+    "columns": ["accuracy", "platinum"],
+    "topology": [],
+    "simulation": [],
+    "sizes": [],
+}
+SMALL_SAMPLE = {
+    "lines": ["--scenes", "4"],
+    "scans": ["many-beam", "--scenes", "3"],
+    "particles": ["--quick"],
+    "sizes": ["--sides", "512", "1620"],
+}
+
+
+def module_of(subject: str, study: str | None) -> str:
+    """Return the name of the module that runs a study, or a subject that has none."""
+    return ".".join(filter(None, ("benchmarks", subject, study))).replace("-", "_")
+
+
+def overview() -> str:
+    """Return the usage, with the first line of each study's description."""
+    rows = [__doc__]
+    for subject, studies in SUBJECTS.items():
+        for study in studies or [None]:
+            source = Path(__file__).parents[1].joinpath(*module_of(subject, study).split("."))
+            tree = ast.parse(source.with_suffix(".py").read_text(encoding="utf-8"))
+            rows.append(f"{subject:11s}{study or '':15s}{ast.get_docstring(tree).splitlines()[0]}")
+    return "\n".join(rows)
+
+
+def main(arguments: list[str]) -> int:
+    if not arguments or arguments[0] not in SUBJECTS:
+        print(overview())
+        return 2 if set(arguments) - {"-h", "--help"} else 0
+    subject, *options = arguments
+    studies = SUBJECTS[subject]
+    if options and options[0] in studies:
+        study, *options = options
+    else:
+        study, options = next(iter(studies), None), options or SMALL_SAMPLE.get(subject, [])
+    sys.argv[1:] = options
+    runpy.run_module(module_of(subject, study), run_name="__main__", alter_sys=True)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

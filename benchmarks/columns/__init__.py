@@ -1,0 +1,1 @@
+"""Atomic columns and their atoms."""

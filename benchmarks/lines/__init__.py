@@ -1,0 +1,1 @@
+"""Dislocations from pairs and tilt series."""

@@ -1,0 +1,1 @@
+"""Nanoparticles in views and in space."""

@@ -1,0 +1,1 @@
+"""From one 4D scan: the light field, calibration, detectors."""

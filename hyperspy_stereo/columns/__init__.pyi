@@ -1,0 +1,10 @@
+from .gaussians import fit_columns as fit_columns
+from .lattice import find_lattice as find_lattice
+from .multislice import Optics as Optics
+from .multislice import exit_wave as exit_wave
+from .multislice import image_of as image_of
+from .neural_finder import find_by_network as find_by_network
+from .projection import projected as projected
+from .scattering import ScanSettings as ScanSettings
+from .scattering import cross_sections as cross_sections
+from .wave_fit import count_by_wave as count_by_wave

@@ -1,0 +1,205 @@
+"""From a table of columns to their numbers of atoms, in either kind of image.
+
+Tables have a row for each column of each frame. Positions and `pixel` are in Angstrom.
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+import numpy as np
+from numpy.typing import ArrayLike
+from tqdm.auto import tqdm
+
+from hyperspy_stereo.columns import counting, wave_fit
+from hyperspy_stereo.columns.found import signal_to_noise
+from hyperspy_stereo.columns.lattice import find_lattice
+from hyperspy_stereo.columns.multislice import Optics, wavelength
+from hyperspy_stereo.columns.projection import ProjectedCrystal
+from hyperspy_stereo.columns.registration import mismatch, placed
+from hyperspy_stereo.columns.scattering import ScanSettings, cross_sections
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+Columns = dict[str, np.ndarray]  # to be added to the table
+#: Atoms in the thickest column that cross-sections are simulated for, at first and at most.
+USUAL, MOST = 12, 40
+#: Largest share of the beam that an annular detector gets.
+LARGEST_SHARE = 0.8
+#: Degrees of tilt above which counts get worse.
+TILTED = 0.5
+#: Most columns that are fitted at once; memory grows with the square of their number.
+LARGEST_FIT = 1200
+
+
+def counts_by_cross_section(
+    table: pd.DataFrame,
+    pixel: float,
+    crystal: ProjectedCrystal,
+    settings: ScanSettings,
+    scale: float | None,
+    curve: Sequence[float] | None,
+) -> Columns:
+    """Return the atoms of the columns of dark-field images, or their relative thickness.
+
+    `scale` is what the whole beam adds to the image, and `curve` replaces simulated cross-sections.
+    """
+    # cross-sections need no lattice, and a twinned particle has none
+    lattice = find_lattice(table.query("frame == 0")[["x", "y"]].to_numpy())
+    if lattice is not None and (reason := mismatch(lattice, placed(crystal, lattice))):
+        warnings.warn(reason, CalibrationWarning, stacklevel=3)
+    measured = table["cross_section"].to_numpy()
+    if scale is None:
+        warnings.warn(
+            "this image is not normalised to the beam, so that only relative thickness can be "
+            "measured, not numbers of atoms: give beam=, what the image would show with the "
+            "whole beam on the detector, or detector=(dark, bright).",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+        return {"thickness": measured / np.median(measured)}
+    finest = 1e3 * wavelength(settings.beam_energy) / (4 * settings.convergence_angle)
+    if pixel > 1.1 * finest:
+        warnings.warn(
+            f"the scan step of {pixel:.2g} Angstrom is too coarse for a probe of "
+            f"{settings.convergence_angle:g} mrad: above {finest:.2g} Angstrom cross-sections "
+            "scatter by more than a tenth, and counts are less certain than stated.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+    measured = measured / scale
+    sigma = table["cross_section_sigma"].to_numpy() / scale
+    known = cross_sections(crystal, settings, USUAL) if curve is None else curve
+    if curve is None and measured.max(initial=0) > 0.95 * known[-1]:
+        known = cross_sections(crystal, settings, MOST)
+    chance = counting.count_by_cross_section(measured, sigma, np.asarray(known, float))
+    noise = sigma / np.gradient(known)[chance.argmax(axis=1)]
+    places = table[["x", "y"]].to_numpy()
+    for rows in table.groupby("frame").indices.values():
+        chance[rows] = counting.with_neighbours(chance[rows], noise[rows], places[rows])
+    if (chance.argmax(axis=1) == chance.shape[1] - 1).any():
+        warnings.warn(
+            f"some columns scatter as much as {chance.shape[1] - 1} atoms or more, the end of "
+            "the simulated curve: their counts are too low. Is the image normalised correctly?",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+    return _counted(chance, crystal)
+
+
+def counts_by_wave(
+    table: pd.DataFrame,
+    image_of: Callable[[int], np.ndarray],
+    pixel: float,
+    corner: np.ndarray,
+    crystal: ProjectedCrystal,
+    optics: Optics,
+    show: bool,
+) -> Columns:
+    """Return the atoms and positions of the columns of high-resolution images, by a fit of each.
+
+    `image_of` returns the image of a frame, and `corner` is x and y of its outer corner.
+    """
+    most = wave_fit.SETTINGS.most
+    chance = np.zeros((len(table), most + 1))
+    places = table[["x", "y"]].to_numpy() - corner
+    total_sigma = np.zeros(len(table))  # of the frame that each column is in
+    for frame, rows in table.groupby("frame").indices.items():
+        lattice = find_lattice(places[rows], table["confidence"].to_numpy()[rows])
+        if lattice is None:
+            raise ValueError(
+                f"columns found in frame {frame}: {len(rows)}, and no lattice that most of "
+                "them stand on. Counting needs one, and six columns or more: crop the image to "
+                "one particle, or add more frames."
+            )
+        placement = placed(crystal, lattice)
+        if reason := mismatch(lattice, placement):
+            raise ValueError(reason)
+        if len(rows) > LARGEST_FIT:
+            raise ValueError(
+                f"frame {frame} has {len(rows)} columns, and {LARGEST_FIT} can be fitted at "
+                "once: count parts of it, isig[...]."
+            )
+        image = image_of(int(frame)).astype(float)
+        with tqdm(total=100, desc="Atoms counted", delay=2.0, disable=not show) as bar:
+            fit = wave_fit.count_by_wave(
+                image / image.mean(),
+                pixel,
+                1 / signal_to_noise(image),
+                lattice.nearest(places[rows])[1],
+                crystal,
+                placement,
+                optics,
+                progress=lambda share: bar.update(int(100 * share) - bar.n),
+            )
+        chance[rows], places[rows] = fit.probability, fit.places
+        total_sigma[rows] = fit.total_sigma
+        if fit.unexplained > 0.65 or fit.probability[:, -1].mean() > 0.1:
+            warnings.warn(
+                f"no particle up to {most} atoms thick explains frame {frame} "
+                "well: do not trust its counts. Give the aberrations of your microscope, "
+                "optics=Optics(defocus=..., cs=...), and an image that was not filtered.",
+                ImageQualityWarning,
+                stacklevel=3,
+            )
+        tilt = float(np.degrees(np.hypot(*fit.tilt)))
+        if tilt > TILTED:
+            warnings.warn(
+                f"the particle is tilted by about {tilt:.1f} degrees off the zone axis: counts "
+                "are less certain than those of a particle on it.",
+                ImageQualityWarning,
+                stacklevel=3,
+            )
+    x, y = (places + corner).T
+    return _counted(chance, crystal) | {"x": x, "y": y, "total_sigma": total_sigma}
+
+
+def beam_intensity(
+    image: np.ndarray, beam: float | None, detector: ArrayLike | None
+) -> float | None:
+    """What the whole beam on the detector adds to the image; None if that is not known."""
+    if detector is not None:
+        values = np.asarray(detector, float)
+        if values.size != 2:  # a scan over the detector: what is dark, and what is bright
+            middle = (values.min() + values.max()) / 2
+            on = values > middle
+            values = np.array([np.median(values[~on]), values[on].mean()])
+        dark, bright = values.ravel()
+    elif beam is not None:
+        dark, bright = 0.0, beam
+    else:
+        share = image.min() > -0.05 and image.max() < LARGEST_SHARE
+        return 1.0 if share else None
+    if not bright > dark:
+        raise ValueError(
+            f"with the beam on the detector the image shows more than without; got {bright:g} "
+            f"and {dark:g}."
+        )
+    return float(bright - dark)
+
+
+def stack_atoms(counts: np.ndarray, spacing: float) -> tuple[np.ndarray, np.ndarray]:
+    """Return the column index and height of every atom, with each column centred on z = 0."""
+    column_index = np.repeat(np.arange(len(counts)), counts)
+    first_atom = np.cumsum(counts) - counts
+    layer = np.arange(counts.sum()) - first_atom[column_index]
+    middle_layer = (counts[column_index] - 1) / 2
+    return column_index, (layer - middle_layer) * spacing
+
+
+def _counted(chance: np.ndarray, crystal: ProjectedCrystal) -> dict[str, np.ndarray]:
+    """Columns of the table that summarise the probabilities of each number of atoms."""
+    atoms = chance.argmax(axis=1)
+    lowest, highest = counting.likely_range(chance)
+    return {
+        "element": np.full(len(atoms), crystal.heavy),
+        "atoms": atoms,
+        "probability": chance.max(axis=1, initial=0),
+        "lowest": lowest,
+        "highest": highest,
+        **{f"p_{number}": chance[:, number] for number in range(chance.shape[1])},
+    }

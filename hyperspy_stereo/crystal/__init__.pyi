@@ -1,0 +1,2 @@
+from .structure import Crystal as Crystal
+from .structure import crystal as crystal

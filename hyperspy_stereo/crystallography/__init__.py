@@ -1,0 +1,1 @@
+"""Lines in the frame of a crystal: directions, planes and Burgers vectors."""

@@ -1,0 +1,10 @@
+from .atoms import example_atoms as example_atoms
+from .examples import example_4dstem as example_4dstem
+from .examples import example_specimen as example_specimen
+from .examples import example_stereo_pair as example_stereo_pair
+from .examples import example_tilt_series as example_tilt_series
+from .pair import stereo_pair as stereo_pair
+from .simulated import simulate_4dstem as simulate_4dstem
+from .simulated import simulate_segments as simulate_segments
+from .simulated import simulate_stereo_pair as simulate_stereo_pair
+from .simulated import simulate_tilt_series as simulate_tilt_series

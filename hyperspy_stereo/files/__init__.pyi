@@ -1,0 +1,1 @@
+from .merlin import seam_cross as seam_cross

@@ -1,0 +1,60 @@
+"""Single pixels that are dead or far too bright."""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.image.ridges import MAD
+
+LIMIT = 5.0  # both channels are clipped to this on either side
+
+
+def out_of_range(image: np.ndarray) -> bool:
+    """Whether some pixels lie so far from all others that `normalised` would clip them."""
+    step = max(1, min(image.shape) // 128)
+    low, middle, high = np.percentile(image[::step, ::step], (5, 50, 95))
+    reach = LIMIT * (high - low)
+    return bool(image.max() > middle + reach or image.min() < middle - reach)
+
+
+def despike(image: np.ndarray) -> np.ndarray:
+    """Bring single pixels that stand out from all their neighbours back to the nearest of them."""
+    ring = np.ones((3, 3), bool)
+    ring[1, 1] = False
+    low = ndimage.minimum_filter(image, footprint=ring, mode="nearest")
+    high = ndimage.maximum_filter(image, footprint=ring, mode="nearest")
+    limit = 3 * MAD * float(np.median(np.abs(image - ndimage.median_filter(image, 3))))
+    spikes = (image < low - limit) | (image > high + limit)
+    if spikes.mean() > 0.005:  # more are single electrons
+        return image
+    return np.where(spikes, np.clip(image, low, high), image)
+
+
+def filled(pattern: np.ndarray, odd: np.ndarray) -> np.ndarray:
+    """A pattern, as float64, whose dead pixels hold the mean of the good ones nearby.
+
+    Parameters
+    ----------
+    pattern, odd
+        (H, W) counts, and bool that is True at dead pixels.
+
+    Examples
+    --------
+    >>> filled(np.array([[2.0, 0.0, 4.0]]), np.array([[False, True, False]]))
+    array([[2., 3., 4.]])
+    """
+    image, left = np.array(pattern, dtype=np.float64), np.asarray(odd, bool)
+    if left.all():
+        return image
+    good = (~left).astype(float)
+    clean = np.where(left, 0.0, image)
+    reach = 0.7
+    while left.any():
+        weight = ndimage.gaussian_filter(good, reach, mode="constant")
+        mean = ndimage.gaussian_filter(clean, reach, mode="constant") / np.maximum(weight, 1e-300)
+        near = left & (weight > 0.05)
+        image[near] = mean[near]
+        left = left & ~near
+        reach *= 1.6
+    return image

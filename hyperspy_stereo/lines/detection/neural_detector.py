@@ -1,0 +1,432 @@
+"""Dislocation lines by a trained network: any size of image, any scale of lines."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from functools import lru_cache
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from scipy import ndimage as ndi
+from skimage.morphology import skeletonize
+
+from hyperspy_stereo.image.bad_pixels import LIMIT, despike, out_of_range
+from hyperspy_stereo.image.boundaries import through_lines
+from hyperspy_stereo.image.ground import levelled
+from hyperspy_stereo.image.ridge_detector import RIM, SMALLEST, STRICT, check_image, live_image
+from hyperspy_stereo.image.tiles import in_tiles, lines_back, resized
+from hyperspy_stereo.lines.detection.detector_weights import (
+    KIND,
+    calibrated,
+    check_calibration,
+    weights_name,
+)
+from hyperspy_stereo.lines.detection.line_width import line_width
+from hyperspy_stereo.neural.device import checked_device, working_precision
+from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
+    from hyperspy_stereo.neural.unet import ResidualUNet
+
+Maps = tuple[np.ndarray, np.ndarray]
+Window = tuple[slice, slice]
+
+
+def normalised(image: np.ndarray) -> np.ndarray:
+    """The two input channels of the detector, free of the view's brightness and contrast.
+
+    The first channel shows a line against its local background, which thickness and bend contours
+    change; the second keeps what is dark or bright in the whole view, such as an empty or shadowed
+    area. Training and detection share this function.
+
+    Parameters
+    ----------
+    image : (H, W) array of float
+        One view, finite; any scale and offset.
+
+    Returns
+    -------
+    (2, H, W) float32
+        Channel 0: (image - mean) / standard deviation over 31 x 31 px, the deviation at least a
+        quarter of the whole view's. Channel 1: (image - median) / (95th - 5th percentile). Both
+        clipped to -5 ... 5, the second before the first is made of it, so that a hot pixel is no
+        more than bright; zeros where the image is constant.
+
+    Raises
+    ------
+    ValueError
+        If the image is not 2D.
+
+    Examples
+    --------
+    >>> image = np.random.default_rng(0).normal(100, 5, (64, 64))
+    >>> channels = normalised(image)
+    >>> channels.shape, bool(np.allclose(channels, normalised(3 * image + 7), atol=1e-3))
+    ((2, 64, 64), True)
+    """
+    image = np.asarray(image)
+    if image.ndim != 2:
+        raise ValueError(
+            f"The image has shape {image.shape}; one view (rows, columns) is needed. "
+            "Normalise each view of a stack by itself."
+        )
+    step = max(1, min(image.shape) // 128)
+    sample = image[::step, ::step]
+    least, low, middle, high, most = np.percentile(sample, (0.1, 5, 50, 95, 99.9))
+    # Lines of a drawing lie outside the 5th to 95th percentile and still count; hot pixels do not.
+    scale = max(high - low, (most - least) / LIMIT) or np.ptp(image) / LIMIT
+    result = np.zeros((2, *image.shape), np.float32)
+    if not scale > 1e-7 * abs(middle):
+        return result
+    # Centred before squares are taken: float32 would lose a faint contrast on a large offset.
+    result[1] = np.clip((image - middle) / scale, -LIMIT, LIMIT)
+    mean = ndi.uniform_filter(result[1], 31, mode="reflect")
+    square = ndi.uniform_filter(result[1] ** 2, 31, mode="reflect")
+    floor = 0.25 * float(result[1].std(dtype=np.float64))
+    deviation = np.sqrt(np.maximum(square - mean * mean, floor**2))
+    result[0] = np.clip((result[1] - mean) / deviation, -LIMIT, LIMIT)
+    return result
+
+
+def with_missed(maps: Maps, last: Maps, coarser: Callable[[int], Maps], live: np.ndarray) -> Maps:
+    """Add lines that passes at coarser scales agree on, where the finer ones miss a good part."""
+    fewest = 40  # px of line; fewer do not count
+
+    def length(found: np.ndarray) -> int:
+        """In px; of a few pixels their number, which is no smaller."""
+        area = int(found.sum())
+        return area if area <= fewest else int(skeletonize(found).sum())
+
+    line, boundary = maps
+    trusted = True  # as long as each pass found much more than the finer ones, or these nothing
+    for number in range(2):
+        known = (line > 0.6) & live
+        away = ndi.distance_transform_edt(~known) if known.any() else np.full(known.shape, np.inf)
+        # Noise is taken for faint lines, and what lies within 4 px of a known line is that line.
+        others = (last[0] > 0.7) & live & (away > 4.0)
+        seen, missed = length(known), length(others)
+        if seen > fewest and missed <= fewest:
+            break
+        following = coarser(number)
+        both = [0.5 * (a + b) for a, b in zip(last, following, strict=True)]
+        new = live & (away > 2.0)  # lest known lines get thicker
+        much = missed > max(0.25 * seen, fewest)
+        if not (trusted and much):
+            # Only pieces that are 60 px long, and certain all along.
+            certain = (both[0] > 0.7) & new
+            pieces, count = ndi.label(certain, np.ones((3, 3)))
+            centre = skeletonize(certain)
+            size = np.bincount(pieces[centre], minlength=count + 1)
+            total = np.bincount(pieces[centre], both[0][centre], count + 1)
+            new = ((size >= 60) & (total >= 0.97 * size))[pieces]
+        trusted = trusted and (much or seen <= fewest)
+        line = np.where(new, np.maximum(line, both[0]), line)
+        boundary = np.where(new, both[1], boundary)
+        last = following
+    return line, boundary
+
+
+def with_bundles(
+    line: np.ndarray, boundary: np.ndarray, closer: Callable[[list[Window]], Maps]
+) -> Maps:
+    """Find lines in what was taken for the fringes of a fault, by a closer view of it."""
+    # Connected regions of boundaries that are thick somewhere: thin ones hold no bundle. Beyond the
+    # edge of the view a region goes on.
+    likely = boundary > 0.15
+    depth = ndi.distance_transform_edt(np.pad(likely, 1, mode="edge"))[1:-1, 1:-1]
+    numbers, _ = ndi.label(likely)
+    regions = np.isin(numbers, np.setdiff1d(numbers[depth > 6.0], 0))
+    if not regions.any():
+        return line, boundary
+    regions = ndi.binary_dilation(regions, iterations=6)
+    # Rectangles around the regions and 24 px of context, joined until none overlap.
+    windows = [
+        tuple(slice(max(side.start - 24, 0), side.stop + 24) for side in window)
+        for window in ndi.find_objects(ndi.label(regions)[0])
+    ]
+    while True:
+        covered = np.zeros(regions.shape, bool)
+        for window in windows:
+            covered[window] = True
+        joined = ndi.find_objects(ndi.label(covered)[0])
+        if len(joined) == len(windows):
+            break
+        windows = joined
+    means = [0.5 * (a + b) for a, b in zip((line, boundary), closer(joined), strict=True)]
+    line = np.where(regions, np.maximum(line, means[0]), line)
+    return line, np.where(regions, means[1], boundary)
+
+
+LARGEST_SCALE = 2.0  # that is tried without being asked for
+# Lines of these widths, px, are seen well as they are; others are brought to the best one.
+SEEN_WELL, BEST_WIDTH = (2.5, 7.0), 5.0
+LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN = np.s_[:, ::-1], np.s_[::-1], np.s_[::-1, ::-1]
+
+
+def unet_probability(
+    image: np.ndarray,
+    weights: DetectorWeights | str | os.PathLike | None = None,
+    scales: str | float | Sequence[float] = "auto",
+    augment: bool = False,
+    valid: np.ndarray | None = None,
+    device: str | None = None,
+    straight_boundaries: bool = True,
+    bundles: bool = True,
+) -> Maps:
+    """Calibrated probabilities of dislocation lines and of boundaries in one view.
+
+    A residual U-Net sees the view in tiles that fade into each other. Where the lines it finds
+    are wider or narrower than those it sees well (2.5 to 7 px), the view is resampled and seen
+    again. The answer is the mean of that pass and two at neighbouring scales, for which the view is
+    mirrored and an uneven background removed: what is wrong in one pass is seldom wrong in all.
+    Nothing has to be set by hand.
+
+    Parameters
+    ----------
+    image : (H, W)
+        One view, real and finite, at least 32 px a side. Scale and offset do not matter.
+    weights : DetectorWeights, str or path, optional
+        Shipped weights or a ``.safetensors`` file of your own; by default
+        ``DetectorWeights.DEFAULT``.
+    scales : "auto", float or sequence of float, default "auto"
+        "auto": by the width of the lines, and 0.75 and 1.15 times that. Numbers: the view is
+        enlarged by each of them, and the mean taken; 1 is as it is.
+    augment : bool, default False
+        Five more passes, mirrored and at other scales, in the mean: slower, a little
+        better.
+    valid : (H, W) bool, optional
+        Pixels that hold data; no line is found elsewhere. By default all but constant rims.
+    device : str, optional
+        Where torch computes, for example "cuda"; by default the CPU.
+    straight_boundaries : bool, default True
+        What runs straight from one edge of the view to another counts as a boundary or a trace,
+        unless the network was sure of it: see `image.boundaries.through_lines`. False for
+        views of long straight dislocations, such as misfit dislocations.
+    bundles : bool, default True
+        Look once more, enlarged, at what may be the fringes of a fault, in case it is a bundle of
+        lines. Only with ``scales="auto"``. Takes up to half of the time where there are many.
+
+    Returns
+    -------
+    line : (H, W) float32 in [0, 1]
+        Probability of a dislocation line, about 3 px wide along each. Zeros where the image is
+        constant. `detector_weights.thresholds` gives the levels of lines and candidates.
+    boundary : (H, W) float32 in [0, 1]
+        Probability of a grain boundary, a fault's fringes or another extended thing.
+
+    Raises
+    ------
+    ValueError
+        If the image is not 2D, too small or not finite; an option is unknown; the weights cannot
+        be used (:func:`~hyperspy_stereo.neural.weights.load_weights` says why).
+    TypeError
+        If the image is complex or not numeric, or `weights` is no name or path.
+
+    References
+    ----------
+    O. Ronneberger et al., MICCAI (2015) 234 (U-Net); C. Guo et al., Proc. ICML (2017) 1321
+    (calibration).
+
+    Examples
+    --------
+    >>> line, boundary = unet_probability(np.random.default_rng(0).random((60, 80)))
+    >>> line.shape, boundary.dtype
+    ((60, 80), dtype('float32'))
+    """
+    image = check_image(image)
+    factors = _checked_scales(scales, image.shape)
+    network, info = _detector(weights, device)
+    tables = _calibrations(info)
+    image, dead = live_image(image, valid)
+    if dead.all():
+        return np.zeros(image.shape, np.float32), np.zeros(image.shape, np.float32)
+    if out_of_range(image):  # a few hot pixels would set the scale of the whole view
+        image = despike(image)
+    # Not along the edge of a dead area.
+    live = ndi.distance_transform_edt(~dead) > RIM if dead.any() else ~dead
+
+    def shape_at(factor: float) -> tuple[int, int]:
+        height, width = (max(SMALLEST, round(n * factor)) for n in image.shape)
+        return height, width
+
+    def within(factor: float, most: float = LARGEST_SCALE) -> float:
+        """The nearest scale that leaves enough pixels and does not take too many."""
+        return float(np.clip(factor, max(0.2, SMALLEST / min(image.shape)), most))
+
+    def probabilities(view: np.ndarray) -> Maps:
+        return tuple(in_tiles(network, normalised(view), multiple=network.multiple))
+
+    def at_scale(factor: float, flip: Any = np.s_[:], even: bool = False) -> Maps:
+        """Of the view enlarged by a factor, maybe mirrored, on the grid of the view."""
+        # No quarter turns: the noise of a scan runs along its rows, and the network knows that.
+        view = np.ascontiguousarray(image[flip])
+        view = view if factor == 1 else resized(view, shape_at(factor))
+        line, boundary = probabilities(levelled(view) if even else view)
+        if factor != 1:
+            line, boundary = lines_back(line, image.shape, factor), resized(boundary, image.shape)
+        return line[flip], boundary[flip]
+
+    factor, found = 1.0, None
+    if factors is None:
+        # Where no line is found, there may be wide ones, which only a smaller view shows.
+        found = at_scale(1.0)
+        width = own = line_width(image, np.where(live, found[0], 0), STRICT)
+        for smaller in (0.5, 0.25):
+            if width is None and min(image.shape) * smaller >= 2 * SMALLEST:
+                small = resized(image, shape_at(smaller))
+                wide = line_width(small, probabilities(small)[0], STRICT)
+                width = (
+                    wide / smaller if wide is not None and wide / smaller > SEEN_WELL[1] else None
+                )
+        if width is not None and not SEEN_WELL[0] <= width <= SEEN_WELL[1]:
+            factor = within(BEST_WIDTH / width)
+            # Even then the first pass helps to tell lines from mottle, unless it was far off.
+            found = found if own is not None and factor > 0.5 else None
+        # A mean of several passes is steadier than any of them.
+        seen = [
+            at_scale(within(nearby * factor), flip, even=True)
+            for nearby, flip in ((0.75, LEFT_RIGHT), (1.15, UPSIDE_DOWN))
+        ]
+    else:
+        factor, seen = factors[0], [at_scale(f) for f in factors[1:]]
+    if found is None or factor != 1:
+        seen.append(at_scale(factor))
+    if found is not None:
+        seen.append(found)
+    if augment:
+        seen += [at_scale(factor, flip) for flip in (LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN)]
+        seen += [at_scale(f) for f in sorted({within(factor * b, 4.0) for b in (0.75, 1.4)})]
+    # Resampling may round to less than nothing.
+    line, boundary = (np.mean(maps, axis=0).clip(0, 1) for maps in zip(*seen, strict=True))
+
+    def closer(windows: list[Window]) -> Maps:
+        """Within windows of the view, enlarged beyond the best scale: fringes stay fringes."""
+        enlarged = resized(image, shape_at(factor * 1.5))
+        times = np.divide(enlarged.shape, image.shape)
+        channels, grid = normalised(enlarged), network.multiple
+        line, boundary = (np.zeros(enlarged.shape, np.float32) for _ in range(2))
+        for window in windows:
+            # The network halves its resolution: windows start where its coarsest grid does.
+            part = tuple(
+                slice(int(s.start * k) // grid * grid, int(s.stop * k) + 1)
+                for s, k in zip(window, times, strict=True)
+            )
+            line[part], boundary[part] = in_tiles(network, channels[:, *part], multiple=grid)
+        return lines_back(line, image.shape, factor * 1.5), resized(boundary, image.shape)
+
+    if factors is None:
+        line, boundary = with_missed(
+            (line, boundary), seen[0], lambda n: at_scale(within(factor * 0.75 ** (n + 2))), live
+        )
+        if bundles:
+            line, boundary = with_bundles(line, boundary, closer)
+    line = np.where(live, calibrated(line, tables[0]), 0).astype(np.float32)
+    boundary = np.where(live, calibrated(boundary, tables[1]), 0).astype(np.float32)
+    if straight_boundaries:
+        through = through_lines(line, boundary)
+        boundary = np.where(through, np.maximum(line, boundary), boundary)
+        line = np.where(through, 0, line)
+    return line, boundary
+
+
+def detector_info(
+    weights: DetectorWeights | str | os.PathLike | None = None,
+) -> tuple[Path, dict[str, Any]]:
+    """Absolute path of `weights`, as in :func:`unet_probability`, and the content of their JSON.
+
+    Raises
+    ------
+    ValueError, TypeError
+        If the weights cannot be used.
+    """
+    path = file_of(weights_name(weights), KIND).resolve()
+    _, info = _detector(path, None)
+    _calibrations(info)
+    return path, dict(info)
+
+
+class _Network:
+    """A network with its weights on a device: channels (2, h, w) -> probabilities (2, h, w)."""
+
+    def __init__(self, module: ResidualUNet, device: str) -> None:
+        import torch
+
+        self._number = working_precision(device)
+        module = module.eval().to(device, self._number)
+        # torch declares no call with memory_format alone
+        self._module = module.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
+        self._device = device
+        self.multiple = module.multiple
+
+    def __call__(self, channels: np.ndarray) -> np.ndarray:
+        import torch
+
+        with torch.inference_mode():
+            given = torch.from_numpy(channels)[None].to(
+                self._device, self._number, memory_format=torch.channels_last
+            )
+            return torch.sigmoid(self._module(given)[0].float()).cpu().numpy()
+
+
+def _detector(
+    weights: DetectorWeights | str | os.PathLike | None, device: str | None
+) -> tuple[_Network, dict[str, Any]]:
+    """The network of some weights; read once in a process, and again if a file of it changes."""
+    path = file_of(weights_name(weights), KIND)
+    return _built(path, stamp_of(path), checked_device(device))
+
+
+@lru_cache(maxsize=4)
+def _built(path: Path, stamp: tuple[int, ...], device: str) -> tuple[_Network, dict[str, Any]]:
+    from hyperspy_stereo.neural.unet import ResidualUNet, folded
+
+    state, info = load_weights(path, KIND)
+    try:
+        module = ResidualUNet(**info["architecture"])
+    except TypeError as error:
+        raise ValueError(
+            f"{path.stem}.json gives the architecture {info['architecture']}, which is none of "
+            f"ResidualUNet ({error}): save the weights with network.architecture."
+        ) from error
+    if (module.inputs, module.outputs) != (2, 2):
+        raise ValueError(
+            f"{path.stem} takes {module.inputs} channels and gives {module.outputs}; a detector "
+            "takes the two of normalised() and gives lines and boundaries."
+        )
+    restore(module, state, path.stem)
+    return _Network(folded(module), device), info
+
+
+def _calibrations(info: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """The tables for lines and boundaries that the weights' JSON gives, if any."""
+    tables = info.get("calibration") or {}
+    if not isinstance(tables, dict) or set(tables) - {"line", "boundary"}:
+        raise ValueError(
+            f"{info['name']}.json gives the calibration {tables!r}; a mapping with 'line' and "
+            "'boundary' is needed, or none at all."
+        )
+    return check_calibration(tables.get("line")), check_calibration(tables.get("boundary"))
+
+
+def _checked_scales(
+    scales: str | float | Sequence[float], shape: tuple[int, int]
+) -> list[float] | None:
+    """The scales asked for, or None for "auto"."""
+    if isinstance(scales, str):
+        if scales == "auto":
+            return None
+    else:
+        try:
+            factors = [float(s) for s in np.atleast_1d(scales).ravel()]
+        except (TypeError, ValueError):
+            factors = []
+        smallest = SMALLEST / min(shape)
+        if factors and all(smallest <= f <= 2 * LARGEST_SCALE for f in factors):
+            return factors
+    raise ValueError(
+        f"scales is {scales!r}; it must be 'auto', or factors by which to enlarge the view, from "
+        f"{SMALLEST / min(shape):.2g} (at least {SMALLEST} px a side) to {2 * LARGEST_SCALE:g}."
+    )

@@ -1,0 +1,203 @@
+"""When a detection should not be trusted: statistics of the lines in a view, and warnings."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+from numpy.typing import ArrayLike
+from scipy import ndimage as ndi
+from skimage.morphology import skeletonize
+
+from hyperspy_stereo.lines.detection.line_width import line_width
+
+
+@dataclass(frozen=True)
+class TrustLimits:
+    """Beyond these, scores fall in ``benchmarks/evaluation/robustness.py``."""
+
+    least_certainty: float = 0.5  # expected F1 of the called pixels, whose edges are never sure
+    # contrast over noise, averaged over a line's width and 10 px of its length
+    least_visibility: float = 8.0
+    widths: tuple[float, ...] = (1.5, 14.0)  # px, FWHM of the lines that the detectors know
+    most_covered: float = 0.25  # share of the view within 4 px of a line: above it lines merge
+    along: float = 10.0  # px
+    usual_width: float = 5.0  # px, of a line of which nothing is known
+    fewest: int = 40  # px of centre line below which nothing can be said
+
+
+LIMITS = TrustLimits()
+
+
+@dataclass(frozen=True)
+class LineStatistics:
+    """What a view and its detection say about their quality.
+
+    Attributes
+    ----------
+    length : int
+        Detected centre line, px.
+    certainty : float
+        F1 to be expected if the probabilities are right: twice the expected number of right
+        pixels over the called ones and the expected ones. NaN without lines.
+    visibility : float
+        Contrast (rms) of the lines over the noise of the view, averaged over their width and 10 px
+        of their length. NaN without lines; inf without noise.
+    width : float
+        Median full width at half maximum of the lines, px; NaN where it cannot be determined.
+    covered : float
+        Share of the view within 4 px of a detected line.
+    """
+
+    length: int
+    certainty: float
+    visibility: float
+    width: float
+    covered: float
+
+
+def line_statistics(
+    image: ArrayLike, probability: ArrayLike, threshold: float = 0.5
+) -> LineStatistics:
+    """Measure how well the detected lines of a view can be seen.
+
+    Parameters
+    ----------
+    image : (H, W) array_like
+        One view.
+    probability : (H, W) array_like
+        Of lines, calibrated, 0 to 1.
+    threshold : float, default 0.5
+        Above which a pixel is called a line.
+
+    Raises
+    ------
+    ValueError
+        If the two have different shapes.
+
+    Notes
+    -----
+    The noise is that of J. Immerkaer, Comput. Vis. Image Underst. 64 (1996) 300, with the median
+    in place of the mean, so that lines and background hardly change it.
+
+    Examples
+    --------
+    >>> rng = np.random.default_rng(0)
+    >>> x = np.arange(96.0)
+    >>> bell = np.exp(-((x - 48) ** 2) / 2 / 1.5**2)
+    >>> found = np.tile(1.0 * (abs(x - 48) < 2), (96, 1))
+    >>> clear = line_statistics(1 - 0.5 * bell + rng.normal(0, 0.1, (96, 96)), found)
+    >>> faint = line_statistics(1 - 0.05 * bell + rng.normal(0, 0.1, (96, 96)), found)
+    >>> bool(clear.visibility > 20 > 8 > faint.visibility)
+    True
+    """
+    image, probability = np.asarray(image, np.float32), np.asarray(probability, np.float32)
+    if image.ndim != 2 or image.shape != probability.shape:
+        raise ValueError(
+            f"image has the shape {image.shape} and probability {probability.shape}; give those of "
+            "one view, both (H, W)."
+        )
+    called = probability > threshold
+    centre = skeletonize(called)
+    length = int(centre.sum())
+    if length == 0:
+        return LineStatistics(0, np.nan, np.nan, np.nan, 0.0)
+    away = ndi.distance_transform_edt(~centre)
+    right, expected = float(probability[called].sum()), float(probability.sum())
+    measured = line_width(image, probability, threshold)
+    width = np.nan if measured is None else measured
+    noise = _noise(image)
+    contrast = _contrast(image, centre, away, max(np.nan_to_num(width, nan=3.0), 1.5), noise)
+    visibility = np.inf if noise == 0 else contrast / noise
+    return LineStatistics(
+        length=length,
+        certainty=2 * right / (called.sum() + expected),
+        visibility=float(visibility * np.sqrt(LIMITS.along * np.nan_to_num(width, nan=3.0))),
+        width=float(width),
+        covered=float((away <= 4).mean()),
+    )
+
+
+def warnings_for(image: ArrayLike, probability: ArrayLike, threshold: float = 0.5) -> list[str]:
+    """Reasons not to trust the detection in a view; the arguments are those of `line_statistics`.
+
+    Returns
+    -------
+    list of str
+        One sentence for each reason, with what can be done; empty if there is none. Where hardly
+        any line was found, how faint a line would have been missed.
+
+    Examples
+    --------
+    >>> view = np.random.default_rng(0).normal(10, 1, size=(64, 64))
+    >>> warnings_for(view, np.zeros((64, 64)))[0].split(":")[0]
+    'hardly any line was found'
+    """
+    found = line_statistics(image, probability, threshold)
+    if found.length < LIMITS.fewest:
+        return _lost_lines(np.asarray(image, np.float32))
+    messages = []
+    if found.visibility < LIMITS.least_visibility:
+        messages.append(
+            f"the lines hardly stand out from the noise (contrast over noise {found.visibility:.1f}"
+            f" along 10 px of line, {LIMITS.least_visibility:g} are needed): expect missed and "
+            "false lines. Use a larger virtual detector, more dose, or bin the views."
+        )
+    if found.width < LIMITS.widths[0]:
+        messages.append(
+            f"the lines are {found.width:.1f} px wide, narrower than the {LIMITS.widths[0]:g} px "
+            "that the detector knows: enlarge the views, or scan with smaller pixels."
+        )
+    if found.width > LIMITS.widths[1]:
+        messages.append(
+            f"the lines are {found.width:.0f} px wide, wider than the {LIMITS.widths[1]:g} px "
+            "that the detector knows: bin the views before the detection."
+        )
+    if found.covered > LIMITS.most_covered:
+        messages.append(
+            f"{100 * found.covered:.0f} % of the view lies within 4 px of a line: lines that lie "
+            "so densely merge, and their matches are unsure. Magnify more, or look at a part."
+        )
+    if found.certainty < LIMITS.least_certainty:
+        messages.append(
+            f"the detector is unsure of what it sees (expected F1 of pixels {found.certainty:.2f}, "
+            f"{LIMITS.least_certainty:g} are needed): check the map with plot_overlay() before it "
+            "is used."
+        )
+    return messages
+
+
+def _lost_lines(image: np.ndarray) -> list[str]:
+    """What would have been missed in a view in which hardly any line was found."""
+    level, noise = float(np.median(image)), _noise(image)
+    # a picture about zero has no intensity that a contrast could be a share of
+    if not np.isfinite(image).all() or noise <= 0 or level <= noise / 4:
+        return []
+    least = LIMITS.least_visibility * noise / np.sqrt(LIMITS.along * LIMITS.usual_width) / level
+    percent = f"{100 * least:.2g}" if least < 0.1 else f"{100 * least:.0f}"
+    faint = f"lines that change the intensity by less than {percent} %"
+    return [
+        f"hardly any line was found: {faint if least < 1 else 'lines'} are lost in this noise. If "
+        "there should be some, use a larger virtual detector, more dose, or bin the views."
+    ]
+
+
+def _contrast(image, centre, away, width: float, noise: float) -> float:
+    """Root mean square difference of the lines from the nearby background, less noise."""
+    background = (away > width) & (away <= 3 * width + 6)
+    weight = ndi.uniform_filter(background.astype(np.float32), 31)
+    level = ndi.uniform_filter(image * background, 31) / np.maximum(weight, 1e-3)
+    blur = 0.3 * width
+    usable = centre & (weight > 0.02)
+    if not usable.any():
+        return 0.0
+    square = ((ndi.gaussian_filter(image, blur) - level)[usable] ** 2).mean()
+    # what noise is left after a Gaussian blur adds to the square
+    return float(np.sqrt(max(square - noise**2 / (4 * np.pi * blur**2), 0.0)))
+
+
+def _noise(image: np.ndarray) -> float:
+    """Standard deviation of the noise of single pixels."""
+    second = np.array([1.0, -2.0, 1.0], np.float32)
+    curved = ndi.convolve1d(ndi.convolve1d(image, second, axis=0), second, axis=1) / 6
+    return 1.4826 * float(np.median(np.abs(curved)))

@@ -1,0 +1,1 @@
+"""What all neural networks share: blocks, files of weights, and the device."""

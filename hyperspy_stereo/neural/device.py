@@ -1,0 +1,37 @@
+"""Where, and in which precision, neural networks compute."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    import torch
+
+
+def working_precision(device: str = "cpu") -> torch.dtype:
+    """Return bfloat16 where the CPU or GPU supports it, else float32."""
+    import torch
+
+    if torch.device(device).type == "cuda":
+        able = torch.cuda.is_bf16_supported(including_emulation=False)
+    else:
+        # Slower without such instructions. The public function for it is new in torch 2.10.
+        probe = getattr(torch.cpu, "_is_avx512_bf16_supported", None)
+        able = torch.device(device).type == "cpu" and bool(probe and probe())
+    return torch.bfloat16 if able else torch.float32
+
+
+def checked_device(device: str | None) -> str:
+    """The name of a device that torch has."""
+    import torch
+
+    if device is None:
+        return "cpu"
+    try:
+        torch.empty(1, device=device)
+    except (RuntimeError, AssertionError, TypeError) as error:
+        raise ValueError(
+            f"device is {device!r}, which torch cannot use here ({str(error).splitlines()[0]}): "
+            "leave it out for the CPU."
+        ) from error
+    return str(device)

@@ -1,0 +1,1 @@
+"""g(r), and what errors of the depth do to it."""

@@ -1,0 +1,1 @@
+"""A scene drawn by ipyvolume, k3d or matplotlib, or as a page of its own."""

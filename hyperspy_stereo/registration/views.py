@@ -1,0 +1,96 @@
+"""Register two or more tilted views, and say what is doubtful about it."""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
+from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.image.burnt_in import without_text
+from hyperspy_stereo.registration.pair import align_tilted
+from hyperspy_stereo.registration.series import align_series
+from hyperspy_stereo.warning_classes import AlignmentWarning
+
+MAX_SCALE_CHANGE = 0.018  # relative, between two tilts at one magnification
+MAX_ROTATION_DEG = 3.0
+MAX_RESIDUAL = 0.008  # across the parallax, as a fraction of the longer side
+
+
+@dataclass(frozen=True, eq=False)
+class RegisteredViews:
+    """Views on one grid, whose parallax runs along the rows."""
+
+    images: np.ndarray  # (V, H, W)
+    incidence: np.ndarray  # (V, 2), mrad, in these images
+    to_input: np.ndarray  # (2, 3), from their px to those of the reference among the given ones
+    report: dict[str, Any]  # as ``StereoPair.align`` describes it
+
+
+def register_views(
+    images: np.ndarray, incidence: np.ndarray, tilt_axis: float | None, min_inliers: int
+) -> RegisteredViews:
+    """Register images (V, H, W) of `incidence` (V, 2); the arguments are those of ``align()``."""
+    # Direction of the parallax, degrees: towards the first view from the farthest one.
+    step = incidence[0] - incidence
+    x, y = step[np.hypot(*step.T).argmax()]
+    azimuth = float(np.degrees(np.arctan2(y, x)))
+    if tilt_axis is None:
+        # Within a degree of the vertical it is the usual axis, which nobody may have set.
+        tilt_axis = azimuth if abs(90 - (90 - azimuth) % 180) > 1 else None
+    if tilt_axis is not None:  # an axis has no sign: above -90 and up to 90 degrees
+        tilt_axis = 90 - (90 - tilt_axis) % 180
+    images = without_text(images)
+
+    doubts = []
+    if len(images) == 2:
+        pair = align_tilted(images[0], images[1], tilt_axis, min_inliers)
+        stack, to_input = np.stack([pair.left, pair.right]), invert_affine(pair.left_to_aligned)
+        names = ["tilt_axis", "tilt_axis_known", "n_inliers", "n_matches", "residual"]
+        names += ["parallax", "left_to_aligned", "right_to_aligned"]
+        report = {name: getattr(pair, name) for name in names}
+        report["matrix"] = pair.matrix_left_to_right
+        moved = [("the right image", "the left one", pair.matrix_left_to_right)]
+        if pair.residual > MAX_RESIDUAL * max(pair.left.shape):
+            doubts.append(
+                f"features still lie {pair.residual:.1f} px from each other across the "
+                "parallax after the alignment: look at plot_anaglyph() before you trust depths."
+            )
+    else:
+        # Along the tilt's own direction, whichever it has in the images.
+        tilts = rotate_incidence(incidence, -azimuth)
+        series = align_series(images, tilts, tilt_axis, min_inliers)
+        stack, to_input = series.views, invert_affine(series.to_aligned[series.reference])
+        names = ["tilt_axis", "tilt_axis_known", "reference", "moved", "to_aligned", "residual"]
+        report = {name: getattr(series, name) for name in (*names, "residual_along")}
+        reference, back = f"view {series.reference}", invert_affine(to_input)
+        moved = [
+            (f"view {view}", reference, compose_affine(invert_affine(matrix), back))
+            for view, matrix in enumerate(series.to_aligned)
+        ]
+    if not report["tilt_axis_known"]:
+        warnings.warn(
+            "the images do not show the direction of the tilt axis; it is taken as vertical, "
+            "and depths are wrong where it is not. Give it if you know it: "
+            "align(tilt_axis=...).",
+            AlignmentWarning,
+            stacklevel=3,
+        )
+    for view, other, matrix in moved:
+        a, b = matrix[:, 0]
+        scale, turn = float(np.hypot(a, b)), float(np.degrees(np.arctan2(b, a)))
+        if abs(scale - 1) > MAX_SCALE_CHANGE or abs(turn) > MAX_ROTATION_DEG:
+            doubts.append(
+                f"{view} was rotated by {-turn:.1f} degrees and scaled by {1 / scale:.3f} to "
+                f"fit {other}. If magnification and scan rotation were the same for both, this "
+                "and all depths are wrong: a few lines whose depth changes along the tilt axis "
+                "look rotated. Go on without align() where the images are registered already."
+            )
+    for doubt in doubts:
+        warnings.warn(doubt, AlignmentWarning, stacklevel=3)
+    opposite = np.cos(np.radians(azimuth - report["tilt_axis"])) < -0.1
+    rotated = rotate_incidence(incidence, (180 if opposite else 0) - azimuth)
+    return RegisteredViews(stack, rotated.round(9), to_input, report)

@@ -1,0 +1,12 @@
+from .atomic_image import AtomicImage as AtomicImage
+from .atomic_image import LazyAtomicImage as LazyAtomicImage
+from .column_map import ColumnMap as ColumnMap
+from .column_map import LazyColumnMap as LazyColumnMap
+from .dislocation_map import DislocationMap as DislocationMap
+from .dislocation_map import LazyDislocationMap as LazyDislocationMap
+from .particle_map import LazyParticleMap as LazyParticleMap
+from .particle_map import ParticleMap as ParticleMap
+from .scan import Diffraction4DStereo as Diffraction4DStereo
+from .scan import LazyDiffraction4DStereo as LazyDiffraction4DStereo
+from .stereo_pair import LazyStereoPair as LazyStereoPair
+from .stereo_pair import StereoPair as StereoPair

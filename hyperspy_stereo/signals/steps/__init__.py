@@ -1,0 +1,1 @@
+"""Between the methods of signals and the kernels: arrays go down, metadata come back."""

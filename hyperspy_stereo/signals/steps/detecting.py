@@ -1,0 +1,249 @@
+"""From a stack of views to a map of lines: wraps the detectors for HyperSpy."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+from hyperspy.signals import Signal2D
+
+from hyperspy_stereo.image.burnt_in import (
+    burnt_in,
+    data_strips,
+    painted_over,
+    partners,
+    picture_rows,
+)
+from hyperspy_stereo.image.limits import LARGE_PIXELS
+from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT, ridge_probability
+from hyperspy_stereo.scan.groups import ViewGroups, view_groups
+from hyperspy_stereo.signals import checks as _checks
+from hyperspy_stereo.signals.checks import progress
+from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
+from hyperspy_stereo.threads import shared_threads
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
+
+if TYPE_CHECKING:
+    from dask.array import Array
+
+
+DEFAULT_METHOD = "unet"
+OPTIONS = {
+    "unet": ("augment", "bundles", "device", "scales", "straight_boundaries", "weights"),
+    "ridge": ("polarity", "sensitivity", "sigmas"),
+}
+SHORT = 2.0  # s, below which no progress is shown
+# Views: half of the time goes into work that takes one thread only.
+AT_ONCE = 2
+#: Share of their noise that cleaned views keep for the detector: it hides the mottle that is left,
+#: in which faint lines could be seen.
+KEPT_NOISE = 0.1
+
+
+def detected(
+    pair: ViewStack, method: str, settings: dict, show_progressbar: bool | None = None
+) -> ViewStack:
+    """Run a detector on each view and return a DislocationMap."""
+    import dask
+
+    _checks.method_options(method, settings, OPTIONS, "detect_dislocations")
+    views, inside = pair._views_array(), pair._inside_scan()
+    if pair.metadata.has_item(RECORDED):
+        views = views + KEPT_NOISE * (pair._recorded().reshape(views.shape) - views)
+    _checks.image_array(views[0], "a view")
+    run, record = (_by_network if method == "unet" else _by_ridges)(settings)
+
+    def both(image: np.ndarray, other: np.ndarray | None = None) -> np.ndarray:
+        _checks.finite_image(image, "a view")
+        if other is None:
+            return np.stack(run(image, valid=inside))
+        drawn = burnt_in(image, other, saturated=False)
+        rows, maps = picture_rows(drawn), np.zeros((2, *image.shape), np.float32)
+        shown = image[rows]
+        maps[:, rows] = run(painted_over(shown, drawn[rows]) if drawn[rows].any() else shown)
+        return np.where(drawn, np.float32(0), maps)
+
+    groups = dense_groups(pair)
+    looked_at = views if groups is None else groups.means(views)
+    compared = [looked_at]
+    if bears_text(pair):
+        compared.append(looked_at[partners(len(looked_at))])
+    maps: np.ndarray | Array
+    if pair._lazy:
+        maps = _in_blocks(both, *compared)
+    else:
+        tasks = [dask.delayed(both)(*images) for images in zip(*compared, strict=True)]
+        workers = 1 if views[0].size > LARGE_PIXELS else min(AT_ONCE, len(tasks))
+        with progress(show_progressbar, SHORT), shared_threads(workers):
+            maps = np.stack(dask.compute(*tasks, scheduler="threads", num_workers=workers), axis=1)
+        rows = slice(None) if len(compared) == 1 else rows_without_strips(looked_at)
+        if method == "unet":  # what the limits are read from are calibrated probabilities
+            _warn(looked_at[:, rows], maps[0][:, rows], record["threshold"], groups)
+    if groups is not None:
+        maps = maps[:, groups.nearest]
+        record = {**record, "seen_from": groups.means(pair.incidence)[groups.nearest]}
+    return as_map(pair, maps[0], maps[1], {"method": method, **record})
+
+
+def _in_blocks(both: Callable, *views: np.ndarray | Array) -> Array:
+    """(2, V, H, W) what `both` makes of each view of dask arrays (V, H, W), one task for each."""
+    import dask.array as da
+
+    whole = [da.asarray(each).rechunk({0: 1, 1: -1, 2: -1}) for each in views]
+    return da.map_blocks(
+        lambda *blocks: both(*(block[0] for block in blocks))[:, None],
+        *whole,
+        new_axis=0,
+        chunks=((2,), *whole[0].chunks),
+        dtype=np.float32,
+        meta=np.empty((0, 0, 0, 0), np.float32),
+    )
+
+
+def bears_text(views: ViewStack) -> bool:
+    """Whether views may bear strips, bars and text: images may, views of a scan do not."""
+    return not views.metadata.has_item("Stereo.scan_shape")
+
+
+def rows_without_strips(views: np.ndarray, stacklevel: int = 4) -> slice:
+    """Rows of (V, H, W) that show the specimen; warns of others."""
+    strips = np.any([data_strips(view) for view in views], axis=0)
+    rows = picture_rows(strips[:, None])
+    warn_of_strips(rows, len(strips), stacklevel + 1)
+    return rows
+
+
+def warn_of_strips(rows: slice, height: int, stacklevel: int = 4) -> None:
+    """Say that only some rows of images were looked at, if it is so."""
+    if rows.stop - rows.start < height:
+        kept = f"{rows.start or ''}:{rows.stop if rows.stop < height else ''}"
+        warnings.warn(
+            f"Only rows {rows.start} to {rows.stop - 1} of the images show the specimen; the rest "
+            f"is a data strip and was left out. Crop it off, isig[:, {kept}], so that it does not "
+            "count as area of the specimen either.",
+            ImageQualityWarning,
+            stacklevel=stacklevel,
+        )
+
+
+def dense_groups(views: ViewStack) -> ViewGroups | None:
+    """Views of one scan that are looked at together; None where each stands for itself."""
+    if views.geometry == "tilt" or views.metadata.get_item("Stereo.incidence") is None:
+        return None
+    return view_groups(views.incidence)
+
+
+def in_memory(maps: ViewStack, show_progressbar: bool | None = None) -> ViewStack:
+    """A lazy map and what travels with it, in one pass over the scan and not one for each."""
+    import dask
+
+    names = [n for n in ("images", "boundary") if maps.metadata.has_item(f"Stereo.Detection.{n}")]
+    signals = [maps.metadata.get_item(f"Stereo.Detection.{name}") for name in names]
+    with progress(show_progressbar, SHORT):
+        data, *others = dask.compute(maps.data, *(signal.data for signal in signals))
+    computed = maps._deepcopy_with_new_data(data)
+    computed._lazy = False
+    computed._assign_subclass()
+    for name, signal, values in zip(names, signals, others, strict=True):
+        axes = list(signal.axes_manager.as_dictionary().values())
+        computed.metadata.set_item(f"Stereo.Detection.{name}", Signal2D(values, axes=axes))
+    return computed
+
+
+def warn_of_views(maps: ViewStack) -> None:
+    """Say of a map that was lazy what `detect_dislocations` says of views in memory."""
+    images = maps.attached("images")
+    if images is None:
+        return
+    rows = rows_without_strips(images, stacklevel=5) if bears_text(maps) else slice(None)
+    if maps.metadata.get_item("Stereo.Detection.method") != "unet":
+        return
+    images, lines = images[:, rows], maps._views_array()[:, rows]
+    groups = dense_groups(maps)
+    if groups is not None:
+        images, lines = groups.means(images), lines[np.unique(groups.nearest, return_index=True)[1]]
+    level = float(maps.metadata.Stereo.Detection.threshold)
+    _warn(images, lines, level, groups, stacklevel=5)
+
+
+def _warn(
+    views: np.ndarray,
+    lines: np.ndarray,
+    threshold: float,
+    groups: ViewGroups | None,
+    stacklevel: int = 4,
+) -> None:
+    """Say which views should not be trusted, and why; each reason once."""
+    if groups is not None:
+        views, lines = views[:2], lines[:2]
+    from hyperspy_stereo.lines.detection.trust import warnings_for
+
+    reasons: dict[str, list[int]] = {}
+    for number, (view, probability) in enumerate(zip(views, lines, strict=True)):
+        if groups is not None:
+            number = int((groups.nearest == number).argmax())
+        for reason in warnings_for(view, probability, threshold):
+            reasons.setdefault(reason, []).append(number)
+    for reason, numbers in reasons.items():
+        named = ", ".join(str(number) for number in numbers)
+        warnings.warn(f"view {named}: {reason}", ImageQualityWarning, stacklevel=stacklevel)
+
+
+def _by_ridges(settings: dict) -> tuple[Callable, dict]:
+    """The ridge filter with its options, and what to write down about it."""
+    return partial(ridge_probability, **settings), settings
+
+
+def _by_network(settings: dict) -> tuple[Callable, dict]:
+    """The trained network with its options, and what to write down about it."""
+    from hyperspy_stereo.lines.detection.detector_weights import thresholds
+    from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
+
+    # Weights that cannot be used are refused here and not in some worker later; the worker gets
+    # where they lie, and reads them once.
+    path, info = detector_info(settings.get("weights"))
+    known = {key: info[key] for key in ("name", "version", "sha256")}
+    strict, permissive = thresholds(info)
+    return partial(unet_probability, **{**settings, "weights": path}), {
+        **settings,
+        "weights": known,
+        "threshold": strict,
+        "candidate_threshold": permissive,
+    }
+
+
+def as_map(pair: ViewStack, line, boundary, detection: dict) -> ViewStack:
+    """A DislocationMap with the calibration and state of `pair` and its images attached."""
+    from hyperspy_stereo.signals.dislocation_map import DislocationMap, LazyDislocationMap
+
+    shape = pair.data.shape
+    axes = list(pair.axes_manager.as_dictionary().values())
+    result = (LazyDislocationMap if hasattr(line, "dask") else DislocationMap)(
+        line.reshape(shape), axes=axes
+    )
+    result.metadata.add_dictionary(pair.metadata.as_dictionary())
+    result.metadata.set_item("Signal.signal_type", DislocationMap._signal_type)
+    result.original_metadata.add_dictionary(pair.original_metadata.as_dictionary())
+    usual = {"threshold": STRICT, "candidate_threshold": PERMISSIVE}
+    for key, value in {**usual, **detection}.items():
+        result.metadata.set_item(f"Stereo.Detection.{key}", value)
+    # A copy: whoever changes the pair in place later must not change what was looked at.
+    images = pair._recorded()
+    images = images if hasattr(images, "dask") else images.copy()
+    if result.metadata.has_item(RECORDED):
+        del result.metadata.Stereo.Denoising.images
+    result.metadata.set_item("Stereo.Detection.images", plain(images, axes))
+    if boundary is not None:
+        result.metadata.set_item("Stereo.Detection.boundary", plain(boundary.reshape(shape), axes))
+    return result
+
+
+def plain(data, axes: list) -> Signal2D:
+    """A plain signal with the axes of a map, to travel in its metadata."""
+    signal = Signal2D(data, axes=axes)
+    return signal.as_lazy() if hasattr(data, "dask") else signal

@@ -1,0 +1,158 @@
+"""Lines from the light field of a scan: hands the arrays of its views down, and warns."""
+
+from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.scan.light_field import LAYOUT
+from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
+from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+)
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+CORES = "Stereo.Detection.Cores"
+THRESHOLD = 0.5
+MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
+MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
+MIN_SCAN_PX = 16
+MIN_ELECTRONS = 1000.0  # per position, in the disc
+MIN_AGREEMENT = 0.6
+
+
+def is_light_field(views: ViewStack) -> bool:
+    """Whether these are all the views that ``virtual_stereo("light field")`` made."""
+    grid = views.metadata.get_item("Stereo.Detector.grid")
+    layout = views.metadata.get_item("Stereo.Detector.layout")
+    return layout == LAYOUT and grid is not None and len(grid) == views.n_views
+
+
+def detect_cores(
+    views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
+) -> tuple[CoreVolume, dict[str, Any]]:
+    """Run the network on the views of a light field; return its volume and what to record."""
+    import torch
+
+    from hyperspy_stereo.lines.light_field import volume
+    from hyperspy_stereo.neural.device import checked_device
+
+    if unknown := sorted(set(settings) - {"weights", "device"}):
+        raise TypeError(
+            f"A light field is read by one network, whose options are weights and device; got "
+            f'{", ".join(unknown)}. Those of single images go with virtual_stereo("pair").'
+        )
+    shape = views.axes_manager.signal_shape[::-1]
+    if min(views._scan_shape() or shape) < MIN_SCAN_PX or min(shape) < MIN_SCAN_PX:
+        raise ValueError(
+            f"Lines are found in scans of at least {MIN_SCAN_PX} x {MIN_SCAN_PX} positions; this "
+            "one is smaller. Scan a larger field."
+        )
+    device = checked_device(settings.get("device", "cuda" if torch.cuda.is_available() else None))
+    network, info = volume.load_network(settings.get("weights", volume.DEFAULT_WEIGHTS), device)
+    with checks.progress(show_progressbar):
+        counts = np.asarray(views._recorded()).reshape(-1, *shape)
+    for view in counts:
+        checks.finite_image(view, "a view")
+    detector, inside = views.metadata.Stereo.Detector, views._inside_scan()
+    arrays = volume.Views(
+        counts,
+        np.asarray(detector.grid, int),
+        np.asarray(detector.area, float),
+        _in_disc_radii(views),
+        np.ones(shape, bool) if inside is None else inside,
+    )
+    pixel_size, units = views._image_axes()
+    step_nm = pixel_size * METRES[units] * 1e9 if units in METRES else BINNED_STEP_NM
+    binning = 1 if step_nm >= MIN_STEP_NM else max(round(BINNED_STEP_NM / step_nm), 2)
+    binning = min(binning, min(shape) // MIN_SCAN_PX)
+    cores = volume.find_cores(arrays, network, binning, checks.wanted(show_progressbar))
+    _warn_if_unlike_training(cores, step_nm, float(views.metadata.get_item(CONVERGENCE_ANGLE)))
+    weights = {key: info[key] for key in ("name", "version", "sha256")}
+    return cores, {"method": LAYOUT, "weights": weights, "threshold": THRESHOLD}
+
+
+def detected_map(
+    views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
+) -> ViewStack:
+    """Return the DislocationMap of a light field: its cores in each view, and their volume."""
+    from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
+
+    if views._lazy:
+        views = in_memory(views, show_progressbar)
+    cores, record = detect_cores(views, settings, show_progressbar)
+    maps = cores.projections(_in_disc_radii(views), views.axes_manager.signal_shape[::-1])
+    result = as_map(views, maps, None, record)
+    result.metadata.set_item(CORES, {**vars(cores), "grid": grid_of(result)})
+    return result
+
+
+def cores_of_map(maps: ViewStack) -> CoreVolume:
+    """Return the volume that travels with the map of a light field."""
+    stored = maps.metadata.get_item(CORES).as_dictionary()
+    grid, now = stored.pop("grid"), grid_of(maps)
+    same_signs = np.array_equal(np.sign(grid["scale"]), np.sign(now["scale"]))
+    if any(list(grid[key]) != now[key] for key in ("names", "size")) or not same_signs:
+        raise ValueError(
+            "This map was cropped, binned or mirrored after its lines were found in the light "
+            "field. Do that to the scan or to its views, then call detect_dislocations()."
+        )
+    arrays = {name: np.asarray(stored[name]) for name in ("probability", "halves")}
+    return CoreVolume(**stored | arrays)
+
+
+def traced_network(
+    views: ViewStack, cores: CoreVolume, min_confidence: float, min_length: float | None
+) -> DislocationNetwork:
+    """Trace the lines of a volume in the frame of `views`; warn if the halves agree on little."""
+    from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
+    from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+
+    angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
+    network = lines_from_cores(cores, views.view_geometry, angle, min_confidence, min_length)
+    lengths = network.rejected.set_index("reason")["length"]
+    probable = lengths[[CONFIRMED, UNCONFIRMED, "halves disagree"]].sum()
+    if network.n_lines and (agreement := lengths[CONFIRMED] / probable) < MIN_AGREEMENT:
+        warnings.warn(
+            f"Two independent halves of the electrons agree on only {agreement:.0%} of what was "
+            "traced. Record with a higher dose, or tilt the specimen away from the zone axis until "
+            "one Kikuchi band runs through the disc.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+    return network
+
+
+def _in_disc_radii(views: ViewStack) -> np.ndarray:
+    angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
+    return np.tan(views.incidence / 1000) / np.tan(angle / 1000)
+
+
+def _warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) -> None:
+    reasons = []
+    if cores.electrons < MIN_ELECTRONS:
+        reasons.append(
+            f"The scan has too few electrons: its noise is that of about {cores.electrons:.0f} per "
+            "position, and faint lines will be missed. Raise the dwell time or the probe current "
+            "to 10,000 or more, or bin the scan."
+        )
+    if step_nm > MAX_STEP_NM:
+        reasons.append(
+            f"The scan step is {step_nm:.3g} nm, and the network knows 1 to 8 nm: the parallax is "
+            "a small fraction of a pixel. Scan with a finer step."
+        )
+    if not ANGLES_MRAD[0] <= angle <= ANGLES_MRAD[1]:
+        reasons.append(
+            f"The convergence semi-angle is {angle:.3g} mrad, and the network knows 20 to 100 "
+            "mrad. Choose a condenser aperture in that range."
+        )
+    for reason in reasons:
+        warnings.warn(reason, ImageQualityWarning, stacklevel=4)

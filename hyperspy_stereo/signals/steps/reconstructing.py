@@ -1,0 +1,98 @@
+"""From a map of lines to the arrays that are matched; checks that its views are registered."""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import replace
+
+import numpy as np
+
+from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
+from hyperspy_stereo.lines.detected_views import DetectedViews, sets_to_match
+from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit
+from hyperspy_stereo.registration.series import misplaced_views
+from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
+from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
+
+MAX_SHIFT_PX = 2.0  # contrast moves a little with the tilt: up to here no view is misplaced
+
+
+def checked_settings(disparity_range: object, refine: object) -> tuple[float, float] | None:
+    """Check the arguments of ``reconstruct()`` that matching takes; return the first."""
+    if refine is not None and str(refine) not in ("auto", "joint"):
+        raise ValueError(
+            'refine must be "joint" (lines are fitted to all views at once), None (depths as '
+            f'matched) or "auto" ("joint" but for series of tilts), got {refine!r}.'
+        )
+    if disparity_range is None:
+        return None
+    ends = np.array(disparity_range, object)
+    if ends.shape != (2,):
+        raise ValueError(
+            f"disparity_range must be (smallest, largest) in px, got {disparity_range!r}."
+        )
+    low, high = (checks.real_number(end, "disparity_range", "px") for end in ends)
+    if high <= low:
+        raise ValueError(f"disparity_range must grow, got ({low:g}, {high:g}) px.")
+    return low, high
+
+
+def detected_views(maps: ViewStack, lines: np.ndarray, images: np.ndarray | None) -> DetectedViews:
+    """Return a map with its `lines` and `images` (V, H, W) as arrays; warn of misplaced views."""
+    known = maps.metadata.get_item
+    seen_from = known(SEEN_FROM)
+    views = DetectedViews(
+        lines=lines,
+        images=images,
+        seen=maps.view_geometry,
+        threshold=float(known("Stereo.Detection.threshold", default=STRICT)),
+        candidate_threshold=float(
+            known("Stereo.Detection.candidate_threshold", default=PERMISSIVE)
+        ),
+        by_detector=known("Stereo.Detection.method") in ("unet", "ridge"),
+        seen_from=None if seen_from is None else np.asarray(seen_from, dtype=float),
+        inside=maps._inside_scan(),
+        displaced=(
+            known("Stereo.Alignment.residual", default=0.0),
+            known("Stereo.Alignment.residual_along", default=0.0),
+        ),
+    )
+    is_registered = maps.geometry != "tilt" or maps.metadata.has_item("Stereo.Alignment")
+    rows_below = _check_first_pair(views, is_registered)
+    if not is_registered and len(lines) > 2 and np.allclose(views.seen.offsets[:, 1], 0):
+        _check_series(views)
+    return replace(views, rows_below=rows_below)
+
+
+def _check_first_pair(views: DetectedViews, is_registered: bool) -> int:
+    """Return by how many rows the second view lies lower, if two are matched along their rows."""
+    first = sets_to_match(views)[0]
+    if len(first.chosen) != 2:
+        return 0
+    if not np.allclose(replace(views.seen, incidence=first.incidence).offsets[:, 1], 0):
+        return 0
+    if first.images is not None and np.array_equal(*first.images):
+        # from_images() says so, too, but does not read lazy images
+        message = "Both views are the same image, which holds no depth."
+        warnings.warn(message, ImageQualityWarning, stacklevel=4)
+    lines = views.lines[first.chosen]
+    placed = None if is_registered else placement(lines)
+    for reason in pair_warnings(lines, placed):
+        warnings.warn(reason, AlignmentWarning, stacklevel=4)
+    return round(vertical_misfit(lines, placed))
+
+
+def _check_series(views: DetectedViews) -> None:
+    stack = views.lines if views.images is None else views.images
+    shifts = misplaced_views(stack, views.seen.incidence)
+    far = np.flatnonzero(np.nan_to_num(np.abs(shifts)).max(axis=1) > MAX_SHIFT_PX)
+    if len(far):
+        listed = "; ".join(f"view {v}: {shifts[v, 0]:+.1f}, {shifts[v, 1]:+.1f}" for v in far)
+        warnings.warn(
+            "Some views lie elsewhere than the depths in the others want them, and lines can be "
+            f"matched wrongly or twice (x, y in px: {listed}). Register the images before "
+            "detect_dislocations(): views.align().",
+            AlignmentWarning,
+            stacklevel=4,
+        )

@@ -1,0 +1,181 @@
+"""Views from the segments of an annular detector: their directions, and which of them to use."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable, Sequence
+
+import numpy as np
+
+from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
+from hyperspy_stereo.signals.checks import number_array, stereo_angles
+from hyperspy_stereo.signals.steps.detecting import dense_groups, plain
+from hyperspy_stereo.signals.view_stack import INCIDENCE, KIKUCHI, RECORDED, ViewStack
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+)
+
+
+def segment_angles(
+    azimuths: Sequence[float],
+    convergence_angle: float | None,
+    inner: float | Sequence[float] | None,
+    outer: float | Sequence[float] | None,
+    width: float | None,
+) -> list[float]:
+    """Stereo angle of each segment in degrees, from the radii of the probe and the detector."""
+    radii = {"convergence_angle": convergence_angle, "inner": inner, "outer": outer}
+    missing = [name for name, value in radii.items() if value is None]
+    if missing:
+        raise TypeError(
+            "from_segments needs the directions of the segments: give convergence_angle, inner and "
+            f"outer (mrad; missing: {', '.join(missing)}), or their stereo_angle in degrees."
+        )
+    phi = number_array(azimuths, "azimuths").ravel()
+    try:
+        rings = [np.broadcast_to(number_array(r, n), phi.size) for n, r in radii.items()]
+    except ValueError as error:
+        raise ValueError(
+            f"inner and outer are one number for all segments or one for each of the {phi.size}."
+        ) from error
+    angles = []
+    for alpha, start, end in zip(*rings, strict=True):
+        span = width
+        if span is None:  # neighbours touch
+            own = np.sort(phi[(rings[1] == start) & (rings[2] == end)] % 360)
+            span = min(np.diff(own, append=own[0] + 360).min(), 180.0)
+            if len(own) < 3:
+                warnings.warn(
+                    f"The width of {len(own)} segments of a ring is not known, and {span:g} "
+                    "degrees are assumed: give width=90 if they are quadrants.",
+                    CalibrationWarning,
+                    stacklevel=3,
+                )
+        if not (0 <= start < end and alpha > 0 and 0 < span <= 360):
+            raise ValueError(
+                "a segment needs 0 <= inner < outer and a convergence_angle above 0 (mrad), and a "
+                f"width above 0 and up to 360 degrees; got inner={start:g}, outer={end:g}, "
+                f"convergence_angle={alpha:g}, width={span:g}."
+            )
+        if start >= alpha:
+            raise ValueError(
+                f"the segment from {start:g} to {end:g} mrad lies outside the bright-field disc of "
+                f"{alpha:g} mrad. The incidence of scattered electrons is not known: give the "
+                "stereo_angle, found with a specimen of known thickness."
+            )
+        # The mean inclination of the rays that the segment collects: the centroid of a sector.
+        edge, half = min(end, alpha), np.radians(span) / 2
+        centroid = 2 / 3 * (edge**3 - start**3) / (edge**2 - start**2) * np.sin(half) / half
+        angles.append(float(np.rad2deg(2 * centroid / 1000)))
+    return angles
+
+
+def segment_incidence(
+    angles: float | Sequence[float], azimuths: Sequence[float], n_views: int
+) -> np.ndarray:
+    """(V, 2) directions in mrad of segments, no two the same."""
+    phi = number_array(azimuths, "azimuths").ravel()
+    if phi.size != n_views:
+        raise ValueError(f"{n_views} images need {n_views} azimuths (degrees), got {phi.size}.")
+    if not np.isfinite(phi).all():
+        raise ValueError(f"azimuths must be finite (degrees), got {phi.tolist()}.")
+    if np.ptp(phi) > 0 and np.abs(phi).max() <= 2 * np.pi:
+        warnings.warn(
+            f"azimuths are in degrees, and {phi.tolist()} lie nearly in one direction: if they "
+            f"were meant in radians, give {np.rad2deg(phi).round(1).tolist()}.",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+    numbers = angles if isinstance(angles, Iterable) and np.ndim(angles) else [angles] * n_views
+    full = np.array(stereo_angles(numbers, stacklevel=4))
+    if full.size != n_views:
+        raise ValueError(
+            f"stereo_angle is one number for all segments or one for each; {n_views} images and "
+            f"{full.size} angles were given."
+        )
+    half, azimuth = np.deg2rad(full) / 2 * 1000, np.deg2rad(phi)
+    incidence = half[:, None] * np.column_stack([np.cos(azimuth), np.sin(azimuth)])
+    distance = np.linalg.norm(incidence[:, None] - incidence, axis=2) + np.diag(half)
+    if distance.min() < 1e-5:
+        first, second = np.unravel_index(distance.argmin(), distance.shape)
+        raise ValueError(
+            f"azimuths {phi.tolist()} name one direction twice (images {first} and {second}): "
+            "two views from the same direction hold no depth. If the segments lie in several "
+            "rings, give one stereo_angle for each image."
+        )
+    return incidence
+
+
+def with_same_contrast(views: ViewStack) -> ViewStack:
+    """Two views from the ends of the Kikuchi line in place of the segments; else `views`."""
+    azimuth = _kikuchi_azimuth(views)
+    if azimuth is None:
+        return views
+    sides = sides_alike(views.incidence, azimuth)
+    if not sides.any():
+        warnings.warn(
+            f"These views lie across the Kikuchi line, which runs at {azimuth:.0f} degrees in the "
+            "images, and show dislocations in different contrast: do not trust their depths. Take "
+            "segments that lie along the line.",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
+        return views
+    if views.n_views == 2:
+        return views
+    numbers = {"left": sides[0], "right": sides[1], "left_out": ~sides.any(axis=0)}
+    used = {name: np.flatnonzero(own).tolist() for name, own in numbers.items() if own.any()}
+    left, right, *left_out = (", ".join(map(str, own)) for own in used.values())
+    warnings.warn(
+        "Dislocations show the same contrast along the Kikuchi line only, which runs at "
+        f"{azimuth:.0f} degrees in the images: they are detected in views {left} from one side "
+        f"and {right} from the other"
+        + (f"; views {left_out[0]} are left out." if left_out else "."),
+        ImageQualityWarning,
+        stacklevel=3,
+    )
+    means, recorded = (
+        np.stack([images[np.flatnonzero(own)].mean(axis=0) for own in sides])
+        for images in (views._views_array(), views._recorded())
+    )
+    pair = views._deepcopy_with_new_data(means)
+    pair.get_dimensions_from_data()
+    if pair.metadata.has_item(RECORDED):
+        axes = list(pair.axes_manager.as_dictionary().values())
+        pair.metadata.set_item(RECORDED, plain(recorded, axes))
+    pair._write_incidence(np.stack([views.incidence[own].mean(axis=0) for own in sides]))
+    pair._write_kikuchi(azimuth)
+    pair.metadata.set_item("Stereo.Segments", used)
+    return pair
+
+
+def _kikuchi_azimuth(views: ViewStack) -> float | None:
+    """Azimuth of the Kikuchi line in the images of a segmented detector, degrees."""
+    shape = views.metadata.get_item("Stereo.Detector.shape", default="segment")
+    unknown = views.metadata.get_item(INCIDENCE) is None
+    if unknown or views.geometry == "tilt" or shape != "segment" or dense_groups(views) is not None:
+        return None
+    direction, theta = views.metadata.get_item(KIKUCHI), views.incidence
+    if direction is not None:
+        x, y = np.asarray(direction)[0]
+        return float(np.degrees(np.arctan2(y, x)) % 180)
+    spread = np.linalg.svd(theta - theta.mean(axis=0), compute_uv=False)
+    if len(theta) < 3 or spread[1] <= 0.1 * spread[0]:
+        return None
+    # A mean correlation above 0.8 says that the contrast is the same whatever the direction.
+    azimuth, likeness = None, 0.0
+    if not views._lazy:
+        azimuth, likeness = kikuchi_from_images(views._views_array(), theta)
+    if azimuth is None and likeness < 0.8:
+        why = "these images do not show where it runs"
+        if views._lazy:
+            why = "lazy images are not searched for it (compute() them first)"
+        warnings.warn(
+            "All views are used, but those that do not lie along the Kikuchi line show "
+            f"dislocations in another contrast, which spoils depths, and {why}. Give its azimuth, "
+            "that of g plus 90 degrees: StereoPair.from_segments(..., kikuchi=...).",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+    return azimuth

@@ -1,0 +1,10 @@
+from .arrangements import Interaction as Interaction
+from .arrangements import agglomerate as agglomerate
+from .arrangements import chain as chain
+from .arrangements import equilibrium as equilibrium
+from .arrangements import placed_groups as placed_groups
+from .arrangements import radii as radii
+from .imaging import ParticleViews as ParticleViews
+from .imaging import particle_stack as particle_stack
+from .imaging import particle_views as particle_views
+from .imaging import segment_incidence as segment_incidence

@@ -1,0 +1,1 @@
+"""Series over time: lines and particles are followed from frame to frame."""

@@ -1,0 +1,10 @@
+from .contrast_explorer import ContrastCase as ContrastCase
+from .contrast_explorer import ContrastExplorer as ContrastExplorer
+from .detector_pair import DetectorPair as DetectorPair
+from .line_editor import LineEditor as LineEditor
+from .reconstruction_panel import ReconstructionPanel as ReconstructionPanel
+from .reconstruction_pictures import matched_figure as matched_figure
+from .reconstruction_steps import Knobs as Knobs
+from .reconstruction_steps import ReconstructionSteps as ReconstructionSteps
+from .specimen_view import plot_specimen as plot_specimen
+from .stereo_explorer import StereoExplorer as StereoExplorer
