@@ -2,7 +2,7 @@
 
     python -m benchmarks SUBJECT [STUDY] [options of the study]
 
-A subject alone runs its first study; alone, some take a small sample of what the pages show.
+A subject alone runs its first study, on a small sample where the whole takes long.
 """
 
 from __future__ import annotations

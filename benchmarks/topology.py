@@ -177,7 +177,7 @@ def fit(count: int) -> ScoreWeights:
     return fit_weights(
         table,
         provenance={
-            "made by": f"benchmarks/topology.py --fit {count}",
+            "made by": f"python -m benchmarks topology --fit {count}",
             "truths": f"simulation.geometric.stereo_scene, seeds {FIT_SEEDS} to "
             f"{FIT_SEEDS + count - 1}, {SIDE} x {SIDE} px, left view",
             "degradations": list(DEGRADATIONS),

@@ -1,6 +1,6 @@
 """Depths from series of tilts, as they are and after align().
 
-    python -m benchmarks lines tilt-series > docs/measured/tilt_series.txt      some minutes on one core
+    python -m benchmarks lines tilt-series      some minutes on one core
 
 Simulated series with the tilt axis upright. "registered": as simulated. "misplaced": every view
 but the middle one is moved by 3 px (rms, each way) and turned by up to half a degree, then aligned.

@@ -1,6 +1,6 @@
 """Lines from few views beside tomograms of the same tilt series.
 
-    python -m benchmarks lines tomography > docs/measured/tomography.txt      a few minutes on one core
+    python -m benchmarks lines tomography      a few minutes on one core
     python -m benchmarks lines tomography --picture docs/pictures/tomography.png
 
 Curved lines through a foil, orthographic projections with counting noise, the same dose in every

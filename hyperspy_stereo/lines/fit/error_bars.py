@@ -18,8 +18,8 @@ from hyperspy_stereo.geometry.views import parallax_axis
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-# Weights of :func:`signs_matrix`; from ``python -m benchmarks lines joint-fit --calibrate --scenes 14
-# --pairs 12``.
+# Weights of :func:`signs_matrix`; from ``python -m benchmarks lines joint-fit --calibrate
+# --scenes 14 --pairs 12``.
 CALIBRATION = {
     "tiltless": (0.567, 0.564, 0.492, 0.027, 0.092, 0.018, 0.073, 0.163),
     "tilt": (0.355, 0.592, 0.379, 0.0, 0.458, 0.004, 0.221, 0.297),

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class JoiningLimits:
-    """When two ends belong together; chosen on simulated pairs of ``benchmarks/lines/whole_lines.py``."""
+    """When two ends belong together; chosen on the pairs of ``benchmarks.lines.whole_lines``."""
 
     gap: float = 24.0  # px between them, across another line or a faint stretch
     tangent: float = 12.0  # px at an end that give its direction

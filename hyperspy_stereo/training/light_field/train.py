@@ -47,7 +47,7 @@ class LightFieldConfig:
     batch: int = 3
     first_specimens: int = 260
     specimens_per_step: float = 0.04
-    specimens: int = 380
+    specimens: int = 700
     validation_specimens: int = 16
 
 
