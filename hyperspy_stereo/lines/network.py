@@ -306,7 +306,8 @@ class DislocationNetwork(Calibrated):
         "low confidence" (also what too few rows of a band agree on), "too short", "gap" (filled
         gaps that bridge nothing), "taken out" (by :meth:`keep`). "kept" is what became lines.
         From a light field also "halves disagree" (lines that two halves of the electrons do not
-        both show) and "kept, unconfirmed" (such stretches within lines that they do show).
+        both show), "kept, unconfirmed" (such stretches within lines that they do show) and
+        "boundary" (straight lines across which the crystal changes).
         """
         import pandas as pd
 

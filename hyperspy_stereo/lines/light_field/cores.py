@@ -24,6 +24,8 @@ class CoreVolume:
         Pixels of the views along each side of a pixel of the volume.
     electrons : float
         Electrons in the disc for each pixel, as roughly as the noise tells.
+    levels : (rows, h, w) ndarray, optional
+        The local rocking curves, as in `LightField`; NaN outside the scan.
     """
 
     probability: np.ndarray
@@ -31,6 +33,7 @@ class CoreVolume:
     first_depth: float
     binning: int
     electrons: float
+    levels: np.ndarray | None = None
 
     @property
     def bins_per_plane(self) -> int:

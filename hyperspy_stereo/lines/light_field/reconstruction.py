@@ -10,6 +10,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
+from hyperspy_stereo.lines.light_field.boundaries import is_boundary
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.tracing import MIN_POINTS, trace_ridges
 from hyperspy_stereo.lines.network import DislocationNetwork
@@ -71,7 +72,7 @@ def lines_from_cores(
     min_length = MIN_LENGTH_PX * voxel_size if min_length is None else min_length
     by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
     by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
-    reasons = (CONFIRMED, UNCONFIRMED, "too short", "low confidence", "halves disagree")
+    reasons = (CONFIRMED, UNCONFIRMED, "too short", "low confidence", "halves disagree", "boundary")
     tally = {reason: np.zeros(2) for reason in reasons}
     prior = _depth_moments(cores.probability)
     lines = []
@@ -88,6 +89,8 @@ def lines_from_cores(
             tally["low confidence"] += size
         elif fraction < MIN_CONFIRMED_FRACTION:
             tally["halves disagree"] += size
+        elif cores.levels is not None and is_boundary(line.voxels[:, :2], cores.levels):
+            tally["boundary"] += size
         else:
             tally[CONFIRMED] += fraction * size
             tally[UNCONFIRMED] += (1 - fraction) * size

@@ -88,7 +88,8 @@ def find_cores(
     )
     first_depth = focus + middle - n_planes / 2 + 0.5 / BINS_PER_PLANE
     electrons = ELECTRONS_PER_WEIGHT * float(field.weight.sum())
-    return CoreVolume(whole, halves, first_depth, binning, electrons)
+    levels = torch.where(field.inside > 0, field.levels, torch.nan).numpy()
+    return CoreVolume(whole, halves, first_depth, binning, electrons, levels)
 
 
 def _light_field(views: Views, binning: int) -> LightField:

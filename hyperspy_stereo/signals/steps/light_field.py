@@ -105,7 +105,7 @@ def cores_of_map(maps: ViewStack) -> CoreVolume:
             "This map was cropped, binned or mirrored after its lines were found in the light "
             "field. Do that to the scan or to its views, then call detect_dislocations()."
         )
-    arrays = {name: np.asarray(stored[name]) for name in ("probability", "halves")}
+    arrays = {name: np.asarray(value) for name, value in stored.items() if np.ndim(value)}
     return CoreVolume(**stored | arrays)
 
 
