@@ -50,7 +50,6 @@ TABLE = {
     "angle is text": (lambda: pair(stereo_angle="8"), TypeError, "must be a number"),
     "unknown geometry": (lambda: pair(geometry="tilted"), ValueError, "tiltless"),
     "pixel size zero": (lambda: pair(pixel_size=0), ValueError, "above 0"),
-    "pixel size without a unit": (lambda: pair(pixel_size=2.5), ValueError, 'units="nm"'),
     "pixel size of millimetres": (
         lambda: pair(pixel_size=2.5, units="mm"),
         ValueError,

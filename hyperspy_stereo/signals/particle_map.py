@@ -161,7 +161,6 @@ def particle_map(
             known["false_alarms"], "false_alarms", "a share of the particles"
         )
         image, drawn = pictures[0].compute(scheduler="synchronous")
-        _checks.has_contrast(image, "The first view")
         shape = find_shape(image[picture_rows(drawn)], diameter, known["polarity"])
         run = partial(_matched, diameter=diameter, shape=shape, **known)
     elif labels is not None:

@@ -7,6 +7,7 @@ import dataclasses
 import json
 import logging
 import math
+import shutil
 import signal
 import threading
 import time
@@ -208,9 +209,11 @@ class _Run:
         record["best_score"] = None if math.isnan(self.best_score) else self.best_score
         record |= {"settings": dataclasses.asdict(self.settings), "tensors": name}
         write_file(self.out / CHECKPOINT, json.dumps(record, indent=2) + "\n")
-        for old in self.out.glob("checkpoint_*.safetensors"):
+        for old in self.out.glob("checkpoint_*"):
             if old.name != name:
                 old.unlink()
+        for unfinished in self.out.glob(".*.part"):  # of a run that was killed while it saved
+            shutil.rmtree(unfinished)
 
     def load(self) -> None:
         """Go back to the saved state; rows logged after it are dropped."""

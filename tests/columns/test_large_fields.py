@@ -24,7 +24,8 @@ def test_tiles_find_the_columns_that_one_fit_finds(monkeypatch):
     assert len(tiled) == len(whole)
     assert np.median(distance) < 0.005
     assert (distance < 2 * whole.sigma[:, 0]).all()
-    np.testing.assert_allclose(tiled.cross_section[nearest], whole.cross_section, rtol=0.04)
+    change = np.abs(tiled.cross_section[nearest] - whole.cross_section)
+    assert change.max() < 0.01 * whole.cross_section.max()  # a tenth of an atom
 
 
 def test_counting_again_starts_from_the_detection():

@@ -11,7 +11,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import numpy as np
 import pytest
+
+from hyperspy_stereo import CalibrationWarning, StereoPair
+from hyperspy_stereo.geometry import incidence_pair
+from hyperspy_stereo.lines.fit import fit_curves
 
 DATA = Path(__file__).parent / "data"
 
@@ -69,3 +74,22 @@ def test_a_users_own_modules_are_left_alone(tmp_path):
         (tmp_path / f"{name}.py").write_text("MINE = 1\n")
     code = "import hyperspy_stereo, results, views, viewer; results.MINE, views.MINE, viewer.MINE"
     subprocess.run([sys.executable, "-c", code], cwd=tmp_path, check=True)
+
+
+def test_a_pixel_size_without_its_unit_is_taken_with_a_warning():
+    images = np.random.default_rng(0).random((2, 32, 32))
+    with pytest.warns(CalibrationWarning, match='units="nm"'):
+        axis = StereoPair.from_images(*images, 8, pixel_size=1.2).axes_manager.signal_axes[0]
+    assert (axis.scale, axis.units) == (1.2, "px")
+
+
+def test_the_old_fit_says_what_it_ignores_and_what_it_does_not_compute():
+    x = np.mgrid[:48, :48][1]
+    views = [100 - 30 * np.exp(-0.5 * ((x - 24 + shift) / 2) ** 2) for shift in (0.7, -0.7)]
+    start = [[[24, 6, 6.0], [24, 42, 6.0]]]
+    with pytest.warns(UserWarning, match="ignores wander and rotation_sigma"):
+        fit = fit_curves(views, incidence_pair(8), start, wander=(1, 1), rotation_sigma=0.1)
+    assert fit.converged
+    assert np.isnan(fit.rotation)
+    noise = np.random.default_rng(0).normal(100, 5, (2, 48, 48))
+    assert not fit_curves(noise, incidence_pair(8), start).converged
