@@ -7,13 +7,13 @@ from collections.abc import Sequence
 
 MAX_SIDE = 10_000  # px, of a square; other shapes may have as many pixels
 LARGE_PIXELS = 1250**2  # beyond this, steps give up some speed to save memory
-# Memory for each pixel of a pair, or of the one image of a step that takes one.
+# Rough memory for each pixel of a pair, or of the one image of a step that takes one.
 BYTES_PER_PIXEL = {
     "align": 500,
     "denoise": 150,
-    "detect_dislocations": 150,
-    "detect_particles": 150,
-    "detect_columns": 150,
+    "detect_dislocations": 200,
+    "detect_particles": 80,
+    "detect_columns": 170,
     "reconstruct": 300,
     "topology_score": 300,
 }

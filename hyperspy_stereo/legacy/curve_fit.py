@@ -57,10 +57,9 @@ class FittedCurves:
         As given to ``fit_curves``.
     scene : RefinedLines
         The fit, for ``predicted_views``.
-    converged : bool
-        Whether the views gave evidence for the depth of most points of every line.
-    kappa, gains, rotation, rotation_sigma, unknowns, shared
-        Not computed, and kept for programs written for 0.1.0: NaN, and two empty arrays.
+    kappa, gains, rotation, rotation_sigma, converged, unknowns, shared
+        Not computed, and kept for programs written for 0.1.0: four times NaN, None, and two empty
+        arrays. ``scene.fitted`` says which points were fitted.
     """
 
     lines: list[np.ndarray]
@@ -79,7 +78,7 @@ class FittedCurves:
     rotation: float
     rotation_sigma: float
     wander: tuple[float, float]
-    converged: bool
+    converged: None
     incidence: np.ndarray
     projection: Projection
     scene: RefinedLines
@@ -216,7 +215,7 @@ def fit_curves(
         rotation=np.nan,
         rotation_sigma=np.nan,
         wander=(0.3, 0.1) if wander is None else wander,
-        converged=all(flags.mean() > 0.5 for flags in fit.fitted),
+        converged=None,
         incidence=theta,
         projection=frame,
         scene=fit,

@@ -89,7 +89,5 @@ def test_the_old_fit_says_what_it_ignores_and_what_it_does_not_compute():
     start = [[[24, 6, 6.0], [24, 42, 6.0]]]
     with pytest.warns(UserWarning, match="ignores wander and rotation_sigma"):
         fit = fit_curves(views, incidence_pair(8), start, wander=(1, 1), rotation_sigma=0.1)
-    assert fit.converged
+    assert fit.converged is None
     assert np.isnan(fit.rotation)
-    noise = np.random.default_rng(0).normal(100, 5, (2, 48, 48))
-    assert not fit_curves(noise, incidence_pair(8), start).converged
