@@ -26,7 +26,7 @@ SUBJECTS = {
 SMALL_SAMPLE = {
     "lines": ["--scenes", "4"],
     "scans": ["many-beam", "--scenes", "3"],
-    "particles": ["--quick"],
+    "particles": ["--parts", "1", "2"],
     "sizes": ["--sides", "512", "1620"],
 }
 

@@ -158,7 +158,7 @@ def scan_rotation(
         depth = parallax.depth / convergence_angle
         fit = RotationFit(angle, parallax.sigma, depth, parallax.residual, parallax.n_windows, 0)
         depth_sigma = parallax.depth_sigma / convergence_angle
-        return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=4)
+        return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=5)
     except ValueError as nothing:
         raise unsure or nothing from None
 
@@ -328,7 +328,7 @@ def fit_rotation(
         across = np.array([-np.sin(phi), np.cos(phi)]) * mirror
     reach = float(np.linalg.norm(theta - theta.mean(axis=0), axis=1).max())
     fit, depth_sigma = _best_rotation(shifts, rate, across, reach)
-    return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=5)
+    return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=6)
 
 
 def _best_rotation(
