@@ -77,7 +77,7 @@ def _simulated(options: argparse.Namespace, steps: Steps):
     from hyperspy_stereo.simulation.specimens.random import random_specimen
     from hyperspy_stereo.simulation.truth import depth_errors
 
-    specimen = random_specimen(0, "Ni", (288.0, 288.0), 180.0, 10, n_boundaries=0)
+    specimen = random_specimen(0, "Ni", (240.0, 240.0), 180.0, 8, n_boundaries=0)
     sys.stdout.write("simulating a scan of a foil with many beams: up to a minute ...\n")
     sys.stdout.flush()
     # Focus above the foil: all depths have one sign, which settles that of the rotation.
