@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import argparse
 import pickle
-import resource
 import subprocess
 import sys
 import tempfile
@@ -26,6 +25,7 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from benchmarks.lines.truth import resampled
+from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.simulation import Microscope, random_specimen, simulate_4dstem, simulate_scan
 from hyperspy_stereo.simulation.files import write_mib
@@ -228,11 +228,7 @@ def time_file(path: Path) -> None:
     signal = load(path)
     signal.reconstruct(convergence_angle=60, defocus_sign=1)
     seconds, side = time.perf_counter() - start, len(signal.data)
-    status = Path("/proc/self/status")  # unlike getrusage, it forgets the parent process
-    peak_kb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    if status.exists():
-        peak_kb = int(status.read_text().split("VmHWM:")[1].split()[0])
-    print(f"{side} x {side} x 64 x 64, file to lines: {seconds:.1f} s, {peak_kb / 1e6:.1f} GB")
+    print(f"{side} x {side} x 64 x 64, file to lines: {seconds:.1f} s, {peak_gigabytes():.1f} GB")
     if side == 256:
         start = time.perf_counter()
         signal.reconstruct()

@@ -164,21 +164,21 @@ def _fit_in_tiles(
     tiles = (np.clip(places, 0, None) // TILE_PX).astype(int)
     corners, counts = np.unique(tiles, axis=0, return_counts=True)
     margin = int(TILE_MARGIN_WIDTHS * width)
-    positions, sigma = np.empty((2, len(places), 2))
-    heights, height_sigma = np.empty((2, len(places)))
+    positions, sigma = places.copy(), np.zeros_like(places)
+    heights, height_sigma = np.zeros((2, len(places)))
     for number, tile in enumerate(corners[np.argsort(-counts, kind="stable")]):
         start, stop = np.maximum(tile * TILE_PX - margin, 0), (tile + 1) * TILE_PX + margin
-        own = (tiles == tile).all(axis=1)
-        near = own | ((places > start - width) & (places < stop + width)).all(axis=1)
+        in_tile = (tiles == tile).all(axis=1)
+        near = in_tile | ((places > start - width) & (places < stop + width)).all(axis=1)
         part = image[start[1] : stop[1], start[0] : stop[0]]
         if part.size == 0:  # columns that have strayed far beyond the image
-            positions[own], sigma[own], heights[own], height_sigma[own] = places[own], 0, 0, 0
             continue
         start_values = places[near] - start, height[near], width, ground
         fitted = _fit(part, *start_values, noise, settings, shared_is_known=number > 0)
-        width, ground, kept = fitted.width, fitted.ground, own[near]
-        positions[own], sigma[own] = fitted.places[kept] + start, fitted.sigma[kept]
-        heights[own], height_sigma[own] = fitted.height[kept], fitted.height_sigma[kept]
+        width, ground = fitted.width, fitted.ground
+        kept = in_tile[near]
+        positions[in_tile], sigma[in_tile] = fitted.places[kept] + start, fitted.sigma[kept]
+        heights[in_tile], height_sigma[in_tile] = fitted.height[kept], fitted.height_sigma[kept]
     return FittedColumns(positions, sigma, heights, height_sigma, width, ground)
 
 

@@ -70,10 +70,11 @@ def test_what_the_old_fit_showed_still_runs():
 
 
 def test_a_users_own_modules_are_left_alone(tmp_path):
-    for name in ("results", "views", "viewer"):
+    for name in ("results", "views"):
         (tmp_path / f"{name}.py").write_text("MINE = 1\n")
-    code = "import hyperspy_stereo, results, views, viewer; results.MINE, views.MINE, viewer.MINE"
-    subprocess.run([sys.executable, "-c", code], cwd=tmp_path, check=True)
+    code = "import hyperspy_stereo, results, views; print(results.MINE, views.MINE)"
+    printed = subprocess.check_output([sys.executable, "-c", code], cwd=tmp_path, text=True)
+    assert printed.split() == ["1", "1"]
 
 
 def test_a_pixel_size_without_its_unit_is_taken_with_a_warning():

@@ -301,8 +301,8 @@ def raw_matches(
     for band in bands([each.chains.points for each in permissive], across, len(labels)):
         widened = partial(band.contains, margin=overlap)
         parts = parts_of_views(strict, permissive, widened)
-        found = _matches_of(*parts, appearances, offsets, labels, settings)
-        for whole, part in zip(matches, found, strict=True):
+        in_band = _matches_of(*parts, appearances, offsets, labels, settings)
+        for whole, part in zip(matches, in_band, strict=True):
             target, source = band.contains(whole.chains.points), band.contains(part.chains.points)
             for name in ("disparity", "features", "outside", "alone"):
                 getattr(whole, name)[target] = getattr(part, name)[source]
