@@ -12,6 +12,7 @@ BINS_PER_PLANE = 4  # of the depth; planes are 1 px of parallax apart
 STRIDE = 8  # px; the sides of what the network sees are multiples of it
 # Training has this many planes, always an even number.
 MIN_PLANES, MAX_PLANES = 6, 14
+N_ORIENTATION = 4
 
 
 def plane_depths(n_planes: int) -> Tensor:
@@ -35,16 +36,22 @@ class _Block(nn.Module):
 
 
 class CoreNet(nn.Module):
-    """From features (B, P, N_FEATURES, h, w) to logits (B, BINS_PER_PLANE * P, 2 h, 2 w).
+    """From features (B, P, N_FEATURES, h, w) to the cores of lines and their orientation.
 
-    The sigmoid of their logsumexp over depth is the probability of a core at a pixel, their softmax
-    the distribution of its depth. Nothing is normalised, so that tiles agree with the whole.
+    The cores are logits (B, BINS_PER_PLANE * P, 2 h, 2 w): the sigmoid of their logsumexp over
+    depth is the probability of a core at a pixel, their softmax the distribution of its depth.
+
+    The orientation is (B, N_ORIENTATION, P, h, w): the cosine and sine of twice the azimuth of a
+    line, and a vector (x, y) whose product with the line's tangent is the logit of g.b > 0, for g
+    along y. It is 0 unless the network is `oriented`.
+
+    Nothing is normalised, so that tiles agree with the whole.
     """
 
-    def __init__(self, widths: tuple[int, int, int] = (32, 64, 96)) -> None:
+    def __init__(self, widths: tuple[int, int, int] = (32, 64, 96), oriented: bool = False) -> None:
         super().__init__()
         fine, middle, coarse = widths
-        self.architecture = {"widths": list(widths)}
+        self.architecture = {"widths": list(widths), "oriented": oriented}
         self.stem = nn.Linear(N_FEATURES, 2 * fine)
         self.fine_in, self.fine_out = _Block(fine), _Block(fine)
         self.gate = nn.Linear(fine, fine)
@@ -56,11 +63,16 @@ class CoreNet(nn.Module):
         self.from_coarse = nn.Linear(coarse, 4 * middle)
         self.from_middle = nn.Linear(middle, 8 * fine)
         self.head = nn.Linear(fine, 4 * BINS_PER_PLANE)
+        self.orientation = None
+        if oriented:
+            last = nn.Linear(fine, N_ORIENTATION)
+            nn.init.zeros_(last.weight)
+            self.orientation = nn.Sequential(nn.Linear(fine, fine), nn.Tanh(), last)
         nn.init.zeros_(self.gated.weight)
         nn.init.constant_(self.head.bias, -6.0)  # cores are rare
         self.to(memory_format=torch.channels_last_3d)  # type: ignore[call-overload]
 
-    def forward(self, features: Tensor) -> Tensor:
+    def forward(self, features: Tensor) -> tuple[Tensor, Tensor]:
         # A batch of products reads the features as they lie; `self.stem(...)` would copy them.
         voxels = features.flatten(3).flatten(0, 1).transpose(1, 2)
         weight = self.stem.weight.T.expand(len(voxels), -1, -1)
@@ -73,7 +85,10 @@ class CoreNet(nn.Module):
         coarse = self.coarse(self.to_coarse(middle))
         middle = self.middle_out(middle + _enlarged(self.from_coarse, coarse, 1))
         fine = self.fine_out(fine + _enlarged(self.from_middle, middle, 2))
-        return _enlarged(self.head, fine, BINS_PER_PLANE)[:, 0]
+        logits = _enlarged(self.head, fine, BINS_PER_PLANE)[:, 0]
+        if self.orientation is None:
+            return logits, torch.zeros_like(fine[:, :N_ORIENTATION])
+        return logits, _channels_first(self.orientation(_channels_last(fine)))
 
 
 def _channels_first(x: Tensor) -> Tensor:

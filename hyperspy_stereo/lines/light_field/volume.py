@@ -217,7 +217,7 @@ def _logits(network: CoreNet, fields: list[LightField], depths: Tensor, margin: 
     for first in range(0, len(fields), 2):
         pair = fields[first : first + 2]
         stacks = [focal_stack(field, depths, margin) for field in pair]
-        results.append(network(torch.stack(stacks).to(device)).cpu())
+        results.append(network(torch.stack(stacks).to(device))[0].cpu())
     return torch.cat(results)
 
 

@@ -125,6 +125,11 @@ class RowColumns:
         Largest height of a slice, nm.
     poisson_ratio : float
         Poisson's ratio of the crystal.
+
+    Attributes
+    ----------
+    other_phase : (n_slices, ny, nx) float32 ndarray or None
+        g.R in turns that vertical rays gain in each slice from defects that are no lines.
     """
 
     def __init__(
@@ -161,6 +166,7 @@ class RowColumns:
         points = np.array([plane.point for plane in specimen.boundaries]).reshape(-1, 3)
         normals = np.array([plane.normal for plane in specimen.boundaries]).reshape(-1, 3)
         self.boundaries = points, normals, self.grains
+        self.other_phase: np.ndarray | None = None
 
     def intensities(self, slope: np.ndarray, across: np.ndarray) -> np.ndarray:
         """Return the images (m, N_BEAMS, ny, nx) of the beams `row.orders(across)`.
@@ -189,6 +195,10 @@ class RowColumns:
         view = self.x, y, True, theta, self.middle
         phase = phases_of_rows(view, heights, self.n_slices, self.lines, self.field)
         phase[..., :nx] += (self.height * self.bend[rows, None]).astype(np.float32)
+        if self.other_phase is not None:
+            from_middle = (np.arange(self.n_slices) + 0.5) * self.height - self.middle
+            shifts = np.outer(from_middle, theta) / (self.x[1] - self.x[0]) + (0, rows.start)
+            _add_sheared(phase, self.other_phase, shifts)
         if len(self.grains) == 1 and len(self.faults[1]) == 0:
             return phase
         grain = np.zeros((self.n_slices, nx), np.int8)
@@ -208,6 +218,21 @@ def _real_pairs(values: np.ndarray) -> np.ndarray:
 
 
 _VECTORISED = {"fastmath": True, "error_model": "numpy"}
+
+
+@compiled(nogil=True, **_VECTORISED)
+def _add_sheared(phase, volume, shifts):
+    """Add volume[k, y + shifts[k, 1], x + shifts[k, 0]] to phase[y, k, x], interpolated."""
+    n_slices, height, width = volume.shape
+    for k in range(n_slices):
+        left, top = int(np.floor(shifts[k, 0])), int(np.floor(shifts[k, 1]))
+        right, down = np.float32(shifts[k, 0] - left), np.float32(shifts[k, 1] - top)
+        for y in range(max(-top, 0), min(len(phase), height - 1 - top)):
+            upper, lower, out = volume[k, y + top], volume[k, y + top + 1], phase[y, k]
+            for x in range(max(-left, 0), min(width, width - 1 - left)):
+                above = upper[x + left] + right * (upper[x + left + 1] - upper[x + left])
+                below = lower[x + left] + right * (lower[x + left + 1] - lower[x + left])
+                out[x] += above + down * (below - above)
 
 
 @compiled(nogil=True, **_VECTORISED)

@@ -16,11 +16,13 @@ from hyperspy_stereo.simulation.specimens.random import random_specimen
 from hyperspy_stereo.training.recipe.noise import log_uniform
 
 SCENE_SHAPE = (72, 96)  # px
-CRYSTALS = {"TiAl": 0.24, "CrMnFeCoNi": 0.22, "Ni": 0.17, "Al": 0.2, "GaN": 0.11, "Si": 0.06}
+CRYSTALS = {"TiAl": 0.2, "CrMnFeCoNi": 0.27, "Ni": 0.24, "Al": 0.17, "GaN": 0.07, "Si": 0.05}
 VOLTAGES = {80.0: 0.06, 120.0: 0.08, 200.0: 0.48, 300.0: 0.38}  # kV
-CONTRASTS = {"many beams": 0.58, "two beams": 0.34, "drawn": 0.08}
+CONTRASTS = {"many beams": 0.76, "two beams": 0.18, "drawn": 0.06}
 # Parallax of the disc's rim across the foil, px.
 MIN_PARALLAX_PX, MAX_PARALLAX_PX = 1.2, 10.0
+# Partials that are closer count as one line, which lies between them.
+MAX_SPLIT_NM = 11.0
 
 
 @dataclass(frozen=True, eq=False)
@@ -31,6 +33,9 @@ class Conditions:
     microscope: Microscope
     contrast: str  # a key of CONTRASTS
     bands: list[SystematicRow]  # the main one first
+    split_width: float  # nm between the partials of each line; 0 for compact cores
+    is_relaxed: bool
+    is_damaged: bool
 
 
 def random_conditions(rng: np.random.Generator) -> Conditions:
@@ -53,7 +58,10 @@ def random_conditions(rng: np.random.Generator) -> Conditions:
     bands = [main]
     if contrast == "many beams" and rng.random() < 0.45:
         bands += _second_band(rng, specimen, microscope, main)
-    return Conditions(specimen, microscope, contrast, bands)
+    can_split = crystal(specimen.crystal).face_centred and not specimen.faults
+    split_width = log_uniform(rng, 2.5, MAX_SPLIT_NM) * (can_split and rng.random() < 0.3)
+    is_relaxed, is_damaged = (bool(value) for value in rng.random(2) < (0.45, 0.22))
+    return Conditions(specimen, microscope, contrast, bands, split_width, is_relaxed, is_damaged)
 
 
 def _weighted_choice(rng: np.random.Generator, probabilities: dict):
@@ -61,10 +69,10 @@ def _weighted_choice(rng: np.random.Generator, probabilities: dict):
 
 
 def _random_foil(rng: np.random.Generator, microscope: Microscope, thickness: float) -> Specimen:
-    """Draw a specimen with g along y; one in ten has no lines."""
+    """Draw a specimen with g along y; one in twelve has no lines."""
     height, width = microscope.pixel_size * np.array(SCENE_SHAPE)
-    n_lines = 0 if rng.random() < 0.1 else int(rng.integers(3, 15))
-    kinds = ("line", "threading", "pile-up", "loop") if rng.random() < 0.3 else None
+    n_lines = 0 if rng.random() < 0.08 else int(rng.integers(4, 18))
+    kinds = ("line", "threading", "pile-up", "loop") if rng.random() < 0.4 else None
     while True:
         foil = random_orientation(crystal(_weighted_choice(rng, CRYSTALS)), rng)
         try:
@@ -76,9 +84,12 @@ def _random_foil(rng: np.random.Generator, microscope: Microscope, thickness: fl
                 kinds=kinds,
                 voltage=microscope.voltage,
                 orientation=replace(foil, azimuth=90.0),
-                n_boundaries=0 if n_lines and rng.random() < 0.45 else None,
+                n_boundaries=0 if n_lines and rng.random() < 0.65 else None,
             )
         except ValueError:  # no line is visible with this reflection
+            continue
+        widths = [np.linalg.norm(fault.edge_a[0] - fault.edge_b[0]) for fault in specimen.faults]
+        if any(0 < width < MAX_SPLIT_NM for width in widths):  # would be labelled as two lines
             continue
         return replace(specimen, bend=specimen.bend * log_uniform(rng, 0.7, 2.5))
 

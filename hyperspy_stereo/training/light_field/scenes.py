@@ -25,6 +25,7 @@ from hyperspy_stereo.simulation.imaging.band_images import (
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
 from hyperspy_stereo.simulation.specimen import SurfaceSpot
 from hyperspy_stereo.simulation.specimens.boundaries import grain_of
+from hyperspy_stereo.training.light_field import preparation
 from hyperspy_stereo.training.light_field.conditions import (
     SCENE_SHAPE,
     Conditions,
@@ -47,7 +48,9 @@ class Scene:
     views: np.ndarray  # (N_ROWS, N_COLUMNS, H, W), relative to their mean
     area: np.ndarray  # (N_ROWS, N_COLUMNS), fraction of the disc; 0 for missing views
     incidence: np.ndarray  # (N_ROWS, N_COLUMNS, 2), disc radii
-    cores: np.ndarray  # (n, 4): x and y in px, depth from the middle of the foil, weight
+    # (n, 7): x and y in px, depth from the middle of the foil, weight, x and y of the unit
+    # tangent, and the sign of g.b for that sense of the line and g along y (0 if there is none).
+    cores: np.ndarray
     defocus: float  # depth of the middle of the foil below the focus
     half_thickness: float
 
@@ -76,13 +79,23 @@ def _propagated_bands(
     y, x = (step * np.arange(n) for n in SCENE_SHAPE)
     if conditions.contrast == "drawn":
         specimen = replace(specimen, dislocations=(), kinds=(), faults=())
+    imaged = specimen
+    if conditions.split_width:
+        imaged = preparation.with_split_cores(imaged, conditions.split_width)
+    if conditions.is_relaxed:
+        imaged = preparation.with_image_lines(imaged)
     pits = ndimage.gaussian_filter(rng.normal(size=SCENE_SHAPE), log_uniform(rng, 1, 6))
     roughness = rng.uniform(0, 1.5) * (rng.random() < 0.6) * (pits - pits.min()) / pits.std()
     bands = []
     for row in conditions.bands:
-        columns = RowColumns(specimen, row, x, y, cone, SLICE_THICKNESS, specimen.poisson_ratio)
+        columns = RowColumns(imaged, row, x, y, cone, SLICE_THICKNESS, specimen.poisson_ratio)
         columns.thickness -= roughness
         is_main = row is conditions.bands[0]
+        if is_main and conditions.is_relaxed:
+            columns.other_phase = preparation.twist_phase(specimen, columns)
+        if is_main and conditions.is_damaged:
+            damage = preparation.damage_phase(rng, columns)
+            columns.other_phase = damage + (columns.other_phase if conditions.is_relaxed else 0)
         half_range = 11.5 * row_pitch(1e3 * cone) * cone if is_main else row.width / 2 + 8e-3
         lattice = incidence_lattice(row, cone, 0.01 * cone, (cone / 13, LATTICE_STEP), half_range)
         drawn = conditions.contrast == "drawn"
@@ -140,7 +153,8 @@ def _expose(
     cores = _cores(conditions, foil_slope, 0.0 if is_drawn else apparent_shift)
     if is_drawn:
         views *= _drawn_lines(rng, cores, incidence, detectors.band_centre, step)
-        cores = [np.column_stack([line[:, :3], np.ones(len(line))]) for line in cores]
+        for line in cores:  # all show alike, and none has a side
+            line[:, 3], line[:, 6] = 1, 0
     _add_surfaces(rng, views, conditions, incidence, textures)
     blur = log_uniform(rng, 0.3, 1.0) * (rng.random() < 0.5)  # of the source, px
     views = ndimage.gaussian_filter(views, (0, blur, blur), mode="nearest")
@@ -148,7 +162,7 @@ def _expose(
         (views / views.mean()).reshape(N_ROWS, N_COLUMNS, *SCENE_SHAPE),
         area.reshape(N_ROWS, N_COLUMNS),
         incidence.reshape(N_ROWS, N_COLUMNS, 2),
-        np.concatenate([np.zeros((0, 4)), *cores]),
+        np.concatenate([np.zeros((0, 7)), *cores]),
         defocus * cone / step,
         middle * cone / step,
     )
@@ -240,7 +254,7 @@ def _refocused(
 
 
 def _cores(conditions: Conditions, foil_slope: np.ndarray, shift: float) -> list[np.ndarray]:
-    """Return the points (n, 4) of each line in the foil, `shift` nm deeper; see `Scene.cores`."""
+    """Return the points (n, 7) of each line in the foil, `shift` nm deeper; see `Scene.cores`."""
     specimen, step = conditions.specimen, conditions.microscope.pixel_size
     cone = 1e-3 * conditions.microscope.convergence_angle
     size = np.array(specimen.size)
@@ -254,8 +268,12 @@ def _cores(conditions: Conditions, foil_slope: np.ndarray, shift: float) -> list
         strong = (abs(specimen.beam.g @ line.burgers) > 0.1) & (np.abs(deviation) < 0.12)
         depth = z + shift - specimen.thickness / 2 + (xy - (size - step) / 2) @ foil_slope
         weight = np.where(strong, 1.0, FAINT_WEIGHT)
+        tangent = np.gradient(points, axis=0)
+        tangent /= np.linalg.norm(tangent, axis=1, keepdims=True) + 1e-12
+        sign = np.sign(line.burgers[1]) * strong
+        table = np.column_stack([xy / step, depth * cone / step, weight, tangent[:, :2], sign])
         if inside.any():
-            lines.append(np.column_stack([xy / step, depth * cone / step, weight])[inside])
+            lines.append(table[inside])
     return lines
 
 

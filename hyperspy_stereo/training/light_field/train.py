@@ -12,13 +12,14 @@ import torch
 from torch.nn import functional
 
 from hyperspy_stereo.lines.light_field.core_net import CoreNet
+from hyperspy_stereo.neural.weights import load_weights
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, train
 from hyperspy_stereo.training.light_field.crops import Crops, planes_needed, random_crop, stacked
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.muon import Muon
 
-PRESENCE_WEIGHT, DEPTH_WEIGHT = 5.0, 0.7
+PRESENCE_WEIGHT, DEPTH_WEIGHT, DIRECTION_WEIGHT, SIGN_WEIGHT = 5.0, 0.7, 0.3, 0.5
 USUAL_CORE_FRACTION = 0.06  # of the pixels of a crop; crops with more lines count more
 VALIDATION_SEED = 90_000  # of the first specimen; those of training begin at 0
 
@@ -40,6 +41,10 @@ class LightFieldConfig:
         simulated while training runs.
     validation_specimens : int
         Other specimens, on which the loss is watched.
+    oriented : bool
+        Whether the network also learns the direction of lines and the sign of g.b.
+    start : str
+        Name or file of weights to begin with; by default the network begins untrained.
     """
 
     engine: EngineSettings
@@ -49,13 +54,18 @@ class LightFieldConfig:
     specimens_per_step: float = 0.04
     specimens: int = 700
     validation_specimens: int = 16
+    start: str = ""
+    oriented: bool = False
 
 
 def build(config: LightFieldConfig) -> CoreNet:
-    """Return the untrained network."""
+    """Return the network as training begins with it."""
     torch.manual_seed(config.engine.seed)
     fine, middle, coarse = config.widths
-    return CoreNet((fine, middle, coarse))
+    network = CoreNet((fine, middle, coarse), config.oriented)
+    if config.start:  # which may lack the head of the orientation
+        network.load_state_dict(load_weights(config.start, "light_field")[0], strict=False)
+    return network
 
 
 def run(
@@ -95,15 +105,36 @@ def _use_one_thread() -> None:
 
 
 def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
-    """Return the cross-entropy of the presence of a core, and of its depth where there is one."""
-    logits = network(batch["features"]).float()
+    """Return the cross-entropy of the presence of a core; where there is one, the other errors."""
+    logits, orientation = (output.float() for output in network(batch["features"]))
     total = logits.logsumexp(dim=1)
     presence = batch["presence"]
     weight = batch["weight"] * (1 + 2 * presence)
     where = functional.binary_cross_entropy_with_logits(total, presence, weight)
     cores = batch["cores"] * (presence > 0)[:, None]
     depth = (cores * (total[:, None] - logits)).sum(dim=1).mean() / USUAL_CORE_FRACTION
-    return {"loss": PRESENCE_WEIGHT * where + DEPTH_WEIGHT * depth, "where": where, "depth": depth}
+    direction, sign = _orientation_losses(orientation, batch["samples"], logits.shape[1:])
+    weighted = PRESENCE_WEIGHT * where + DEPTH_WEIGHT * depth
+    weighted = weighted + DIRECTION_WEIGHT * direction + SIGN_WEIGHT * sign
+    return {"loss": weighted, "where": where, "depth": depth, "direction": direction, "sign": sign}
+
+
+def _orientation_losses(
+    orientation: torch.Tensor, samples: torch.Tensor, shape: torch.Size
+) -> tuple[torch.Tensor, torch.Tensor]:
+    """Return the squared error of the direction and the cross-entropy of the sign of g.b.
+
+    They are taken at `samples` (B, n, 7) of the cores in a volume of `shape`.
+    """
+    grid = (2 * samples[..., :3] + 1) / samples.new_tensor(shape[::-1]) - 1
+    predicted = functional.grid_sample(
+        orientation, grid[:, None, None], padding_mode="border", align_corners=False
+    )
+    cos_double, sin_double, logit_x, logit_y = predicted[:, :, 0, 0].unbind(dim=1)
+    weight, x, y, sign = samples[..., 3:].unbind(dim=-1)
+    error = (cos_double - (x**2 - y**2)) ** 2 + (sin_double - 2 * x * y) ** 2
+    surprise = functional.softplus(-sign * (logit_x * x + logit_y * y))
+    return (weight * error).mean(), (weight * sign.abs() * surprise).mean()
 
 
 class Validation:
