@@ -26,6 +26,7 @@ from .particles.distribution.radial_distribution import RadialDistribution as Ra
 from .signals.atomic_image import AtomicImage as AtomicImage
 from .signals.column_map import ColumnMap as ColumnMap
 from .signals.dislocation_map import DislocationMap as DislocationMap
+from .signals.light_field import LightField as LightField
 from .signals.loading import load as load
 from .signals.micrograph import Micrograph as Micrograph
 from .signals.mosaic import stitch as stitch

@@ -50,6 +50,38 @@ signals:
     dtype: real
     lazy: True
     module: hyperspy_stereo.signals.dislocation_map
+  LightField:
+    signal_type: LightField
+    signal_type_aliases:
+      - light_field
+    signal_dimension: 2
+    dtype: real
+    lazy: False
+    module: hyperspy_stereo.signals.light_field
+  LazyLightField:
+    signal_type: LightField
+    signal_type_aliases:
+      - light_field
+    signal_dimension: 2
+    dtype: real
+    lazy: True
+    module: hyperspy_stereo.signals.light_field
+  LightFieldMap:
+    signal_type: LightFieldMap
+    signal_type_aliases:
+      - light_field_map
+    signal_dimension: 2
+    dtype: real
+    lazy: False
+    module: hyperspy_stereo.signals.light_field_map
+  LazyLightFieldMap:
+    signal_type: LightFieldMap
+    signal_type_aliases:
+      - light_field_map
+    signal_dimension: 2
+    dtype: real
+    lazy: True
+    module: hyperspy_stereo.signals.light_field_map
   ParticleMap:
     signal_type: ParticleMap
     signal_type_aliases:

@@ -4,6 +4,10 @@ from .column_map import ColumnMap as ColumnMap
 from .column_map import LazyColumnMap as LazyColumnMap
 from .dislocation_map import DislocationMap as DislocationMap
 from .dislocation_map import LazyDislocationMap as LazyDislocationMap
+from .light_field import LazyLightField as LazyLightField
+from .light_field import LightField as LightField
+from .light_field_map import LazyLightFieldMap as LazyLightFieldMap
+from .light_field_map import LightFieldMap as LightFieldMap
 from .micrograph import LazyMicrograph as LazyMicrograph
 from .micrograph import Micrograph as Micrograph
 from .particle_map import LazyParticleMap as LazyParticleMap

@@ -15,7 +15,6 @@ from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.provenance import record_of
 from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.warning_classes import (
@@ -107,6 +106,7 @@ class DislocationMap(ViewStack):
 
     _signal_type = "DislocationMap"
     _alias_signal_types = ["dislocation_map"]  # noqa: RUF012 (HyperSpy's own form)
+    _special_types = {"DislocationMap": ("Stereo.Detection.Cores", "LightFieldMap")}  # noqa: RUF012
     _additional_slicing_targets = [  # noqa: RUF012
         *ViewStack._additional_slicing_targets,
         "metadata.Stereo.Detection.images",
@@ -251,25 +251,32 @@ class DislocationMap(ViewStack):
         >>> bool(abs(np.median(maps.reconstruct().points[:, 2]) - 6 / 0.1) < 1)
         True
         """
-        from hyperspy_stereo.lines.reconstruction import reconstruct_lines
-        from hyperspy_stereo.signals.steps.reconstructing import checked_settings, detected_views
+        from hyperspy_stereo.signals.steps.reconstructing import checked_settings
 
         check_size(self.data.shape, "reconstruct")
         self._check_images(2)
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
         disparity_range = checked_settings(disparity_range, refine)
         log = WarningLog()
-        settings: dict[str, Any] = {"min_confidence": confidence, "min_length": min_length}
-        if self.metadata.has_item(light_field.CORES):
-            if disparity_range is not None or refine == "joint":
-                raise ValueError(
-                    'disparity_range and refine="joint" belong to the matching of views; in a '
-                    "light field the depths are found with the lines. Leave them out."
-                )
-            cores = light_field.cores_of_map(self)
-            lines = light_field.traced_network(self, cores, confidence, min_length)
-            lines._provenance = record_of(self.metadata, settings, log.messages)
-            return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
+        network, settings = self._trace_lines(
+            confidence, min_length, disparity_range, refine, show_progressbar
+        )
+        settings = {"min_confidence": confidence, "min_length": min_length, **settings}
+        network._provenance = record_of(self.metadata, settings, log.messages)
+        return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
+
+    def _trace_lines(
+        self,
+        min_confidence: float,
+        min_length: float | None,
+        disparity_range: tuple[float, float] | None,
+        refine: str | None,
+        show_progressbar: bool | None,
+    ) -> tuple[DislocationNetwork, dict[str, Any]]:
+        """Return the lines, and those of the last three settings that decided about them."""
+        from hyperspy_stereo.lines.reconstruction import reconstruct_lines
+        from hyperspy_stereo.signals.steps.reconstructing import detected_views
+
         maps = self
         if self._lazy:
             maps = in_memory(self, show_progressbar)
@@ -277,10 +284,8 @@ class DislocationMap(ViewStack):
         probability = _probabilities(np.asarray(maps._views_array()))
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
-        network = reconstruct_lines(views, disparity_range, confidence, min_length, refine, show)
-        settings.update(disparity_range=disparity_range, refine=refine)
-        network._provenance = record_of(self.metadata, settings, log.messages)
-        return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
+        lines = reconstruct_lines(views, disparity_range, min_confidence, min_length, refine, show)
+        return lines, {"disparity_range": disparity_range, "refine": refine}
 
     def measure(
         self, thickness: float | None = None, thickness_error: float = 0.0, view: int = 0

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import warnings
 from collections.abc import Sequence
 from functools import wraps
@@ -282,6 +283,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         min_length: float | None = None,
         foil_thickness: float | None = None,
         show_progressbar: bool | None = None,
+        *,
+        device: str | None = None,
+        weights: str | os.PathLike | None = None,
     ) -> DislocationNetwork:
         """Find the dislocations of the scan in 3D, from all views along the Kikuchi band at once.
 
@@ -303,6 +307,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         foil_thickness : float, optional
             Thickness for the density of the lines, in the unit of the scan.
         show_progressbar : bool, optional
+        device : str, optional
+            Where the U-Net runs, such as "cpu" or "cuda:1". By default on a CUDA card if PyTorch
+            finds one.
+        weights : str or path, optional
+            Name of shipped weights of the U-Net, or a ``.safetensors`` file of your own.
 
         Returns
         -------
@@ -330,10 +339,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.reconstruct(convergence_angle=60, defocus_sign=1).n_lines > 0
         True
         """
+        given_options = {"device": device, "weights": weights}
+        options: dict[str, Any] = {k: v for k, v in given_options.items() if v is not None}
         if self.axes_manager.navigation_dimension == 3:
             given = convergence_angle, defocus_sign, min_confidence, min_length, foil_thickness
             series: Any = for_each_frame(
-                self, lambda scan: scan.reconstruct(*given, False), show_progressbar
+                self, lambda scan: scan.reconstruct(*given, False, **options), show_progressbar
             )
             return series
         scan_state.check_scan(self)
@@ -351,7 +362,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         views = projecting.light_field_views(
             self, direction, rotation, show_progressbar, compute=True
         )
-        cores, detection = light_field.detect_cores(views, {}, show_progressbar)
+        cores, detection = light_field.detect_cores(views, options, show_progressbar)
         lines = light_field.traced_network(views, cores, confidence, min_length)
         if refusal is not None:
             if lines.n_lines:

@@ -15,7 +15,7 @@ from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.steps import light_field, tomograms
+from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, detected
 from hyperspy_stereo.signals.steps.segments import (
     segment_angles,
@@ -50,6 +50,7 @@ class StereoPair(ViewStack):
 
     _signal_type = "StereoPair"
     _alias_signal_types = ["stereo_pair"]  # noqa: RUF012 (HyperSpy's own form)
+    _special_types = {"StereoPair": ("Stereo.Detector.grid", "LightField")}  # noqa: RUF012
 
     @classmethod
     def from_images(
@@ -354,7 +355,7 @@ class StereoPair(ViewStack):
 
         Notes
         -----
-        The views of ``virtual_stereo("light field")`` are read all at once by a 3D network, with
+        The views of a :class:`LightField` are read all at once by a 3D network, with
         the options `weights` and `device`. The map is computed, also of lazy views, and shows the
         cores as each view sees them.
 
@@ -385,13 +386,13 @@ class StereoPair(ViewStack):
             series: Any = MapSeries(self, each)
             return series
         self._check_images(1)
-        if method == DEFAULT_METHOD and light_field.is_light_field(self):
-            maps: Any = light_field.detected_map(self, settings, show_progressbar)
-            return log.recorded_in(maps, "detect_dislocations")
-        return log.recorded_in(
-            detected(with_same_contrast(self), method, settings, show_progressbar),
-            "detect_dislocations",
-        )
+        maps: Any = self._detect_lines(method, settings, show_progressbar)
+        return log.recorded_in(maps, "detect_dislocations")
+
+    def _detect_lines(
+        self, method: str, settings: dict[str, Any], show_progressbar: bool | None
+    ) -> ViewStack:
+        return detected(with_same_contrast(self), method, settings, show_progressbar)
 
     def detect_particles(
         self,

@@ -2,12 +2,13 @@
 
 import json
 
+import h5py
 import hyperspy.api as hs
 import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
+from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.lines.light_field import volume
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
 
@@ -74,9 +75,36 @@ def test_map_and_network_survive_saving(lines, maps, tmp_path):
     assert repr(DislocationNetwork.load(lines.save(tmp_path / "lines.vtp"))) == repr(lines)
 
 
+def test_a_cropped_map_has_the_lines_of_its_part(lines, maps):
+    part = maps.isig[11:, :60].isig[:, 6:].reconstruct()
+    assert 0.3 * lines.total_length < part.total_length < lines.total_length
+    assert (part.points[:, :2] > -part.pixel_size).all()
+    assert np.median(cKDTree(lines.points_in_scan).query(part.points_in_scan)[0]) < 1
+
+
+def test_files_with_the_general_types_open_as_light_fields(scan, lines, maps, tmp_path):
+    views = scan.virtual_stereo("light field")
+    for signal, general_type in ((views, "StereoPair"), (maps, "DislocationMap")):
+        path = tmp_path / f"{general_type}.hspy"
+        signal.save(path)
+        with h5py.File(path, "r+") as file:
+            (experiment,) = file["Experiments"].values()
+            experiment["metadata/Signal"].attrs["signal_type"] = general_type
+        assert type(hs.load(path)) is type(signal)
+    assert isinstance(views, LightField)
+    assert isinstance(views, StereoPair)
+
+
+def test_weights_and_device_can_be_chosen(scan):
+    other = scan.reconstruct(device="cpu", weights="light-field-1")
+    assert other.metadata.Stereo.Detection.weights.name == "light-field-1"
+    with pytest.raises(ValueError, match="device is 'abacus'"):
+        scan.reconstruct(device="abacus")
+
+
 def test_what_does_not_apply_is_refused(scan, maps):
-    with pytest.raises(ValueError, match="cropped"):
-        maps.isig[4:, :].reconstruct()
+    with pytest.raises(ValueError, match="mirrored"):
+        maps.isig[::-1, :].reconstruct()
     with pytest.raises(ValueError, match="Leave them out"):
         maps.reconstruct(disparity_range=(0, 5))
     with pytest.raises(ValueError, match="detectors of its own"):

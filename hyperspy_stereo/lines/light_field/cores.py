@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 from scipy import ndimage
@@ -26,6 +26,10 @@ class CoreVolume:
         Electrons in the disc for each pixel, as roughly as the noise tells.
     levels : (rows, h, w) ndarray, optional
         The local rocking curves, as in `LightField`; NaN outside the scan.
+    orientation : (4, planes, h, w) ndarray, optional
+        Direction of the lines and sign of g.b, as `CoreNet` gives them.
+    origin : (float, float)
+        x and y of the volume's corner from that of the views, px of the views.
     """
 
     probability: np.ndarray
@@ -34,6 +38,8 @@ class CoreVolume:
     binning: int
     electrons: float
     levels: np.ndarray | None = None
+    orientation: np.ndarray | None = None
+    origin: tuple[float, float] = (0.0, 0.0)
 
     @property
     def bins_per_plane(self) -> int:
@@ -42,9 +48,18 @@ class CoreVolume:
 
     def in_views(self, voxels: np.ndarray) -> np.ndarray:
         """Return x, y and depth (n, 3) in px of the views for x, y and bin (n, 3) of the volume."""
-        xy = (voxels[:, :2] + 0.5) * self.binning - 0.5
+        xy = (voxels[:, :2] + 0.5) * self.binning - 0.5 + self.origin
         depth = self.first_depth + voxels[:, 2] / self.bins_per_plane
         return np.column_stack([xy, depth * self.binning])
+
+    def cropped(self, corner: np.ndarray, size: np.ndarray) -> CoreVolume:
+        """Return the volume of a part of the views; its `corner` and `size` are x and y in px."""
+        start = corner - self.origin
+        first = np.ceil(start / self.binning - 1e-6).astype(int)
+        last = np.floor((start + size) / self.binning + 1e-6).astype(int)
+        part = np.s_[..., first[1] : last[1], first[0] : last[0]]
+        arrays = {name: value[part] for name, value in vars(self).items() if np.ndim(value) > 2}
+        return replace(self, **arrays, origin=tuple(first * self.binning - start))
 
     def projections(self, incidence: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
         """Return the probability (V, H, W) of a core in views of `incidence`, in disc radii."""

@@ -21,20 +21,13 @@ from hyperspy_stereo.warning_classes import (
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-CORES = "Stereo.Detection.Cores"
+GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
 THRESHOLD = 0.5
 MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
 MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
 MIN_SCAN_PX = 16
 MIN_ELECTRONS = 1000.0  # per position, in the disc
 MIN_AGREEMENT = 0.6
-
-
-def is_light_field(views: ViewStack) -> bool:
-    """Whether these are all the views that ``virtual_stereo("light field")`` made."""
-    grid = views.metadata.get_item("Stereo.Detector.grid")
-    layout = views.metadata.get_item("Stereo.Detector.layout")
-    return layout == LAYOUT and grid is not None and len(grid) == views.n_views
 
 
 def detect_cores(
@@ -84,7 +77,7 @@ def detect_cores(
 def detected_map(
     views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
 ) -> ViewStack:
-    """Return the DislocationMap of a light field: its cores in each view, and their volume."""
+    """Return the map of a light field: its cores in each view, and their volume."""
     from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
 
     if views._lazy:
@@ -92,22 +85,10 @@ def detected_map(
     cores, record = detect_cores(views, settings, show_progressbar)
     maps = cores.projections(_in_disc_radii(views), views.axes_manager.signal_shape[::-1])
     result = as_map(views, maps, None, record)
-    result.metadata.set_item(CORES, {**vars(cores), "grid": grid_of(result)})
+    stored = {name: value for name, value in vars(cores).items() if value is not None}
+    result.metadata.set_item(CORES, {**stored, "grid": grid_of(result)})
+    result.set_signal_type("LightFieldMap")
     return result
-
-
-def cores_of_map(maps: ViewStack) -> CoreVolume:
-    """Return the volume that travels with the map of a light field."""
-    stored = maps.metadata.get_item(CORES).as_dictionary()
-    grid, now = stored.pop("grid"), grid_of(maps)
-    same_signs = np.array_equal(np.sign(grid["scale"]), np.sign(now["scale"]))
-    if any(list(grid[key]) != now[key] for key in ("names", "size")) or not same_signs:
-        raise ValueError(
-            "This map was cropped, binned or mirrored after its lines were found in the light "
-            "field. Do that to the scan or to its views, then call detect_dislocations()."
-        )
-    arrays = {name: np.asarray(value) for name, value in stored.items() if np.ndim(value)}
-    return CoreVolume(**stored | arrays)
 
 
 def traced_network(

@@ -27,6 +27,7 @@ from hyperspy_stereo.scan.rotation import RotationFit, row_masks
 from hyperspy_stereo.scan.rotation import scan_rotation as measure_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.light_field import LazyLightField, LightField
 from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
 from hyperspy_stereo.warning_classes import (
@@ -287,7 +288,8 @@ def virtual_views(
     for axis, size in zip(axes, shape, strict=True):
         axis.update(size=size, offset=0.0 if azimuth else axis["offset"])
     axes = [{"name": "view", "size": len(views), "navigate": True}, *axes]
-    pair = (StereoPair if isinstance(views, np.ndarray) else LazyStereoPair)(views, axes=axes)
+    eager, lazy = (LightField, LazyLightField) if many else (StereoPair, LazyStereoPair)
+    pair = (eager if isinstance(views, np.ndarray) else lazy)(views, axes=axes)
     for node in ("General", "Acquisition_instrument", "Sample"):
         if signal.metadata.has_item(node):
             pair.metadata.add_dictionary({node: signal.metadata.get_item(node).as_dictionary()})

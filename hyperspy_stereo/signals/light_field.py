@@ -1,0 +1,46 @@
+"""All views that the bright-field disc of one scan contains."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from hyperspy.signals import LazySignal2D
+
+from hyperspy_stereo.signals.steps import light_field
+from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
+from hyperspy_stereo.signals.stereo_pair import StereoPair
+from hyperspy_stereo.signals.view_stack import ViewStack
+
+
+class LightField(StereoPair):
+    """The views of ``s.virtual_stereo("light field")``: the disc cut into rows and columns.
+
+    The rows are parallel to the Kikuchi band, which runs along x in the views.
+    :meth:`detect_dislocations` reads all views at once by a 3D U-Net, with the options `weights`
+    and `device`. A selection of the views behaves like any other :class:`StereoPair`.
+
+    Examples
+    --------
+    >>> from hyperspy_stereo import Diffraction4DStereo
+    >>> from hyperspy_stereo.simulation import simulate_scan
+    >>> s = Diffraction4DStereo(simulate_scan((6, 6), (32, 32)).stack).calibrate_disc(60)
+    >>> type(s.virtual_stereo("light field", direction=37.0, rotation=-18.0)).__name__
+    'LightField'
+    """
+
+    _signal_type = "LightField"
+    _alias_signal_types = ["light_field"]  # noqa: RUF012 (HyperSpy's own form)
+
+    def _has_all_views(self) -> bool:
+        return len(self.metadata.get_item(light_field.GRID, default=())) == self.n_views
+
+    def _detect_lines(
+        self, method: str, settings: dict[str, Any], show_progressbar: bool | None
+    ) -> ViewStack:
+        if method != DEFAULT_METHOD or not self._has_all_views():
+            return super()._detect_lines(method, settings, show_progressbar)
+        return light_field.detected_map(self, settings, show_progressbar)
+
+
+class LazyLightField(LazySignal2D, LightField):
+    """Lazy twin of :class:`LightField`: its views are a dask graph until computed."""

@@ -1,0 +1,68 @@
+"""The cores of dislocations in a light field: a volume, and how each view sees it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from hyperspy.signals import LazySignal2D
+
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.signals.dislocation_map import DislocationMap
+from hyperspy_stereo.signals.steps import light_field
+from hyperspy_stereo.signals.steps.light_field import CORES
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+CORES_FRAME = f"{CORES}.transform", f"{CORES}.grid"
+
+
+class LightFieldMap(DislocationMap):
+    """The :class:`DislocationMap` of a :class:`LightField`, with the depth of its lines.
+
+    The probability of a core in each voxel lies in ``metadata.Stereo.Detection.Cores``, and follows
+    a crop of the map. :meth:`reconstruct` traces that volume, and not the pixels of the map.
+    """
+
+    _signal_type = "LightFieldMap"
+    _alias_signal_types = ["light_field_map"]  # noqa: RUF012 (HyperSpy's own form)
+    _frames = (*DislocationMap._frames, CORES_FRAME)
+
+    def __init__(self, *args: Any, **kwds: Any) -> None:
+        super().__init__(*args, **kwds)
+        if self.metadata.has_item(CORES) and not self.metadata.has_item(CORES_FRAME[0]):
+            self.metadata.set_item(CORES_FRAME[0], np.eye(2, 3))
+
+    def _cores(self) -> CoreVolume:
+        """Return the part of the volume that this map covers."""
+        to_volume = self._frame(*CORES_FRAME)
+        if to_volume is None or not np.allclose(to_volume[:, :2], np.eye(2)):
+            raise ValueError(
+                "This map was binned or mirrored after its lines were found in the light field. Do "
+                "that to the scan or to its views, then call detect_dislocations()."
+            )
+        stored = self.metadata.get_item(CORES).as_dictionary()
+        del stored["transform"], stored["grid"]
+        arrays = {name: np.asarray(value) for name, value in stored.items() if np.ndim(value)}
+        size = np.array(self.axes_manager.signal_shape)
+        return CoreVolume(**stored | arrays).cropped(to_volume[:, 2], size)
+
+    def _trace_lines(
+        self,
+        min_confidence: float,
+        min_length: float | None,
+        disparity_range: tuple[float, float] | None,
+        refine: str | None,
+        show_progressbar: bool | None,
+    ) -> tuple[DislocationNetwork, dict[str, Any]]:
+        if disparity_range is not None or refine == "joint":
+            raise ValueError(
+                'disparity_range and refine="joint" belong to the matching of views; in a light '
+                "field the depths are found with the lines. Leave them out."
+            )
+        return light_field.traced_network(self, self._cores(), min_confidence, min_length), {}
+
+
+class LazyLightFieldMap(LazySignal2D, LightFieldMap):
+    """Lazy twin of :class:`LightFieldMap`."""
