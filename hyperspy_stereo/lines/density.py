@@ -42,7 +42,7 @@ def network_density(network: DislocationNetwork) -> tuple[float, float]:
     else:
         pixels = np.nan if scan is None else np.prod(scan) / affine_scale(network.to_scan) ** 2
     thickness = network.foil_thickness
-    volume = pixels * network.pixel_size**2 * thickness
+    volume = network.foil_fraction * pixels * network.pixel_size**2 * thickness
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
     error = network.foil_thickness_error

@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.source_images import SourceImages
+    from hyperspy_stereo.scan.overview import ScanOverview
     from hyperspy_stereo.signals.view_stack import ViewStack
     from hyperspy_stereo.widgets.line_editor import LineEditor
 
@@ -123,6 +124,10 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.burgers: np.ndarray | None = None
         self._crystal: CrystalFrame | None = None
         self._source: SourceImages | None = None
+        #: Fraction of the field of view that is foil and not vacuum; it enters :attr:`density`.
+        self.foil_fraction = 1.0
+        #: How the scan was calibrated and cleaned, for the report; None for other sources.
+        self.scan_overview: ScanOverview | None = None
 
     @classmethod
     def seen_by(cls, seen: ViewGeometry, *points: ArrayLike, **rest: Any) -> DislocationNetwork:
@@ -223,6 +228,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def _hand_on_origin(self, new: DislocationNetwork) -> DislocationNetwork:
         """Give a changed network this one's record, crystal and images, as far as they apply."""
         new._provenance, new._crystal = self._record(), self._crystal
+        new.foil_fraction, new.scan_overview = self.foil_fraction, self.scan_overview
         if np.array_equal(new.line_index, self.line_index):
             new.burgers = self.burgers
         if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:

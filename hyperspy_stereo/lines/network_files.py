@@ -24,6 +24,7 @@ from hyperspy_stereo.lines.formats.ovito import ca_text, read_ca
 from hyperspy_stereo.lines.formats.paradis import data_text, read_data
 from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
+from hyperspy_stereo.scan.overview import ScanOverview
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
@@ -147,7 +148,8 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
 
 SUFFIXES = (".vtp", ".csv", ".npz", ".ca", ".data")
 FORMAT = "hyperspy_stereo dislocation network"
-VERSION = 3  # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images
+# 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan.
+VERSION = 4
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 
@@ -161,6 +163,8 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
     if suffix == ".npz":
         if network._source is not None:
             arrays |= {f"source_{name}": getattr(network._source, name) for name in ARRAY_NAMES}
+        if network.scan_overview is not None:
+            arrays |= network.scan_overview.arrays("scan_")
         with replacing(path) as temporary, temporary.open("wb") as file:
             text = np.array(json.dumps(meta))
             np.savez_compressed(file, metadata=text, **arrays)  # type: ignore[arg-type]  # none is "allow_pickle"
@@ -206,6 +210,7 @@ def network_state(network: DislocationNetwork) -> tuple[dict[str, np.ndarray], d
         "scan_shape": network.scan_shape,
         "to_scan": network.to_scan.tolist(),
         "foil_thickness": thickness,
+        "foil_fraction": network.foil_fraction,
         "rejected": {
             row.reason: [int(row.points), float(row.length)]
             for row in network.rejected.itertuples()
@@ -260,6 +265,9 @@ def _from_state(
         network.burgers = np.where(vectors.any(axis=1, keepdims=True), vectors, np.nan)
     if "source_images" in arrays:
         network._source = SourceImages(*(arrays[f"source_{name}"] for name in ARRAY_NAMES))
+    if "scan_pattern" in arrays:
+        network.scan_overview = ScanOverview.of_arrays(arrays, "scan_")
+    network.foil_fraction = float(meta.get("foil_fraction", 1.0))
     if meta["foil_thickness"] is not None:
         network.set_foil_thickness(*meta["foil_thickness"])
     if meta.get("fit") is not None and len(arrays["fit_fitted"]) != len(network.points):

@@ -5,30 +5,24 @@ from __future__ import annotations
 import warnings
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import pairwise
 from typing import TYPE_CHECKING
 
-import dask
 import numpy as np
 from scipy import ndimage
 from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.scan.blocks import block_edges
 from hyperspy_stereo.scan.dead_pixels import (
-    describe_lost_frames,
     find_dead_pixels,
-    listed,
-    lost_frames,
     without_hot_pixels,
 )
-from hyperspy_stereo.scan.detectors import detector_masks
-from hyperspy_stereo.scan.direct_reading import sum_frames, untouched_file
+from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
-from hyperspy_stereo.scan.projection import project
+from hyperspy_stereo.scan.survey import block_sums
 from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
-    ImageQualityWarning,
 )
 
 if TYPE_CHECKING:
@@ -55,43 +49,19 @@ class ScanParts:
     shape: tuple[int, int]
 
 
-def disc_of_scan(
-    stack: np.ndarray | Array,
-    vacuum: np.ndarray | Array | None,
-    dead: np.ndarray | None,
-    descan: bool,
-) -> tuple[Disc, np.ndarray | None, np.ndarray, np.ndarray]:
-    """Disc, descan plane, mean pattern and further dead pixels of a scan, series or pattern."""
-    parts = sum_parts(stack) if descan and stack.ndim == 4 and max(stack.shape[:2]) >= 8 else None
-    mean = mean_pattern(stack) if parts is None else parts.mean
-    source = mean if vacuum is None else mean_pattern(vacuum)
-    # A NaN, which often marks a dead pixel, is in the mean if it is in any pattern.
-    lost = ~(np.isfinite(mean) & np.isfinite(source))
-    if lost.mean() > 0.5:  # not dead pixels, but whole patterns
-        frames = vacuum if vacuum is not None and np.isfinite(mean).all() else stack
-        if frames.ndim < 3:
-            raise ValueError("The pattern is NaN or infinite nearly everywhere: it shows no disc.")
-        finite = np.isfinite(np.asarray(frames.sum(axis=(-2, -1), dtype=np.float64)))
-        bad = [tuple(position[::-1]) for position in np.argwhere(~finite).tolist()]
-        raise ValueError(
-            f"{len(bad)} of {finite.size} patterns contain NaN or infinite values, at the scan "
-            f"positions (x, y) {listed(bad)}: give them the values of a neighbour, for example "
-            "s.data[y, x] = s.data[y, x - 1], or crop the scan by s.inav."
-        )
-    dead, mean = lost if dead is None else dead | lost, filled(mean, lost)
-    disc, plane = fit_disc(filled(source, dead)), None
+def moving_disc(
+    disc: Disc, parts: ScanParts | None, vacuum: np.ndarray | Array | None, mean: np.ndarray | None
+) -> tuple[Disc, np.ndarray | None]:
+    """Return the disc in the middle of a scan and its descan, which needs the scan's `parts`.
+
+    `disc` is that of the `vacuum` if there is one, else that of the scan's `mean` pattern.
+    """
+    plane = None
     if parts is not None and vacuum is not None and vacuum.ndim == 4:
         disc, plane = fit_moving_disc(sum_parts(vacuum), disc, parts.shape)
-    if parts is not None and lost_frames(parts.sums.sum(axis=(1, 2))[None, None]).any():
-        # The scan was cut short (single lost frames are noticed in its views). Only now is it worth
-        # another pass over the data, to name the frames.
-        middle = detector_masks(mean.shape, [disc.centre], 0.5 * disc.radius)
-        empty = lost_frames(np.asarray(project(stack, middle)))
-        if empty.any():
-            warnings.warn(describe_lost_frames(empty), ImageQualityWarning, stacklevel=3)
 
     # The disc of a vacuum pattern must agree with that of the scan, if the scan shows one.
-    own = _disc_if_any(filled(mean, dead)) if vacuum is not None and stack.ndim == 4 else None
+    own = _disc_if_any(mean) if vacuum is not None and mean is not None else None
     if own is not None:
         shift = np.hypot(*np.subtract(own.centre, disc.centre))
         least, wider = max(1.0, 0.05 * disc.radius), abs(own.radius - disc.radius)
@@ -102,30 +72,27 @@ def disc_of_scan(
                 f"camera length, all depths are wrong by {wider / own.radius:.0%}. Give a vacuum "
                 "pattern of the scan's own camera length, or none.",
                 CalibrationWarning,
-                stacklevel=3,
+                stacklevel=4,
             )
         if shift >= least >= wider:
             warnings.warn(
                 f"The disc lies {shift:.1f} px away from that of the vacuum pattern: its position "
                 "is taken from the scan, its size and edge from the vacuum.",
                 CalibrationWarning,
-                stacklevel=3,
+                stacklevel=4,
             )
             disc = replace(disc, centre=own.centre)
 
     if parts is not None and plane is None:
         sharpened, plane = fit_moving_disc(parts, disc)
         disc = sharpened if vacuum is None else disc  # that of a vacuum pattern is sharp already
-    found = find_dead_pixels(mean) | lost
-    if parts is not None and plane is not None:
-        mean = steady_mean(parts, plane, dead | found)
-    return disc, plane, mean, found
+    return disc, plane
 
 
 def mean_pattern(frames: np.ndarray | Array) -> np.ndarray:
     """Mean over all navigation axes, without a float copy of the stack."""
-    if frames.ndim == 4 and hasattr(frames, "dask"):
-        return sum_parts(frames).mean  # straight from the file where there is one
+    if frames.ndim == 4 and untouched_file(frames) is not None:
+        return sum_parts(frames).mean
     total = frames.sum(axis=tuple(range(frames.ndim - 2)), dtype=np.float64)
     return np.asarray(total) / (int(np.prod(frames.shape[:-2])) or 1)
 
@@ -182,19 +149,22 @@ def sum_parts(frames: np.ndarray | Array, bins: int = 8) -> ScanParts:
             f"{getattr(frames, 'shape', None)}. A series of frames without a scan has no descan: "
             "skip this step, or reshape the series to its scan."
         )
-    ny, nx = frames.shape[:2]
-    rows, columns = (
-        list(pairwise(np.linspace(0, n, min(bins, n) + 1).round().astype(int))) for n in (ny, nx)
-    )
-    parts = [np.s_[y0:y1, x0:x1] for y0, y1 in rows for x0, x1 in columns]
-    if (file := untouched_file(frames)) is None:
-        sums = [frames[part].sum(axis=(0, 1), dtype=np.float64) for part in parts]
-    else:
-        sums = [dask.delayed(sum_frames, pure=False)(file, part) for part in parts]
-    if not isinstance(frames, np.ndarray):
-        sums = dask.compute(*sums)  # one pass: a block is freed when its parts are summed
-    grid = np.reshape(sums, (len(rows), len(columns), *frames.shape[2:]))
-    places = np.array([[(x0 + x1 - 1, y0 + y1 - 1) for x0, x1 in columns] for y0, y1 in rows]) / 2
+    return parts_of(block_sums(frames, bins), frames.shape[:2])
+
+
+def parts_of(
+    grid: np.ndarray, shape: tuple[int, int], bad: np.ndarray | None = None, dark_level: float = 0.0
+) -> ScanParts:
+    """Return the parts of a scan from its `block_sums`, without `bad` pixels and dark level."""
+    ny, nx = shape
+    y_edges, x_edges = (block_edges(n, count) for n, count in zip(shape, grid.shape, strict=False))
+    n_patterns = np.outer(np.diff(y_edges), np.diff(x_edges))
+    grid = grid - dark_level * n_patterns[..., None, None]
+    if bad is not None and bad.any():
+        nearest = ndimage.distance_transform_edt(bad, return_distances=False, return_indices=True)
+        grid = grid[:, :, nearest[0], nearest[1]]
+    middles = ((edges[1:] + edges[:-1] - 1) / 2 for edges in (x_edges, y_edges))
+    places = np.stack(np.meshgrid(*middles), axis=-1)
     # fewer and larger parts where their counts are too few to find a rim in
     while (count := len(grid) * len(grid[0])) > 4 and grid.sum() / count < 1e5:
         down, across = (2 if n > 2 and n % 2 == 0 else 1 for n in grid.shape[:2])
@@ -202,10 +172,10 @@ def sum_parts(frames: np.ndarray | Array, bins: int = 8) -> ScanParts:
             break
         merged = (len(grid) // down, down, len(grid[0]) // across, across)
         places = places.reshape(*merged, 2).mean(axis=(1, 3))
-        grid = grid.reshape(*merged, *frames.shape[2:]).sum(axis=(1, 3))
+        grid = grid.reshape(*merged, *grid.shape[2:]).sum(axis=(1, 3))
     # in units of the whole scan, so that a coarse vacuum scan serves a fine one
     places = (places.reshape(-1, 2) + 0.5) / (nx, ny) - 0.5
-    patterns = grid.reshape(-1, *frames.shape[2:])
+    patterns = grid.reshape(-1, *grid.shape[2:])
     return ScanParts(places, patterns, patterns.sum(axis=0) / (ny * nx), (ny, nx))
 
 
@@ -288,7 +258,7 @@ def fit_moving_disc(
             "the detectors follow: views get dark where the rim reaches a detector. Calibrate a "
             "part of the scan, s.inav[...], or place detectors far from the rim (positions=...).",
             CalibrationWarning,
-            stacklevel=5,
+            stacklevel=6,
         )
     return disc, np.column_stack([slopes / (columns, rows), np.zeros(2)])
 

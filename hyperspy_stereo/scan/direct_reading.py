@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from numpy.typing import NDArray
 
-from hyperspy_stereo.scan.kernels import BUFFER_BYTES, Runs, add_from_file, sum_from_file, window_of
+from hyperspy_stereo.scan.kernels import BUFFER_BYTES, Runs, read_frames, sum_from_file, window_of
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -165,8 +165,8 @@ _GAP_ROWS = 16
 _TASK_BYTES = 2**26
 
 
-def project_file(file: FrameFile, masks: list[tuple[Runs, NDArray]]) -> Array:
-    """Lazy sums of a file's frames under masks, in one pass for all sets of them."""
+def project_file(file: FrameFile, runs: Runs, moves: NDArray) -> Array:
+    """Lazy sums of a file's frames under masks, in one pass."""
     import dask.array as da
 
     scan = file.shape[:-2]
@@ -174,22 +174,22 @@ def project_file(file: FrameFile, masks: list[tuple[Runs, NDArray]]) -> Array:
     frames = min(_TASK_BYTES // frame, -(-int(np.prod(scan)) // 16))
     # A task takes whole rows of a scan, or a piece of a series.
     rows = max(1, frames // int(np.prod(scan[1:])))
-    shape = (sum(runs.n_views for runs, _ in masks), *scan)
+    shape = (runs.n_views, *scan)
     return da.map_blocks(
         _sum_piece,
         chunks=da.core.normalize_chunks({1: rows}, shape),
         dtype=np.float64,
         meta=np.empty((0,) * len(shape)),
         file=file,
-        masks=shared(masks),
+        masks=shared(runs, moves),
     )
 
 
-def shared(masks: list[tuple[Runs, NDArray]]) -> Delayed:
+def shared(runs: Runs, moves: NDArray) -> Delayed:
     """Masks as one node of a graph: weights of 100 MB must not go with every task to a cluster."""
     from dask import delayed
 
-    return delayed(masks, pure=True, traverse=False)
+    return delayed((runs, moves), pure=True, traverse=False)
 
 
 def _sum_piece(file=None, masks=None, block_info=None) -> NDArray:
@@ -197,46 +197,62 @@ def _sum_piece(file=None, masks=None, block_info=None) -> NDArray:
     scan = file.shape[:-2]
     start, stop = block_info[None]["array-location"][1]
     frames = np.arange(np.prod(scan)).reshape(scan)[start:stop].ravel()
-    sums = []
-    # One set after the other: frames that were just read come from memory.
-    for runs, all_moves in masks:
-        moves, out = all_moves.reshape(-1, 3)[frames], np.zeros((len(frames), runs.n_views))
-        window = window_of(runs, moves, gap=_GAP_ROWS)
-        rows = window.rows
-        if file.flipped:
-            rows = np.where(rows >= 0, rows.max() - rows, -1)
-        if window.spans:
-            where = rows, -file.corner[1], file.shape[-1], runs.table, runs.weights, moves
-            _read(file, frames, window.spans, sum_from_file, *where, out)
-        sums.append(out)
-    return np.concatenate(sums, axis=1).T.reshape(block_info[None]["chunk-shape"])
+    runs, all_moves = masks
+    moves, out = all_moves.reshape(-1, 3)[frames], np.zeros((len(frames), runs.n_views))
+    window = window_of(runs, moves, gap=_GAP_ROWS)
+    rows = window.rows
+    if file.flipped:
+        rows = np.where(rows >= 0, rows.max() - rows, -1)
+    if window.spans:
+        where = rows, -file.corner[1], file.shape[-1], runs.table, runs.weights, moves
+        _sum_rows(file, frames, window.spans, *where, out)
+    return out.T.reshape(block_info[None]["chunk-shape"])
 
 
-def sum_frames(file: FrameFile, part: tuple[slice, slice]) -> NDArray[np.float64]:
-    """Sum of the patterns of a part of a scan, each byte of which is read once."""
-    scan, out = file.shape[:2], np.zeros(file.shape[2:])
-    frames = np.arange(np.prod(scan)).reshape(scan)[part].ravel()
-    _read(file, frames, [(0, len(out))], add_from_file, file.corner[1], out)
-    return out[::-1] if file.flipped else out
-
-
-def _read(
-    file: FrameFile, frames: NDArray, spans: list[tuple[int, int]], kernel: Callable, *more: object
+def _sum_rows(
+    file: FrameFile, frames: NDArray, spans: list[tuple[int, int]], *more: object
 ) -> None:
-    """Run a kernel on intervals of pattern rows of some frames, which are numbered row by row."""
+    """Run `sum_from_file` on intervals of pattern rows of some frames."""
+    positions, in_bytes = _byte_ranges(file, frames, spans)
+    frame_bytes = int(in_bytes[:, 1].sum())
+    # As many frames at a time as the processor's cache holds.
+    buffer = _buffer(file, min(max(1, BUFFER_BYTES // frame_bytes), len(frames)), frame_bytes)
+    swap = None if file.dtype.isnative else True
+    with Path(file.path).open("rb", buffering=0) as stream:
+        n_read = sum_from_file(stream.fileno(), positions, in_bytes, buffer, swap, *more)
+    _require_frames(file, n_read, len(frames))
+
+
+def frame_batches(file: FrameFile, rows: range, n_frames: int) -> Iterator[NDArray]:
+    """Yield some rows of all patterns as the file has them, `n_frames` at a time in one buffer."""
+    frames = np.arange(np.prod(file.shape[:-2]))
+    positions, in_bytes = _byte_ranges(file, frames, [(rows.start, rows.stop)])
+    buffer = _buffer(file, n_frames, int(in_bytes[0, 1]))
+    with Path(file.path).open("rb", buffering=0) as stream:
+        for first in range(0, len(positions), n_frames):
+            batch = positions[first : first + n_frames]
+            _require_frames(file, read_frames(stream.fileno(), batch, in_bytes, buffer), len(batch))
+            yield buffer[: len(batch)]
+
+
+def _byte_ranges(
+    file: FrameFile, frames: NDArray, spans: list[tuple[int, int]]
+) -> tuple[NDArray, NDArray]:
+    """Return where frames begin, numbered row by row, and start and size of spans within each."""
     row, column = np.divmod(np.asarray(frames, np.int64), file.shape[-3])
     positions = file.offset + row * file.steps[0] + column * file.steps[1]
     rows = np.array(spans, np.int64)
     first, last = (file.corner[0] + (1 - rows[::-1, ::-1] if file.flipped else rows)).T
-    height, row_bytes = int((last - first).sum()), file.line * file.dtype.itemsize
-    in_bytes = np.stack([first, last - first], axis=1) * row_bytes
-    # As many frames at a time as the processor's cache holds.
-    depth = min(max(1, BUFFER_BYTES // (height * row_bytes)), len(frames))
-    buffer = np.empty((depth, height, file.line), file.dtype.newbyteorder("="))
-    swap = None if file.dtype.isnative else True
-    with Path(file.path).open("rb", buffering=0) as stream:
-        read = kernel(stream.fileno(), positions, in_bytes, buffer, swap, *more)
-    if read < len(frames):
+    return positions, np.stack([first, last - first], axis=1) * file.line * file.dtype.itemsize
+
+
+def _buffer(file: FrameFile, n_frames: int, frame_bytes: int) -> NDArray:
+    n_rows = frame_bytes // (file.line * file.dtype.itemsize)
+    return np.empty((n_frames, n_rows, file.line), file.dtype.newbyteorder("="))
+
+
+def _require_frames(file: FrameFile, n_read: int, n_wanted: int) -> None:
+    if n_read < n_wanted:
         raise ValueError(
             f"{file.path} ends before its last frame: it held {file.size} bytes when it was "
             "loaded; load it again"

@@ -164,7 +164,7 @@ _pread = types.ExternalFunction(
 
 
 @compiled(nogil=True)
-def _read_frames(descriptor, positions, spans, buffer):
+def read_frames(descriptor, positions, spans, buffer):
     """Read rows of frames into a buffer; returns how many frames were complete."""
     target = buffer.ctypes.data
     for n in range(positions.size):
@@ -187,7 +187,7 @@ def sum_from_file(
     """Read rows of frames from a file, a few frames at a time, and sum them under runs."""
     for start in range(0, positions.size, len(buffer)):
         batch = positions[start : start + len(buffer)]
-        read = _read_frames(descriptor, batch, spans, buffer)
+        read = read_frames(descriptor, batch, spans, buffer)
         if read < batch.size:
             return start + read
         frames = buffer[:read]
@@ -195,21 +195,44 @@ def sum_from_file(
     return positions.size
 
 
-@compiled(nogil=True)
-def add_from_file(descriptor, positions, spans, buffer, swap, left, out):
-    """Read frames from a file, a few at a time, and add them up."""
-    height, width = out.shape
-    for start in range(0, positions.size, len(buffer)):
-        batch = positions[start : start + len(buffer)]
-        read = _read_frames(descriptor, batch, spans, buffer)
-        if read < batch.size:
-            return start + read
-        for n in range(read):
+@compiled(nogil=True, fastmath={"reassoc", "contract", "nsz"})
+def bin_frames(frames, swap, layout, limits, out, n_spikes, total):
+    """Bin frames and replace their spikes; see `FrameReader`.
+
+    They are also added to `total`, which may have a single row if it is not wanted.
+    """
+    left, flipped, binning = layout
+    ceiling, fill, max_spikes = limits
+    height, width = frames.shape[1], total.shape[1]
+    line = np.empty(width, np.float32)
+    for n in range(len(frames)):
+        count = 0
+        if ceiling < np.inf:
             for y in range(height):
-                row, total = buffer[n, y][left : left + width], out[y]
+                row = frames[n, y][left : left + width]
+                above = np.int32(0)
                 for x in range(width):
-                    total[x] += float(_native(row[x], swap))
-    return positions.size
+                    above = np.int32(above + (np.float32(_native(row[x], swap)) > ceiling))
+                count += above
+        limit = ceiling if count <= max_spikes else np.float32(np.inf)
+        n_spikes[n] = count
+        for bin_y in range(out.shape[1]):
+            for x in range(width):
+                line[x] = 0
+            for y in range(bin_y * binning, min((bin_y + 1) * binning, height)):
+                row = frames[n, height - 1 - y if flipped else y][left : left + width]
+                sums = total[min(y, len(total) - 1)]
+                for x in range(width):
+                    value = np.float32(_native(row[x], swap))
+                    value = fill if value > limit else value
+                    line[x] += value
+                    sums[x] += value
+            bins = out[n, bin_y]
+            for bin_x in range(len(bins)):
+                bins[bin_x] = line[bin_x * binning]
+            for offset in range(1, binning):
+                for bin_x in range((width - offset + binning - 1) // binning):
+                    bins[bin_x] += line[bin_x * binning + offset]
 
 
 # A copy of this size stays in a core's second-level cache.

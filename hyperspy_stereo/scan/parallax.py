@@ -31,6 +31,7 @@ MAX_EVIDENCE, MIN_SIGNIFICANCE = 25.0, 6.0
 OTHER_MOTION_PX, MIN_SIGMA_DEG = 0.14, 0.5
 # Where all lines are this parallel (0 to 1), contrast that slides along them passes for parallax.
 PARALLEL, ALONG_LINES_DEG = 0.9, 15.0
+MAX_STRIPE_POWER = 3.0  # times the median of all directions
 ANGLES = np.arange(0.0, 180.0, 0.5)  # degrees
 
 
@@ -117,6 +118,33 @@ def parallax_direction(
     )
 
 
+def contrast_of_views(views: np.ndarray) -> np.ndarray:
+    """Return views (V, Ny, Nx) relative to their background, minus 1, and faded at the edges."""
+    views = np.asarray(views, np.float32)
+    background = ndimage.gaussian_filter(views, (0, BACKGROUND_PX, BACKGROUND_PX), truncate=3)
+    floor = 0.05 * np.abs(views.mean(axis=(1, 2), keepdims=True)) + 1e-12
+    contrast = (views - background) / np.maximum(background, floor)
+    # The beam current changes from one line of the scan to the next, in all views alike.
+    contrast -= contrast.mean(axis=2, keepdims=True)
+    for axis in (1, 2):  # fade out, or the edges of the scan would be a feature at rest
+        ramp = np.minimum(np.arange(views.shape[axis]) + 0.5, 4) / 4
+        contrast *= np.expand_dims(ramp * ramp[::-1], 2 - axis).astype(np.float32)
+    return contrast
+
+
+def stripe_weights(power: np.ndarray, kx: np.ndarray, ky: np.ndarray) -> np.ndarray:
+    """Return factors for a spectrum that damp where its `power` stands out from all directions.
+
+    Straight stripes, such as the curtains of ion milling, have all their power along one direction
+    of the spectrum, and show only the motion across them.
+    """
+    step = np.abs(np.diff(np.unique(kx))).min()
+    ring = np.rint(np.hypot(kx, ky) / (2 * step)).astype(int)
+    rings = np.arange(ring.max() + 1)
+    usual = np.nan_to_num(ndimage.median(power, ring, rings))[ring]
+    return np.minimum(MAX_STRIPE_POWER * usual / np.maximum(power, 1e-30), 1).astype(np.float32)
+
+
 def _part_with_most_contrast(views: np.ndarray) -> np.ndarray:
     if max(views.shape[1:]) <= PART_PX:
         return views
@@ -147,17 +175,9 @@ class _Spectra:
 
     @classmethod
     def of(cls, views: np.ndarray, grid: np.ndarray, along: np.ndarray) -> _Spectra:
-        views = np.asarray(views, np.float32)
-        background = ndimage.gaussian_filter(views, (0, BACKGROUND_PX, BACKGROUND_PX), truncate=3)
-        floor = 0.05 * views.mean(axis=(1, 2), keepdims=True) + 1e-12
-        contrast = (views - background) / np.maximum(background, floor)
-        # The beam current changes from one line of the scan to the next, in all views alike.
-        contrast -= contrast.mean(axis=2, keepdims=True)
-        rough = np.abs(np.diff(np.diff(contrast, 2, axis=1), 2, axis=2)).mean(axis=(1, 2))
-        inverse_variance = 1 / ((1.2533 / 6 * rough) ** 2 + 0.005**2)
-        for axis in (1, 2):  # fade out, or the edges of the scan would be a feature at rest
-            ramp = np.minimum(np.arange(views.shape[axis]) + 0.5, 4) / 4
-            contrast *= np.expand_dims(ramp * ramp[::-1], 2 - axis).astype(np.float32)
+        contrast = contrast_of_views(views)
+        rough = np.abs(np.diff(np.diff(contrast[:, 4:-4, 4:-4], 2, axis=1), 2, axis=2))
+        inverse_variance = 1 / ((1.2533 / 6 * rough.mean(axis=(1, 2))) ** 2 + 0.005**2)
 
         side = 6 * int(np.ceil((max(views.shape[1:]) + 6) / 6))
         kept = round(side * KEPT_FREQUENCIES)
@@ -169,6 +189,9 @@ class _Spectra:
         spectra[tuple(grid.T)] = fft.rfft2(contrast, s=(side, side))[:, rows, : len(kx)] * blur
         weight = np.zeros((n_rows, n_columns), np.float32)
         weight[tuple(grid.T)] = inverse_variance
+
+        power = np.einsum("rc,rcyx->yx", weight, np.abs(spectra) ** 2)
+        spectra *= stripe_weights(power, kx, ky[:, None])
 
         # Rows count by how far their signal exceeds their noise.
         images = fft.irfft2(spectra, s=(kept, kept))

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import pairwise
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from hyperspy_stereo.scan.direct_reading import FrameFile, project_file, shared, untouched_file
+from hyperspy_stereo.scan.direct_reading import project_file, shared, untouched_file
 from hyperspy_stereo.scan.kernels import Runs, runs_of, sum_block
 
 if TYPE_CHECKING:
@@ -21,9 +18,6 @@ if TYPE_CHECKING:
 
 # Soft masks follow the descan in up to 16 steps per pixel, while their weights fit into this.
 _WEIGHT_BYTES = 2**27
-# Views of files that are cached: a light field over a scan of 640 x 640.
-CACHE_BYTES = 2**28
-_cache: OrderedDict[str, NDArray] = OrderedDict()
 
 
 def project(
@@ -67,14 +61,14 @@ def project(
     """
     if not hasattr(stack, "dask"):
         stack = np.asarray(stack)
-    runs, moves, dtype = _placed(masks, stack, descan)
+    runs, moves, dtype = placed_masks(masks, stack, descan)
     if (file := untouched_file(stack)) is not None:
-        sums = project_file(file, [(runs, moves)])
-        return sums.map_blocks(_finished, dtype, dtype=dtype)
+        sums = project_file(file, runs, moves)
+        return sums.map_blocks(finished_views, dtype, dtype=dtype)
     scan = stack.shape[:-2]
     stack = stack.reshape(moves.shape[:2] + stack.shape[-2:])
     if isinstance(stack, np.ndarray):
-        return _finished(_sum_eager(stack, runs, moves).reshape(runs.n_views, *scan), dtype)
+        return finished_views(_sum_eager(stack, runs, moves).reshape(runs.n_views, *scan), dtype)
     import dask.array as da
 
     # Chunks may hold parts of the patterns: their partial sums get an axis each, to be added.
@@ -82,45 +76,18 @@ def project(
     parts = da.map_blocks(
         _sum_chunk,
         stack,
-        masks=shared([(runs, moves)]),
+        masks=shared(runs, moves),
         dtype=np.float64,
         meta=np.empty((0,) * 5),
         new_axis=[0],
         chunks=((runs.n_views,), grid[0], grid[1], (1,) * len(grid[2]), (1,) * len(grid[3])),
     )
     sums = parts.sum(axis=(-2, -1)) if len(grid[2]) * len(grid[3]) > 1 else parts[..., 0, 0]
-    return sums.reshape(runs.n_views, *scan).map_blocks(_finished, dtype, dtype=dtype)
+    return sums.reshape(runs.n_views, *scan).map_blocks(finished_views, dtype, dtype=dtype)
 
 
-def read_views(
-    stack: NDArray | Array,
-    masks: NDArray,
-    descan: ArrayLike | None = None,
-    also: Sequence[NDArray] = (),
-) -> NDArray:
-    """`project`, computed. Views of a file are cached, with those of `also` from the same pass."""
-    file = untouched_file(stack)
-    if file is None:
-        return np.asarray(project(stack, masks, descan))
-    from dask.base import tokenize
-
-    written = Path(file.path).stat().st_mtime_ns  # the same name may hold other data by now
-    wanted = {tokenize(file, written, each, descan): each for each in (masks, *also)}
-    asked = next(iter(wanted))
-    if asked not in _cache:
-        placed = [_placed(each, file, descan) for each in wanted.values()]
-        sums = project_file(file, [(runs, moves) for runs, moves, _ in placed]).compute()
-        for key, (runs, _, dtype) in zip(wanted, placed, strict=True):
-            _cache[key], sums = _finished(sums[: runs.n_views], dtype), sums[runs.n_views :]
-            _cache[key].flags.writeable = False
-    views = _cache[asked]
-    while sum(each.nbytes for each in _cache.values()) > CACHE_BYTES:
-        _cache.popitem(last=False)
-    return views
-
-
-def _placed(
-    masks: ArrayLike, stack: NDArray | Array | FrameFile, descan: ArrayLike | None
+def placed_masks(
+    masks: ArrayLike, stack: NDArray | Array, descan: ArrayLike | None
 ) -> tuple[Runs, NDArray[np.int64], type]:
     """Check masks; return their runs, their moves (Ny, Nx, 3), and the type of the views."""
     masks = np.asarray(masks)
@@ -175,7 +142,7 @@ def _placed(
     return runs, moves, np.float64 if stack.dtype == np.float64 or exact else np.float32
 
 
-def _finished(sums: NDArray, dtype: type) -> NDArray:
+def finished_views(sums: NDArray, dtype: type) -> NDArray:
     """Sums as views. One bad pixel spoils its sum, so that no pass over the data is needed."""
     bad = ~np.isfinite(sums)
     if bad.any():
@@ -207,9 +174,9 @@ def _sum_eager(stack: NDArray, runs: Runs, moves: NDArray) -> NDArray[np.float64
     return np.moveaxis(sums, -1, 0)
 
 
-def _sum_chunk(chunk: NDArray, masks: list[tuple[Runs, NDArray]], block_info=None) -> NDArray:
+def _sum_chunk(chunk: NDArray, masks: tuple[Runs, NDArray], block_info=None) -> NDArray:
     """(V, ny, nx, 1, 1) sums of one dask chunk."""
-    ((runs, moves),) = masks
+    runs, moves = masks
     (y0, y1), (x0, x1), (row, _), (column, _) = block_info[0]["array-location"]
     sums = [
         sum_block(patterns, runs, where, origin=(row, column))

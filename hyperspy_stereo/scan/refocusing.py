@@ -47,10 +47,13 @@ class FocalSeries:
         for spectrum, view in zip(self._spectra, views, strict=True):
             spectrum[:] = fft.fft2(np.pad(np.asarray(view, np.float32), padding, "edge"))
 
-    def image(self, depth: float, upsample: int = 1) -> np.ndarray:
+    def image(
+        self, depth: float, upsample: int = 1, members: np.ndarray | None = None
+    ) -> np.ndarray:
         """Return the sum (upsample H, upsample W) of the views, in focus at `depth`.
 
-        Each position of the scan is divided into `upsample` x `upsample` pixels.
+        Each position of the scan is divided into `upsample` x `upsample` pixels. `members` is
+        True for the views to add, by default for all.
         """
         height, width = self._spectra.shape[1:]
         ky = np.rint(fft.fftfreq(upsample * height) * upsample * height).astype(int)
@@ -58,13 +61,13 @@ class FocalSeries:
         first_pixel = 0.5 / upsample - 0.5
         shifts = depth * self.incidence - first_pixel
         spectrum = np.zeros((len(ky), len(kx)), np.complex64)
-        for first in range(0, len(shifts), VIEWS_AT_ONCE):
-            some = slice(first, first + VIEWS_AT_ONCE)
+        numbers = np.arange(len(shifts)) if members is None else np.flatnonzero(members)
+        for some in np.array_split(numbers, -(-len(numbers) // VIEWS_AT_ONCE)):
             spectra = (
                 self._spectra[some, :, : len(kx)] if upsample == 1 else self._tiled(some, ky, kx)
             )
             spectrum += _shifted_sum(spectra, shifts[some], ky / height, kx / width)
-        coherence = np.abs(np.exp(2j * np.pi * shifts).mean(axis=0)).max()
+        coherence = np.abs(np.exp(2j * np.pi * shifts[numbers]).mean(axis=0)).max()
         if upsample > 1:
             resolved = 0.5 if coherence > MAX_SHIFT_COHERENCE else min(upsample / 2, 0.9)
             spectrum *= _roll_off(ky / height, resolved)[:, None] * _roll_off(kx / width, resolved)
@@ -84,7 +87,7 @@ class FocalSeries:
         vertex = 0.5 * (after - before) / max(2 * peak - before - after, 1e-30)
         return float(depths[best] + FINE_STEP_PX * np.clip(vertex, -1, 1))
 
-    def _tiled(self, views: slice, ky: np.ndarray, kx: np.ndarray) -> np.ndarray:
+    def _tiled(self, views: np.ndarray, ky: np.ndarray, kx: np.ndarray) -> np.ndarray:
         """Return spectra beyond their Nyquist frequency, where they repeat."""
         return self._spectra[views].take(ky, axis=1, mode="wrap").take(kx, axis=2, mode="wrap")
 

@@ -13,6 +13,8 @@ from scipy import ndimage
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.scan.disc_parallax import disc_parallax
+from hyperspy_stereo.scan.kikuchi import bin_patterns, square_cells
 from hyperspy_stereo.scan.light_field import light_field_masks
 from hyperspy_stereo.scan.line_shifts import (
     LineShifts,
@@ -22,7 +24,7 @@ from hyperspy_stereo.scan.line_shifts import (
     relative_to_background,
 )
 from hyperspy_stereo.scan.parallax import parallax_direction
-from hyperspy_stereo.scan.projection import read_views
+from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
 )
@@ -37,6 +39,7 @@ UNCERTAIN, UNKNOWN = 3.5, 20.0  # degrees
 N_ROWS, ROW_HEIGHT = 7, 0.12
 # Views along the line, and the part of the disc that they fill, disc radii.
 N_COLUMNS, REACH = 11, 0.9
+CELLS_WITHOUT_BAND = 10  # across the disc
 
 
 @dataclass(frozen=True)
@@ -81,6 +84,7 @@ def scan_rotation(
     defocus_sign: int | None = None,
     max_shift: float = 12.0,
     odd: np.ndarray | None = None,
+    warn: bool = True,
 ) -> RotationFit:
     """Measure the rotation between scan and detector from a 4D-STEM scan of lines.
 
@@ -107,6 +111,8 @@ def scan_rotation(
         it. It decides between the angle and the angle + 180, which mirror depth.
     max_shift
         Largest motion of the specimen over half a radius of the disc, either way, scan px.
+    warn
+        Whether to warn of an unsure result.
 
     Raises
     ------
@@ -121,11 +127,7 @@ def scan_rotation(
     """
     if defocus_sign not in (None, -1, 1):
         raise ValueError(f"defocus_sign must be +1, -1 or None; got {defocus_sign!r}.")
-    if min(stack.shape[:2]) < 24:
-        raise ValueError(
-            f"Only {stack.shape[1]} x {stack.shape[0]} positions: the rotation can be measured "
-            "from 24 x 24. Give the scan rotation."
-        )
+    _require_positions(stack)
     band = {"w0": 0.0, "width": 0.35 * disc.radius} | (band or {})
     unsure = None
     if "edges" not in band:
@@ -140,6 +142,7 @@ def scan_rotation(
                     scan_flip=scan_flip,
                     defocus_sign=defocus_sign,
                     max_shift=max_shift,
+                    warn=warn,
                 )
             except ValueError as too_few:  # what moves along the Kikuchi line need not be a line
                 unsure = too_few
@@ -149,7 +152,7 @@ def scan_rotation(
         disc, stack.shape[2:], kikuchi_azimuth, centre, convergence_angle, odd
     )
     _require_views(masks, disc)
-    views = without_lost_frames(read_views(stack, masks, descan))
+    views = without_lost_frames(np.asarray(project(stack, masks, descan)))
     phi = np.deg2rad(kikuchi_azimuth)
     along = incidence_of(masks, disc) @ (np.cos(phi), np.sin(phi)) / disc.radius
     try:
@@ -158,9 +161,42 @@ def scan_rotation(
         depth = parallax.depth / convergence_angle
         fit = RotationFit(angle, parallax.sigma, depth, parallax.residual, parallax.n_windows, 0)
         depth_sigma = parallax.depth_sigma / convergence_angle
-        return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=5)
+        return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=5)
     except ValueError as nothing:
         raise unsure or nothing from None
+
+
+def rotation_without_band(
+    stack: np.ndarray | Array,
+    disc: Disc,
+    *,
+    descan: np.ndarray | None,
+    convergence_angle: float,
+    pixel_size: float,
+    scan_flip: bool,
+    defocus_sign: int | None,
+    odd: np.ndarray | None,
+    warn: bool,
+) -> tuple[RotationFit, bool]:
+    """Measure the rotation and the flip where the whole disc shows one picture.
+
+    Arguments, errors and warnings are those of `scan_rotation`; `scan_flip` stays as it is unless
+    the data contradict it.
+    """
+    _require_positions(stack)
+    labels, centres = square_cells(disc, stack.shape[2:], CELLS_WITHOUT_BAND, odd)
+    motion = disc_parallax(bin_patterns(stack, labels, descan), centres, scan_flip)
+    depth, depth_sigma = np.array([motion.parallax, motion.error]) / convergence_angle
+    fit = RotationFit(motion.rotation, motion.sigma, depth, motion.error, len(centres), 0)
+    return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=5), motion.flip
+
+
+def _require_positions(stack: np.ndarray | Array) -> None:
+    if min(stack.shape[:2]) < 24:
+        raise ValueError(
+            f"Only {stack.shape[1]} x {stack.shape[0]} positions: the rotation can be measured "
+            "from 24 x 24. Give the scan rotation."
+        )
 
 
 def _require_views(masks: np.ndarray, disc: Disc) -> None:
@@ -183,7 +219,7 @@ def _rigid_views(
     centre, width = band["w0"] / disc.radius, band["width"] / disc.radius
     masks, centres, row = row_masks(disc, stack.shape[2:], azimuth, centre, dead)
     _require_views(masks, disc)
-    views = without_lost_frames(read_views(stack, masks, descan))
+    views = without_lost_frames(np.asarray(project(stack, masks, descan)))
     rows = [(views[row == r], centres[row == r, 0]) for r in np.unique(row)]
     if not likeness_across(rows) > LIKE:
         return None
@@ -267,6 +303,7 @@ def fit_rotation(
     scan_flip: bool = False,
     defocus_sign: int | None = None,
     max_shift: float = 12.0,
+    warn: bool = True,
 ) -> RotationFit:
     """Measure the rotation between scan and detector from virtual images.
 
@@ -282,7 +319,7 @@ def fit_rotation(
         (V, Ny, Nx) images, at least 6, and (V, 2) mrad in detector axes, spread in two dimensions.
     kikuchi_azimuth
         Degrees in detector axes; None if there is no shift of contrast across the disc.
-    pixel_size, scan_flip, defocus_sign
+    pixel_size, scan_flip, defocus_sign, warn
         As for `scan_rotation`; so are errors and warnings.
     max_shift
         Largest motion of a line over the incidences, either way, scan px.
@@ -328,7 +365,7 @@ def fit_rotation(
         across = np.array([-np.sin(phi), np.cos(phi)]) * mirror
     reach = float(np.linalg.norm(theta - theta.mean(axis=0), axis=1).max())
     fit, depth_sigma = _best_rotation(shifts, rate, across, reach)
-    return _settled(fit, depth_sigma, pixel_size, defocus_sign, stacklevel=6)
+    return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=6)
 
 
 def _best_rotation(
@@ -390,6 +427,7 @@ def _settled(
     depth_sigma: float,
     pixel_size: float,
     defocus_sign: int | None,
+    warn: bool,
     stacklevel: int,
 ) -> RotationFit:
     """Choose one of two opposite angles, scale the defocus, and refuse what is not known."""
@@ -400,7 +438,7 @@ def _settled(
             "disc, or lie at one depth where their contrast shifts. Give the scan rotation, or "
             "record with more defocus."
         )
-    if sigma > UNCERTAIN:
+    if warn and sigma > UNCERTAIN:
         warnings.warn(
             f"The rotation is uncertain by {sigma:.0f} degrees. Give it from a calibration "
             "specimen, or record with more defocus, more lines or more counts.",
@@ -415,7 +453,7 @@ def _settled(
         degrees, depth = (degrees + 360) % 360 - 180, -depth
         degrees = 180.0 if degrees == -180 else degrees
     # rates are px per mrad: a depth of one pixel moves a line by 0.001 px per mrad
-    if defocus_sign is not None and abs(depth) < 2 * depth_sigma:
+    if warn and defocus_sign is not None and abs(depth) < 2 * depth_sigma:
         warnings.warn(
             "The lines lie about evenly on both sides of the focus plane "
             f"({depth * 1e3 * pixel_size:.3g} +- {depth_sigma * 1e3 * pixel_size:.2g}): the sign "

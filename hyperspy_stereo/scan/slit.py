@@ -8,7 +8,6 @@ and the counts.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -19,7 +18,7 @@ from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import detector_masks
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.line_shifts import band_pass
-from hyperspy_stereo.scan.projection import read_views
+from hyperspy_stereo.scan.projection import project
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -40,10 +39,9 @@ class SlitSettings:
     local: float = 8.0
     margin: int = 6
     # Positions on each side that are needed, and that are used: the middle of a larger scan is
-    # enough. Up to the last number views for other steps are read in the same pass.
+    # enough.
     least_scan: int = 32
     largest_scan: int = 256
-    largest_together: int = 384
     # What is taken off the correlation of images whose lines are bright, and the skewness of such
     # images: diffracted light is mixed into that side of the disc, and other lines with it.
     bright: float = 0.2
@@ -72,7 +70,6 @@ def clearest_slit(
     offset: float = 0.0,
     descan: np.ndarray | None = None,
     dead: np.ndarray | None = None,
-    also: Sequence[np.ndarray] = (),
 ) -> Slit:
     """Find the slit whose images show most of the specimen and least noise."""
     big = float(disc.radius)
@@ -105,11 +102,7 @@ def clearest_slit(
     # the middle of a large scan is enough; the descan is the same about it
     cuts = [max((n - SETTINGS.largest_scan) // 2, 0) for n in stack.shape[:2]]
     middle = tuple(slice(cut, n - cut) for cut, n in zip(cuts, stack.shape[:2], strict=True))
-    masks, also = np.concatenate(masks[usable]), [m for m in also if len(m)]
-    if also and max(stack.shape[:2]) <= SETTINGS.largest_together:  # others want the whole scan
-        images = read_views(stack, masks, descan, also)[:, middle[0], middle[1]]
-    else:
-        images = read_views(stack[middle], masks, descan)
+    images = np.asarray(project(stack[middle], np.concatenate(masks[usable]), descan))
     images = without_lost_frames(images)
     clear, bright = np.transpose([_agreement(*images[k : k + 2]) for k in range(0, len(images), 2)])
     inner = np.prod([n - 2 * SETTINGS.margin for n in images.shape[1:]])

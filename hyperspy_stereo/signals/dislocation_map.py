@@ -16,6 +16,7 @@ from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.provenance import record_of
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
+from hyperspy_stereo.signals.steps.overview import describe_scan
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
@@ -261,6 +262,7 @@ class DislocationMap(ViewStack):
         network, settings = self._trace_lines(
             confidence, min_length, disparity_range, refine, show_progressbar
         )
+        describe_scan(self, network)
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
         network._provenance = record_of(self.metadata, settings, log.messages)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)

@@ -9,10 +9,12 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from hyperspy.signals import BaseSignal, LazySignal2D
+from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
+from numpy.typing import ArrayLike
 
 from hyperspy_stereo.provenance import record_of
-from hyperspy_stereo.scan.descan import disc_of_scan, mean_pattern
+from hyperspy_stereo.scan.cleaning import clean_scan
+from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.regions import (
@@ -24,7 +26,10 @@ from hyperspy_stereo.scan.regions import (
 )
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps import light_field, projecting
+from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
+from hyperspy_stereo.signals.steps.detecting import in_memory
+from hyperspy_stereo.signals.steps.overview import describe_scan
+from hyperspy_stereo.signals.steps.refocusing import refocused
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
@@ -77,7 +82,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         descan: bool = True,
         show_progressbar: bool | None = None,
     ) -> Diffraction4DStereo:
-        """Find the bright-field disc: centre, radius, edge width and descan.
+        """Find the bright-field disc, and the faults of detector and scan, in one pass.
+
+        Bad pixels, spikes, a dark level, an elliptical disc, an uneven dose, flyback and serpentine
+        order are corrected wherever the scan is read from now on; its data stay as they are.
 
         Parameters
         ----------
@@ -95,12 +103,17 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -------
         self
             With ``metadata.Stereo.Disc``: `centre` (x, y), `radius`, `edge_width` in px,
-            `descan` (2 x 3), `pattern`.
+            `descan` (2 x 3), `pattern`. ``metadata.Stereo.Cleaning.notes`` says what is corrected.
 
         Raises
         ------
         ValueError
             If there is no scan, no angle, or no disc inside the frame.
+
+        Warns
+        -----
+        UserWarning
+            Of what cannot be corrected: saturation, a hidden disc, a wrong shape of the scan.
 
         Examples
         --------
@@ -116,7 +129,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         frames = None if vacuum is None else _vacuum(vacuum, self.data.shape[-2:])
         dead = scan_state.dead_pixels(self)
         with checks.progress(show_progressbar):
-            disc, plane, mean, found = disc_of_scan(self.data, frames, dead, descan)
+            scan = clean_scan(self.data, frames, dead, descan)
+        disc = scan.disc
 
         axes = self.axes_manager.signal_axes
         by_axes = disc.radius * float(np.mean([abs(axis.scale) for axis in axes]))
@@ -132,9 +146,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             )
         self.metadata.set_item(scan_state.CONVERGENCE_ANGLE, angle)
         scan_state.write_disc(self, disc.centre, radius=disc.radius, edge_width=disc.edge_width)
-        scan_state.write(self, scan_state.DISC, descan=plane, pattern=mean.astype(np.float32))
-        if found.any():
-            scan_state.write(self, dead_pixels=found if dead is None else found | dead)
+        scan_state.write(self, scan_state.DISC, descan=scan.descan, stretch=scan.stretch)
+        scan_state.write(self, scan_state.DISC, pattern=scan.pattern.astype(np.float32))
+        scan_state.write_cleaning(self, scan.cleaning)
+        if scan.bad_pixels.any():
+            scan_state.write(self, dead_pixels=scan.bad_pixels)
         self._calibrate_slit(show_progressbar)
         return log.recorded_in(self, "calibrate_disc")
 
@@ -184,19 +200,24 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 raise ValueError(f"g must be two numbers (gx, gy) in detector axes, got {g!r}.")
             azimuth = float(np.rad2deg(np.arctan2(vector[1], vector[0]))) + 90
         if azimuth is None:
-            azimuth, band = projecting.find_kikuchi(self, show_progressbar)
+            azimuth, band = calibrating.find_kikuchi(self, show_progressbar)
         else:
-            azimuth, band = checks.real_number(azimuth, "azimuth", "degrees") % 180, {"w0": 0.0}
-        projecting.write_kikuchi(self, azimuth, band)
+            azimuth, band = checks.real_number(azimuth, "azimuth", "degrees"), {"w0": 0.0}
+            if (stretch := self.metadata.get_item("Stereo.Disc.stretch")) is not None:
+                direction = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
+                azimuth = float(np.rad2deg(np.arctan2(*np.linalg.solve(stretch, direction)[::-1])))
+            azimuth %= 180
+        calibrating.write_kikuchi(self, azimuth, band)
         self._calibrate_slit(show_progressbar)
         return log.recorded_in(self, "calibrate_kikuchi")
 
     def _calibrate_slit(self, show_progressbar: bool | None) -> None:
         """Write the slit that shows lines best, once both disc and Kikuchi line are known."""
         stereo = self.metadata.Stereo
-        if stereo.has_item("Disc") and stereo.has_item("kikuchi_azimuth"):
-            line = projecting.line_of_detectors(self, "auto", show_progressbar)
-            slit = projecting.clear_slit(self, line, show_progressbar)
+        is_scan = self.axes_manager.navigation_dimension == 2
+        if is_scan and stereo.has_item("Disc") and stereo.has_item("kikuchi_azimuth"):
+            line = calibrating.line_of_detectors(self, "auto", show_progressbar)
+            slit = calibrating.clear_slit(self, line, show_progressbar)
             stereo.kikuchi_slit_offset, stereo.kikuchi_slit_axes = slit.offset, list(slit.semi_axes)
 
     def calibrate_rotation(
@@ -208,6 +229,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> Diffraction4DStereo:
         """Find the rotation between scan and detector from the parallax in the data.
 
+        It is measured along the Kikuchi band. A specimen without a band, such as a calibration
+        specimen, shows it in the whole disc, and the flip as well. What is given is checked against
+        the data.
+
         Parameters
         ----------
         rotation : float, optional
@@ -215,7 +240,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             the scan = R(rotation) direction in the detector. By default measured.
         scan_flip : bool, optional
             Whether the detector's y axis is mirrored against the scan's. By default
-            ``metadata.Stereo.scan_flip``, else False. A wrong flip mirrors the depth.
+            ``metadata.Stereo.scan_flip``, else False, or as measured where there is no band. A
+            wrong flip mirrors the depth.
         defocus_sign : {-1, 1}, optional
             Whether the specimen lies mostly below (+1) or above (-1) the focus plane. Data alone
             cannot tell a rotation from that plus 180 degrees; without it, it lies in (-90, 90].
@@ -236,6 +262,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -----
         UserWarning
             If the rotation is uncertain, or measured without `defocus_sign`: depth may be mirrored.
+            If the data contradict what is given.
 
         Examples
         --------
@@ -253,14 +280,21 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         flip = bool(stereo.get_item("scan_flip") if scan_flip is None else scan_flip)
         if defocus_sign not in (None, -1, 1):
             raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
-        sigma = defocus = None
         if rotation is not None:
-            angle = checks.real_number(rotation, "rotation", "degrees")
+            angle, sigma = checks.real_number(rotation, "rotation", "degrees"), None
+            defocus = calibrating.check_rotation(self, angle, flip, show_progressbar)
         else:
-            if not stereo.has_item("kikuchi_azimuth"):
-                self.calibrate_kikuchi(show_progressbar=show_progressbar)
-            fit = projecting.find_rotation(self, flip, defocus_sign, show_progressbar)
-            angle, sigma, defocus = fit.angle, float(fit.sigma), fit.defocus
+            fit, measured_flip = calibrating.measure_rotation(
+                self, flip, defocus_sign, show_progressbar
+            )
+            if scan_flip is not None and measured_flip != flip:
+                warnings.warn(
+                    f"scan_flip is given as {flip}, but the views add up only with "
+                    f"{measured_flip}, which is taken.",
+                    CalibrationWarning,
+                    stacklevel=2,
+                )
+            angle, sigma, defocus, flip = fit.angle, float(fit.sigma), fit.defocus, measured_flip
             if defocus_sign is None:
                 warnings.warn(
                     "The depth may be mirrored: the data fit this scan rotation and the opposite "
@@ -273,7 +307,57 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.write(
             self, scan_rotation=angle, scan_flip=flip, scan_rotation_sigma=sigma, defocus=defocus
         )
+        calibrating.warn_of_other_sign(self, defocus_sign if sigma is None else None)
         return log.recorded_in(self, "calibrate_rotation")
+
+    def refocus(
+        self,
+        depths: ArrayLike | None = None,
+        upsample: int = 1,
+        rows: bool = False,
+        show_progressbar: bool | None = None,
+    ) -> Signal2D:
+        """Shift the images of all parts of the disc by their parallax, and add them.
+
+        This is tilt-corrected bright field: a scan that was recorded out of focus gives a sharp
+        image with all the electrons of the disc.
+
+        Parameters
+        ----------
+        depths : float or sequence of float, optional
+            Where to focus, counted from the focus of the probe in the unit of the scan. By default
+            where the image is sharpest. A sequence gives a stack to slide through.
+        upsample : int
+            Pixels of the image for each step of the scan, 1 to 8. Views that are shifted by a pixel
+            or more sample between the positions, and so resolve finer detail than the scan.
+        rows : bool
+            Give an image for each row of the disc along the Kikuchi band, and not their sum. Rows
+            differ in the excitation error, and show dislocations with more contrast.
+        show_progressbar : bool, optional
+
+        Returns
+        -------
+        Signal2D
+            Counts in the frame of the scan, in memory. ``metadata.Stereo.Refocus`` has the `depth`,
+            and the `row_incidence` across the band in mrad.
+
+        Raises
+        ------
+        ValueError
+            If the convergence angle is not known, or the rotation is not calibrated and either
+            `depths` are given or the scan shows no parallax.
+
+        Examples
+        --------
+        >>> from hyperspy_stereo.simulation import simulate_scan
+        >>> s = Diffraction4DStereo(simulate_scan((20, 20), (32, 32)).stack).calibrate_disc(60)
+        >>> s.calibrate_rotation(-18).refocus(depths=[-20, 0, 20], upsample=2).data.shape
+        (3, 40, 40)
+        """
+        scan_state.check_scan(self)
+        if not self.metadata.has_item(scan_state.DISC):
+            self.calibrate_disc(show_progressbar=show_progressbar)
+        return refocused(self, depths, upsample, rows, show_progressbar)
 
     def reconstruct(
         self,
@@ -359,19 +443,20 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         # A foil without lines has little to calibrate by, and shows none at any angles.
         direction = 0.0 if known("Stereo.kikuchi_azimuth") is None else "auto"
         rotation = known("Stereo.scan_rotation", default=0.0)
-        views = projecting.light_field_views(
-            self, direction, rotation, show_progressbar, compute=True
-        )
+        views = projecting.light_field_views(self, direction, rotation, show_progressbar)
+        if views._lazy:
+            views = in_memory(views, show_progressbar)
         cores, detection = light_field.detect_cores(views, options, show_progressbar)
         lines = light_field.traced_network(views, cores, confidence, min_length)
         if refusal is not None:
             if lines.n_lines:
                 raise refusal
             warnings.warn(
-                f"The scan shows no lines, and is not calibrated. {refusal}",
+                f"The scan shows no lines, and is not calibrated for them. {refusal}",
                 ImageQualityWarning,
                 stacklevel=2,
             )
+        describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
         settings = {"min_confidence": confidence, "min_length": min_length}
         lines._provenance = record_of(views.metadata, settings, log.messages)
@@ -382,15 +467,22 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> ValueError | None:
         """Find the band and the rotation where they are unknown; return why that failed."""
         known = self.metadata.get_item
+        refusal = None
+        if known("Stereo.kikuchi_azimuth") is None:
+            try:
+                calibrating.write_kikuchi(self, *calibrating.find_kikuchi(self, show_progressbar))
+            except ValueError as no_band:
+                refusal = no_band
         other_sign = (defocus_sign or 0) * known("Stereo.defocus", default=0.0) < 0
-        try:
-            if known("Stereo.kikuchi_azimuth") is None:
-                projecting.write_kikuchi(self, *projecting.find_kikuchi(self, show_progressbar))
-            if other_sign or known("Stereo.scan_rotation") is None:
+        is_given = known("Stereo.scan_rotation_sigma") is None
+        if known("Stereo.scan_rotation") is None or (other_sign and not is_given):
+            try:
                 self.calibrate_rotation(None, None, defocus_sign, show_progressbar)
-        except ValueError as error:
-            return error
-        return None
+            except ValueError as no_parallax:
+                return no_parallax
+        else:
+            calibrating.warn_of_other_sign(self, defocus_sign)
+        return refusal
 
     def virtual_stereo(
         self,

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
+from dataclasses import replace as changed
 from functools import lru_cache
 from pathlib import Path
 
@@ -15,13 +16,21 @@ from scipy import ndimage
 
 from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
+from hyperspy_stereo.scan.cleaning import Cleaning, CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
+from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.scan.disc_frames import DiscFrames
 
 CONVERGENCE_ANGLE = "Acquisition_instrument.TEM.convergence_angle"
-DISC = "Stereo.Disc"
+DISC, CLEANING = "Stereo.Disc", "Stereo.Cleaning"
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
+SERPENTINE_CUT = (
+    "This is a serpentine scan that was cropped along x or binned, which mixes positions from both "
+    "ends of its rows. Reverse the rows of the whole scan first, "
+    "s.data[1::2] = s.data[1::2, ::-1], and call calibrate_disc() again."
+)
 
 
 def complete(signal) -> None:
@@ -70,6 +79,7 @@ class DiscState:
     mrad_per_px: float
     descan: np.ndarray | None
     pattern: np.ndarray | None
+    stretch: np.ndarray | None
 
 
 def check_scan(signal, dimensions: tuple[int, ...] = (2,)) -> None:
@@ -178,7 +188,41 @@ def read(signal) -> DiscState:
         float(angle) / disc.radius,
         None if descan is None else np.asarray(descan, dtype=float),
         None if pattern is None else np.asarray(pattern),
+        np.asarray(node.stretch, dtype=float) if node.has_item("stretch") else None,
     )
+
+
+def cleaning(signal) -> Cleaning:
+    """Return what `calibrate_disc` found to correct in a scan, or in the scan of some views."""
+    node = signal.metadata.get_item(CLEANING)
+    if node is None:
+        return Cleaning()
+    values = node.as_dictionary()
+    notes = tuple(str(note) for note in values.pop("notes", ()))
+    return Cleaning(notes, **{k: np.asarray(v) if np.ndim(v) else v for k, v in values.items()})
+
+
+def write_cleaning(signal, found: Cleaning) -> None:
+    """Write a cleaning to the metadata."""
+    write(signal, CLEANING, **{**vars(found), "notes": list(found.notes)})
+
+
+def clean_scan(signal) -> CleanScan:
+    """Return all that `calibrate_disc` found."""
+    state, found, bad = read(signal), cleaning(signal), dead_pixels(signal)
+    if found.dose is not None and found.dose.shape != signal.data.shape[:2]:
+        raise ValueError(
+            f"The dose was measured on a scan of {found.dose.shape} but this one is "
+            f"{signal.data.shape[:2]}: {CALIBRATE} on this signal."
+        )
+    pattern = mean_pattern(signal.data) if state.pattern is None else state.pattern
+    bad = np.zeros(pattern.shape, bool) if bad is None else bad
+    return CleanScan(state.disc, state.stretch, state.descan, pattern, bad, found)
+
+
+def disc_frames(signal) -> DiscFrames:
+    """Return the cleaned disc of a scan."""
+    return DiscFrames.of(signal.data, clean_scan(signal))
 
 
 def forget(signal, *also: str) -> None:
@@ -187,7 +231,7 @@ def forget(signal, *also: str) -> None:
     if stereo is None:
         return
     for name in list(stereo.keys()):
-        calibrated = name == "Disc" or name.startswith(("kikuchi_", "scan_rotation", "defocus"))
+        calibrated = name.startswith(("Disc", "Cleaning", "kikuchi_", "scan_rotation", "defocus"))
         if calibrated or name in also:
             delattr(stereo, name)
 
@@ -215,6 +259,9 @@ def carry(source, sliced, taken: tuple) -> None:
         return
     steps = [(t.step or 1) if isinstance(t, slice) else 0 for t in taken]
     scan_steps, pattern_steps = steps[:n_navigation], steps[n_navigation:]
+
+    if source.metadata.has_item(CLEANING):
+        _carry_cleaning(source, sliced, scan)
 
     # A mirrored scan is flipped against the detector, and its rotation changes sign.
     rotation = source.metadata.get_item("Stereo.scan_rotation")
@@ -249,6 +296,40 @@ def carry(source, sliced, taken: tuple) -> None:
     write_disc(sliced, centre - (left, top), pattern=mean)
 
 
+def _carry_cleaning(source, sliced, taken: tuple) -> None:
+    """Cut the maps of the cleaning as the scan was cut; what is no scan has none."""
+    found = cleaning(source)
+    if len(taken) != 2 or not all(isinstance(index, slice) for index in taken):
+        write_cleaning(sliced, Cleaning(found.notes, found.dark_level, found.spike_ceiling))
+        return
+    write_cleaning(sliced, found.part(taken))
+    columns = np.arange(source.data.shape[1])[taken[1]]
+    is_symmetric = (columns + columns[::-1] == source.data.shape[1] - 1).all()
+    if found.reversed_rows is not None and not is_symmetric:
+        write(sliced, misread=SERPENTINE_CUT)
+
+
+def _carry_binned_cleaning(source, binned, factors: np.ndarray) -> None:
+    from skimage.transform import resize_local_mean
+
+    found, n_summed = cleaning(source), float(np.prod(factors))
+    found = changed(found, dark_level=found.dark_level * n_summed)
+    if found.spike_ceiling is not None:
+        found = changed(found, spike_ceiling=found.spike_ceiling * n_summed)
+    shape = binned.data.shape[:-2]
+    if found.dose is not None and found.bright_field is not None and shape != found.dose.shape:
+        if found.reversed_rows is not None:
+            write(binned, misread=SERPENTINE_CUT)
+        dose = resize_local_mean(np.nan_to_num(found.dose), shape).round(6)
+        dose[resize_local_mean(1.0 * np.isnan(found.dose), shape) > 1e-6] = np.nan
+        vacuum = (
+            None if found.vacuum is None else resize_local_mean(1.0 * found.vacuum, shape) > 0.5
+        )
+        bright_field = resize_local_mean(found.bright_field, shape) * np.prod(factors[:-2])
+        found = changed(found, dose=dose, bright_field=bright_field, vacuum=vacuum)
+    write_cleaning(binned, found)
+
+
 def carry_binned(source, binned, crop: bool) -> None:
     """Write the calibration of `source` in the pixels of `binned`, its `rebin()`."""
     stereo = source.metadata.get_item("Stereo")
@@ -260,6 +341,8 @@ def carry_binned(source, binned, crop: bool) -> None:
     if stereo.has_item("dead_pixels"):
         dead = Signal2D(np.asarray(stereo.dead_pixels, float)).rebin(scale=detector, crop=crop)
         write(binned, dead_pixels=dead.data > 0)
+    if stereo.has_item("Cleaning"):
+        _carry_binned_cleaning(source, binned, factors)
     # Oblong pixels change angles.
     if np.ptp(detector) > 1e-6:
         forget(binned)

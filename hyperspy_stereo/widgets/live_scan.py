@@ -9,7 +9,8 @@ import numpy as np
 from hyperspy_stereo.scan.detectors import default_radius
 from hyperspy_stereo.signals.checks import progress, real_number
 from hyperspy_stereo.signals.scan_state import read
-from hyperspy_stereo.signals.steps.projecting import clear_slit, line_of_detectors, scan_rotation
+from hyperspy_stereo.signals.steps.calibrating import clear_slit, line_of_detectors
+from hyperspy_stereo.signals.steps.projecting import scan_rotation
 from hyperspy_stereo.widgets.detector_pair import LARGEST, DetectorPair, LiveViews
 from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 

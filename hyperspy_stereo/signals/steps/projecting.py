@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.scan.bands import band_along
+from hyperspy_stereo.scan.cleaning import Cleaning
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames, without_lost_frames
 from hyperspy_stereo.scan.detectors import (
     Layout,
@@ -19,20 +19,21 @@ from hyperspy_stereo.scan.detectors import (
     layout_positions,
     slit_semi_axes,
 )
-from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
+from hyperspy_stereo.scan.disc_frames import DiscFrames, detector_views
 from hyperspy_stereo.scan.light_field import LAYOUT, light_field_masks
-from hyperspy_stereo.scan.projection import project, read_views
+from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.scan.rectified import rectified_frame, rectify, rectify_many
-from hyperspy_stereo.scan.rotation import RotationFit, row_masks
-from hyperspy_stereo.scan.rotation import scan_rotation as measure_rotation
-from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.light_field import LazyLightField, LightField
+from hyperspy_stereo.signals.steps.calibrating import (
+    Line,
+    band_of_line,
+    clear_slit,
+    line_of_detectors,
+)
 from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
-from hyperspy_stereo.warning_classes import (
-    ImageQualityWarning,
-)
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 
 def image_axes(signal) -> list[dict]:
@@ -47,9 +48,15 @@ def image_axes(signal) -> list[dict]:
             "square pixels; set both navigation axes to one scale, or rebin the scan."
         )
     units = x.units if isinstance(x.units, str) and x.units else "px"
+    # An axis that counts downwards is mirrored: a step is a length.
     return [
-        {"name": "y", "scale": y.scale * ratio, "offset": y.offset * ratio, "units": units},
-        {"name": "x", "scale": x.scale, "offset": x.offset, "units": units},
+        {
+            "name": name,
+            "scale": abs(axis.scale) * factor,
+            "offset": np.sign(axis.scale) * axis.offset * factor,
+            "units": units,
+        }
+        for name, axis, factor in (("y", y, ratio), ("x", x, 1.0))
     ]
 
 
@@ -67,123 +74,40 @@ def scan_rotation(signal, given: float | None) -> tuple[float, bool]:
     return checks.real_number(given, "rotation", "degrees"), flip
 
 
-def find_kikuchi(signal, show_progressbar: bool | None) -> tuple[float, dict]:
-    """Find the Kikuchi line in the data: its azimuth, and the band around it."""
-    state = scan_state.read(signal)
-    dead = scan_state.dead_for_masks(signal, state.descan)
-    with checks.progress(show_progressbar):
-        return kikuchi_azimuth(signal.data, state.disc, state.descan, dead, state.pattern)
-
-
-def write_kikuchi(signal, azimuth: float, band: dict) -> None:
-    """Write the Kikuchi line, and forget the slit of an earlier one."""
-    scan_state.write(
-        signal,
-        kikuchi_azimuth=azimuth,
-        kikuchi_offset=band["w0"],
-        kikuchi_width=band.get("width"),
-        kikuchi_edges=band.get("edges"),
-        kikuchi_sigma=band.get("azimuth_sigma"),
-        kikuchi_slit_offset=None,
-        kikuchi_slit_axes=None,
-    )
-
-
-def band_of_line(signal, line: tuple[float, float]) -> dict:
-    """Return what is known of the band of a line (azimuth, offset), as `kikuchi_azimuth` does."""
-    state, band = scan_state.read(signal), {"w0": line[1]}
-    if signal.metadata.has_item("Stereo.kikuchi_width"):  # measured and not given
-        band["width"] = float(signal.metadata.Stereo.kikuchi_width)
-    dead = scan_state.dead_for_masks(signal, state.descan)
-    sharp = None if state.pattern is None else band_along(state.pattern, state.disc, line[0], dead)
-    return band if sharp is None else band | {"edges": sharp.edges}
-
-
-def find_rotation(
-    signal, flip: bool, defocus_sign: int | None, show_progressbar: bool | None
-) -> RotationFit:
-    """Measure the rotation between scan and detector, along the calibrated Kikuchi line."""
-    state, line = scan_state.read(signal), line_of_detectors(signal, "auto", show_progressbar)
-    with checks.progress(show_progressbar):
-        return measure_rotation(
-            signal.data,
-            state.disc,
-            line[0],
-            band_of_line(signal, line),
-            descan=state.descan,
-            convergence_angle=float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE)),
-            pixel_size=abs(float(signal.axes_manager.navigation_axes[0].scale)),
-            scan_flip=flip,
-            defocus_sign=defocus_sign,
-            odd=scan_state.dead_for_masks(signal, state.descan),
-        )
-
-
-def light_field_detectors(signal, line: tuple[float, float]) -> tuple[np.ndarray, dict]:
-    """Return the masks of the light field about a line (azimuth, offset), and their metadata."""
-    state = scan_state.read(signal)
-    disc, dead = state.disc, scan_state.dead_for_masks(signal, state.descan)
+def light_field_detectors(signal, frames: DiscFrames, line: Line) -> tuple[np.ndarray, np.ndarray]:
+    """Return the masks of the light field about a line, in px of `frames`, and their grid."""
     angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
-    centre = float(np.mean(band_of_line(signal, line).get("edges", line[1])))
-    masks, grid = light_field_masks(disc, signal.data.shape[2:], line[0], centre, angle, dead)
+    band = band_of_line(signal, frames, line)
+    centre = float(np.mean(band.get("edges", band["w0"])))
+    shape = frames.reader.shape
+    masks, grid = light_field_masks(frames.disc, shape, line[0], centre, angle, frames.dead)
     if len(masks) < 2:
         raise ValueError(
-            f"The disc of radius {disc.radius:.1f} px has no room for views along a Kikuchi band "
-            f"{centre:.1f} px from its centre: check calibrate_disc() and calibrate_kikuchi()."
+            f"The disc of radius {frames.scan.disc.radius:.1f} px has no room for views along a "
+            f"Kikuchi band {centre * frames.reader.binning:.1f} px from its centre: check "
+            "calibrate_disc() and calibrate_kikuchi()."
         )
-    details = {"shape": "masks", "layout": LAYOUT, "grid": grid, "area": masks.sum(axis=(1, 2))}
-    return masks, details | {"centres": incidence_of(masks, disc) + disc.centre}
-
-
-def line_of_detectors(
-    signal, direction: str | float, show_progressbar: bool | None
-) -> tuple[float, float]:
-    """Azimuth (degrees) of the line of detectors and its offset (px) from the disc's centre."""
-    if not isinstance(direction, str):
-        return checks.real_number(direction, "direction", "degrees") % 180.0, 0.0
-    if direction != "auto":
-        raise ValueError(f'direction must be "auto" or an azimuth in degrees, got {direction!r}.')
-    azimuth = signal.metadata.get_item("Stereo.kikuchi_azimuth")
-    if azimuth is None:
-        azimuth, band = find_kikuchi(signal, show_progressbar)
-        return azimuth, band["w0"]
-    return float(azimuth), float(signal.metadata.get_item("Stereo.kikuchi_offset", default=0.0))
-
-
-def clear_slit(signal, line: tuple[float, float], show_progressbar: bool | None) -> Slit:
-    """The slit that shows lines best, as calibrated or found now."""
-    stereo = signal.metadata.Stereo
-    if stereo.has_item("kikuchi_slit_axes"):
-        along, across = (float(axis) for axis in stereo.kikuchi_slit_axes)
-        return Slit(float(stereo.kikuchi_slit_offset), (along, across))
-    (azimuth, offset), state = line, scan_state.read(signal)
-    disc, dead = state.disc, scan_state.dead_for_masks(signal, state.descan)
-    also = []
-    if signal._lazy and not stereo.has_item("scan_rotation"):
-        # The rotation is measured next, in these views.
-        if "edges" in band_of_line(signal, line):
-            also.append(light_field_detectors(signal, line)[0])
-        else:
-            frame = signal.data.shape[2:]
-            also.append(row_masks(disc, frame, azimuth, offset / disc.radius, dead)[0])
-    with checks.progress(show_progressbar):
-        return clearest_slit(signal.data, disc, azimuth, offset, state.descan, dead, also)
+    return masks, grid
 
 
 def light_field_views(
-    signal,
-    direction: str | float,
-    rotation: float | None,
-    show_progressbar: bool | None,
-    compute: bool = False,
+    signal, direction: str | float, rotation: float | None, show_progressbar: bool | None
 ) -> StereoPair:
-    """Return all views in rows along the Kikuchi band."""
-    axes = image_axes(signal)
+    """Return all views in rows along the Kikuchi band; lazy if the scan is."""
+    axes, frames = image_axes(signal), scan_state.disc_frames(signal)
     rotation, flip = scan_rotation(signal, rotation)
     line = line_of_detectors(signal, direction, show_progressbar)
-    masks, details = light_field_detectors(signal, line)
-    with checks.progress(show_progressbar):
-        return virtual_views(signal, masks, details, line[0], rotation, flip, axes, compute)
+    masks, grid = light_field_detectors(signal, frames, line)
+    mrad_per_px = scan_state.read(signal).mrad_per_px * frames.reader.binning
+    details = {
+        "shape": "masks",
+        "layout": LAYOUT,
+        "grid": grid,
+        "area": masks.sum(axis=(1, 2)) * frames.reader.binning**2,
+        "centres": frames.on_detector(incidence_of(masks, frames.disc) + frames.disc.centre),
+        "incidence": incidence_of(masks, frames.disc, frames.pattern, mrad_per_px),
+    }
+    return _as_signal(signal, frames.views(masks), details, line[0], rotation, flip, axes)
 
 
 def round_detectors(
@@ -223,6 +147,8 @@ def round_detectors(
             slit = clear_slit(signal, (azimuth, offset), show_progressbar)
             offset, axes = slit.offset, slit.semi_axes
         centres = layout_positions(layout, disc, azimuth, axes[0], n_views, offset)
+        if (stretch := scan_state.read(signal).stretch) is not None:
+            centres = disc.centre + (centres - disc.centre) @ stretch.T
         details, kikuchi = {"centres": centres, "layout": layout}, azimuth
     frame, size = signal.data.shape[2:], float(np.sqrt(axes[0] * axes[1]))
     if axes[0] == axes[1]:
@@ -240,13 +166,9 @@ def virtual_views(
     rotation: float,
     flip: bool,
     axes: list[dict],
-    compute: bool = False,
 ) -> StereoPair:
-    """Project a scan through masks, and rotate the views until the parallax runs along rows.
-
-    With `compute`, those of a lazy scan are read at once, or taken from the calibration's pass.
-    """
-    state, scan_shape = scan_state.read(signal), signal.data.shape[:2]
+    """Project a scan through masks of its detector; see `_as_signal`."""
+    state = scan_state.read(signal)
     dead = scan_state.dead_for_masks(signal, state.descan)
     if dead is not None and dead.any():
         whole, masks = masks, np.where(dead, np.float32(0), masks)
@@ -255,7 +177,26 @@ def virtual_views(
             if alive.sum() >= 2:
                 masks, details["centres"] = masks[alive], details["centres"][alive]
     in_detector = incidence_of(masks, state.disc, state.pattern, state.mrad_per_px)
-    incidence = rotate_incidence(in_detector, rotation, flip=flip)
+    if state.stretch is not None:
+        in_detector = in_detector @ np.linalg.inv(state.stretch).T
+    views = detector_views(signal.data, scan_state.clean_scan(signal), masks)
+    details = details | {"incidence": in_detector}
+    return _as_signal(signal, views, details, kikuchi, rotation, flip, axes)
+
+
+def _as_signal(
+    signal,
+    views: np.ndarray,
+    details: dict,
+    kikuchi: float | None,
+    rotation: float,
+    flip: bool,
+    axes: list[dict],
+) -> StereoPair:
+    """Clean the views of a scan, and rotate them until the parallax runs along rows."""
+    state, scan_shape = scan_state.read(signal), signal.data.shape[:2]
+    cleaning = scan_state.cleaning(signal)
+    incidence = rotate_incidence(details["incidence"], rotation, flip=flip)
 
     # The direction in the scan that becomes the rows of the views. Of segments none is special: the
     # matcher takes each view along its own. It is the same for all layouts along the Kikuchi line,
@@ -272,16 +213,15 @@ def virtual_views(
     azimuth = 0.0 if moved < 0.25 and abs(parallax) < 90 else parallax
     to_scan, shape = rectified_frame(scan_shape, azimuth)
 
-    views = (read_views if compute else project)(signal.data, masks, state.descan)
     many = details.get("layout") == LAYOUT
     if isinstance(views, np.ndarray):
-        views = _rectified(views, azimuth, many)
+        views = _rectified(views, cleaning, azimuth, many)
     else:
         # All in one block: lost frames are known from all views, a rotation needs each of them
         # whole, and dask would read the scan again for every piece. Views are small next to it.
         block = (len(views), *shape)
         views = views.rechunk(-1).map_blocks(
-            _rectified, azimuth, many, chunks=block, meta=views._meta
+            _rectified, cleaning, azimuth, many, chunks=block, meta=views._meta
         )
 
     scan_origin = [axis["offset"] / axis["scale"] for axis in axes[::-1]] if azimuth else None
@@ -290,9 +230,8 @@ def virtual_views(
     axes = [{"name": "view", "size": len(views), "navigate": True}, *axes]
     eager, lazy = (LightField, LazyLightField) if many else (StereoPair, LazyStereoPair)
     pair = (eager if isinstance(views, np.ndarray) else lazy)(views, axes=axes)
-    for node in ("General", "Acquisition_instrument", "Sample"):
-        if signal.metadata.has_item(node):
-            pair.metadata.add_dictionary({node: signal.metadata.get_item(node).as_dictionary()})
+    hand_on_description(signal, pair)
+    scan_state.write_cleaning(pair, cleaning)
     scan_state.write(
         pair,
         scan_rotation=rotation,
@@ -302,29 +241,46 @@ def virtual_views(
         kikuchi_azimuth=kikuchi,
         scan_shape=list(scan_shape),
         scan_origin=scan_origin,
-        Detector={**details, "incidence": in_detector},
+        Detector=details,
         Disc={"centre": list(state.disc.centre), "radius": state.disc.radius},
     )
     # The rest of what plot_detectors() draws.
     scan_state.write(pair, scan_state.DISC, mrad_per_px=state.mrad_per_px, pattern=state.pattern)
+    dead = scan_state.dead_pixels(signal)
+    scan_state.write(pair, scan_state.DISC, stretch=state.stretch, dead_pixels=dead)
     if signal.metadata.has_item("Stereo.kikuchi_azimuth"):
         line, offset = line_of_detectors(signal, "auto", False)
         scan_state.write(pair, scan_state.DISC, kikuchi_azimuth=line, kikuchi_offset=offset)
+        edges = signal.metadata.get_item("Stereo.kikuchi_edges")
+        scan_state.write(pair, scan_state.DISC, kikuchi_edges=edges)
     pair._write_view_transform(to_scan)
     pair.set_incidence(rotate_incidence(incidence, -azimuth), "tiltless")
     return pair
 
 
-def _rectified(views: np.ndarray, azimuth: float, many: bool) -> np.ndarray:
-    """Fill the lost frames of a scan, with a warning, and rotate its views."""
+def hand_on_description(signal, result) -> None:
+    """Give an image of a scan what its metadata say about file, microscope and specimen."""
+    for node in ("General", "Acquisition_instrument", "Sample"):
+        if signal.metadata.has_item(node):
+            result.metadata.add_dictionary({node: signal.metadata.get_item(node).as_dictionary()})
+
+
+def cleaned_views(views: np.ndarray, cleaning: Cleaning) -> np.ndarray:
+    """Correct dose and order of the views (V, Ny, Nx) of a scan, and fill its lost frames."""
+    views = cleaning.corrected(views)
     lost = lost_frames(views)
-    if lost.any():
-        warnings.warn(
-            f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
-            ImageQualityWarning,
-            stacklevel=4,
-        )
-        views = without_lost_frames(views)
+    if not lost.any():
+        return views
+    warnings.warn(
+        f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
+        ImageQualityWarning,
+        stacklevel=4,
+    )
+    return without_lost_frames(views)
+
+
+def _rectified(views: np.ndarray, cleaning: Cleaning, azimuth: float, many: bool) -> np.ndarray:
+    views = cleaned_views(views, cleaning)
     return rectify_many(views, azimuth) if many else rectify(views, azimuth)[0]
 
 

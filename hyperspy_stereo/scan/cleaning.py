@@ -1,0 +1,274 @@
+"""The stage that cleans a scan before anything judges it: what it finds, and what it corrects."""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.scan import detector_faults, scan_faults
+from hyperspy_stereo.scan.dead_pixels import (
+    describe_lost_frames,
+    find_dead_pixels,
+    listed,
+    lost_frames,
+)
+from hyperspy_stereo.scan.descan import mean_pattern, moving_disc, parts_of, steady_mean
+from hyperspy_stereo.scan.disc import Disc, fit_disc
+from hyperspy_stereo.scan.ellipse import disc_radii, fit_ellipse
+from hyperspy_stereo.scan.survey import Survey, survey_scan
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+
+if TYPE_CHECKING:
+    from dask.array import Array
+
+MIN_DESCAN_SIDE = 8  # positions
+MAX_BRIGHT_PATTERNS = 0.2  # fraction of the scan above the ceiling; with more it was set too low
+MAX_HIDDEN_FRACTION = 0.25  # of the disc; more is worth a warning
+SCATTERING_RADIUS = 1.1  # disc radii
+STACKLEVEL = 4  # of the caller of `calibrate_disc`, from a function that `clean_scan` calls
+
+
+@dataclass(frozen=True, eq=False)
+class Cleaning:
+    """What is corrected wherever a scan is read; its maps (Ny, Nx) are in the order of recording.
+
+    Attributes
+    ----------
+    notes : tuple of str
+        A sentence for each thing that was found.
+    dark_level : float
+        What each pixel reads without electrons.
+    spike_ceiling : float or None
+        Single values above it are replaced; None if the scan has none.
+    dose : ndarray or None
+        Relative dose that is divided out, NaN at positions that copy their neighbour in the row.
+    reversed_rows : (Ny,) bool ndarray or None
+        Rows that were recorded from right to left.
+    bright_field : ndarray or None
+        Counts in the disc as they were recorded.
+    vacuum : bool ndarray or None
+        Positions without a specimen.
+    """
+
+    notes: tuple[str, ...] = ()
+    dark_level: float = 0.0
+    spike_ceiling: float | None = None
+    dose: np.ndarray | None = None
+    reversed_rows: np.ndarray | None = None
+    bright_field: np.ndarray | None = None
+    vacuum: np.ndarray | None = None
+
+    def corrected(self, views: np.ndarray) -> np.ndarray:
+        """Return views (..., Ny, Nx) with an even dose, in the order of the positions."""
+        if self.dose is not None and (self.dose != 1).any():
+            is_replaced = np.isnan(self.dose)
+            views = views / np.where(is_replaced, 1, self.dose).astype(np.float32)
+            for row in np.flatnonzero(is_replaced.any(axis=1) & ~is_replaced.all(axis=1)):
+                bad, good = np.flatnonzero(is_replaced[row]), np.flatnonzero(~is_replaced[row])
+                views[..., row, bad] = views[..., row, good[abs(good - bad[:, None]).argmin(1)]]
+        return self.in_order(views)
+
+    def in_order(self, views: np.ndarray) -> np.ndarray:
+        """Return views (..., Ny, Nx) whose rows all run from left to right."""
+        if self.reversed_rows is None:
+            return views
+        return np.where(self.reversed_rows[:, None], views[..., ::-1], views)
+
+    def part(self, area: tuple[slice, slice]) -> Cleaning:
+        """Return the cleaning of some rows and columns of the scan."""
+        maps = {name: value[area] for name, value in vars(self).items() if np.ndim(value) == 2}
+        rows = None if self.reversed_rows is None else self.reversed_rows[area[0]]
+        return replace(self, **maps, reversed_rows=rows)
+
+
+@dataclass(frozen=True, eq=False)
+class CleanScan:
+    """The disc of a scan, and its cleaning."""
+
+    disc: Disc
+    stretch: np.ndarray | None  # see `fit_ellipse`
+    descan: np.ndarray | None
+    pattern: np.ndarray  # the mean, without dark level and descan
+    bad_pixels: np.ndarray
+    cleaning: Cleaning
+
+
+def clean_scan(
+    stack: np.ndarray | Array,
+    vacuum: np.ndarray | Array | None,
+    known_bad: np.ndarray | None,
+    descan: bool,
+) -> CleanScan:
+    """Find the disc and the faults of a scan in one pass; of a series or a pattern, its disc."""
+    survey = survey_scan(stack) if stack.ndim == 4 else None
+    mean = mean_pattern(stack) if survey is None else survey.mean
+    source = mean if vacuum is None else mean_pattern(vacuum)
+    # A NaN, which often marks a dead pixel, is in the mean if it is in any pattern.
+    bad = ~(np.isfinite(mean) & np.isfinite(source))
+    if bad.mean() > 0.5:  # not dead pixels, but whole patterns
+        _refuse_missing_patterns(
+            vacuum if vacuum is not None and np.isfinite(mean).all() else stack
+        )
+    if known_bad is not None:
+        bad |= known_bad
+    dark, ceiling, notes = 0.0, None, []
+    if survey is not None:
+        bad |= _stuck_pixels(survey, filled(mean, bad), notes)
+        dark = detector_faults.dark_level(survey.sample, filled(mean, bad), bad)
+        ceiling = _spike_ceiling(survey, notes)
+    if dark:
+        notes.append(f"A dark level of {dark:.4g} counts is subtracted.")
+
+    # A vacuum pattern may have had its dark level subtracted already.
+    source = filled(source, bad)
+    disc = fit_disc(source - dark if vacuum is None else source)
+    mean = filled(mean, bad) - dark
+    bad |= find_dead_pixels(mean)
+    parts = None
+    if survey is not None and descan and max(stack.shape[:2]) >= MIN_DESCAN_SIDE:
+        parts = parts_of(survey.sums, stack.shape[:2], bad, dark)
+    disc, plane = moving_disc(disc, parts, vacuum, filled(mean, bad) if survey else None)
+    steady = filled(mean, bad) if parts is None or plane is None else steady_mean(parts, plane, bad)
+    disc, stretch = fit_ellipse(steady, disc)
+    if stretch is not None:
+        excess = np.linalg.cond(stretch) - 1
+        notes.append(f"The disc is {excess:.0%} longer than wide; directions are corrected for it.")
+
+    radii = disc_radii(mean.shape, disc, stretch)
+    hidden = detector_faults.shadows(mean, disc, radii)
+    if survey is not None:
+        hidden |= detector_faults.bright_seams(mean, radii, survey.n_above.size)
+    if (hidden & ~bad).any():
+        bad |= hidden
+        is_moving = parts is not None and plane is not None
+        steady = steady_mean(parts, plane, bad) if is_moving else filled(mean, bad)
+    _note_bad_pixels(bad, radii, notes)
+    cleaning = Cleaning(dark_level=dark, spike_ceiling=ceiling)
+    if survey is not None:
+        cleaning = _with_scan_faults(cleaning, survey, bad, radii, notes)
+    return CleanScan(disc, stretch, plane, steady, bad, replace(cleaning, notes=tuple(notes)))
+
+
+def _refuse_missing_patterns(frames: np.ndarray | Array) -> None:
+    if frames.ndim < 3:
+        raise ValueError("The pattern is NaN or infinite nearly everywhere: it shows no disc.")
+    finite = np.isfinite(np.asarray(frames.sum(axis=(-2, -1), dtype=np.float64)))
+    positions = [tuple(position[::-1]) for position in np.argwhere(~finite).tolist()]
+    raise ValueError(
+        f"{len(positions)} of {finite.size} patterns contain NaN or infinite values, at the scan "
+        f"positions (x, y) {listed(positions)}: give them the values of a neighbour, for example "
+        "s.data[y, x] = s.data[y, x - 1], or crop the scan by s.inav."
+    )
+
+
+def _stuck_pixels(survey: Survey, mean: np.ndarray, notes: list[str]) -> np.ndarray:
+    """Return the pixels that are stuck, and warn of those that are merely saturated."""
+    clipped_at, fraction = detector_faults.saturation(survey.sample)
+    if fraction:
+        notes.append(
+            f"The detector is saturated: {fraction:.0%} of the values in the disc read "
+            f"{clipped_at:g}, its full scale, and their contrast is lost."
+        )
+        advice = "Record with a shorter exposure, a lower current or a deeper counter."
+        warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL)
+    is_above = np.mean(survey.sample > survey.reader.ceiling, axis=0) > 0.5
+    return is_above | detector_faults.stuck_pixels(survey.sample, clipped_at)
+
+
+def _spike_ceiling(survey: Survey, notes: list[str]) -> float | None:
+    is_bright = survey.n_above > survey.reader.max_spikes
+    if is_bright.mean() > MAX_BRIGHT_PATTERNS:
+        return None
+    n_above = survey.n_above[~is_bright]
+    n_stuck = np.all(survey.sample > survey.reader.ceiling, axis=0).sum()
+    n_spikes = int(np.maximum(n_above - n_stuck, 0).sum())
+    if not n_spikes:
+        return None
+    notes.append(f"{n_spikes} spikes above {survey.reader.ceiling:.4g} counts are replaced.")
+    return survey.reader.ceiling
+
+
+def _note_bad_pixels(bad: np.ndarray, radii: np.ndarray, notes: list[str]) -> None:
+    n_in_disc, fraction = int(bad[radii < 1].sum()), float(bad[radii < 1].mean())
+    if n_in_disc:
+        notes.append(f"{n_in_disc} pixels of the disc are dead, stuck or hidden, and are not used.")
+    if fraction > MAX_HIDDEN_FRACTION:
+        warnings.warn(
+            f"{fraction:.0%} of the disc is hidden by a beam stop, gaps or dead pixels, and lines "
+            "will be missed. Retract the beam stop, or move the disc onto a clear part of the "
+            "detector.",
+            ImageQualityWarning,
+            stacklevel=STACKLEVEL,
+        )
+
+
+def _with_scan_faults(
+    cleaning: Cleaning, survey: Survey, bad: np.ndarray, radii: np.ndarray, notes: list[str]
+) -> Cleaning:
+    """Add what the thumbnails tell about dose, order and vacuum."""
+    reader = survey.reader
+    # What bad pixels and the dark level add is the same in every pattern.
+    static = reader.binned(np.where(bad, np.nan_to_num(survey.mean), cleaning.dark_level))
+    usable = np.isfinite(survey.thumbnails).all(axis=(0, 1)) & (reader.binned(~bad) > 0)
+    thumbnails = survey.thumbnails[:, :, usable] - static[usable].astype(np.float32)
+    in_disc = (reader.binned(radii < 1) > 0)[usable]
+    beyond = (reader.binned(radii < SCATTERING_RADIUS) == 0)[usable]
+    bright_field = thumbnails[..., in_disc].sum(axis=2)
+    cleaning = replace(cleaning, bright_field=bright_field, dose=np.ones_like(bright_field))
+    lost = lost_frames(bright_field[None])
+    if lost[0].all() or lost[-1].all():  # the scan was cut short; others are noticed in the views
+        warnings.warn(describe_lost_frames(lost), ImageQualityWarning, stacklevel=STACKLEVEL)
+    if min(bright_field.shape) < scan_faults.MIN_SIDE or not np.median(bright_field) > 0:
+        return cleaning
+
+    cleaning = replace(cleaning, dose=_dose(thumbnails[..., in_disc], notes))
+    views = cleaning.corrected(np.moveaxis(thumbnails, 2, 0))
+    thumbnails = np.moveaxis(views[in_disc], 0, 2)
+    if scan_faults.is_serpentine(thumbnails):
+        cleaning = replace(cleaning, reversed_rows=np.arange(len(thumbnails)) % 2 == 1)
+        notes.append("The scan is serpentine: every second row runs backwards, and is reversed.")
+        advice = "If it is the first row that runs backwards, the result is mirrored along x."
+        warnings.warn(f"{notes[-1]} {advice}", CalibrationWarning, stacklevel=STACKLEVEL)
+    elif (row_length := scan_faults.true_row_length(thumbnails)) is not None:
+        notes.append(
+            f"The shape of the scan seems wrong: neighbouring rows of {thumbnails.shape[1]} "
+            f"positions have nothing in common, but rows of {row_length} would."
+        )
+        n_rows = bright_field.size // row_length
+        advice = (
+            f"Load it with hyperspy_stereo.load(..., navigation_shape=({row_length}, {n_rows}))."
+        )
+        warnings.warn(f"{notes[-1]} {advice}", CalibrationWarning, stacklevel=STACKLEVEL)
+
+    views = cleaning.in_order(views)
+    scattered = views[beyond].sum(axis=0) if beyond.any() else None
+    vacuum = scan_faults.find_vacuum(views[in_disc].sum(axis=0), scattered)
+    if not vacuum.any():
+        return cleaning
+    notes.append(f"{vacuum.mean():.0%} of the scan is vacuum, which does not count in a density.")
+    return replace(cleaning, vacuum=cleaning.in_order(vacuum))
+
+
+def _dose(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
+    """Return the dose of `Cleaning`."""
+    by_row = scan_faults.row_dose(thumbnails)[:, None]
+    if (by_row != 1).any():
+        notes.append(f"The dose changes from row to row by {by_row.std():.1%}; it is divided out.")
+    thumbnails = thumbnails / by_row[..., None].astype(np.float32)
+    is_flyback = scan_faults.flyback_columns(thumbnails.sum(axis=2))
+    if is_flyback.any():
+        columns = ", ".join(str(column) for column in np.flatnonzero(is_flyback))
+        notes.append(f"Flyback changes the dose of column {columns}, which copies its neighbour.")
+    by_position = scan_faults.position_dose(thumbnails[:, ~is_flyback])
+    if (by_position != 1).any():
+        notes.append(
+            f"The dose changes from position to position by {by_position.std():.1%}; it is divided "
+            "out."
+        )
+    dose = np.full(thumbnails.shape[:2], np.nan, np.float32)
+    dose[:, ~is_flyback] = by_row * by_position
+    return dose

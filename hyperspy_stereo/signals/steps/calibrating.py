@@ -1,0 +1,202 @@
+"""Band, slit and rotation of a scan: hands its cleaned disc down, and takes the answers back."""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.scan.bands import band_along, find_bands
+from hyperspy_stereo.scan.disc_frames import DiscFrames
+from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
+from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
+from hyperspy_stereo.scan.slit import Slit, clearest_slit
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+Line = tuple[float, float]  # azimuth in degrees, and offset from the disc's centre in px
+
+# A given rotation is doubted if it is this far from the measured one, and by so many sigma.
+MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS = 12.0, 3.0
+MIN_SIGNED_PARALLAX_PX = 0.7  # at the rim; nearer to the focus the sign of the defocus is unsure
+MIN_CHECKED_SIDE = 24  # positions
+
+
+def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float, dict]:
+    """Find the Kikuchi line in the data: its azimuth, and the band around it."""
+    frames = scan_state.disc_frames(signal)
+    with checks.progress(show_progressbar):
+        patterns, descan = frames.part()
+    azimuth, band = kikuchi_azimuth(patterns, frames.disc, descan, frames.dead, frames.pattern)
+    return azimuth, _scaled(band, frames.reader.binning)
+
+
+def write_kikuchi(signal: Signal2D, azimuth: float, band: dict) -> None:
+    """Write the Kikuchi line, and forget the slit of an earlier one."""
+    scan_state.write(
+        signal,
+        kikuchi_azimuth=azimuth,
+        kikuchi_offset=band["w0"],
+        kikuchi_width=band.get("width"),
+        kikuchi_edges=band.get("edges"),
+        kikuchi_sigma=band.get("azimuth_sigma"),
+        kikuchi_slit_offset=None,
+        kikuchi_slit_axes=None,
+    )
+
+
+def line_of_detectors(
+    signal: Signal2D, direction: str | float, show_progressbar: bool | None
+) -> Line:
+    """Return the line that detectors lie along: as given, as calibrated, or found now."""
+    if not isinstance(direction, str):
+        return checks.real_number(direction, "direction", "degrees") % 180.0, 0.0
+    if direction != "auto":
+        raise ValueError(f'direction must be "auto" or an azimuth in degrees, got {direction!r}.')
+    azimuth = signal.metadata.get_item("Stereo.kikuchi_azimuth")
+    if azimuth is None:
+        azimuth, band = find_kikuchi(signal, show_progressbar)
+        return azimuth, band["w0"]
+    return float(azimuth), float(signal.metadata.get_item("Stereo.kikuchi_offset", default=0.0))
+
+
+def band_of_line(signal: Signal2D, frames: DiscFrames, line: Line) -> dict:
+    """Return what is known of the band of a line, as `kikuchi_azimuth` does, in px of `frames`."""
+    band = {"w0": line[1]}
+    if signal.metadata.has_item("Stereo.kikuchi_width"):  # measured and not given
+        band["width"] = float(signal.metadata.Stereo.kikuchi_width)
+    sharp = band_along(frames.pattern, frames.disc, line[0], frames.dead)
+    edges = {} if sharp is None else {"edges": sharp.edges}
+    return _scaled(band, 1 / frames.reader.binning) | edges
+
+
+def clear_slit(signal: Signal2D, line: Line, show_progressbar: bool | None) -> Slit:
+    """Return the slit that shows lines best, as calibrated or found now."""
+    stereo = signal.metadata.Stereo
+    if stereo.has_item("kikuchi_slit_axes"):
+        along, across = (float(axis) for axis in stereo.kikuchi_slit_axes)
+        return Slit(float(stereo.kikuchi_slit_offset), (along, across))
+    frames = scan_state.disc_frames(signal)
+    with checks.progress(show_progressbar):
+        patterns, descan = frames.part()
+    binning = frames.reader.binning
+    slit = clearest_slit(patterns, frames.disc, line[0], line[1] / binning, descan, frames.dead)
+    return Slit(slit.offset * binning, (slit.semi_axes[0] * binning, slit.semi_axes[1] * binning))
+
+
+def measure_rotation(
+    signal: Signal2D, flip: bool, defocus_sign: int | None, show_progressbar: bool | None
+) -> tuple[RotationFit, bool]:
+    """Return rotation and flip; the Kikuchi band is calibrated first, if the scan has one."""
+    if not signal.metadata.has_item("Stereo.kikuchi_azimuth"):
+        try:
+            write_kikuchi(signal, *find_kikuchi(signal, show_progressbar))
+        except ValueError as no_band:
+            try:
+                return _rotation_along(signal, None, flip, defocus_sign, show_progressbar)
+            except ValueError as no_parallax:
+                raise ValueError(f"{no_parallax} {no_band}") from None
+    line = line_of_detectors(signal, "auto", show_progressbar)
+    return _rotation_along(signal, line, flip, defocus_sign, show_progressbar)
+
+
+def _rotation_along(
+    signal: Signal2D,
+    line: Line | None,
+    flip: bool,
+    defocus_sign: int | None,
+    show_progressbar: bool | None,
+    warn: bool = True,
+) -> tuple[RotationFit, bool]:
+    """Measure the rotation along a Kikuchi line; without one also the flip, in the whole disc."""
+    frames = scan_state.disc_frames(signal)
+    with checks.progress(show_progressbar):
+        patterns, descan = frames.part()
+    settings: dict[str, Any] = {
+        "descan": descan,
+        "convergence_angle": float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE)),
+        "pixel_size": abs(float(signal.axes_manager.navigation_axes[0].scale)),
+        "scan_flip": flip,
+        "defocus_sign": defocus_sign,
+        "odd": frames.dead,
+        "warn": warn,
+    }
+    if line is None:
+        return rotation_without_band(patterns, frames.disc, **settings)
+    band = band_of_line(signal, frames, line)
+    return scan_rotation(patterns, frames.disc, line[0], band, **settings), flip
+
+
+def trial_rotation(
+    signal: Signal2D, flip: bool, show_progressbar: bool | None
+) -> tuple[RotationFit, bool]:
+    """Measure rotation and flip without a word and without a trace in the metadata."""
+    line: Line | None
+    if signal.metadata.has_item("Stereo.kikuchi_azimuth"):
+        line = line_of_detectors(signal, "auto", show_progressbar)
+    else:
+        frames = scan_state.disc_frames(signal)
+        bands = find_bands(frames.pattern, frames.disc, frames.dead)
+        line = (bands[0].azimuth, bands[0].centre * frames.reader.binning) if bands else None
+    return _rotation_along(signal, line, flip, None, show_progressbar, warn=False)
+
+
+def check_rotation(
+    signal: Signal2D, rotation: float, flip: bool, show_progressbar: bool | None
+) -> float | None:
+    """Warn if the data contradict a given rotation; else return the defocus, if they show it."""
+    if min(signal.data.shape[:2]) < MIN_CHECKED_SIDE:
+        return None
+    try:
+        fit, measured_flip = trial_rotation(signal, flip, show_progressbar)
+    except ValueError:  # a scan without parallax contradicts nothing
+        return None
+    if np.cos(np.deg2rad(rotation - fit.angle)) < 0:
+        fit = replace(fit, angle=fit.angle - np.copysign(180, fit.angle), defocus=-fit.defocus)
+    error = abs((rotation - fit.angle + 180) % 360 - 180)
+    if measured_flip != flip or error > max(
+        MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS * fit.sigma
+    ):
+        mirrored = f" with scan_flip={measured_flip}" if measured_flip != flip else ""
+        warnings.warn(
+            f"The given rotation of {rotation:g} degrees does not fit the data, whose parallax "
+            f"shows {fit.angle:.0f} ± {fit.sigma:.0f} degrees or the opposite{mirrored}; depths "
+            "will be wrong. Programs differ in the sign of the rotation: check it and "
+            "scan_flip, or measure it by calibrate_rotation(defocus_sign=...).",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+        return None
+    is_clear = abs(fit.defocus) * parallax_per_depth(signal) > MIN_SIGNED_PARALLAX_PX
+    return fit.defocus if is_clear else None
+
+
+def warn_of_other_sign(signal: Signal2D, defocus_sign: int | None) -> None:
+    """Warn if a given rotation puts the specimen on the other side of the focus."""
+    stereo = signal.metadata.Stereo
+    if (defocus_sign or 0) * stereo.get_item("defocus", default=0.0) < 0:
+        warnings.warn(
+            f"With the given rotation of {stereo.scan_rotation:g} degrees the defocus is "
+            f"{stereo.defocus:.3g}, but defocus_sign is {defocus_sign}. The rotation is used; if "
+            "it is wrong by 180 degrees, the depth is mirrored. Check both, or measure it by "
+            f"calibrate_rotation(defocus_sign={defocus_sign}).",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+
+
+def parallax_per_depth(signal: Signal2D) -> float:
+    """Return the px of parallax at the rim of the disc for one unit of the scan in depth."""
+    angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    return float(np.tan(angle / 1000) / abs(signal.axes_manager.navigation_axes[0].scale))
+
+
+def _scaled(band: dict, factor: float) -> dict:
+    """Return a band with its lengths in other pixels."""
+    lengths = band.keys() & {"w0", "w0_sigma", "width", "edges"}
+    return band | {name: np.multiply(band[name], factor).tolist() for name in lengths}

@@ -1,0 +1,45 @@
+"""What lines keep of the scan that their views were made from."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.geometry.affine import apply_affine
+from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.scan.overview import ScanOverview, outlines
+from hyperspy_stereo.signals import scan_state
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.view_stack import ViewStack
+
+
+def describe_scan(views: ViewStack, network: DislocationNetwork) -> None:
+    """Give lines the overview of their scan and the foil's part of their field, if there is one."""
+    cleaning, node = scan_state.cleaning(views), views.metadata.get_item(scan_state.DISC)
+    if cleaning.bright_field is None or node is None or not node.has_item("pattern"):
+        return
+    offsets = []
+    if node.has_item("kikuchi_azimuth"):
+        offsets = list(node.get_item("kikuchi_edges", default=[node.kikuchi_offset]))
+    disc = Disc(tuple(node.centre), float(node.radius), 0.0)
+    stretch = np.asarray(node.stretch) if node.has_item("stretch") else None
+    rim, edges = outlines(disc, stretch, node.get_item("kikuchi_azimuth", default=0.0), offsets)
+    pattern, dose = np.asarray(node.pattern), cleaning.in_order(cleaning.bright_field)
+    mask = np.asarray(node.get_item("dead_pixels", default=np.zeros(pattern.shape)), bool)
+    vacuum = np.zeros(dose.shape, bool)
+    if cleaning.vacuum is not None:
+        vacuum = cleaning.in_order(cleaning.vacuum)
+        network.foil_fraction = 1 - _fraction_in_field(views, vacuum)
+    dose = (dose / max(np.median(dose), 1e-12)).astype(np.float32)
+    network.scan_overview = ScanOverview(pattern, mask, rim, edges, dose, vacuum, cleaning.notes)
+
+
+def _fraction_in_field(views: ViewStack, region: np.ndarray) -> float:
+    """Return how much of the scan that the views show lies in a region (Ny, Nx) of it."""
+    pixels = np.argwhere(views._inside_scan())[:, ::-1]
+    x, y = apply_affine(views.view_transform, pixels).T
+    return float(ndimage.map_coordinates(region, [y, x], order=0, mode="nearest").mean())

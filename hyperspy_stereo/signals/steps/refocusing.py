@@ -1,0 +1,135 @@
+"""The refocused images of a scan: chooses the views, and wraps their sums for HyperSpy."""
+
+from __future__ import annotations
+
+import numpy as np
+from hyperspy.signals import Signal2D
+from numpy.typing import ArrayLike
+from tqdm import tqdm
+
+from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.scan.detectors import incidence_of
+from hyperspy_stereo.scan.disc_frames import DiscFrames
+from hyperspy_stereo.scan.kikuchi import square_cells
+from hyperspy_stereo.scan.refocusing import MAX_DEPTH_PX, FocalSeries
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.steps import calibrating, projecting
+
+MAX_UPSAMPLE = 8
+CELL_BLUR_PX = 0.5  # parallax across one cell of the disc, in pixels of the result
+MIN_CELLS, DEFAULT_CELLS = 12, 16  # across the disc; the second where the defocus is not known
+MAX_VIEW_BYTES = 2**28
+
+
+def refocused(
+    signal: Signal2D,
+    depths: ArrayLike | None,
+    upsample: int,
+    rows: bool,
+    show_progressbar: bool | None,
+) -> Signal2D:
+    """Return what ``Diffraction4DStereo.refocus`` does."""
+    if not isinstance(upsample, int | np.integer) or not 1 <= upsample <= MAX_UPSAMPLE:
+        raise ValueError(
+            f"upsample must be a whole number from 1 to {MAX_UPSAMPLE}, got {upsample!r}."
+        )
+    if not isinstance(rows, bool | np.bool_ | None):
+        raise TypeError(
+            f"rows must be True or False, got {rows!r}: choose among them by inav[...]."
+        )
+    axes, px_per_depth = projecting.image_axes(signal), calibrating.parallax_per_depth(signal)
+    wanted = None if depths is None else _checked_depths(signal, depths, px_per_depth)
+    rotation, flip, defocus = _orientation(signal, wanted is None, show_progressbar)
+    largest = None if defocus is None else abs(defocus) * px_per_depth + 2
+    if wanted is not None:
+        largest = float(np.abs(wanted).max()) * px_per_depth
+
+    frames = scan_state.disc_frames(signal)
+    if rows:
+        line = calibrating.line_of_detectors(signal, "auto", show_progressbar)
+        masks, grid = projecting.light_field_detectors(signal, frames, line)
+        groups = grid[:, 0]
+    else:
+        masks = _cells(frames, largest, upsample)
+        groups = np.zeros(len(masks), int)
+    with checks.progress(show_progressbar):
+        views = np.asarray(frames.views(masks))
+    views = projecting.cleaned_views(views, frames.scan.cleaning)
+    on_disc = incidence_of(masks, frames.disc) / frames.disc.radius
+    incidence = rotate_incidence(on_disc, rotation, flip=flip)
+    series = FocalSeries(views, incidence, MAX_DEPTH_PX if largest is None else largest)
+    if wanted is None:
+        near = None if defocus is None else defocus * px_per_depth
+        wanted = np.array(series.sharpest_depth(near) / px_per_depth)
+
+    members = [groups == group for group in np.unique(groups)]
+    steps = tqdm(wanted.ravel(), "Depths", delay=2.0, disable=not checks.wanted(show_progressbar))
+    images = np.array(
+        [[series.image(z * px_per_depth, upsample, some) for some in members] for z in steps]
+    )
+    for axis, size in zip(axes, images.shape[2:], strict=True):
+        axis["offset"] += axis["scale"] * (0.5 / upsample - 0.5)
+        axis.update(size=size, scale=axis["scale"] / upsample, navigate=False)
+    if rows:
+        axes.insert(0, {"name": "row", "size": len(members), "navigate": True})
+    if wanted.ndim:
+        axes.insert(0, _depth_axis(wanted, axes[-1]["units"]))
+    shape = (*wanted.shape, *([len(members)] if rows else []), *images.shape[2:])
+    result = Signal2D(images.reshape(shape), axes=axes)
+    projecting.hand_on_description(signal, result)
+    scan_state.write(result, scan_rotation=rotation, scan_flip=flip)
+    scan_state.write(result, "Stereo.Refocus", depth=wanted.tolist(), upsample=int(upsample))
+    if rows:
+        normal = -np.sin(np.deg2rad(line[0])), np.cos(np.deg2rad(line[0]))
+        angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+        across = [angle * float(np.mean(on_disc[some] @ normal)) for some in members]
+        scan_state.write(result, "Stereo.Refocus", row_incidence=across)
+    return result
+
+
+def _checked_depths(signal: Signal2D, depths: ArrayLike, px_per_depth: float) -> np.ndarray:
+    values = checks.number_array(depths, "depths")
+    if values.ndim > 1 or not values.size or not np.isfinite(values).all():
+        raise ValueError(
+            "depths must be one number or a sequence of them, counted from the focus in the unit "
+            f"of the scan; got {depths!r}."
+        )
+    limit = min(signal.data.shape[:2]) / 2 / px_per_depth
+    if np.abs(values).max() > limit:
+        raise ValueError(
+            f"At a depth of {np.abs(values).max():g} the views of this scan do not overlap: give "
+            f"depths within ±{limit:.3g}, in the unit of the scan."
+        )
+    return values
+
+
+def _orientation(
+    signal: Signal2D, may_be_mirrored: bool, show_progressbar: bool | None
+) -> tuple[float, bool, float | None]:
+    """Return rotation, flip and defocus; the sharpest image is the same for both signs of depth."""
+    stereo = signal.metadata.Stereo
+    if stereo.has_item("scan_rotation") or not may_be_mirrored:
+        return *projecting.scan_rotation(signal, None), stereo.get_item("defocus")
+    flip = bool(stereo.get_item("scan_flip"))
+    fit, flip = calibrating.trial_rotation(signal, flip, show_progressbar)
+    return fit.angle, flip, fit.defocus
+
+
+def _cells(frames: DiscFrames, largest: float | None, upsample: int) -> np.ndarray:
+    """Return the masks of cells of the disc, so small that each sees one sharp picture."""
+    across = DEFAULT_CELLS if largest is None else 2 * largest * min(upsample, 2) / CELL_BLUR_PX
+    fitting = np.sqrt(MAX_VIEW_BYTES / 4 / np.prod(frames.stack.shape[:2]))
+    across = int(max(min(across, fitting), MIN_CELLS))
+    labels, _ = square_cells(frames.disc, frames.reader.shape, across, frames.dead)
+    return (labels == np.arange(labels.max() + 1)[:, None, None]).astype(np.float32)
+
+
+def _depth_axis(depths: np.ndarray, units: str) -> dict:
+    axis = {"name": "depth", "units": units, "navigate": True}
+    steps = np.diff(depths)
+    if len(depths) == 1 or (steps[0] and np.allclose(steps, steps[0])):
+        scale = steps[0] if len(steps) else 1.0
+        return axis | {"size": len(depths), "offset": depths[0], "scale": scale}
+    if not ((steps > 0).all() or (steps < 0).all()):
+        raise ValueError(f"depths must rise or fall, got {depths.tolist()}: sort them.")
+    return axis | {"axis": depths}
