@@ -20,7 +20,7 @@ SUBJECTS = {
     ],
     "scans": ["light-field", "calibration", "detectors", "large-scan", "denoising"],
     "detection": ["versions", "real-pictures", "adapting"],
-    "particles": ["accuracy", "crowded", "outlines", "real-tilts"],
+    "particles": ["accuracy", "crowded", "light-field", "outlines", "real-tilts"],
     "columns": ["accuracy", "real-images", "blurred", "platinum"],
     "topology": [],
     "simulation": [],

@@ -15,7 +15,16 @@ from hyperspy_stereo.warning_classes import WARNINGS
 
 SOURCES = "Stereo.sources"
 MAX_RECORDED_VALUES = 16  # larger arrays are data, not settings
-NOT_SETTINGS = ("Cores", "Particles", "Table", "Warnings", "contours", "images", "boundary")
+NOT_SETTINGS = (
+    "Cores",
+    "Centres",
+    "Particles",
+    "Table",
+    "Warnings",
+    "contours",
+    "images",
+    "boundary",
+)
 
 
 class WithProvenance:

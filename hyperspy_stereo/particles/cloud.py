@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.geometry.affine import apply_affine, as_affine
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import (
     as_number,
@@ -82,6 +82,10 @@ class ParticleCloud(Calibrated, WithProvenance):
     outline : array-like of shape (N, 5), optional
         Of particles of any shape: area, length and width in `units`, orientation in degrees from x
         towards y, and circularity. NaN by default.
+    to_scan : array-like of shape (2, 3), optional
+        Affine map from px of the views to px of the scan that they were made from.
+    scan_shape : (H, W), optional
+        Rows and columns of that scan.
 
     Examples
     --------
@@ -109,6 +113,8 @@ class ParticleCloud(Calibrated, WithProvenance):
         info: dict[str, Any] | None = None,
         sigma_radius: ArrayLike | None = None,
         outline: ArrayLike | None = None,
+        to_scan: ArrayLike | None = None,
+        scan_shape: tuple[int, int] | None = None,
     ) -> None:
         self.points = as_points(points)
         count = len(self.points)
@@ -133,7 +139,16 @@ class ParticleCloud(Calibrated, WithProvenance):
         self.image_shape = as_shape(image_shape)
         self.window = None if window is None else tuple(int(n) for n in window)
         self.info = dict(info or {})
+        self.to_scan = as_affine(to_scan)
+        self.scan_shape = as_shape(scan_shape)
         self._thickness: tuple[float, float] | None = None
+
+    @property
+    def points_in_scan(self) -> np.ndarray:
+        """(N, 3): x, y in pixels of the unrotated scan, z in pixels of the same size."""
+        points = self.points / self.pixel_size
+        xy = apply_affine(self.to_scan, points[:, :2])
+        return np.column_stack([xy, points[:, 2] * affine_scale(self.to_scan)])
 
     def keep(self, particles: ArrayLike) -> ParticleCloud:
         """Part of the cloud, one bool for each particle: `selection.selected_particles`."""

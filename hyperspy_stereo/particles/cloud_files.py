@@ -21,6 +21,8 @@ from hyperspy_stereo.files.vtp import (
     read_metadata,
 )
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.geometry.affine import as_affine
+from hyperspy_stereo.geometry.points import as_shape
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.xyz_file import read_xyz, xyz_text
 
@@ -30,7 +32,8 @@ if TYPE_CHECKING:
 
 SUFFIXES = (".csv", ".vtp", ".xyz")
 FORMAT = "hyperspy_stereo particle cloud"
-VERSION = 5  # 1 had no errors of the radius, 2 no outlines, 3 no end mark, 4 no metadata
+# 1 had no errors of the radius, 2 no outlines, 3 no end mark, 4 no metadata, 5 no frame of the scan
+VERSION = 6
 COLUMNS = (
     "x",
     "y",
@@ -68,6 +71,8 @@ def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -
         "incidence_mrad": cloud.incidence.tolist(),
         "image_shape": cloud.image_shape,
         "window": cloud.window,
+        "to_scan": cloud.to_scan.tolist(),
+        "scan_shape": cloud.scan_shape,
         "thickness": cloud._thickness,
         "info": cloud.info,
         "provenance": cloud._provenance_text(),
@@ -116,6 +121,9 @@ def load_cloud(cls: type[ParticleCloud], path: str | Path) -> ParticleCloud:
             info=meta["info"],
         )
         cloud._restore_provenance(meta.get("provenance"))
+        recorded = cloud._record().get("Stereo", {})  # where version 5 has the frame
+        cloud.to_scan = as_affine(meta.get("to_scan", recorded.get("view_transform")))
+        cloud.scan_shape = as_shape(meta.get("scan_shape", recorded.get("scan_shape")))
         if meta["thickness"] is not None:
             cloud.set_thickness(*meta["thickness"])
         return cloud

@@ -17,7 +17,8 @@ class LightField(StereoPair):
 
     The rows are parallel to the Kikuchi band, which runs along x in the views.
     :meth:`detect_dislocations` reads all views at once by a 3D U-Net, with the options `weights`
-    and `device`. A selection of the views behaves like any other :class:`StereoPair`.
+    and `device`. :meth:`detect_particles` searches their refocused volume, with or without a band.
+    A selection of the views behaves like any other :class:`StereoPair`.
 
     Examples
     --------
@@ -40,6 +41,9 @@ class LightField(StereoPair):
         if method != DEFAULT_METHOD or not self._has_all_views():
             return super()._detect_lines(method, settings, show_progressbar)
         return light_field.detected_map(self, settings, show_progressbar)
+
+    def _particle_method(self, method: str) -> str:
+        return "refocused" if method == "matched" and self._has_all_views() else method
 
 
 class LazyLightField(LazySignal2D, LightField):

@@ -407,16 +407,19 @@ class StereoPair(ViewStack):
         ----------
         diameter : float, optional
             Approximate, in the unit of the images. By default found from the first view.
-        method : {"matched", "outlines", "sam", "hough", "contours"}
+        method : {"matched", "refocused", "outlines", "sam", "hough", "contours"}
             "matched": round particles, by a matched filter and a joint fit that separates
-            overlapping ones. "outlines": any shape and size, by a U-Net. "sam": the same by Segment
-            Anything, an optional extra. "hough" and "contours": circles or regions by thresholds.
+            overlapping ones. "refocused": the same in the refocused volume of three or more views
+            of one exposure; it replaces "matched" in a light field, and in four or more segments
+            whose particles are below 4 px or too faint for one view. "outlines": any shape and
+            size, by a U-Net. "sam": the same by Segment Anything, an optional extra. "hough" and
+            "contours": circles or regions by thresholds.
         show_progressbar : bool, optional
             As in :meth:`detect_dislocations`.
         **settings
-            ``polarity="auto"`` ("bright", "dark"). "matched": ``false_alarms=0.01``, the share
-            of the particles found that may be noise. "outlines": ``weights``. "sam": ``model``,
-            ``max_overlap``, ``keep_edge``; see
+            ``polarity="auto"`` ("bright", "dark"). "matched", "refocused": ``false_alarms=0.01``,
+            the share of the particles found that may be noise. "outlines": ``weights``. "sam":
+            ``model``, ``max_overlap``, ``keep_edge``; see
             :func:`~hyperspy_stereo.particles.detection.sam.sam_particles`. "hough", "contours":
             ``threshold``, ``blur`` (px); see :mod:`hyperspy_stereo.particles.detection.classical`.
 
@@ -424,7 +427,7 @@ class StereoPair(ViewStack):
         -------
         ParticleMap, or MapSeries of a series over time
             Positions are computed at once, also of lazy views, of which only as many are in memory
-            as there are threads. Their responses and images stay lazy.
+            as there are threads. Their responses and images stay lazy, unless they are refocused.
 
         Raises
         ------
@@ -450,8 +453,12 @@ class StereoPair(ViewStack):
             )
             return series
         self._check_images(1)
+        method = self._particle_method(method)
         maps: Any = detected_particles(self, diameter, method, settings, show_progressbar)
         return log.recorded_in(maps, "detect_particles")
+
+    def _particle_method(self, method: str) -> str:
+        return method
 
     def tomogram(
         self,

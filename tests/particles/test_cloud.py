@@ -136,7 +136,7 @@ def test_files_of_earlier_versions_are_read(tmp_path):
     lines = path.read_text().splitlines()
     for version, columns in ((1, 11), (2, 12)):
         old = [
-            line.replace("# version: 5", f"# version: {version}")
+            line.replace("# version: 6", f"# version: {version}")
             if line.startswith("#")
             else ",".join(line.split(",")[:columns])
             for line in lines

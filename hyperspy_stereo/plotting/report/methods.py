@@ -19,6 +19,7 @@ DETECTORS = {
     "light field": "located in three dimensions by a U-Net that reads all views at once",
     "ridge": "detected in each view by a ridge filter",
     "matched": "detected in each view by matched filters",
+    "refocused": "located in the refocused volume of all views, and fitted to them",
     "outlines": "outlined in each view by a U-Net",
     "sam": "outlined in each view by Segment Anything",
     "masks": "taken from given masks",

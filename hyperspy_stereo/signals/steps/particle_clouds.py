@@ -10,12 +10,14 @@ import numpy as np
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.particles.cloud import ParticleCloud
+from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import Detections
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import count_row_partners, of_the_slab
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.steps.particle_tables import (
     OUTLINED,
+    read_centres,
     read_detections,
     read_rows,
     valid_window,
@@ -34,9 +36,6 @@ def particle_cloud(maps: ViewStack, depth_range):
     """Match the particles of all views and return a ParticleCloud."""
     check_size(maps.data.shape, "reconstruct")
     pixel_size, units = maps._image_axes()
-    detections, geometry, inside = read_detections(maps), maps.geometry, maps._inside_scan()
-    shows = _showing(detections)
-    incidence, images = maps.incidence[shows], maps.attached("images")[shows]
     depths = None
     if depth_range is not None:
         if np.shape(depth_range) != (2,):
@@ -47,6 +46,11 @@ def particle_cloud(maps: ViewStack, depth_range):
             raise ValueError(f"depth_range must grow, got ({low:g}, {high:g}).")
         depths = low / pixel_size, high / pixel_size
     alarms = float(maps.metadata.get_item("Stereo.Detection.false_alarms", default=0.01))
+    if (centres := read_centres(maps)) is not None:
+        return _refocused_cloud(maps, centres, depths, alarms)
+    detections, geometry, inside = read_detections(maps), maps.geometry, maps._inside_scan()
+    shows = _showing(detections)
+    incidence, images = maps.incidence[shows], maps.attached("images")[shows]
     rows = read_rows(maps)
     detections = [
         own.shifted(-rows.start) for own, use in zip(detections, shows, strict=True) if use
@@ -106,6 +110,45 @@ def particle_cloud(maps: ViewStack, depth_range):
         info=info,
         sigma_radius=pixel_size * match.sigma_radius,
         outline=None if match.outline is None else match.outline * outline_units,
+        to_scan=maps.view_transform,
+        scan_shape=maps._scan_shape(),
+    )
+
+
+def _refocused_cloud(
+    maps: ViewStack,
+    found: SpatialDetections,
+    depths: tuple[float, float] | None,
+    false_alarms: float,
+) -> ParticleCloud:
+    """Return the cloud of particles that were found in space, within the `depths` (px)."""
+    pixel_size, units = maps._image_axes()
+    if depths is not None:
+        found = found.take((found.points[:, 2] >= depths[0]) & (found.points[:, 2] <= depths[1]))
+    points = pixel_size * found.points
+    info = {
+        "method": "refocused",
+        "false_alarms": false_alarms,
+        "depth_middle": float(np.median(points[:, 2])) if len(points) else None,
+        "to_field": maps._to_field().tolist(),
+    }
+    return ParticleCloud(
+        points,
+        pixel_size * found.radius,
+        pixel_size * found.sigma,
+        found.height,
+        found.significance,
+        found.views_seen,
+        found.ambiguous,
+        units=units,
+        pixel_size=pixel_size,
+        incidence=maps.incidence,
+        image_shape=maps.axes_manager.signal_shape[::-1],
+        window=valid_window(maps),
+        info=info,
+        sigma_radius=pixel_size * found.sigma_radius,
+        to_scan=maps.view_transform,
+        scan_shape=maps._scan_shape(),
     )
 
 
@@ -134,6 +177,8 @@ def planar_cloud(maps: ViewStack, view: int) -> ParticleCloud:
         window=valid_window(maps) or (0, width - 1, rows.start, rows.stop - 1),
         info=info,
         outline=None if found.outline is None else found.outline * outline_units,
+        to_scan=maps.view_transform,
+        scan_shape=maps._scan_shape(),
     )
 
 

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import numpy as np
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.burnt_in import (
     burnt_in,
     may_bear_drawings,
@@ -25,6 +26,7 @@ from hyperspy_stereo.particles.detection.classical import contour_particles, hou
 from hyperspy_stereo.particles.detection.ground import bright_particles, correlate, noise_level
 from hyperspy_stereo.particles.detection.matched import detect_particles
 from hyperspy_stereo.particles.detection.outlines import labelled_particles, outlined_particles
+from hyperspy_stereo.particles.detection.refocused import detect_refocused
 from hyperspy_stereo.particles.detection.sam import MODEL, sam_particles
 from hyperspy_stereo.particles.detection.scale import check_diameter, find_shape
 from hyperspy_stereo.particles.detection.unet import KIND, WEIGHTS
@@ -32,7 +34,13 @@ from hyperspy_stereo.particles.profile import OUTLINE, Detections, ParticleShape
 from hyperspy_stereo.particles.statistics import lie_in_rods
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
-from hyperspy_stereo.signals.steps.detecting import SHORT, bears_text, plain, warn_of_strips
+from hyperspy_stereo.signals.steps.detecting import (
+    SHORT,
+    bears_text,
+    in_memory,
+    plain,
+    warn_of_strips,
+)
 from hyperspy_stereo.signals.steps.particle_tables import (
     COLUMNS,
     OUTLINED,
@@ -41,18 +49,22 @@ from hyperspy_stereo.signals.steps.particle_tables import (
     valid_window,
     values_at,
 )
-from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
+from hyperspy_stereo.signals.view_stack import INCIDENCE, RECORDED, ViewStack
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
 )
 
 METHODS = {
     "matched": ("false_alarms", "polarity"),
+    "refocused": ("false_alarms", "polarity"),
     "hough": ("blur", "polarity", "threshold"),
     "contours": ("blur", "polarity", "threshold"),
     "outlines": ("blur", "polarity", "weights"),
     "sam": ("keep_edge", "max_overlap", "model", "polarity"),
 }
+# Views of one exposure are refocused for smaller particles, which one view confuses with texture.
+SMALL_DIAMETER_PX = 4.0
+MIN_VIEWS_TO_REFOCUS = 4
 DETECTORS: dict[str, Callable[..., Detections]] = {
     "hough": hough_particles,
     "contours": contour_particles,
@@ -81,12 +93,10 @@ def detected_particles(
     import dask.array as da
     import numba
 
-    from hyperspy_stereo.signals.particle_map import LazyParticleMap, ParticleMap
-
     check_size(pair.data.shape, "detect_particles")
     if labels is None:
         _checks.method_options(method, settings, METHODS, "detect_particles")
-    if method == "matched" and pair.metadata.has_item(RECORDED):
+    if method in ("matched", "refocused") and pair.metadata.has_item(RECORDED):
         # the matched filter and its rate of false alarms assume the noise as recorded
         pair = pair._deepcopy_with_new_data(pair._recorded())
         del pair.metadata.Stereo.Denoising
@@ -96,6 +106,9 @@ def detected_particles(
     if diameter is not None:
         diameter = _checks.real_number(diameter, "diameter", "units of the images") / pixel_size
         check_diameter(diameter, views.shape[-2:], any_size=method in OUTLINED)
+    can_refocus = method == "matched" and _can_refocus(pair)
+    if method == "refocused" or (can_refocus and (diameter or np.inf) < SMALL_DIAMETER_PX):
+        return _refocused_map(pair, diameter, settings, show_progressbar)
     read = [dask.delayed(np.asarray)(view) for view in views]
     # The U-Net knows lettering, and the flat parts of one image are not to be taken for drawings.
     seeks_text = bears_text(pair) and (len(views) > 1 or method not in OUTLINED)
@@ -113,6 +126,12 @@ def detected_particles(
         if not pair._lazy:
             pictures[0] = dask.delayed(first, traverse=False)
         shape = find_shape(image[picture_rows(drawn)], diameter, known["polarity"])
+        if can_refocus and diameter is None and not drawn.any():
+            seen = shape or find_shape(  # the first view may be that of a dead segment
+                pictures[-1].compute(scheduler="synchronous").image, None, known["polarity"]
+            )
+            if seen is None or 2 * seen.radius < SMALL_DIAMETER_PX:
+                return _refocused_map(pair, None, settings, show_progressbar)
         run = partial(_matched, diameter=diameter, shape=shape, **known)
     elif labels is not None:
         known, run = {}, partial(labelled_particles)
@@ -142,34 +161,92 @@ def detected_particles(
     picture = slice(max(each.start for each in rows), min(each.stop for each in rows))
     warn_of_strips(picture, views.shape[1])
 
-    radii = np.concatenate([own.radius for own in found])
-    if diameter is not None and len(radii) >= 10:  # fewer do not determine the typical size
-        sizes = [2 * np.median(radii), *(2 * own.larger.radius for own in found if own.larger)]
-        if not any(2 / 3 < size / diameter < 1.5 for size in sizes):
-            warnings.warn(
-                f"The particles found are {sizes[0] * pixel_size:.3g} {units} across, not "
-                f"{diameter * pixel_size:.3g} {units} as given, and others may be missing. Leave "
-                "the diameter out to find it from the images.",
-                ImageQualityWarning,
-                stacklevel=3,
-            )
-
+    _warn_of_size(found, diameter, pixel_size, units)
     if method == "matched":
         _warn_of_shapes(found[0])
+    known |= {"method": method, "picture_rows": np.array([picture.start, picture.stop])}
+    return _as_map(pair, images, response, found, diameter, known)
 
+
+def _can_refocus(views: ViewStack) -> bool:
+    has_directions = views.metadata.has_item(INCIDENCE) and views.n_views >= MIN_VIEWS_TO_REFOCUS
+    return has_directions and views.geometry == "tiltless" and views.stereo_angle > 0
+
+
+def _refocused_map(
+    views: ViewStack, diameter: float | None, settings: dict, show_progressbar: bool | None
+) -> ViewStack:
+    """Find particles in the refocused volume; the map shows them as each view sees them."""
+    if views.geometry != "tiltless":
+        raise ValueError(
+            'method="refocused" needs views of one exposure, and these are of a tilted specimen. '
+            'Call detect_particles(method="matched").'
+        )
+    if views._lazy:
+        views = in_memory(views, show_progressbar)
+    images = np.asarray(views._views_array(), np.float32)
+    for image in images:
+        _checks.finite_image(image, "a view")
+    false_alarms = _checks.real_number(
+        settings.get("false_alarms", 0.01), "false_alarms", "a share of the particles"
+    )
+    polarity = settings.get("polarity", "auto")
+    view_slopes = slopes(views.incidence)
+    search = detect_refocused(
+        images, view_slopes, views._inside_scan(), diameter, polarity, false_alarms
+    )
+    found = search.in_views(view_slopes)
+    _warn_of_size(found[:1], diameter, *views._image_axes())
+    response = np.stack([_response(image, own) for image, own in zip(images, found, strict=True)])
+    record = {"method": "refocused", "false_alarms": false_alarms, "polarity": polarity}
+    record |= {f"Centres.{name}": values for name, values in search.particles._asdict().items()}
+    if search.shape is not None:
+        record["found_polarity"] = "bright" if search.shape.sign > 0 else "dark"
+        record["found_diameter"] = 2 * search.shape.radius * views._image_axes()[0]
+    return _as_map(views, images, response, found, diameter, record)
+
+
+def _warn_of_size(
+    found: list[Detections], diameter: float | None, pixel_size: float, units: str
+) -> None:
+    """Warn if the particles are not of the `diameter` (px) that was given."""
+    radii = np.concatenate([own.radius for own in found])
+    if diameter is None or len(radii) < 10:  # fewer do not determine the typical size
+        return
+    sizes = [2 * np.median(radii), *(2 * own.larger.radius for own in found if own.larger)]
+    if not any(2 / 3 < size / diameter < 1.5 for size in sizes):
+        warnings.warn(
+            f"The particles found are {sizes[0] * pixel_size:.3g} {units} across, not "
+            f"{diameter * pixel_size:.3g} {units} as given, and others may be missing. Leave "
+            "the diameter out to find it from the images.",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+
+
+def _as_map(
+    pair: ViewStack,
+    images: np.ndarray,
+    response: np.ndarray,
+    found: list[Detections],
+    diameter: float | None,
+    known: dict[str, Any],
+) -> ViewStack:
+    """Return the ParticleMap of the particles of each view; `known` goes into its metadata."""
+    from hyperspy_stereo.signals.particle_map import LazyParticleMap, ParticleMap
+
+    pixel_size, _ = pair._image_axes()
     axes, shape = list(pair.axes_manager.as_dictionary().values()), pair.data.shape
     result = (LazyParticleMap if pair._lazy else ParticleMap)(response.reshape(shape), axes=axes)
     result.metadata.add_dictionary(pair.metadata.as_dictionary())
     result.metadata.set_item("Signal.signal_type", ParticleMap._signal_type)
     result.original_metadata.add_dictionary(pair.original_metadata.as_dictionary())
     known |= {
-        "method": method,
         "diameter": "auto" if diameter is None else diameter * pixel_size,
         "images": plain(images.reshape(shape), axes),
         "view_numbers": np.arange(len(found)),
         "thresholds": np.array([own.threshold for own in found]),
         "noise": np.array([own.noise for own in found]),
-        "picture_rows": np.array([picture.start, picture.stop]),
     }
     for name, of in (("shapes", "shape"), ("larger", "larger")):
         known[name] = np.array(
@@ -177,7 +254,7 @@ def detected_particles(
         )
     for name, values in zip(COLUMNS, as_table(found).T, strict=True):
         known[f"Particles.{name}"] = values.astype(int if name == "view" else float)
-    if method in OUTLINED:
+    if known["method"] in OUTLINED:
         none = np.zeros((0, len(OUTLINE)))
         outline = np.concatenate([none, *(own.outline for own in found if own.outline is not None)])
         known |= {f"Particles.{n}": v for n, v in zip(OUTLINE, outline.T, strict=True)}

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.geometry.affine import invert_affine
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import (
     CONTOUR_POINTS,
     OUTLINE,
@@ -74,6 +75,26 @@ def read_detections(maps: ViewStack) -> list[Detections]:
             )
         )
     return found
+
+
+def read_centres(maps: ViewStack) -> SpatialDetections | None:
+    """Return the particles of a refocused volume that a map covers, in its present px, if any."""
+    node = maps.metadata.get_item("Stereo.Detection.Centres")
+    before = maps._frame(*maps._frames[1])
+    if node is None or before is None:
+        return None
+    found = SpatialDetections(*(np.asarray(node[name]) for name in SpatialDetections._fields))
+    scale = 1 / abs(before[0, 0])  # present px per px at the time of detection
+    points = found.points.reshape(-1, 3)
+    xy = apply_affine(invert_affine(before), points[:, :2])
+    found = found._replace(
+        points=np.column_stack([xy, scale * points[:, 2]]),
+        sigma=scale * found.sigma.reshape(-1, 3),
+        radius=scale * found.radius,
+        sigma_radius=scale * found.sigma_radius,
+    )
+    size = np.array(maps.axes_manager.signal_shape)
+    return found.take(((xy > -0.5) & (xy < size - 0.5)).all(axis=1))
 
 
 def read_rows(maps: ViewStack) -> slice:
