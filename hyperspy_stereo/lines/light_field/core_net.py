@@ -35,6 +35,20 @@ class _Block(nn.Module):
         return x + self.through(functional.silu(self.within(functional.silu(x))))
 
 
+class _OrientationHead(nn.Module):
+    """Reads the last features, which are far from unit size, in each voxel and its neighbours."""
+
+    def __init__(self, width: int) -> None:
+        super().__init__()
+        self.within = nn.Conv3d(width, width, (1, 3, 3), padding=(0, 1, 1))
+        self.last = nn.Linear(width, N_ORIENTATION)
+        nn.init.zeros_(self.last.weight)
+
+    def forward(self, x: Tensor) -> Tensor:
+        x = _channels_first(functional.layer_norm(_channels_last(x), x.shape[1:2]))
+        return _channels_first(self.last(_channels_last(functional.silu(self.within(x)))))
+
+
 class CoreNet(nn.Module):
     """From features (B, P, N_FEATURES, h, w) to the cores of lines and their orientation.
 
@@ -45,7 +59,7 @@ class CoreNet(nn.Module):
     line, and a vector (x, y) whose product with the line's tangent is the logit of g.b > 0, for g
     along y. It is 0 unless the network is `oriented`.
 
-    Nothing is normalised, so that tiles agree with the whole.
+    Nothing is normalised across the image, so that tiles agree with the whole.
     """
 
     def __init__(self, widths: tuple[int, int, int] = (32, 64, 96), oriented: bool = False) -> None:
@@ -63,11 +77,7 @@ class CoreNet(nn.Module):
         self.from_coarse = nn.Linear(coarse, 4 * middle)
         self.from_middle = nn.Linear(middle, 8 * fine)
         self.head = nn.Linear(fine, 4 * BINS_PER_PLANE)
-        self.orientation = None
-        if oriented:
-            last = nn.Linear(fine, N_ORIENTATION)
-            nn.init.zeros_(last.weight)
-            self.orientation = nn.Sequential(nn.Linear(fine, fine), nn.Tanh(), last)
+        self.orientation = _OrientationHead(fine) if oriented else None
         nn.init.zeros_(self.gated.weight)
         nn.init.constant_(self.head.bias, -6.0)  # cores are rare
         self.to(memory_format=torch.channels_last_3d)  # type: ignore[call-overload]
@@ -88,7 +98,7 @@ class CoreNet(nn.Module):
         logits = _enlarged(self.head, fine, BINS_PER_PLANE)[:, 0]
         if self.orientation is None:
             return logits, torch.zeros_like(fine[:, :N_ORIENTATION])
-        return logits, _channels_first(self.orientation(_channels_last(fine)))
+        return logits, self.orientation(fine)
 
 
 def _channels_first(x: Tensor) -> Tensor:

@@ -19,7 +19,7 @@ from hyperspy_stereo.training.light_field.crops import Crops, planes_needed, ran
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.muon import Muon
 
-PRESENCE_WEIGHT, DEPTH_WEIGHT, DIRECTION_WEIGHT, SIGN_WEIGHT = 5.0, 0.7, 0.3, 0.5
+PRESENCE_WEIGHT, DEPTH_WEIGHT, DIRECTION_WEIGHT, SIGN_WEIGHT = 5.0, 0.7, 0.5, 1.5
 USUAL_CORE_FRACTION = 0.06  # of the pixels of a crop; crops with more lines count more
 VALIDATION_SEED = 90_000  # of the first specimen; those of training begin at 0
 
