@@ -6,6 +6,7 @@ import glob
 import logging
 import re
 import struct
+import zipfile
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -13,11 +14,12 @@ import hyperspy.api as hs
 import numpy as np
 from natsort import natsorted
 
-from hyperspy_stereo.files import nexus
-from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
+from hyperspy_stereo.files import arina, nexus
+from hyperspy_stereo.files.axes import patterns_first, restore_empad_step, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import check_frames, load_mib
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.pictures import picture, stack_of_files, without_colour
+from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
 
@@ -46,8 +48,8 @@ def load(
     ----------
     filename : str or Path, or a sequence of them
         A ``.mib``, ``.dm3``, ``.dm4``, ``.blo``, ``.emd``, ``.tvips``, ``.hspy``, ``.zspy`` or any
-        other file that HyperSpy reads. Several files, or a name with wildcards, are one series or
-        scan, with one image or pattern in each file.
+        other file that HyperSpy reads, or an ``.npz`` with a 4D array. Several files, or a name
+        with wildcards, are one series or scan, with one image or pattern in each file.
     navigation_shape : (int, int), optional
         Columns and rows of the scan, for files that hold only a series of patterns.
     lazy : bool
@@ -96,7 +98,8 @@ def load(
                 f"{navigation_shape!r}."
             )
         shape = (sides[0], sides[1])
-    if len(paths) == 1 and path.suffix.lower() in result_files.SUFFIXES and not reader_arguments:
+    is_result = path.suffix.lower() in result_files.SUFFIXES and not reader_arguments
+    if len(paths) == 1 and is_result and not _holds_plain_arrays(path):
         return result_files.load_result_file(path)
     if {p.suffix.lower() for p in paths} == {".mib"} and set(reader_arguments) <= MIB_ARGUMENTS:
         return load_mib(paths, shape, lazy, **reader_arguments)  # type: ignore[arg-type]
@@ -104,8 +107,13 @@ def load(
     known = _reader_arguments(path, shape)
     if {"reader", "file_format"} & set(reader_arguments):
         known.pop("file_format", None)
-    arguments = {**known, **reader_arguments}
-    signal = _read(path, arguments, lazy and path.suffix.lower() not in PICTURES)
+    signal = _read(path, known, reader_arguments, lazy and path.suffix.lower() not in PICTURES)
+    if arina.is_master_file(path):
+        arina.restore_axes(signal)
+    if path.suffix.lower() == ".xml":
+        restore_empad_step(signal)
+    if not signal.metadata.get_item("General.original_filename"):
+        signal.metadata.set_item("General.original_filename", path.name)
     if path.suffix.lower() == nexus.SUFFIX:
         with whole_file(path, "NeXus file"):
             signal = nexus.restore_metadata(path, signal)
@@ -134,6 +142,12 @@ def load(
             )
         data = signal.data.reshape((rows, columns, *signal.data.shape[-2:]))
         signal = _restacked(signal, data, ["y", "x"])
+        steps = {(axis.scale, axis.units) for axis in axes.navigation_axes if axis.is_uniform}
+        step, units = steps.pop() if len(steps) == 1 else (1.0, None)
+        if axes.navigation_dimension == 2 and length_name(units):
+            for axis in signal.axes_manager.navigation_axes:
+                axis.scale = step
+                axis.units = units
     of_patterns = path.suffix.lower() in (".mib", ".tvips", ".blo")
     if signal.axes_manager.navigation_dimension >= (1 if of_patterns else 2):
         signal.set_signal_type(SCAN_TYPE)
@@ -163,6 +177,25 @@ def _paths(filename: str | Path | Sequence[str | Path]) -> list[Path]:
     return [path.absolute() for path in paths]
 
 
+def _holds_plain_arrays(path: Path) -> bool:
+    """Return whether a file is an ``.npz`` that is not a result of this package."""
+    if path.suffix.lower() != ".npz":
+        return False
+    with whole_file(path, ".npz file"), zipfile.ZipFile(path) as archive:
+        return not {"metadata.npy", "sigma.npy"} & set(archive.namelist())
+
+
+def _largest_stack(path: Path) -> np.ndarray:
+    """Return the largest array of an ``.npz`` that is a scan or a series of patterns."""
+    with np.load(path, allow_pickle=False) as archive:
+        arrays = dict(archive)
+    stacks = [array for array in arrays.values() if array.ndim in (3, 4)]
+    if not stacks:
+        shapes = {name: array.shape for name, array in arrays.items()}
+        raise ValueError(f"no array is (rows, columns, height, width): {shapes}")
+    return max(stacks, key=np.size)
+
+
 def _check_companion(path: Path) -> None:
     """Refuse a file whose data lie in another one that is not next to it."""
     ending, stem, name = path.suffix.lower(), path.stem, None
@@ -180,8 +213,6 @@ def _check_companion(path: Path) -> None:
         name = named[1] if named else None
     elif ending == ".rpl":  # Ripple
         name = f"{stem}.raw"
-    elif ending == ".h5" and stem.endswith("_master"):  # Dectris
-        name = f"{stem.removesuffix('_master')}_data_000001.h5"
     if name is not None and not (path.parent / name).exists():
         raise ValueError(
             f"{path.name} only describes the data: they are in {name}, which is not next to it. "
@@ -220,11 +251,13 @@ def _reader_arguments(path: Path, shape: tuple[int, int] | None) -> dict:
                 f"patterns of {side} x {side} px, {whole} bytes, and the file has {size}. Copy or "
                 "export it again."
             )
+    if ending == "xml" and "<raw_file" in path.read_text("utf-8", "replace"):
+        return {"file_format": "EMPAD"}
+    if arina.is_master_file(path):  # its reader takes rows first
+        return {"file_format": "Arina", "navigation_shape": arina.scan_shape(path, shape)[::-1]}
     if ending in HDF5:  # several formats have these endings
         import h5py
 
-        if path.stem.endswith("_master"):
-            return {"file_format": "Arina"}
         if h5py.is_hdf5(path):
             with h5py.File(path) as file:
                 # HyperSpy's own, and that of Berkeley and py4DSTEM.
@@ -234,8 +267,9 @@ def _reader_arguments(path: Path, shape: tuple[int, int] | None) -> dict:
     return {}
 
 
-def _read(path: Path, arguments: dict, lazy: bool):
+def _read(path: Path, known: dict, given: dict, lazy: bool):
     """The signal in a file, read at once where its reader cannot do otherwise."""
+    arguments = {**known, **given}
     # `reader` is called `file_format` since HyperSpy 2.4.
     renamed = {"file_format" if n == "reader" else n: v for n, v in arguments.items()}
     # HyperSpy's own message of a failure asks users to report an error.
@@ -244,7 +278,8 @@ def _read(path: Path, arguments: dict, lazy: bool):
     try:
         if lazy and path.suffix.lower() == ".npy" and np.load(path, mmap_mode="r").flags.fnc:
             renamed.setdefault("order", "F")  # which the lazy reader does not look up
-        if (values := picture(path)) is not None:
+        values = _largest_stack(path) if path.suffix.lower() == ".npz" else picture(path)
+        if values is not None:
             general = {"original_filename": path.name}
             signal = hs.signals.Signal2D(values, metadata={"General": general})
         else:
@@ -265,7 +300,7 @@ def _read(path: Path, arguments: dict, lazy: bool):
     except Exception as error:  # readers fail in any way on what they do not expect
         if isinstance(error, TypeError) and "keyword argument" in str(error):
             raise
-        raise ValueError(_unreadable(path, arguments, error)) from error
+        raise ValueError(_unreadable(path, known, given, error)) from error
     finally:
         logger.disabled = was_disabled
     if isinstance(signal, list):
@@ -287,7 +322,7 @@ def _read(path: Path, arguments: dict, lazy: bool):
     return signal if grey is signal.data else signal._deepcopy_with_new_data(grey)
 
 
-def _unreadable(path: Path, arguments: dict, error: Exception) -> str:
+def _unreadable(path: Path, known: dict, arguments: dict, error: Exception) -> str:
     """What a reader failed with, and what can be done."""
     from rsciio import IO_PLUGINS
 
@@ -301,6 +336,8 @@ def _unreadable(path: Path, arguments: dict, error: Exception) -> str:
         return f"{text} by {named}: leave `{given}` out, or name another one."
     ending = path.suffix.lower().lstrip(".")
     readers = [plugin["name"] for plugin in IO_PLUGINS if ending in plugin["file_extensions"]]
+    if ending == "npz":
+        return f"{text}: save the scan by numpy.savez as one array with these four axes."
     if not readers:
         return (
             f"{text}: HyperSpy has no reader for files that end in {path.suffix!r}. Export the "
@@ -308,7 +345,7 @@ def _unreadable(path: Path, arguments: dict, error: Exception) -> str:
         )
     if ending in HDF5:
         readers = sorted({*readers, "EMD", "HSPY", "NeXus"})
-    if len(readers) > 1:
+    if len(readers) > 1 and "file_format" not in known:
         return (
             f"{text}. Files that end in {path.suffix!r} are of several kinds: say which by "
             f"file_format=, one of {', '.join(map(repr, readers))}."
