@@ -5,16 +5,20 @@ from __future__ import annotations
 import base64
 import io
 from html import escape
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
-from hyperspy_stereo.plotting.overlay import scale_bar, show_image
-from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
+from hyperspy_stereo.plotting.overlay import scale_bar, show_image, show_tint
+from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, literal, new_figure, plain_style
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.scan.overview import ScanOverview
 
 DPI = 150
+MIN_DOSE_RANGE = 0.05  # relative, either way: an even dose is not stretched into a pattern
 WIDTH_INCH = 7.0
 
 
@@ -40,6 +44,40 @@ def figures_html(result: Any) -> str:
         f"<figcaption><b>Figure {number}.</b> {escape(caption)}</figcaption></figure>"
         for number, (figure, caption) in enumerate(figures, start=1)
     )
+
+
+@plain_style
+def overview_html(overview: ScanOverview) -> str:
+    """Return the figure of a scan's mean pattern and dose, as HTML that contains it."""
+    caption = (
+        "Left: the mean pattern with the disc (blue), the Kikuchi band (orange) and the pixels "
+        "that are not used (red). Right: the counts in the disc as they were recorded, relative to "
+        "their median" + ("; vacuum is outlined." if overview.vacuum.any() else ".")
+    )
+    image = f'<img alt="{escape(caption)}" src="{_data_address(_overview(overview))}">'
+    return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
+
+
+def _overview(overview: ScanOverview) -> Figure:
+    figure = new_figure(WIDTH_INCH, 3.2, layout="constrained")
+    detector, scan = figure.subplots(1, 2)
+    mask = overview.mask.astype(bool)
+    show_image(detector, np.where(mask, np.nan, overview.pattern))
+    show_tint(detector, "vermilion", mask.astype(float))
+    detector.autoscale(False)
+    detector.plot(*overview.rim.T, color=OKABE_ITO["sky"], lw=1.2)
+    detector.add_collection(LineCollection(list(overview.band_edges), color=KIKUCHI, lw=1.2))
+    detector.set_title("mean pattern", fontsize=10)
+
+    deviation = float(np.nanquantile(np.abs(overview.dose - 1), 0.98))
+    deviation = min(max(deviation, MIN_DOSE_RANGE), 1.0)
+    dose = scan.imshow(overview.dose, cmap="RdBu_r", vmin=1 - deviation, vmax=1 + deviation)
+    if overview.vacuum.any():
+        scan.contour(overview.vacuum, [0.5], colors="black", linewidths=1)
+    scan.set(xticks=[], yticks=[])
+    scan.set_title("dose over the scan", fontsize=10)
+    figure.colorbar(dose, ax=scan, shrink=0.85, extend="both")
+    return figure
 
 
 def _views(network: Any) -> Figure:

@@ -45,10 +45,11 @@ def methods_of(result: Any, stereo: dict[str, Any], things: str) -> tuple[str, l
         *_acquisition(result, stereo),
     ]
     detection = stereo.get("Detection", {})
+    is_traced = detection.get("method") == "light field" and things == "Dislocations"
     if (how := DETECTORS.get(detection.get("method"))) is not None:
         weights = detection.get("weights")
         details = [f"weights {weights['name']}"] if isinstance(weights, dict) else []
-        if "threshold" in detection and things == "Dislocations":
+        if "threshold" in detection and things == "Dislocations" and not is_traced:
             details.append(f"threshold {detection['threshold']:.2g}")
         cited = f" {cite('unet')}" if "U-Net" in how else ""
         sentences.append(
@@ -62,12 +63,19 @@ def methods_of(result: Any, stereo: dict[str, Any], things: str) -> tuple[str, l
         )
     if len(result.incidence) > 1:
         fitted = ", and fitted to the images of all views" if getattr(result, "fit", None) else ""
+        origin = (
+            "They are counted from the focus of the probe."
+            if is_traced
+            else "Only differences of depth are measured."
+        )
         sentences.append(
-            f"Depths were obtained from the parallax {cite('parallax')}{fitted}. Only "
-            "differences of depth are measured. Errors are one standard deviation."
+            f"Depths were obtained from the parallax {cite('parallax')}{fitted}. {origin} "
+            "Errors are one standard deviation."
         )
     settings = stereo.get("Reconstruction", {})
-    if "min_confidence" in settings:
+    if is_traced and "min_confidence" in settings:
+        sentences.append(_selection_of_traced_lines(settings, result.units))
+    elif "min_confidence" in settings:
         shortest = settings.get("min_length")
         too_short = (
             "" if shortest is None else f", and lines shorter than {shortest:g} {result.units},"
@@ -91,6 +99,22 @@ def methods_of(result: Any, stereo: dict[str, Any], things: str) -> tuple[str, l
     return " ".join(sentences), references
 
 
+def _selection_of_traced_lines(settings: dict[str, Any], units: str) -> str:
+    """Return the sentence on which lines of a light field were kept."""
+    from hyperspy_stereo.lines.light_field import reconstruction
+
+    shortest = settings.get("min_length")
+    length = (
+        f"{reconstruction.MIN_LENGTH_PX:g} voxels" if shortest is None else f"{shortest:g} {units}"
+    )
+    return (
+        "Lines were traced in that volume, and kept or discarded as a whole. Those kept have a "
+        f"mean probability of at least {settings['min_confidence']:g} and a projected length of "
+        f"at least {length}, and two independent halves of the electrons both show at least "
+        f"{reconstruction.MIN_CONFIRMED_FRACTION:.0%} of each."
+    )
+
+
 def _acquisition(result: Any, stereo: dict[str, Any]) -> list[str]:
     """Return sentences on the views and their calibration."""
     sentences = []
@@ -109,13 +133,15 @@ def _acquisition(result: Any, stereo: dict[str, Any]) -> list[str]:
             f"The {len(result.incidence)} views, spanning "
             f"{stereo_angle(result.incidence):.3g}°, with {pixels}, were recorded {how}."
         )
-    if stereo.get("scan_rotation") is not None and "Disc" in stereo:
-        disc = stereo["Disc"]
+    if "mrad_per_px" in stereo.get("Disc", {}):
+        disc, degrees = stereo["Disc"], stereo.get("scan_rotation")
+        rotation = "not known" if degrees is None else f"{degrees:.1f}°"
         sentences.append(
             "They were formed by virtual detectors in the bright-field disc of a 4D-STEM scan "
             f"(convergence semi-angle {disc['radius'] * disc['mrad_per_px']:.3g} mrad, scan "
-            f"rotation {stereo['scan_rotation']:.1f}°)."
+            f"rotation {rotation})."
         )
+        sentences += stereo.get("Cleaning", {}).get("notes") or []
     if (residual := stereo.get("Alignment", {}).get("residual")) is not None:
         sentences.append(f"They were registered to a residual of {residual:.2g} px.")
     return sentences

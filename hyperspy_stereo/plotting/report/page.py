@@ -11,7 +11,8 @@ from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
-from hyperspy_stereo.plotting.report.figures import figures_html
+from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
+from hyperspy_stereo.plotting.report.figures import figures_html, overview_html
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.summaries import html_table
 
@@ -48,6 +49,7 @@ def write_report(result: Any, path: str | Path) -> Path:
     sections = {
         "Summary": html_table("", (summary_figures if is_network else cloud_figures)(result)),
         "Warnings": "".join(warnings) or "<p>None were recorded.</p>",
+        "Calibration and cleaning of the scan": _scan_section(result, record),
         "Figures": figures_html(result),
         "Methods": f"<p>{escape(paragraph)}</p>",
         "What to cite": _numbered(references),
@@ -64,6 +66,22 @@ def write_report(result: Any, path: str | Path) -> Path:
         sections="\n".join(f"<h2>{name}</h2>\n{html}" for name, html in sections.items() if html),
     )
     return write_file(path, page)
+
+
+def _scan_section(result: Any, record: dict[str, Any]) -> str:
+    """Return the calibration, the picture and the corrections of a scan; of other data nothing."""
+    calibration = calibration_of(record)
+    if calibration["disc_centre_px"] is None:
+        return ""
+    html = html_table("", calibration_rows(calibration, result.units))
+    notes = calibration["corrections"]
+    if (overview := getattr(result, "scan_overview", None)) is not None:
+        html += overview_html(overview)
+        notes = list(overview.notes)
+        html += "" if notes else "<p>Nothing had to be corrected.</p>"
+    if notes:
+        html += "<ul>" + "".join(f"<li>{escape(note)}</li>" for note in notes) + "</ul>"
+    return html
 
 
 def _numbered(items: list[str]) -> str:
@@ -104,7 +122,7 @@ def _flattened(tree: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, st
     for name, value in tree.items():
         if isinstance(value, dict):
             yield from _flattened(value, f"{prefix}{name}.")
-        elif name not in ("warnings", "edits") and value not in (None, "", []):
+        elif name not in ("warnings", "edits", "notes") and value not in (None, "", []):
             yield prefix + name, _short(value)
 
 
