@@ -21,6 +21,7 @@ from hyperspy_stereo.widgets.reconstruction_pictures import (
     crystal_page,
     detected_figure,
     matched_figure,
+    traced_figure,
 )
 from hyperspy_stereo.widgets.reconstruction_steps import CHOICES, STEPS, Knobs, ReconstructionSteps
 
@@ -305,7 +306,9 @@ class ReconstructionPanel(LastingPanel):
         if step == "align":
             self._show_picture(step, png_of(aligned_figure(result)))
         elif step == "detect":
-            self._show_picture(step, png_of(detected_figure(result)))
+            self._show_picture(step, png_of(detected_figure(result, self.steps.reads_light_field)))
+        elif step == "match" and self.steps.reads_light_field:
+            self._show_picture(step, png_of(traced_figure(result, self.steps.result("align"))))
         elif step == "match":
             maps = self.steps.result("detect")
             left, _ = maps._shown(maps._for_both_eyes(maps.attached("images")))
@@ -405,7 +408,9 @@ class ReconstructionPanel(LastingPanel):
                 self._pictures.pop(step, None)
         # Knobs of the other method are disabled; only a custom crystal needs the extra fields.
         network = fields["method"].value == "unet"
-        fields["augment"].disabled = not network
+        fields["augment"].disabled = not network or self.steps.reads_light_field
+        for name in ("threshold", "low", "high", "refine"):
+            fields[name].disabled = self.steps.reads_light_field
         fields["polarity"].disabled = fields["sensitivity"].disabled = network
         for choice, names in OWN.items():
             for name in names:

@@ -11,6 +11,7 @@ from matplotlib.figure import Figure
 
 from hyperspy_stereo.lines.network import drawn_along
 from hyperspy_stereo.plotting import overlay
+from hyperspy_stereo.plotting.network_scene import for_both_eyes
 from hyperspy_stereo.plotting.scene import NAME_COLOURS, UNNAMED
 from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
 
@@ -30,10 +31,12 @@ def aligned_figure(pair: StereoPair) -> Figure:
 
 
 @plain_style
-def detected_figure(maps: Any) -> Figure:
-    """What was detected in the first and the last view of a DislocationMap."""
-    views = np.asarray(maps._shown(maps.attached("images")))
-    line, boundary = np.asarray(maps._views_array()), maps.attached("boundary")
+def detected_figure(maps: Any, averaged: bool = False) -> Figure:
+    """What was detected in the outermost views of a DislocationMap, or in the means at its ends."""
+    views, line = maps.attached("images"), np.asarray(maps._views_array())
+    if averaged:  # the views of a light field are mostly noise one by one
+        views, line = maps._for_both_eyes(views), maps._for_both_eyes(line)
+    views, boundary = np.asarray(maps._shown(views)), maps.attached("boundary")
     threshold = float(maps.metadata.Stereo.Detection.threshold)
     titles = [f"{name} view: lines orange, boundaries blue" for name in ("left", "right")]
     figure, *axes = _panels(views.shape[1:], *titles)
@@ -62,6 +65,17 @@ def matched_figure(network: Any, view: np.ndarray | None) -> Figure:
     overlay.plot_disparity(disparity, view, left)
     worst = float(np.quantile(match.sigma, 0.95)) if len(match.sigma) else 1.0
     overlay.plot_disparity(sigma, view, right, (0.0, worst), "σ (px)", cmap="plasma")
+    return figure
+
+
+@plain_style
+def traced_figure(network: Any, views: StereoPair) -> Figure:
+    """The lines of a light field on its left and its right view, coloured by depth."""
+    images, incidence = for_both_eyes(views._views_array(), views.incidence, views.geometry)
+    eyes = overlay.Views(images, views._inside_scan(), incidence)
+    figure, left, right = _panels(images.shape[1:], "left view", "right view")
+    overlay.plot_reprojection(network, eyes, 0, ax=left, colour_bar=False)
+    overlay.plot_reprojection(network, eyes, 1, ax=right)
     return figure
 
 

@@ -15,6 +15,8 @@ import numpy as np
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import Crystal, crystal
+from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+from hyperspy_stereo.signals.light_field import LightField
 from hyperspy_stereo.summaries import format_with_error
 from hyperspy_stereo.widgets.cell_output import variable_name
 
@@ -169,6 +171,9 @@ READS = {
     "view": ("foil_thickness", "colour"),
     "crystal": ("crystal", "zone_axis", "g", "azimuth", "tilt"),
 }
+# Knobs of single images and their matching; the U-Net of a light field has no use for them.
+NOT_OF_LIGHT_FIELDS = ("augment", "threshold", "disparity_range", "refine")
+MAX_LISTED_VIEWS = 5  # of more views, a summary gives the mean
 # What the code of the last step imports, where it is used.
 IMPORTED = {"FoilOrientation": FoilOrientation, "crystal_from_lattice": crystal_from_lattice}
 
@@ -295,6 +300,18 @@ class ReconstructionSteps:
         """Call a function after each :meth:`set`, such as one that shows the knobs."""
         self.follow = follow
 
+    @property
+    def reads_light_field(self) -> bool:
+        """Whether lines are found in all views at once, as by ``reconstruct()`` of their scan."""
+        is_whole = isinstance(self._pair, LightField) and self._pair._has_all_views()
+        return is_whole and self.knobs.method == "unet"
+
+    def _calls(self, step: str) -> list[Call]:
+        """The calls of a step, without the knobs that do not apply to these views."""
+        unused = NOT_OF_LIGHT_FIELDS if self.reads_light_field else ()
+        defaults = {name: getattr(Knobs, name) for name in unused}
+        return calls_of(step, replace(self.knobs, **defaults) if defaults else self.knobs)
+
     def _key(self, step: str) -> tuple:
         """The values of the knobs that a step and those before it read."""
         before = list(STEPS)[: list(STEPS).index(step) + 1]
@@ -345,11 +362,11 @@ class ReconstructionSteps:
             names |= {**IMPORTED, "phase": self.knobs.crystal}
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", UserWarning)
-            for call in calls_of(step, self.knobs):
+            for call in self._calls(step):
                 # Pictures and tables are left to whoever shows them.
                 if not call.function.endswith(("plot", "plot_stereogram", "burgers_candidates")):
                     call.run(names)
-        self.warned[step] = [str(w.message) for w in caught if w.category is UserWarning]
+        self.warned[step] = [str(w.message) for w in caught if issubclass(w.category, UserWarning)]
         result = names[STEPS[step]]
         self._results[step] = (self._key(step), result)
         return result
@@ -370,7 +387,7 @@ class ReconstructionSteps:
         lines = []
         for step in self.active:
             try:
-                lines += [call.code for call in calls_of(step, self.knobs)]
+                lines += [call.code for call in self._calls(step)]
             except ValueError:  # the crystal is only partly specified
                 break
         used = [name for name in IMPORTED if any(f" = {name}(" in line for line in lines)]
@@ -393,12 +410,15 @@ class ReconstructionSteps:
                 text += f"; {found.n_inliers} of {found.n_matches} features agree"
             return f"{text}; {found.residual:.2f} px are left across the parallax"
         if step == "detect":
-            fractions = ", ".join(f"{part:.1%}" for part in made.mask().mean(axis=(1, 2)))
+            covered = made.mask().mean(axis=(1, 2))
+            listed = covered if len(covered) <= MAX_LISTED_VIEWS else [covered.mean()]
+            fractions = ", ".join(f"{part:.1%}" for part in listed)
             level = made.metadata.Stereo.Detection.threshold
             return f"lines on {fractions} of the pixels of the views, at a threshold of {level:.2f}"
         if step == "match":
             left_out = dict(zip(made.rejected.reason, made.rejected.share, strict=True))
-            text = f"{made.n_lines} lines, {left_out.pop('kept', 1.0):.0%} of the detected length"
+            kept = left_out.pop(CONFIRMED, 1.0) + left_out.pop(UNCONFIRMED, 0.0)
+            text = f"{made.n_lines} lines, {kept:.0%} of the detected length"
             rest = [f"{reason} {part:.0%}" for reason, part in left_out.items() if part >= 0.005]
             return f"{text}; left out: {', '.join(rest)}" if rest else text
         if step == "view":
