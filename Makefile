@@ -20,7 +20,8 @@ DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(ANGLE),--angle "$(ANGLE)") $(if $(SCAN),--scan "$(SCAN)") \
 	$(if $(VACUUM),--vacuum "$(VACUUM)") $(if $(ALPHA),--alpha "$(ALPHA)") \
 	$(if $(SHAPE),--shape "$(SHAPE)") $(if $(PIXEL),--pixel "$(PIXEL)") \
-	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)")
+	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
+	$(if $(DEVICE),--device "$(DEVICE)")
 
 .PHONY: setup demo check test style types pages package-tests notebook-tests lab docs lint fresh lowest clean
 
@@ -38,6 +39,8 @@ $(READY): pyproject.toml constraints.txt
 	@# cache, and every later import crashes (numba issue 10128)
 	$(PY) -c "from orix.quaternion import Rotation as R; from orix.vector import Vector3d as V; \
 		~R.identity() * R.identity() * V.xvector()"
+	@# pyxem has more of orix compiled when it is first imported, and Python compiles these libraries.
+	$(PY) -W ignore -c "import pyxem.signals, torch, matplotlib.pyplot, ipywidgets, pandas"
 	touch $(READY)
 
 demo: $(READY)

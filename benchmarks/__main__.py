@@ -18,7 +18,7 @@ SUBJECTS = {
         *("whole-lines", "pile-ups", "joint-fit", "tilt-series", "real-pairs"),
         *("burgers", "reflections", "planes", "tomography", "tomograms"),
     ],
-    "scans": ["light-field", "calibration", "detectors", "large-scan", "denoising"],
+    "scans": ["light-field", "calibration", "detectors", "large-scan", "denoising", "demo-scan"],
     "detection": ["versions", "real-pictures", "adapting"],
     "particles": ["accuracy", "crowded", "light-field", "outlines", "real-tilts"],
     "columns": ["accuracy", "real-images", "blurred", "platinum"],

@@ -1,10 +1,10 @@
 """Make the pictures of the pages: ``python docs/make_pictures.py``."""
 
+import shutil
 import tempfile
 import warnings
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import patch
 
 import matplotlib
 
@@ -18,8 +18,9 @@ from skimage.morphology import skeletonize
 
 import hyperspy_stereo
 import hyperspy_stereo.simulation as simulation
-from hyperspy_stereo import DislocationMap, demo, load
-from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, simulated, stereo_pair
+from hyperspy_stereo import DislocationMap, demo
+from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, stereo_pair
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.geometry import apply_affine, invert_affine
 from hyperspy_stereo.geometry import project as project_points
 from hyperspy_stereo.particles import RadialDistribution
@@ -50,6 +51,13 @@ from hyperspy_stereo.widgets import ContrastCase, plot_specimen
 
 HERE = Path(__file__).parent / "pictures"
 CASE = ContrastCase(shape=(72, 96))
+
+
+def demo_comparison() -> None:
+    """The picture that the demo draws."""
+    with tempfile.TemporaryDirectory() as folder:
+        demo.main(["--out", folder])
+        shutil.copy(Path(folder) / "comparison.png", HERE / "demo.png")
 
 
 def first_steps() -> None:
@@ -351,29 +359,18 @@ def _pair_view(seed: int, crystal: str) -> tuple:
 
 def _demo_view() -> tuple:
     """Left view of the demo's scan with its detections, and where the cores of its lines are."""
-    truths = []
-    simulate = simulated.simulate_4dstem
-
-    def kept(*args, **settings):
-        signal, truth = simulate(*args, **settings)
-        truths.append(truth)
-        return signal, truth
-
-    with tempfile.TemporaryDirectory() as folder:
-        with patch.object(simulated, "simulate_4dstem", kept):
-            demo.main(["--out", folder])
-        pair = load(f"{folder}/views.hspy", lazy=False)
-    truth = truths[0]
+    scan, truth = load_demo_scan()
+    pair = scan.calibrate_disc().calibrate_rotation(defocus_sign=1).virtual_stereo()
     label = np.zeros(pair.data.shape[1:], np.uint8)
     for line in truth.lines:
-        xyz = line / truth.pixel_size
+        xyz = line / truth.step
         xyz[:, :2] = apply_affine(invert_affine(pair.view_transform), xyz[:, :2])
         column, row = np.rint(project_points(xyz, pair.incidence)[0]).astype(int).T
         inside = (row >= 0) & (column >= 0) & (row < len(label)) & (column < label.shape[1])
         label[row[inside], column[inside]] = LINE
     label = ndi.grey_dilation(label, 3)
     # what is known are the cores: images lie up to 10 nm beside them
-    return pair.data[0], _both(pair), label, 10 / truth.pixel_size
+    return pair.data[0], _both(pair), label, 10 / truth.step
 
 
 def _both(pair) -> list[np.ndarray]:
@@ -396,7 +393,7 @@ def _tint(ax, where: np.ndarray, colour: str, alpha: float = 1.0) -> None:
 
 
 if __name__ == "__main__":
-    pages = (first_steps, specimen_and_truth, disc, convergence, gallery, detection)
+    pages = (demo_comparison, first_steps, specimen_and_truth, disc, convergence, gallery, detection)
     for make in (*pages, particles, atoms, regions, low_dose, time_series, topology):
         make()
         plt.close("all")

@@ -43,7 +43,7 @@ def wrapped(angle, period):
 
 def test_demo_says_what_is_missing(tmp_path, capsys):
     assert demo.main(["--left", "a.png", "--out", str(tmp_path)]) == 2
-    assert "RIGHT=" in capsys.readouterr().err
+    assert "needs left, right and angle" in capsys.readouterr().err
     assert demo.main(["--scan", "nowhere.mib", "--out", str(tmp_path)]) == 2
     assert "no file" in capsys.readouterr().err
 
@@ -184,13 +184,13 @@ def test_demo_on_a_real_pair(shared_data, tmp_path, capsys):
 @pytest.mark.parametrize(
     ("patterns", "more", "message"),
     [
-        ((20, 20), [], "one image and no scan.* LEFT="),
-        ((6, 20, 20), [], "series of 6 patterns.* SHAPE=columns,rows"),
-        ((6, 20, 20), ["--pixel", "2"], "series of 6 patterns.* SHAPE=columns,rows"),
-        ((6, 20, 20), ["--shape", "6"], "SHAPE is columns,rows.*'6'"),
+        ((20, 20), [], "one image and no scan.* left, right and angle"),
+        ((6, 20, 20), [], "series of 6 patterns.* shape as columns,rows"),
+        ((6, 20, 20), ["--pixel", "2"], "series of 6 patterns.* shape as columns,rows"),
+        ((6, 20, 20), ["--shape", "6"], "shape is '6'.*columns,rows"),
         ((6, 20, 20), ["--shape", "4x2"], "4 columns x 2 rows"),
         ((6, 20, 20), ["--shape", "4,2"], "4 columns x 2 rows"),
-        ((2, 3, 20, 20), [], r"ALPHA=.*mrad"),
+        ((2, 3, 20, 20), [], "give alpha, in mrad"),
     ],
 )
 def test_demo_says_what_a_scan_needs(tmp_path, capsys, patterns, more, message):

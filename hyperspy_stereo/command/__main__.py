@@ -5,14 +5,19 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+import warnings
 from collections.abc import Sequence
 from dataclasses import fields
 from pathlib import Path
 
 from hyperspy_stereo._version import __version__
-from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, run_job
+from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
+from hyperspy_stereo.command.outputs import print_result, print_warning, write_result
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
+DEMO_HELP = """\
+Without files it takes a simulated scan and compares the lines with the true ones. With --scan, or
+with --left, --right and --angle, it does what "scan" or "pair" does, and adds pictures."""
 BATCH_HELP = """\
 The table has a row for each job, and may be saved by any spreadsheet. Its columns are the options
 of "pair" (left, right, angle, pixel, ...) or of "scan" (scan, alpha, defocus_sign, ...), and an
@@ -26,12 +31,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     os.environ.setdefault("MPLBACKEND", "agg")
     if hasattr(sys.stdout, "reconfigure"):  # a console on Windows may lack ± or µ
         sys.stdout.reconfigure(errors="replace")
-    # These two read their own options.
-    if arguments[:1] == ["demo"]:
-        from hyperspy_stereo.demo import main as demo
-
-        return demo(arguments[1:])
-    if arguments[:1] == ["train"]:
+    if arguments[:1] == ["train"]:  # it reads its own options
         from hyperspy_stereo.training.__main__ import main as train
 
         return train(arguments[1:])
@@ -51,14 +51,18 @@ def _single(options: argparse.Namespace) -> int:
     given = {field.name: getattr(options, field.name, None) for field in fields(Job)}
     for name in ("left", "right", "scan"):
         given[name] = given[name] or getattr(options, f"{name}_file", None)
-    job = Job.of_texts({name: text for name, text in given.items() if text is not None}, Path())
-    summary = run_job(job, options.out, interactive_page=True)
-    for message in summary["warnings"]:
-        sys.stderr.write(f"Warning: {message}\n")
-    sys.stdout.write(
-        f"{summary['lines']} lines, {summary['total_length']:.0f} {summary['units']} in all.\n"
-        f"Open {options.out / 'report.html'} in a browser.\n"
-    )
+    texts = {name: text for name, text in given.items() if text}
+    with warnings.catch_warnings():
+        warnings.showwarning = lambda text, *_, **__: print_warning(text)
+        if options.command == "demo":
+            from hyperspy_stereo.demo import run_demo
+
+            run_demo(texts, options.out)
+            return 0
+        result = reconstruct(Job.of_texts(texts, Path()))
+        write_result(result, options.out, interactive_page=True)
+    print_result(result)
+    sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")
     return 0
 
 
@@ -73,7 +77,9 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="hyperspy-stereo", description=__doc__)
     parser.add_argument("--version", action="version", version=__version__)
     commands = parser.add_subparsers(dest="command", required=True)
-    commands.add_parser("demo", help="simulate a scan of known dislocations and reconstruct it")
+    demo = commands.add_parser(
+        "demo", help="reconstruct a simulated scan of known dislocations", epilog=DEMO_HELP
+    )
     scan = commands.add_parser("scan", help="reconstruct one 4D-STEM scan")
     pair = commands.add_parser("pair", help="reconstruct two images of a tilted specimen")
     batch = commands.add_parser("batch", help="run a table of jobs", epilog=BATCH_HELP)
@@ -84,7 +90,7 @@ def _parser() -> argparse.ArgumentParser:
         pair.add_argument(
             f"{name}_file", nargs="?", metavar=name.upper(), help=f"the same as --{name}"
         )
-    for command, excluded in ((scan, PAIR_ONLY), (pair, SCAN_ONLY)):
+    for command, excluded in ((demo, ()), (scan, PAIR_ONLY), (pair, SCAN_ONLY)):
         for field in fields(Job):
             if field.name not in excluded:
                 command.add_argument(
@@ -93,10 +99,9 @@ def _parser() -> argparse.ArgumentParser:
     batch.add_argument("table", type=Path, help="the jobs, as a .csv file")
     batch.add_argument("--scheduler", help="address of a dask.distributed scheduler, or its file")
     batch.add_argument("--workers", type=int, help="number of processes to start on this computer")
-    for command in (scan, pair, batch):
-        command.add_argument(
-            "--out", type=Path, default=Path("results"), help="folder for the results"
-        )
+    for command in (demo, scan, pair, batch):
+        folder = Path("demo" if command is demo else "results")
+        command.add_argument("--out", type=Path, default=folder, help="folder for the results")
     return parser
 
 

@@ -17,8 +17,9 @@ from pathlib import Path
 from typing import Any
 
 from hyperspy_stereo.cluster import active_client, as_finished
-from hyperspy_stereo.command.job import RESULT_FILES, Job, run_job
+from hyperspy_stereo.command.job import Job, reconstruct
 from hyperspy_stereo.command.job_table import SURPLUS, read_job_table
+from hyperspy_stereo.command.outputs import RESULT_FILES, SCAN_FILES, write_result
 from hyperspy_stereo.files.writing import write_file
 
 RECEIPT = "job.json"  # written last: a folder without it is not finished
@@ -68,11 +69,13 @@ class Task:
 def run_task(task: Task) -> dict[str, Any]:
     """Run a job in place of whatever an earlier or interrupted run of it has left."""
     signature = task.signature()
-    for name in (RECEIPT, *RESULT_FILES):
+    for name in (RECEIPT, *RESULT_FILES, *SCAN_FILES):
         (task.folder / name).unlink(missing_ok=True)
     for unfinished in task.folder.glob(".*.part"):
         shutil.rmtree(unfinished, ignore_errors=True)
-    summary = run_job(task.job, task.folder)
+    result = reconstruct(task.job)
+    write_result(result, task.folder)
+    summary = result.summary()
     write_file(task.folder / RECEIPT, json.dumps({"job": signature, "summary": summary}, indent=1))
     return summary
 

@@ -7,20 +7,21 @@ import re
 import unicodedata
 import warnings
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
-from threading import Lock
 from typing import TYPE_CHECKING, Any
 
+from hyperspy_stereo.command.outputs import Result
+
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+    from hyperspy_stereo.signals.stereo_pair import StereoPair
 
-PAIR_ONLY = ("left", "right", "angle", "tilt_axis", "geometry", "align", "method")
+PAIR_ONLY = ("left", "right", "angle", "tilt_axis", "geometry", "align")
 SCAN_ONLY = ("scan", "vacuum", "alpha", "defocus_sign", "shape", "rotation", "flip", "kikuchi")
-RESULT_FILES = ("network.npz", "network.vtp", "network.csv", "report.html")
 YES, NO = ("yes", "true", "1"), ("no", "false", "0")
-
-_drawing = Lock()  # matplotlib's settings are shared by the threads of a worker
+SCAN_CALIBRATION = ("kikuchi_azimuth", "scan_rotation", "scan_rotation_sigma", "defocus")
+STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
 
 
 def _number(text: str) -> float:
@@ -36,6 +37,12 @@ def _sign(text: str) -> int:
     if _number(text) not in (1, -1):
         raise ValueError
     return int(_number(text))
+
+
+def _method(text: str) -> str:
+    if text.lower() not in ("unet", "ridge"):
+        raise ValueError
+    return text.lower()
 
 
 def _shape(text: str) -> tuple[int, int]:
@@ -61,8 +68,8 @@ class Job:
     tilt_axis: float | None = _option(_number, "direction of the tilt axis, in degrees")
     geometry: str | None = _option(str.lower, '"tilt" (default), or "tiltless" for one exposure')
     align: bool | None = _option(_yes_or_no, '"no" if the images are registered already')
-    method: str | None = _option(str.lower, 'detector of lines: "unet" (default) or "ridge"')
-    scan: Path | None = _option(Path, "4D-STEM scan (.mib, .dm4, .blo, .hspy, ...)")
+    method: str | None = _option(_method, 'detector of lines: "unet" (default) or "ridge"')
+    scan: Path | None = _option(Path, "4D-STEM scan (.mib, .dm4, .xml, _master.h5, .npz, ...)")
     vacuum: Path | None = _option(Path, "patterns without the specimen, at the same camera length")
     alpha: float | None = _option(_number, "convergence semi-angle, in mrad")
     defocus_sign: int | None = _option(_sign, "1 if the foil is beyond the focus, -1 if before it")
@@ -77,6 +84,7 @@ class Job:
     weights: Path | None = _option(Path, "your own .safetensors file for the U-Net")
     min_confidence: float | None = _option(_number, "lowest confidence of a line, from 0 to 1")
     min_length: float | None = _option(_number, "shortest line, in nm")
+    device: str | None = _option(str.lower, 'where the U-Net runs, such as "cpu" or "cuda:1"')
 
     @classmethod
     def of_texts(cls, texts: Mapping[str, str], folder: Path) -> Job:
@@ -118,40 +126,23 @@ def _located(name: str, folder: Path) -> Path:
     ).absolute()
 
 
-def run_job(job: Job, out: Path, interactive_page: bool = False) -> dict[str, Any]:
-    """Reconstruct, write `RESULT_FILES` to the folder `out`, and return the key figures."""
-    import numpy as np
-
+def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
+    """Find the lines in the files of a job, or in a `scan` that is loaded already."""
     from hyperspy_stereo import warning_classes
 
     log = warning_classes.WarningLog()
-    # They are returned, and stand in the report. Others' notices mean nothing on a command line.
+    # They stand in the result and its report. Others' notices mean nothing on a command line.
     warnings.filterwarnings("ignore", category=warning_classes._LoggedWarning)
     warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
-    network = _from_scan(job) if job.scan else _from_pair(job)
-    messages = list(dict.fromkeys(log.messages))
-    network._note(warnings=messages)
-    out.mkdir(parents=True, exist_ok=True)
-    for name in RESULT_FILES[:-1]:
-        network.save(out / name)
-    with _drawing:
-        network.report(out / RESULT_FILES[-1])
-        if interactive_page:
-            network.plot(show=False).save_html(out / "network.html")
-    return {
-        "lines": network.n_lines,
-        "total_length": network.total_length,
-        "median_sigma": float(np.median(network.sigma)) if network.n_lines else math.nan,
-        "thickness": network.foil_thickness,
-        "units": network.units,
-        "density": network.density,
-        "density_error": network.density_error,
-        "density_units": network.density_units,
-        "warnings": messages,
-    }
+    if job.scan is None:
+        result = _reconstruct_pair(job)
+    else:
+        result = _reconstruct_scan(_load_scan(job.scan, job) if scan is None else scan, job)
+    result.network._note(warnings=list(dict.fromkeys([*log.messages, *result.warnings])))
+    return result
 
 
-def _from_pair(job: Job) -> DislocationNetwork:
+def _reconstruct_pair(job: Job) -> Result:
     from hyperspy_stereo.signals.loading import load
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
@@ -161,46 +152,119 @@ def _from_pair(job: Job) -> DislocationNetwork:
     pair = StereoPair.from_images(left, right, job.angle, geometry, job.pixel, units)
     if job.align or (job.align is None and geometry == "tilt"):
         pair = pair.align(job.tilt_axis)
-    return _lines_of(pair.detect_dislocations(job.method or "unet", job.weights, False), job)
+    return _match_views(pair, job)
 
 
-def _from_scan(job: Job) -> DislocationNetwork:
+def _match_views(pair: StereoPair, job: Job) -> Result:
+    limits = _line_limits(job, pair.view_geometry.units)
+    device = {} if job.device is None else {"device": job.device}
+    maps = pair.detect_dislocations(job.method or "unet", job.weights, False, **device)
+    return Result(maps.reconstruct(show_progressbar=False, **limits), pair=pair, maps=maps)
+
+
+def _load_scan(path: Path, job: Job) -> Diffraction4DStereo:
+    """Load a scan, and say in the words of a job what it lacks."""
     from hyperspy_stereo.signals.loading import load
     from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 
-    assert job.scan  # `run_job` has checked
-    scan = load(job.scan, navigation_shape=job.shape)
-    axes = scan.axes_manager.navigation_axes
-    if len(axes) != 2 or not hasattr(scan, "calibrate_disc"):
+    scan = load(path, navigation_shape=job.shape)
+    if not hasattr(scan, "axes_manager"):
+        raise ValueError(f"{path.name} contains a result, and no scan: give the file of the scan.")
+    shape = scan.axes_manager.navigation_shape
+    if len(shape) == 0:
         raise ValueError(
-            f"{job.scan.name} contains {scan}, and no 4D scan. For a series of patterns give "
-            "shape=columns,rows; two images are a pair, with left, right and angle."
+            f"{path.name} contains one image and no scan. Two images of a tilted specimen are a "
+            "pair: give left, right and angle."
         )
+    if len(shape) == 1:
+        raise ValueError(
+            f"{path.name} contains a series of {shape[0]} patterns and not the shape of the scan: "
+            "give shape as columns,rows."
+        )
+    if len(shape) > 2 or not hasattr(scan, "calibrate_disc"):
+        raise ValueError(f"{path.name} contains {scan}: give a file with one 4D scan.")
     if job.alpha is None and not scan.metadata.has_item(CONVERGENCE_ANGLE):
-        raise ValueError(f"{job.scan.name} lacks the convergence semi-angle: give alpha, in mrad.")
+        raise ValueError(f"{path.name} lacks the convergence semi-angle: give alpha, in mrad.")
     if job.pixel is not None:
-        if job.pixel <= 0:
-            raise ValueError(f"pixel is {job.pixel:g}; the scan step must be above 0 nm.")
-        for axis, name in zip(axes, "xy", strict=True):
-            axis.scale, axis.units, axis.name = job.pixel, "nm", name
-    vacuum = load(job.vacuum) if job.vacuum else None
-    scan.calibrate_disc(job.alpha, vacuum, show_progressbar=False)
-    scan.calibrate_kikuchi(job.kikuchi, show_progressbar=False)
-    scan.calibrate_rotation(job.rotation, job.flip, job.defocus_sign, show_progressbar=False)
-    views = scan.virtual_stereo("light field", show_progressbar=False)
-    return _lines_of(views.detect_dislocations(weights=job.weights, show_progressbar=False), job)
+        _set_step(scan, job.pixel, path.name)
+    return scan
 
 
-def _lines_of(maps: Any, job: Job) -> DislocationNetwork:
+def _set_step(scan: Diffraction4DStereo, step: float, file_name: str) -> None:
+    """Give both scan axes a step in nm, and name the steps of the file that it replaces."""
+    from hyperspy_stereo.geometry.pixel_size import METRES
+    from hyperspy_stereo.warning_classes import CalibrationWarning
+
+    if step <= 0:
+        raise ValueError(f"pixel is {step:g}; the scan step must be above 0 nm.")
+    axes = scan.axes_manager.navigation_axes
+    if all(axis.units in METRES for axis in axes):
+        x, y = (abs(axis.scale) * METRES[axis.units] / METRES["nm"] for axis in axes)
+        message = f"{file_name} has steps of {x:.4g} nm in x and {y:.4g} nm in y"
+        message += f", which pixel replaces by {step:g} nm."
+        if not math.isclose(x, y, rel_tol=STEP_TOLERANCE):
+            message += " If the steps differ, the lines are distorted: rebin to square pixels."
+        if not all(math.isclose(own, step, rel_tol=STEP_TOLERANCE) for own in (x, y)):
+            warnings.warn(message, CalibrationWarning, stacklevel=2)
+    for axis, name in zip(axes, "xy", strict=True):
+        axis.name = name
+        axis.scale = math.copysign(step, axis.scale)
+        axis.units = "nm"
+
+
+def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
+    from hyperspy_stereo.signals.loading import load
+
+    # What the job knows is entered here; `reconstruct` calibrates the rest.
+    matches_views = job.method == "ridge"  # in two views, in place of the light field
+    sets_rotation = matches_views or job.rotation is not None or job.flip is not None
+    if job.vacuum or sets_rotation:
+        vacuum = load(job.vacuum) if job.vacuum else None
+        scan.calibrate_disc(job.alpha, vacuum, show_progressbar=False)
+    if job.kikuchi is not None:
+        scan.calibrate_kikuchi(job.kikuchi, show_progressbar=False)
+    if sets_rotation:
+        try:
+            scan.calibrate_rotation(job.rotation, job.flip, job.defocus_sign, False)
+        except ValueError:
+            if matches_views or job.rotation is not None:
+                raise
+            scan.metadata.Stereo.scan_flip = job.flip  # a foil without lines needs no rotation
+
+    if matches_views:
+        pair = scan.virtual_stereo(show_progressbar=False)
+        if pair._lazy:
+            pair.compute(show_progressbar=False)
+        result = _match_views(pair, job)
+    else:
+        network = scan.reconstruct(
+            job.alpha,
+            job.defocus_sign,
+            show_progressbar=False,
+            device=job.device,
+            weights=job.weights,
+            **_line_limits(job, scan.axes_manager.navigation_axes[0].units),
+        )
+        result = Result(network)
+    # The views know only the angles that they were formed with, which may be placeholders.
+    calibration = {name: scan.metadata.Stereo.get_item(name) for name in SCAN_CALIBRATION}
+    result.network._note(**calibration)
+    is_calibrated = calibration["scan_rotation"] is not None
+    refocused = scan.refocus(show_progressbar=False) if is_calibrated else None
+    return replace(result, scan=scan, refocused=refocused)
+
+
+def _line_limits(job: Job, units: object) -> dict[str, Any]:
+    """Return the arguments of ``reconstruct`` that a job gives, with lengths in `units`."""
     from hyperspy_stereo.geometry.pixel_size import METRES
 
-    settings = {} if job.min_confidence is None else {"min_confidence": job.min_confidence}
-    units = maps.view_geometry.units
+    limits = {} if job.min_confidence is None else {"min_confidence": job.min_confidence}
     for name, length in (("min_length", job.min_length), ("foil_thickness", job.thickness)):
-        if length is not None and units not in METRES:
+        if length is None:
+            continue
+        if not isinstance(units, str) or units not in METRES:
             raise ValueError(
                 "thickness and min_length are in nm, and need the pixel size: give pixel."
             )
-        if length is not None:
-            settings[name] = length * METRES["nm"] / METRES[units]
-    return maps.reconstruct(show_progressbar=False, **settings)
+        limits[name] = length * METRES["nm"] / METRES[units]
+    return limits

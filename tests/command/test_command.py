@@ -1,17 +1,19 @@
 """The command: single jobs, tables as spreadsheets save them, and batches that go on."""
 
 import csv
+import json
 import shutil
 
 import numpy as np
 import pytest
 from tifffile import imwrite
 
-from hyperspy_stereo import load
+from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.command.job import Job
 from hyperspy_stereo.command.job_table import read_job_table
 from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.simulation import simulate_scan
 from hyperspy_stereo.simulation.files import write_mib
 
@@ -95,6 +97,60 @@ def test_a_pair_and_a_scan_with_the_sign_of_its_defocus(folder, monkeypatch):
         )
         depths.append(np.median(load("results/network.vtp").points[:, 2]))
     assert depths[0] > 0 > depths[1]
+
+
+@pytest.fixture(scope="module")
+def counts():
+    return load_demo_scan()[0].data[40:104, 30:94]
+
+
+def test_a_scan_gives_what_python_gives_and_its_image_and_calibration(counts, tmp_path):
+    np.savez(tmp_path / "scan.npz", counts=counts)
+    options = ["--alpha", "60", "--defocus-sign", "1", "--pixel", "3", "--device", "cpu"]
+    assert main(["scan", str(tmp_path / "scan.npz"), *options, "--out", str(tmp_path)]) == 0
+
+    scan = Diffraction4DStereo(counts)
+    for axis in scan.axes_manager.navigation_axes:
+        axis.scale, axis.units = 3.0, "nm"
+    lines = scan.reconstruct(60, 1)
+    np.testing.assert_allclose(load(tmp_path / "network.npz").points, lines.points, atol=1e-3)
+    image = load(tmp_path / "refocused.hspy", lazy=False)
+    np.testing.assert_allclose(image.data, scan.refocus().data, rtol=1e-5)
+    assert (tmp_path / "refocused.png").is_file()
+    calibration = json.loads((tmp_path / "calibration.json").read_text())
+    found = scan.metadata.Stereo
+    assert calibration["scan_rotation_deg"] == pytest.approx(found.scan_rotation)
+    assert calibration["defocus"] == pytest.approx(found.defocus)
+    assert f"{found.scan_rotation:.1f}° ± " in (tmp_path / "report.html").read_text("utf-8")
+
+
+@pytest.mark.parametrize("more", [[], ["--flip", "yes"]])
+def test_a_foil_without_lines_is_a_result(counts, tmp_path, capsys, more):
+    mean = np.broadcast_to(counts.mean(axis=(0, 1)), (32, 32, *counts.shape[2:]))
+    np.save(tmp_path / "scan.npy", np.random.default_rng(0).poisson(mean).astype(np.uint8))
+    (tmp_path / "refocused.png").write_text("of an earlier scan")
+    options = ["--alpha", "60", "--defocus-sign", "1", "--out", str(tmp_path), *more]
+    assert main(["scan", str(tmp_path / "scan.npy"), *options]) == 0
+    assert " 0 lines" in capsys.readouterr().out
+    assert json.loads((tmp_path / "calibration.json").read_text())["scan_rotation_deg"] is None
+    assert not (tmp_path / "refocused.png").exists()
+    assert "scan rotation 0.0°" not in (tmp_path / "report.html").read_text("utf-8")
+
+
+def test_steps_of_the_file_that_pixel_replaces_are_named(counts, tmp_path, capsys):
+    scan = Diffraction4DStereo(counts[:48:2, :24])
+    for axis, step in zip(scan.axes_manager.navigation_axes, (30, 60), strict=True):
+        axis.scale, axis.units = step, "Å"
+    scan.save(tmp_path / "scan.hspy")
+    options = ["--alpha", "60", "--rotation", "-18", "--pixel", "3", "--out", str(tmp_path)]
+    assert main(["scan", str(tmp_path / "scan.hspy"), *options]) == 0
+    assert "steps of 3 nm in x and 6 nm in y" in capsys.readouterr().err
+
+
+def test_an_unknown_device_is_refused(folder, capsys):
+    files = [str(folder / "a.tif"), str(folder / "b.tif")]
+    assert main(["pair", *files, "--angle", "6", "--align", "no", "--device", "abacus"]) == 2
+    assert "'abacus', which torch cannot use" in capsys.readouterr().err
 
 
 def test_bad_input_is_explained_without_a_traceback(folder, capsys):

@@ -1,0 +1,142 @@
+"""What a job leaves behind: its files, its key figures, and what the command prints."""
+
+from __future__ import annotations
+
+import json
+import math
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from threading import Lock
+from typing import TYPE_CHECKING, Any
+
+from hyperspy_stereo.files.writing import replacing, write_file
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+    from matplotlib.figure import Figure
+
+    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.dislocation_map import DislocationMap
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+    from hyperspy_stereo.signals.stereo_pair import StereoPair
+
+NETWORK_FILES = ("network.npz", "network.vtp", "network.csv")
+RESULT_FILES = (*NETWORK_FILES, "report.html")
+SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png")
+DPI = 150
+
+_drawing = Lock()  # matplotlib's settings are shared by the threads of a worker
+
+
+@dataclass(frozen=True, eq=False)
+class Result:
+    """The lines of a job, and the signals that they were found in."""
+
+    network: DislocationNetwork
+    scan: Diffraction4DStereo | None = None
+    refocused: Signal2D | None = None  # None, too, of a scan with nothing to calibrate by
+    pair: StereoPair | None = None
+    maps: DislocationMap | None = None
+
+    @property
+    def warnings(self) -> list[str]:
+        """The warnings of all steps."""
+        return self.network._record()["Stereo"].get("warnings", [])
+
+    def calibration(self) -> dict[str, Any]:
+        """Return the calibration of the scan as plain values."""
+        from hyperspy_stereo.plotting.report.calibration import calibration_of
+
+        network = self.network
+        step = {"step": network.pixel_size, "units": network.units}
+        return step | calibration_of(network._record())
+
+    def summary(self) -> dict[str, Any]:
+        """Return the key figures, for a row of a batch's summary."""
+        import numpy as np
+
+        network = self.network
+        return {
+            "lines": network.n_lines,
+            "total_length": network.total_length,
+            "median_sigma": float(np.median(network.sigma)) if network.n_lines else math.nan,
+            "thickness": network.foil_thickness,
+            "units": network.units,
+            "density": network.density,
+            "density_error": network.density_error,
+            "density_units": network.density_units,
+            "warnings": self.warnings,
+        }
+
+
+def write_result(result: Result, out: Path, interactive_page: bool = False) -> None:
+    """Write `RESULT_FILES` to the folder `out`, and of a scan the `SCAN_FILES` that it gives."""
+    out.mkdir(parents=True, exist_ok=True)
+    for name in SCAN_FILES:  # those of an earlier job would pass for this one's
+        (out / name).unlink(missing_ok=True)
+    for name in NETWORK_FILES:
+        result.network.save(out / name)
+    if result.scan is not None:
+        write_file(out / "calibration.json", json.dumps(result.calibration(), indent=1) + "\n")
+    if result.refocused is not None:
+        with replacing(out / "refocused.hspy") as temporary:
+            result.refocused.save(temporary)
+    with _drawing:
+        result.network.report(out / "report.html")
+        if result.refocused is not None:
+            save_figure(refocused_figure(result), out / "refocused.png")
+        if interactive_page:
+            result.network.plot(show=False).save_html(out / "network.html")
+
+
+def refocused_figure(result: Result) -> Figure:
+    """Return a figure of the refocused image alone, with a scale bar."""
+    from hyperspy_stereo.plotting.overlay import scale_bar, show_image
+    from hyperspy_stereo.plotting.style import new_figure
+
+    assert result.refocused is not None
+    image = result.refocused.data
+    ax = new_figure(6, 6).add_axes((0, 0, 1, 1))
+    show_image(ax, image)
+    scale_bar(ax, image.shape, result.network.pixel_size, result.network.units)
+    return ax.figure  # type: ignore[return-value]  # it is no subfigure
+
+
+def save_figure(figure: Any, path: Path) -> None:
+    """Write a figure without its empty margins."""
+    with replacing(path) as temporary:
+        figure.savefig(temporary, dpi=DPI, bbox_inches="tight", pad_inches=0.05)
+
+
+def print_result(result: Result) -> None:
+    """Print the warnings, the calibration or the registration, and what was found."""
+    from hyperspy_stereo.plotting.report.calibration import calibration_rows
+
+    for message in result.warnings:
+        print_warning(message)
+    network = result.network
+    if result.scan is not None:
+        calibration = result.calibration()
+        for name, text in calibration_rows(calibration, network.units):
+            print_row(name, text)
+        for note in calibration["corrections"]:
+            print_row("cleaning", note)
+    elif result.pair is not None and result.pair.metadata.has_item("Stereo.Alignment"):
+        found = result.pair.metadata.Stereo.Alignment
+        print_row("align", f"{found.n_inliers} features, residual {found.residual:.2f} px")
+    text = f"{network.n_lines} lines, {network.total_length:.0f} {network.units} in all"
+    if network.n_lines:
+        text += f", median sigma of depth {result.summary()['median_sigma']:.1f} {network.units}"
+    print_row("found", text)
+
+
+def print_warning(message: object) -> None:
+    """Print a warning without the place in the code that gave it."""
+    sys.stderr.write(f"Warning: {message}\n")
+
+
+def print_row(name: str, text: str) -> None:
+    """Print one line of the command's table."""
+    sys.stdout.write(f"{name:<14} {text}\n")
+    sys.stdout.flush()

@@ -1,0 +1,106 @@
+"""The scan of the demo: a dense foil with many-beam contrast, which loads without the simulator.
+
+``python -m benchmarks scans demo-scan FILE.npz`` simulates it.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+import numpy as np
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.geometry.polyline import evenly
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+
+FILE = Path(__file__).with_suffix(".npz")
+MAX_DISTANCE_PX = 3.0  # in the image, between a point and the line that it belongs to
+DEPTH_TOLERANCE = 0.12  # fraction of the foil's thickness
+
+
+class Score(NamedTuple):
+    """How a reconstruction compares with the true lines; depths are counted from the focus."""
+
+    found: float  # fraction of the true length in the scan that is found at the right depth
+    right: float  # fraction of the reported points that are on a true line, at its depth
+    depth_error: float  # nm, median of the points that are on a true line in the image
+
+
+@dataclass(frozen=True, eq=False)
+class TrueFoil:
+    """The dislocations behind the scan, and the settings that a calibration should find."""
+
+    lines: list[np.ndarray]  # each (n, 3), nm: x, y from the first position, z from the focus
+    thickness: float  # nm, in the middle of the field
+    step: float  # nm
+    scan_shape: tuple[int, int]  # rows, columns
+    scan_rotation: float  # degrees
+
+    def score(self, network: DislocationNetwork) -> Score:
+        """Compare the lines that were found in the scan with the true ones."""
+        true_lines = [evenly(line / self.step, 0.5) for line in self.lines]
+        true_points = np.concatenate(true_lines)
+        last_position = np.array(self.scan_shape[::-1]) - 1
+        in_scan = ((true_points[:, :2] >= 0) & (true_points[:, :2] <= last_position)).all(axis=1)
+        points = network.points_in_scan
+        found_lines = [points[network.line_index == line] for line in range(network.n_lines)]
+
+        missed_by = self.step * _depth_distances(true_points[in_scan], found_lines)
+        errors = self.step * _depth_distances(points, true_lines)
+        tolerance = DEPTH_TOLERANCE * self.thickness
+        if not np.isfinite(errors).any():
+            return Score(0.0, 0.0, np.nan)
+        return Score(
+            found=float(np.mean(missed_by < tolerance)),
+            right=float(np.mean(errors < tolerance)),
+            depth_error=float(np.median(errors[np.isfinite(errors)])),
+        )
+
+
+def load_demo_scan(seed: int = 0) -> tuple[Diffraction4DStereo, TrueFoil]:
+    """Return the uncalibrated scan, with the counting noise of `seed`, and its truth."""
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+
+    with np.load(FILE) as file:
+        stored = dict(file)
+    settings = json.loads(str(stored["settings"]))
+    # The file holds the principal components of the square root of the expected counts.
+    loadings = stored["loadings"].astype(np.float32)
+    factors = stored["factors"].astype(np.float32)
+    amplitude = stored["mean"] + np.tensordot(loadings, factors, axes=(0, 0))
+    counts = np.random.default_rng(seed).poisson(amplitude**2).astype(np.uint16)
+
+    microscope = {name: settings[name] for name in ("beam_energy", "convergence_angle")}
+    metadata = {
+        "General": {"title": "simulated nickel foil", "original_filename": FILE.name},
+        "Acquisition_instrument": {"TEM": microscope},
+    }
+    scan = Diffraction4DStereo(counts, metadata=metadata)
+    for axis, name in zip(scan.axes_manager.navigation_axes, "xy", strict=True):
+        axis.name = name
+        axis.scale = settings["step"]
+        axis.units = "nm"
+    truth = TrueFoil(
+        lines=np.split(stored["points"].astype(float), stored["line_starts"]),
+        thickness=settings["thickness"],
+        step=settings["step"],
+        scan_shape=(counts.shape[0], counts.shape[1]),
+        scan_rotation=settings["scan_rotation"],
+    )
+    return scan, truth
+
+
+def _depth_distances(points: np.ndarray, lines: list[np.ndarray]) -> np.ndarray:
+    """Return the least difference in depth from the lines that pass each point; inf if none."""
+    distances = np.full(len(points), np.inf)
+    for line in lines:
+        in_image, nearest = cKDTree(line[:, :2]).query(points[:, :2])
+        in_depth = np.abs(points[:, 2] - line[nearest, 2])
+        distances = np.minimum(distances, np.where(in_image <= MAX_DISTANCE_PX, in_depth, np.inf))
+    return distances

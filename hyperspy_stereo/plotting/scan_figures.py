@@ -1,0 +1,102 @@
+"""The lines of a scan on its refocused image, alone and next to the true ones."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.collections import LineCollection
+from matplotlib.figure import Figure
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.plotting.overlay import scale_bar, show_image
+from hyperspy_stereo.plotting.renderers.meshes import segments
+from hyperspy_stereo.plotting.style import colour_limits, literal, new_figure, plain_style
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+DEPTH_COLOURS = "viridis"
+
+
+@plain_style
+def lines_figure(network: DislocationNetwork, image: np.ndarray) -> Figure:
+    """Draw the lines, coloured by depth, on an `image` in the frame of the scan."""
+    figure = new_figure(6.8, 6, layout="constrained")
+    ax = show_image(figure.add_subplot(), image)
+    scale_bar(ax, image.shape, network.pixel_size, network.units)
+    if network.n_lines:
+        points = network.points_in_scan * (1, 1, network.pixel_size)
+        drawn = _draw_lines(ax, segments(points, network.line_index), colour_limits(points[:, 2]))
+        figure.colorbar(drawn, label=f"depth from the focus ({literal(network.units)})", pad=0.02)
+    return figure
+
+
+@plain_style
+def comparison_figure(
+    network: DislocationNetwork, image: np.ndarray, true_lines: Sequence[np.ndarray]
+) -> Figure:
+    """Show the refocused image, the lines that were found, and the true ones; also from the side.
+
+    Parameters
+    ----------
+    network : DislocationNetwork
+        Lines that were found in the scan.
+    image : (Ny, Nx) ndarray
+        Refocused image of the scan.
+    true_lines : sequence of (n, 3) ndarray
+        x and y from the first position of the scan and z from the focus, in the network's unit.
+    """
+    step, units = network.pixel_size, literal(network.units)
+    rows, columns = image.shape
+    found = segments(network.points_in_scan * (1, 1, step), network.line_index)
+    true_index = np.repeat(np.arange(len(true_lines)), [len(line) for line in true_lines])
+    true = segments(np.concatenate(true_lines) / (step, step, 1), true_index)
+    true = true[((true[..., :2] > -1) & (true[..., :2] < (columns, rows))).all(axis=(1, 2))]
+
+    limits = colour_limits(true[..., 2])
+    margin = 0.1 * (limits[1] - limits[0])
+    side_height = (limits[1] - limits[0] + 2 * margin) / step
+    figure = new_figure(13.5, 4.2 * (rows + side_height) / columns + 0.5, layout="constrained")
+    top, side = figure.subplots(2, 3, height_ratios=(rows, side_height))
+    titles = "one scan, refocused", "lines found in it", "true lines"
+    for ax, title in zip(top, titles, strict=True):
+        show_image(ax, image, pale=0.0 if ax is top[0] else 0.3).set_title(title, fontsize=15)
+        ax.images[0].set_interpolation("bicubic")
+    scale_bar(top[0], image.shape, step, network.units)
+
+    for ax, side_ax, pieces in zip(top[1:], side[1:], (found, true), strict=True):
+        drawn = _draw_lines(ax, pieces, limits)
+        _draw_lines(side_ax, pieces[..., [0, 2, 2]], limits)
+        side_ax.set(xlim=(-0.5, columns - 0.5), ylim=(limits[1] + margin, limits[0] - margin))
+        side_ax.set(xticks=[], yticks=[], facecolor="0.93")
+        side_ax.spines[:].set_visible(False)
+        side_ax.set_xlabel("from the side; the beam runs downwards")
+    _plot_depths(side[0], found[:, 0], true[:, 0], limits, units)
+    bar = figure.colorbar(drawn, ax=[*top, *side], pad=0.01, aspect=35, shrink=0.9)
+    bar.set_label(f"depth from the focus ({units})", fontsize=12)
+    bar.ax.invert_yaxis()
+    return figure
+
+
+def _draw_lines(ax: Axes, pieces: np.ndarray, limits: tuple[float, float]) -> LineCollection:
+    """Draw straight `pieces` (M, 2, 3) coloured by their third coordinate, the deepest first."""
+    pieces = pieces[np.argsort(-pieces[:, 0, 2])]
+    lines = LineCollection(list(pieces[..., :2]), cmap=DEPTH_COLOURS, lw=2.2, capstyle="round")
+    lines.set_array(pieces[..., 2].mean(axis=1))
+    lines.set_clim(*limits)
+    ax.add_collection(lines, autolim=False)
+    return lines
+
+
+def _plot_depths(
+    ax: Axes, found: np.ndarray, true: np.ndarray, limits: tuple[float, float], units: str
+) -> None:
+    """Plot the depth of each found point against that of the true point nearest in the image."""
+    _, nearest = cKDTree(true[:, :2]).query(found[:, :2])
+    ax.plot(limits, limits, color="0.6", lw=1, zorder=0)
+    ax.scatter(true[nearest, 2], found[:, 2], s=4, color="0.15", alpha=0.5, lw=0)
+    ax.set(xlabel=f"true depth ({units})", ylabel=f"found depth ({units})")
+    ax.spines[["top", "right"]].set_visible(False)

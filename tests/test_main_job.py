@@ -1,0 +1,65 @@
+"""The main job on many-beam contrast: the dense foil of the demo, calibrated blind."""
+
+import warnings
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo import DislocationNetwork, demo
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+
+
+def test_the_truth_scores_in_full_and_a_wrong_depth_does_not():
+    _, truth = load_demo_scan()
+    points = np.concatenate(truth.lines)
+    line_index = np.repeat(np.arange(len(truth.lines)), [len(line) for line in truth.lines])
+
+    def score(points):
+        return truth.score(DislocationNetwork(points, line_index, pixel_size=truth.step))
+
+    assert score(points)[:2] == (1, 1)
+    assert max(score(points + np.array([0, 0, 40]))[:2]) < 0.2
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_most_lines_are_found_at_their_depth_without_a_warning(seed):
+    scan, truth = load_demo_scan(seed)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        lines = scan.reconstruct(defocus_sign=1)
+    score = truth.score(lines)
+    assert score.found > 0.7
+    assert score.right > 0.87
+    assert score.depth_error < 6.5  # nm
+    assert scan.metadata.Stereo.scan_rotation == pytest.approx(truth.scan_rotation, abs=4)
+
+
+def test_the_demo_compares_with_the_truth_and_warns_of_nothing(tmp_path, capsys):
+    assert demo.main(["--out", str(tmp_path)]) == 0
+    printed = capsys.readouterr()
+    assert "found at the right depth" in printed.out
+    assert printed.err == ""
+    pictures = {"anaglyph", "comparison", "detection", "network", "refocused"}
+    assert {path.stem for path in tmp_path.glob("*.png")} == pictures
+
+
+def test_the_methods_of_a_scan_say_how_its_lines_were_chosen(tmp_path):
+    lines = load_demo_scan()[0].inav[30:94, 40:104].reconstruct(defocus_sign=1, min_length=30)
+    page = lines.report(tmp_path / "report.html").read_text("utf-8")
+    assert "Points with a confidence below" not in page
+    assert "mean probability of at least 0.5 and a projected length of at least 30 nm" in page
+    assert "halves of the electrons" in page
+
+
+def test_the_panel_of_a_light_field_finds_the_lines_of_its_scan():
+    scan = load_demo_scan()[0].inav[30:94, 40:104]
+    lines = scan.reconstruct(defocus_sign=1)
+    panel = scan.virtual_stereo("light field").gui(display=False, augment=True)["ipywidgets"][
+        "panel"
+    ]
+    panel.run()
+    assert repr(panel) == "<ReconstructionPanel: align, detect, match, view done>"
+    np.testing.assert_allclose(panel.network.points, lines.points, atol=1e-3)
+    assert panel.controls["augment"].disabled and panel.controls["threshold"].disabled
+    assert panel.steps.summary("detect").count("%") == 1
+    assert "unconfirmed" not in panel.steps.summary("match")
