@@ -393,7 +393,15 @@ def _tint(ax, where: np.ndarray, colour: str, alpha: float = 1.0) -> None:
 
 
 if __name__ == "__main__":
-    pages = (demo_comparison, first_steps, specimen_and_truth, disc, convergence, gallery, detection)
+    pages = (
+        demo_comparison,
+        first_steps,
+        specimen_and_truth,
+        disc,
+        convergence,
+        gallery,
+        detection,
+    )
     for make in (*pages, particles, atoms, regions, low_dose, time_series, topology):
         make()
         plt.close("all")

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 MIN_DESCAN_SIDE = 8  # positions
 MAX_BRIGHT_PATTERNS = 0.2  # fraction of the scan above the ceiling; with more it was set too low
-MAX_HIDDEN_FRACTION = 0.25  # of the disc; more is worth a warning
+MAX_HIDDEN_FRACTION = 0.02  # of the disc; more is worth a warning
 SCATTERING_RADIUS = 1.1  # disc radii
 STACKLEVEL = 4  # of the caller of `calibrate_disc`, from a function that `clean_scan` calls
 
@@ -146,7 +146,7 @@ def clean_scan(
         bad |= hidden
         is_moving = parts is not None and plane is not None
         steady = steady_mean(parts, plane, bad) if is_moving else filled(mean, bad)
-    _note_bad_pixels(bad, radii, notes)
+    _note_bad_pixels(bad, radii < 1, disc, notes)
     cleaning = Cleaning(dark_level=dark, spike_ceiling=ceiling)
     if survey is not None:
         cleaning = _with_scan_faults(cleaning, survey, bad, radii, notes)
@@ -188,19 +188,18 @@ def _spike_ceiling(survey: Survey, notes: list[str]) -> float | None:
     n_spikes = int(np.maximum(n_above - n_stuck, 0).sum())
     if not n_spikes:
         return None
-    notes.append(f"{n_spikes} spikes above {survey.reader.ceiling:.4g} counts are replaced.")
+    notes.append(f"Spikes above {survey.reader.ceiling:.4g} counts are replaced: {n_spikes}.")
     return survey.reader.ceiling
 
 
-def _note_bad_pixels(bad: np.ndarray, radii: np.ndarray, notes: list[str]) -> None:
-    n_in_disc, fraction = int(bad[radii < 1].sum()), float(bad[radii < 1].mean())
-    if n_in_disc:
-        notes.append(f"{n_in_disc} pixels of the disc are dead, stuck or hidden, and are not used.")
-    if fraction > MAX_HIDDEN_FRACTION:
+def _note_bad_pixels(bad: np.ndarray, inside: np.ndarray, disc: Disc, notes: list[str]) -> None:
+    if n_bad := int(bad[inside].sum()):
+        notes.append(f"Dead, stuck or hidden pixels in the disc are not used: {n_bad}.")
+    if detector_faults.beyond_repair(bad, disc)[inside].mean() > MAX_HIDDEN_FRACTION:
         warnings.warn(
-            f"{fraction:.0%} of the disc is hidden by a beam stop, gaps or dead pixels, and lines "
-            "will be missed. Retract the beam stop, or move the disc onto a clear part of the "
-            "detector.",
+            f"{bad[inside].mean():.0%} of the disc is hidden by the shadow of a beam stop, a gap or "
+            "dead pixels. The other views are used, and may miss lines. Retract the beam stop, or "
+            "move the disc onto a clear part of the detector.",
             ImageQualityWarning,
             stacklevel=STACKLEVEL,
         )

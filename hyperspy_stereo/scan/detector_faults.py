@@ -16,6 +16,7 @@ MIN_SATURATED = 0.03  # fraction of the values in the disc
 # but it crosses the whole disc; lengths are in disc radii.
 BLACK_FRACTION, DIM_FRACTION, MAX_DIM_LENGTH = 0.02, 0.15, 1.6
 PENUMBRA_FRACTION = 0.7
+MAX_FILL_DISTANCE = 0.1  # disc radii
 # Gain of the wide pixels between chips: where the background confirms it, and where there is none.
 SEAM_GAIN, UNCONFIRMED_SEAM_GAIN, MAX_BRIGHT_SEAM_PX = 1.2, 1.6, 4
 MIN_SEAM_COUNTS = 30  # in the sum of all patterns, for a pixel's gain to be judged
@@ -115,6 +116,11 @@ def shadows(pattern: np.ndarray, disc: Disc, radii: np.ndarray) -> np.ndarray:
             hidden |= region
     rim = ndimage.binary_dilation(hidden, iterations=2) & (radii < 1.2)
     return hidden | (rim & (pattern < PENUMBRA_FRACTION * level) & (inside | (pattern <= 0)))
+
+
+def beyond_repair(bad: np.ndarray, disc: Disc) -> np.ndarray:
+    """Return the bad pixels that are too far from a good one to copy it."""
+    return ndimage.distance_transform_edt(bad) > max(MAX_FILL_DISTANCE * disc.radius, 1.5)
 
 
 def bright_seams(pattern: np.ndarray, radii: np.ndarray, n_patterns: int) -> np.ndarray:

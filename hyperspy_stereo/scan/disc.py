@@ -13,6 +13,7 @@ from threadpoolctl import threadpool_limits
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, without_hot_pixels
 
+LOG_OFFSET = 0.02  # of the disc's brightness: what is darker counts as background
 _WHOLE = (
     "Keep more of the patterns if they were cropped; else move the disc to the middle of the "
     "detector, or record at a smaller camera length if it is larger than that."
@@ -163,6 +164,13 @@ def _has_step(image, fitted) -> bool:
 def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
     """Centre (x, y) and radius to a few per cent: a ring of slopes, or else a round outline."""
     score, x, y, radius = _strongest_ring(image)
+    # Near a zone axis, a bright patch may have a steeper rim than the dark parts of the disc.
+    floor = np.quantile(image, 0.05)
+    compressed = np.log1p((image - floor).clip(0) / (LOG_OFFSET * np.ptp(image) + 1e-300))
+    outer_score, outer_x, outer_y, outer_radius = _strongest_ring(compressed)
+    contains_patch = np.hypot(outer_x - x, outer_y - y) + radius < 1.1 * outer_radius
+    if outer_score > max(score, 0.65) and outer_radius > 1.2 * radius and contains_patch:
+        return outer_x, outer_y, outer_radius
     if score > 0.65:  # a whole disc with diffracted ones over it; noise reaches 0.5
         return x, y, radius
     # Of a disc that the frame cuts only an outline is left.

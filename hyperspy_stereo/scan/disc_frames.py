@@ -19,6 +19,7 @@ from hyperspy_stereo.scan.blocks import (
 )
 from hyperspy_stereo.scan.cleaning import CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
+from hyperspy_stereo.scan.detector_faults import beyond_repair
 from hyperspy_stereo.scan.direct_reading import FrameFile, untouched_file
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.ellipse import disc_radii, rounding_matrix
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
 
 MAX_RADIUS_PX = 28.0  # larger discs are binned: no view is narrower than a pixel of this one
 USED_RADIUS = 0.96  # of the disc; no calibration looks further out
-MAX_FILL_DISTANCE = 0.1  # disc radii from a good pixel; bad ones further from it are left out
 # A calibration reads a scan whole up to the first side, and else a part of this fraction of each
 # side, within the limits.
 WHOLE_SIDE, PART_FRACTION, PART_LIMITS = 128, 0.375, (96, 144)
@@ -67,14 +67,13 @@ class DiscFrames:
         n_bins = np.ceil((disc.centre + half_size + 1 - first) / binning).astype(int)
         last = np.minimum(first + binning * n_bins, stack.shape[:1:-1])
         rows, columns = range(first[1], last[1]), range(first[0], last[0])
-        reader, distance = _repairing_reader(scan, rows, columns, binning)
+        reader = _repairing_reader(scan, rows, columns, binning)
 
         x, y = (disc.centre - first + 0.5) / binning - 0.5
         binned_disc = Disc((x, y), disc.radius / binning, disc.edge_width / binning)
         descan = None if scan.descan is None else np.linalg.solve(stretch, scan.descan) / binning
         pattern = reader.binned(scan.pattern)
-        hidden = reader.binned(distance > max(MAX_FILL_DISTANCE * disc.radius, 1.5))
-        hidden /= reader.bin_area
+        hidden = reader.binned(beyond_repair(scan.bad_pixels, disc)) / reader.bin_area
         if scan.stretch is not None:
             rounding = rounding_matrix(reader.shape, binned_disc.centre, scan.stretch)
             reader = replace(reader, rounding=rounding)
@@ -151,21 +150,16 @@ def detector_views(
     """Return the sums (V, Ny, Nx) under masks of the whole detector, as `DiscFrames.views` does."""
     if not scan.cleaning.dark_level and scan.cleaning.spike_ceiling is None:
         return project(stack, masks, scan.descan)  # reads only what lies under the masks
-    reader, _ = _repairing_reader(scan, range(stack.shape[2]), range(stack.shape[3]), 1)
+    reader = _repairing_reader(scan, range(stack.shape[2]), range(stack.shape[3]), 1)
     return _project_frames(stack, reader, masks, scan.descan)
 
 
-def _repairing_reader(
-    scan: CleanScan, rows: range, columns: range, binning: int
-) -> tuple[FrameReader, np.ndarray]:
-    """Return the reader of a window, and how far (H, W) each pixel is from a good one."""
-    window = np.s_[rows.start : rows.stop, columns.start : columns.stop]
-    bad = scan.bad_pixels[window]
-    distance = np.zeros(scan.bad_pixels.shape)
-    distance[window], nearest = ndimage.distance_transform_edt(bad, return_indices=True)
+def _repairing_reader(scan: CleanScan, rows: range, columns: range, binning: int) -> FrameReader:
+    bad = scan.bad_pixels[rows.start : rows.stop, columns.start : columns.stop]
+    nearest = ndimage.distance_transform_edt(bad, return_distances=False, return_indices=True)
     inside = disc_radii(scan.pattern.shape, scan.disc, scan.stretch) < 1
     cleaning = scan.cleaning
-    reader = FrameReader(
+    return FrameReader(
         rows,
         columns,
         binning,
@@ -175,7 +169,6 @@ def _repairing_reader(
         max_spikes=max_spikes(scan.pattern.size),
         dark_level=cleaning.dark_level,
     )
-    return reader, distance
 
 
 def _project_frames(
