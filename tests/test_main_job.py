@@ -51,6 +51,15 @@ def test_the_methods_of_a_scan_say_how_its_lines_were_chosen(tmp_path):
     assert "halves of the electrons" in page
 
 
+def test_the_report_shows_what_was_cleaned_also_after_saving(tmp_path):
+    scan = load_demo_scan()[0].inav[30:94, 40:104].deepcopy()
+    scan.data[:, :, 12:14, 20:22] = 65535
+    lines = DislocationNetwork.load(scan.reconstruct(defocus_sign=1).save(tmp_path / "lines.npz"))
+    page = lines.report(tmp_path / "report.html").read_text("utf-8")
+    assert "the mean pattern with the disc" in page
+    assert "<li>4 pixels of the disc" in page
+
+
 def test_the_panel_of_a_light_field_finds_the_lines_of_its_scan():
     scan = load_demo_scan()[0].inav[30:94, 40:104]
     lines = scan.reconstruct(defocus_sign=1)

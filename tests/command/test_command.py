@@ -137,6 +137,20 @@ def test_a_foil_without_lines_is_a_result(counts, tmp_path, capsys, more):
     assert "scan rotation 0.0°" not in (tmp_path / "report.html").read_text("utf-8")
 
 
+def test_a_measured_scan_without_a_band_is_refocused_and_calibrated(shared_data, tmp_path, capsys):
+    scan = shared_data / "real_scan" / "scan.npz"
+    options = ["--alpha", "1.03", "--pixel", "3.125", "--defocus-sign", "1", "--out", str(tmp_path)]
+    assert main(["scan", str(scan), *options]) == 0
+    printed = capsys.readouterr()
+    assert " 0 lines" in printed.out and "No Kikuchi band" in printed.err
+    reference = json.loads(scan.with_name("reference.json").read_text())
+    calibration = json.loads((tmp_path / "calibration.json").read_text())
+    assert calibration["kikuchi_azimuth_deg"] is None
+    assert calibration["scan_rotation_deg"] == pytest.approx(reference["rotation_deg"], abs=3)
+    assert calibration["defocus"] == pytest.approx(reference["defocus_nm"], rel=0.1)
+    assert load(tmp_path / "refocused.hspy").data.shape == (127, 127)
+
+
 def test_steps_of_the_file_that_pixel_replaces_are_named(counts, tmp_path, capsys):
     scan = Diffraction4DStereo(counts[:48:2, :24])
     for axis, step in zip(scan.axes_manager.navigation_axes, (30, 60), strict=True):

@@ -51,7 +51,7 @@ def overview_html(overview: ScanOverview) -> str:
     """Return the figure of a scan's mean pattern and dose, as HTML that contains it."""
     caption = (
         "Left: the mean pattern with the disc (blue), the Kikuchi band (orange) and the pixels "
-        "that are not used (red). Right: the counts in the disc as they were recorded, relative to "
+        "that are not used (pink). Right: the counts in the disc as they were recorded, relative to "
         "their median" + ("; vacuum is outlined." if overview.vacuum.any() else ".")
     )
     image = f'<img alt="{escape(caption)}" src="{_data_address(_overview(overview))}">'
@@ -63,7 +63,7 @@ def _overview(overview: ScanOverview) -> Figure:
     detector, scan = figure.subplots(1, 2)
     mask = overview.mask.astype(bool)
     show_image(detector, np.where(mask, np.nan, overview.pattern))
-    show_tint(detector, "vermilion", mask.astype(float))
+    show_tint(detector, "purple", mask.astype(float))
     detector.autoscale(False)
     detector.plot(*overview.rim.T, color=OKABE_ITO["sky"], lw=1.2)
     detector.add_collection(LineCollection(list(overview.band_edges), color=KIKUCHI, lw=1.2))
