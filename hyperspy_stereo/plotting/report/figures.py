@@ -51,8 +51,8 @@ def overview_html(overview: ScanOverview) -> str:
     """Return the figure of a scan's mean pattern and dose, as HTML that contains it."""
     caption = (
         "Left: the mean pattern with the disc (blue), the Kikuchi band (orange) and the pixels "
-        "that are not used (pink). Right: the counts in the disc as they were recorded, relative to "
-        "their median" + ("; vacuum is outlined." if overview.vacuum.any() else ".")
+        "that are not used (pink). Right: the counts in the disc as they were recorded, relative "
+        "to their median" + ("; vacuum is outlined." if overview.vacuum.any() else ".")
     )
     image = f'<img alt="{escape(caption)}" src="{_data_address(_overview(overview))}">'
     return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
