@@ -39,7 +39,7 @@ class WithProvenance:
         from hyperspy.misc.utils import DictionaryTreeBrowser
 
         if not isinstance(self._provenance, DictionaryTreeBrowser):
-            self._provenance = DictionaryTreeBrowser(self._record())
+            self._provenance = DictionaryTreeBrowser(self.provenance)
         return self._provenance
 
     def report(self, path: str | Path) -> Path:
@@ -48,31 +48,35 @@ class WithProvenance:
 
         return write_report(self, path)
 
-    def _record(self) -> dict[str, Any]:
-        """Return a copy of the metadata as plain values."""
+    @property
+    def provenance(self) -> dict[str, Any]:
+        """A copy of :attr:`metadata` as plain values; assigning to it replaces the record."""
         if hasattr(self._provenance, "as_dictionary"):
             return plain(self._provenance.as_dictionary(), max_values=np.inf)
         return deepcopy(self._provenance) or {"Stereo": {"version": __version__}}
 
-    def _note(self, **entries: Any) -> None:
-        """Set entries below ``metadata.Stereo``."""
-        record = self._record()
-        record.setdefault("Stereo", {}).update(plain(entries, max_values=np.inf))
+    @provenance.setter
+    def provenance(self, record: dict[str, Any]) -> None:
         self._provenance = record
 
-    def _note_edit(self, edit: str) -> None:
-        self._note(edits=[*self._record().get("Stereo", {}).get("edits", []), edit])
+    def note(self, **entries: Any) -> None:
+        """Set entries below ``metadata.Stereo``."""
+        record = self.provenance
+        record.setdefault("Stereo", {}).update(plain(entries, max_values=np.inf))
+        self.provenance = record
 
-    def _provenance_text(self) -> str:
-        """Return the record as one string: in a ``.csv`` file it stays in one cell."""
-        return json.dumps(self._record())
-
-    def _restore_provenance(self, text: str | None) -> None:
-        self._provenance = json.loads(text) if text else {"Stereo": {"version": "before 0.2.0"}}
+    def note_edit(self, edit: str) -> None:
+        """Append a change to ``metadata.Stereo.edits``."""
+        self.note(edits=[*self.provenance.get("Stereo", {}).get("edits", []), edit])
 
     def __getstate__(self) -> dict[str, Any]:
         """Copies and pickles get a record of their own."""
-        return {**vars(self), "_provenance": self._record()}
+        return {**vars(self), "_provenance": self.provenance}
+
+
+def record_from_text(text: str | None) -> dict[str, Any]:
+    """Return the record that a file keeps as one JSON string; the oldest files have none."""
+    return json.loads(text) if text else {"Stereo": {"version": "before 0.2.0"}}
 
 
 def record_of(

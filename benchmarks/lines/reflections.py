@@ -32,7 +32,9 @@ def count_names(scene, result):
         counts.update(lines=1, named=bool(row.burgers))
         true = scene.true_line(network, network.line_index == row.line)
         if true is not None:
-            labels = [network._crystal.vector_label(sign * scene.vectors[true]) for sign in (1, -1)]
+            labels = [
+                network.crystal_frame.vector_label(sign * scene.vectors[true]) for sign in (1, -1)
+            ]
             counts["right"] += row.burgers in labels
     return counts
 

@@ -140,7 +140,7 @@ def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
         result = _reconstruct_pair(job)
     else:
         result = _reconstruct_scan(_load_scan(job.scan, job) if scan is None else scan, job)
-    result.network._note(warnings=list(dict.fromkeys([*log.messages, *result.warnings])))
+    result.network.note(warnings=list(dict.fromkeys([*log.messages, *result.warnings])))
     return result
 
 
@@ -242,7 +242,7 @@ def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
         result = Result(_lines_of_light_field(scan, job))
     # The views know only the angles that they were formed with, which may be placeholders.
     calibration = {name: scan.metadata.Stereo.get_item(name) for name in SCAN_CALIBRATION}
-    result.network._note(**calibration)
+    result.network.note(**calibration)
     is_calibrated = calibration["scan_rotation"] is not None
     refocused = scan.refocus(show_progressbar=False) if is_calibrated else None
     return replace(result, scan=scan, refocused=refocused)
@@ -266,7 +266,7 @@ def _lines_of_light_field(scan: Diffraction4DStereo, job: Job) -> DislocationNet
         warnings.warn(message, ImageQualityWarning, stacklevel=2)
     views = scan.virtual_stereo("light field", direction=0.0, show_progressbar=False)
     network = DislocationNetwork.seen_by(views.view_geometry, [], [])
-    network._provenance = record_of(views.metadata, {})
+    network.provenance = record_of(views.metadata, {})
     describe_scan(views, network)
     return network
 

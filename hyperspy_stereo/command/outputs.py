@@ -42,7 +42,7 @@ class Result:
     @property
     def warnings(self) -> list[str]:
         """The warnings of all steps."""
-        return self.network._record()["Stereo"].get("warnings", [])
+        return self.network.provenance["Stereo"].get("warnings", [])
 
     def calibration(self) -> dict[str, Any]:
         """Return the calibration of the scan as plain values."""
@@ -50,7 +50,7 @@ class Result:
 
         network = self.network
         step = {"step": network.pixel_size, "units": network.units}
-        return step | calibration_of(network._record())
+        return step | calibration_of(network.provenance)
 
     def summary(self) -> dict[str, Any]:
         """Return the key figures, for a row of a batch's summary."""

@@ -1,4 +1,7 @@
+import hyperspy_stereo.crystallography.reflections.result
+
 from .orientation import FoilOrientation as FoilOrientation
-from .reflections import combine_reflections as combine_reflections
 from .structure import Crystal as Crystal
 from .structure import crystal as crystal
+
+combine_reflections = hyperspy_stereo.crystallography.reflections.result.combine_reflections

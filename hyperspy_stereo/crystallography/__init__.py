@@ -1,1 +1,5 @@
-"""Lines in the frame of a crystal: directions, planes and Burgers vectors."""
+"""Lines in a crystal: their shapes, junctions and Burgers vectors, and files for simulations."""
+
+from hyperspy_stereo.lazy import attach
+
+__getattr__, __dir__, __all__ = attach(__name__, __file__)

@@ -11,6 +11,7 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.files.paths import path_to_read, path_to_write
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import (
@@ -40,6 +41,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.scan.overview import ScanOverview
     from hyperspy_stereo.signals.view_stack import ViewStack
     from hyperspy_stereo.widgets.line_editor import LineEditor
+
+SIMULATION_SUFFIXES = (".ca", ".data")  # formats of other programs, in units of the crystal
 
 
 class DislocationNetwork(Calibrated, WithProvenance):
@@ -122,8 +125,10 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.fit: RefinedLines | None = None  # of a joint fit
         #: (N, 3): Burgers vector [uvw] of the step from each point to the next; NaN where unknown.
         self.burgers: np.ndarray | None = None
-        self._crystal: CrystalFrame | None = None
-        self._source: SourceImages | None = None
+        #: The axes of the crystal in the frame of the points; None until the crystal is known.
+        self.crystal_frame: CrystalFrame | None = None
+        #: The two views in which contrast and planes are measured; of files, ``.npz`` keeps them.
+        self.source_images: SourceImages | None = None
         #: Fraction of the field of view that is foil and not vacuum; it enters :attr:`density`.
         self.foil_fraction = 1.0
         #: How the scan was calibrated and cleaned, for the report; None for other sources.
@@ -227,12 +232,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
     def _hand_on_origin(self, new: DislocationNetwork) -> DislocationNetwork:
         """Give a changed network this one's record, crystal and images, as far as they apply."""
-        new._provenance, new._crystal = self._record(), self._crystal
+        new.provenance, new.crystal_frame = self.provenance, self.crystal_frame
         new.foil_fraction, new.scan_overview = self.foil_fraction, self.scan_overview
         if np.array_equal(new.line_index, self.line_index):
             new.burgers = self.burgers
         if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:
-            new._source = self._source
+            new.source_images = self.source_images
         return new
 
     def rescale(
@@ -280,9 +285,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             thickness, error = self._foil_thickness
             network._foil_thickness = thickness * change.given, error * change.given
         network.fit = None if change.changes_angle else self.fit
-        self._hand_on_origin(network)._note_edit(
-            f"rescale({pixel_size}, {stereo_angle}, {units!r})"
-        )
+        self._hand_on_origin(network).note_edit(f"rescale({pixel_size}, {stereo_angle}, {units!r})")
         return network
 
     # Lines -----------------------------------------------------------------------------------
@@ -290,7 +293,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
     @property
     def lines(self) -> list[np.ndarray]:
         """Polylines, a list of (n, 3) arrays in :attr:`units`."""
-        return self._split(self.points)
+        return self.split_by_line(self.points)
 
     @property
     def n_lines(self) -> int:
@@ -352,7 +355,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.lines.selection import selected_part
 
         part = selected_part(self, points)
-        part._note_edit(f"keep: {len(part.points)} of {len(self.points)} points")
+        part.note_edit(f"keep: {len(part.points)} of {len(self.points)} points")
         return part
 
     def edit(self, pair: ViewStack, path: str | Path | None = None) -> LineEditor:
@@ -423,7 +426,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
     def in_crystal(self, foil: FoilOrientation, lateral: float | None = None) -> CrystalLines:
         """Directions, habit planes, Burgers vectors: `crystallography.lines.crystal_lines`."""
-        from hyperspy_stereo.crystallography.lines import crystal_lines
+        from hyperspy_stereo.crystallography import crystal_lines
 
         return crystal_lines(self, foil, lateral)
 
@@ -435,7 +438,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         `sigma` and mean `confidence`. With a `foil`, or after ``combine_reflections``, also
         `direction` [uvw], `plane` (hkl), `plane_error`, `burgers` and `character` (0 for a screw).
         """
-        from hyperspy_stereo.lines.structure.shapes import line_table
+        from hyperspy_stereo.crystallography import line_table
 
         return line_table(self, self._frame_of(foil))
 
@@ -466,7 +469,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         >>> [degree for node, degree in graph.degree if graph.nodes[node]["kind"] == "junction"]
         [3]
         """
-        from hyperspy_stereo.lines.structure.graph import network_graph
+        from hyperspy_stereo.crystallography import network_graph
 
         return network_graph(self, self._frame_of(foil))
 
@@ -484,12 +487,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
             If the network keeps no images: it was not made by ``reconstruct()``, or was read from
             another format than ``.npz``.
         """
-        from hyperspy_stereo.lines.structure.planes import plane_table
+        from hyperspy_stereo.crystallography import plane_table
 
         return plane_table(self, self._frame_of(foil))
 
     def _frame_of(self, foil: FoilOrientation | None) -> CrystalFrame | None:
-        return self._crystal if foil is None else CrystalFrame.of_foil(foil)
+        return self.crystal_frame if foil is None else CrystalFrame.of_foil(foil)
 
     # Views -----------------------------------------------------------------------------------
 
@@ -518,7 +521,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
                 f"{np.shape(incidence)} was given."
             )
         xyz = self.points / self.pixel_size
-        return self._split(self.view_geometry.project(xyz, incidence))
+        return self.split_by_line(self.view_geometry.project(xyz, incidence))
 
     def refine(
         self,
@@ -632,9 +635,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         table = pd.DataFrame(self.points, columns=["x", "y", "z"])
         table.insert(0, "line", self.line_index)
         table["sigma"], table["confidence"] = self.sigma, self.confidence
-        if self._crystal is not None and self.units in METRES:
+        if self.crystal_frame is not None and self.units in METRES:
             in_nm = self.points * METRES[self.units] / METRES["nm"]
-            table[["u", "v", "w"]] = in_nm @ np.linalg.inv(self._crystal.cell)
+            table[["u", "v", "w"]] = in_nm @ np.linalg.inv(self.crystal_frame.cell)
         table.attrs["units"] = self.units
         return table
 
@@ -644,15 +647,25 @@ class DislocationNetwork(Calibrated, WithProvenance):
         ``.npz`` keeps everything, ``.vtp`` (ParaView) and ``.csv`` all but the images. ``.ca``
         (OVITO) and ``.data`` (ParaDiS, ExaDiS) keep points, lines and Burgers vectors.
         """
-        from hyperspy_stereo.lines.network_files import save_network
+        from hyperspy_stereo.lines.network_files import SUFFIXES, save_network
 
+        path, suffix = path_to_write(path, SUFFIXES + SIMULATION_SUFFIXES, overwrite)
+        if suffix in SIMULATION_SUFFIXES:
+            from hyperspy_stereo.crystallography import export_network
+
+            return export_network(self, path, suffix)
         return save_network(self, path, overwrite)
 
     @classmethod
     def load(cls, path: str | Path) -> DislocationNetwork:
         """Read what :meth:`save` wrote: `lines.network_files.load_network`."""
-        from hyperspy_stereo.lines.network_files import load_network
+        from hyperspy_stereo.lines.network_files import SUFFIXES, load_network
 
+        path, suffix = path_to_read(path, SUFFIXES + SIMULATION_SUFFIXES)
+        if suffix in SIMULATION_SUFFIXES:
+            from hyperspy_stereo.crystallography import import_network
+
+            return import_network(cls, path, suffix)
         return load_network(cls, path)
 
     def plot(self, colour: str = "depth", backend: str = "ipyvolume", **kwargs: Any) -> Any:
@@ -691,7 +704,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return summary_html(self)
 
-    def _split(self, values: np.ndarray) -> list[np.ndarray]:
+    def split_by_line(self, values: np.ndarray) -> list[np.ndarray]:
+        """Split an array with a row for each point into one array for each line."""
         if len(values) == 0:
             return []
         return np.split(values, np.flatnonzero(np.diff(self.line_index)) + 1)

@@ -1,4 +1,4 @@
-"""Networks to files and back: .vtp (ParaView), .csv and .npz, and the choice among all formats."""
+"""Networks to files and back: .vtp (ParaView), .csv and .npz."""
 
 from __future__ import annotations
 
@@ -17,13 +17,12 @@ import numpy as np
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
 from hyperspy_stereo.files.tables import table_text
-from hyperspy_stereo.files.text_table import TextTable, decoded
+from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
 from hyperspy_stereo.files.writing import replacing, write_file
-from hyperspy_stereo.lines.formats.ovito import ca_text, read_ca
-from hyperspy_stereo.lines.formats.paradis import data_text, read_data
 from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
+from hyperspy_stereo.provenance import record_from_text
 from hyperspy_stereo.scan.overview import ScanOverview
 
 if TYPE_CHECKING:
@@ -146,7 +145,7 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
     return replace(errors, azimuth=azimuth, azimuth_sigma=sigma, azimuth_applied=applied)
 
 
-SUFFIXES = (".vtp", ".csv", ".npz", ".ca", ".data")
+SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
 # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan.
 VERSION = 4
@@ -157,12 +156,12 @@ VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool = True) -> Path:
     """Write a network to a file."""
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
-    if suffix in (".ca", ".data"):
-        return write_file(path, ca_text(network) if suffix == ".ca" else data_text(network))
     arrays, meta = network_state(network)
     if suffix == ".npz":
-        if network._source is not None:
-            arrays |= {f"source_{name}": getattr(network._source, name) for name in ARRAY_NAMES}
+        if network.source_images is not None:
+            arrays |= {
+                f"source_{name}": getattr(network.source_images, name) for name in ARRAY_NAMES
+            }
         if network.scan_overview is not None:
             arrays |= network.scan_overview.arrays("scan_")
         with replacing(path) as temporary, temporary.open("wb") as file:
@@ -178,9 +177,6 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
 def load_network(cls: type[DislocationNetwork], path: str | Path) -> DislocationNetwork:
     """Read a network that :func:`save_network` wrote."""
     path, suffix = path_to_read(path, SUFFIXES)
-    if suffix in (".ca", ".data"):
-        with whole_file(path, "OVITO file" if suffix == ".ca" else "ParaDiS file"):
-            return (read_ca if suffix == ".ca" else read_data)(cls, decoded(path.read_bytes()))
     readers = {".npz": _from_npz, ".csv": _from_csv, ".vtp": _from_vtp}
     with whole_file(path, "network file written by DislocationNetwork.save"):
         return _from_state(cls, *readers[suffix](path))
@@ -216,9 +212,9 @@ def network_state(network: DislocationNetwork) -> tuple[dict[str, np.ndarray], d
             for row in network.rejected.itertuples()
         },
         "views": len(network._views),
-        "provenance": network._provenance_text(),
+        "provenance": json.dumps(network.provenance),
     }
-    if (frame := network._crystal) is not None:
+    if (frame := network.crystal_frame) is not None:
         meta["crystal"] = [frame.name, frame.cell.tolist(), int(frame.hexagonal)]
     if network.burgers is not None:
         arrays["burgers"] = np.nan_to_num(network.burgers)  # zero is no Burgers vector
@@ -250,10 +246,10 @@ def _from_state(
         views=views,
         rejected={key: (int(n), float(px)) for key, (n, px) in meta["rejected"].items()},
     )
-    network._restore_provenance(meta.get("provenance"))
+    network.provenance = record_from_text(meta.get("provenance"))
     if "crystal" in meta:
         name, cell, hexagonal = meta["crystal"]
-        network._crystal = CrystalFrame(name, np.array(cell), bool(hexagonal))
+        network.crystal_frame = CrystalFrame(name, np.array(cell), bool(hexagonal))
     if "burgers" in arrays and arrays["burgers"].size != network.points.size:
         warnings.warn(
             "Points were taken out of the file or added to it: its Burgers vectors are left out.",
@@ -264,7 +260,7 @@ def _from_state(
         vectors = arrays["burgers"].reshape(-1, 3)
         network.burgers = np.where(vectors.any(axis=1, keepdims=True), vectors, np.nan)
     if "source_images" in arrays:
-        network._source = SourceImages(*(arrays[f"source_{name}"] for name in ARRAY_NAMES))
+        network.source_images = SourceImages(*(arrays[f"source_{name}"] for name in ARRAY_NAMES))
     if "scan_pattern" in arrays:
         network.scan_overview = ScanOverview.of_arrays(arrays, "scan_")
     network.foil_fraction = float(meta.get("foil_fraction", 1.0))
@@ -279,7 +275,7 @@ def _from_state(
         )
     elif meta.get("fit") is not None:
         lines = [line / network.pixel_size for line in network.lines]
-        sigma = network._split(network.sigma / network.pixel_size)
+        sigma = network.split_by_line(network.sigma / network.pixel_size)
         network.fit = fit_from_state(arrays, meta["fit"], lines, sigma)
     return network
 

@@ -60,7 +60,7 @@ def reconstruct_lines(
     if views.images is not None and (refine == "joint" or (refine == "auto" and not is_series)):
         network = _fit(network, views, views.images, show_progressbar)
     network = with_tilt_errors(network, *views.displaced)
-    network._source = _source_images(views, sets[0])
+    network.source_images = _source_images(views, sets[0])
     if views.rows_below:  # the second view shows the lines that much lower
         left, right = network.views
         network.views = (

@@ -200,7 +200,7 @@ class ParticleCloud(Calibrated, WithProvenance):
         if self._thickness is not None:
             thickness, error = self._thickness
             cloud._thickness = thickness * change.given, error * change.given
-        cloud._note_edit(f"rescale({pixel_size}, {stereo_angle}, {units!r})")
+        cloud.note_edit(f"rescale({pixel_size}, {stereo_angle}, {units!r})")
         return cloud
 
     # Size of the slab --------------------------------------------------------------------------

@@ -25,6 +25,7 @@ from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.points import as_shape
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.xyz_file import read_xyz, xyz_text
+from hyperspy_stereo.provenance import record_from_text
 
 if TYPE_CHECKING:
     from hyperspy_stereo.particles.cloud import ParticleCloud
@@ -75,7 +76,7 @@ def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -
         "scan_shape": cloud.scan_shape,
         "thickness": cloud._thickness,
         "info": cloud.info,
-        "provenance": cloud._provenance_text(),
+        "provenance": json.dumps(cloud.provenance),
     }
     if suffix == ".vtp":
         return write_file(path, _vtp(rows, meta))
@@ -120,8 +121,8 @@ def load_cloud(cls: type[ParticleCloud], path: str | Path) -> ParticleCloud:
             window=meta.get("window"),
             info=meta["info"],
         )
-        cloud._restore_provenance(meta.get("provenance"))
-        recorded = cloud._record().get("Stereo", {})  # where version 5 has the frame
+        cloud.provenance = record_from_text(meta.get("provenance"))
+        recorded = cloud.provenance.get("Stereo", {})  # where version 5 has the frame
         cloud.to_scan = as_affine(meta.get("to_scan", recorded.get("view_transform")))
         cloud.scan_shape = as_shape(meta.get("scan_shape", recorded.get("scan_shape")))
         if meta["thickness"] is not None:

@@ -53,5 +53,5 @@ def selected_particles(cloud: ParticleCloud, particles: ArrayLike) -> ParticleCl
     for name in OF_EACH:
         setattr(part, name, getattr(cloud, name)[wanted])
     part.info = deepcopy(cloud.info)
-    part._note_edit(f"keep: {len(part)} of {len(cloud)} particles")
+    part.note_edit(f"keep: {len(part)} of {len(cloud)} particles")
     return part

@@ -213,10 +213,10 @@ def network_scene(
         "confidence": Scalar(network.confidence, "confidence", "cividis", (0.0, 1.0)),
         "line": Scalar(line, "line", "lines", (0.0, float(len(network)))),
     }
-    if network.burgers is not None and network._crystal is not None:
-        scalars["burgers"] = _known_burgers(network.burgers, network._crystal)
+    if network.burgers is not None and network.crystal_frame is not None:
+        scalars["burgers"] = _known_burgers(network.burgers, network.crystal_frame)
         if axis_vectors is None and axes == ("x", "y", "z"):
-            axes, axis_vectors = ("a", "b", "c"), network._crystal.cell
+            axes, axis_vectors = ("a", "b", "c"), network.crystal_frame.cell
     elif crystal is not None:
         from hyperspy_stereo.crystallography.lines import CrystalLines
 

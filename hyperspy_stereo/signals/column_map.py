@@ -511,7 +511,7 @@ class ColumnMap(SafeSaving, Signal2D):
                 "to_field": [[1, 0, x.offset / x.scale], [0, 1, y.offset / y.scale]],
             },
         )
-        cloud._provenance = record_of(self.metadata, {"frame": frame})
+        cloud.provenance = record_of(self.metadata, {"frame": frame})
         return cloud
 
     # Pictures ----------------------------------------------------------------------------------

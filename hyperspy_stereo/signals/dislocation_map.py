@@ -264,7 +264,7 @@ class DislocationMap(ViewStack):
         )
         describe_scan(self, network)
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
-        network._provenance = record_of(self.metadata, settings, log.messages)
+        network.provenance = record_of(self.metadata, settings, log.messages)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
 
     def _trace_lines(

@@ -162,7 +162,7 @@ class ParticleMap(ViewStack):
         self._check_images(2)
         log = WarningLog()
         cloud = particle_cloud(self, depth_range)
-        cloud._provenance = record_of(self.metadata, {"depth_range": depth_range}, log.messages)
+        cloud.provenance = record_of(self.metadata, {"depth_range": depth_range}, log.messages)
         return cloud
 
     def measure(self, view: int = 0) -> ParticleCloud:
@@ -189,7 +189,7 @@ class ParticleMap(ViewStack):
         """
         self._check_images(1)
         cloud = planar_cloud(self, range(self.n_views)[self._check_view(view)])
-        cloud._provenance = record_of(self.metadata, {"view": view})
+        cloud.provenance = record_of(self.metadata, {"view": view})
         return cloud
 
     def plot_particles(self, view: int = 0, **kwargs: Any) -> Axes:

@@ -459,7 +459,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
         settings = {"min_confidence": confidence, "min_length": min_length}
-        lines._provenance = record_of(views.metadata, settings, log.messages)
+        lines.provenance = record_of(views.metadata, settings, log.messages)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 
     def _calibrate_missing_angles(

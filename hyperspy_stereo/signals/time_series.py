@@ -68,8 +68,8 @@ def for_each_frame(
             result.add_note(f"This happened in frame {number} of the series.")
             raise result
         results[number] = result
-        if client is not None and hasattr(result, "_record"):  # they were issued on the worker
-            for message in result._record()["Stereo"].get("warnings", []):
+        if client is not None and hasattr(result, "provenance"):  # they were issued on the worker
+            for message in result.provenance["Stereo"].get("warnings", []):
                 warnings.warn(f"Frame {number}: {message}", UserWarning, stacklevel=4)
     units = time.units if isinstance(time.units, str) else ""
     return TimeSeries([results[number] for number in range(time.size)], time.axis, units)

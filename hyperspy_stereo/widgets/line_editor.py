@@ -185,8 +185,8 @@ class LineEditor(LastingPanel):
     ) -> LineEditor:
         edit = Edit(tool, tuple((x, y) for x, y in np.array(positions, float).tolist()))
         self._keep([*self._edits, edit])
-        lines._provenance = self.lines._record()
-        lines._note_edit(edit.code)
+        lines.provenance = self.lines.provenance
+        lines.note_edit(edit.code)
         self._before.append((self.lines, self.boundaries))
         self.lines, self.boundaries = lines, [*self.boundaries, *marked]
         self._refresh()

@@ -66,7 +66,7 @@ def test_vectors_are_named_and_lines_keep_their_numbers():
             np.linalg.norm((p @ FOILS[0].matrix.T).mean(0) - points.mean(0)) for p, _ in lines
         ]
         b = lines[np.argmin(distances)][1]
-        assert row.burgers in ("", *(network._crystal.vector_label(s * b) for s in (1, -1)))
+        assert row.burgers in ("", *(network.crystal_frame.vector_label(s * b) for s in (1, -1)))
         assert bool(row.burgers) != bool(row.next_g)
     np.testing.assert_allclose(network.lines[3], networks[0].lines[3], atol=1.5)
     assert np.median(network.sigma) < 3.0
@@ -186,5 +186,5 @@ def test_ovito_reads_lengths_and_vectors(tmp_path):
     assert uvw.any()
     np.testing.assert_allclose(lines[0].true_burgers_vector, -uvw, atol=1e-6)
     np.testing.assert_allclose(
-        lines[0].spatial_burgers_vector, -10 * uvw @ network._crystal.cell, atol=1e-5
+        lines[0].spatial_burgers_vector, -10 * uvw @ network.crystal_frame.cell, atol=1e-5
     )

@@ -7,7 +7,7 @@ from itertools import product
 import networkx as nx
 import numpy as np
 
-from hyperspy_stereo.lines.structure.nodes import Skeleton
+from hyperspy_stereo.crystallography.structure.nodes import Skeleton
 
 FALSE_JUNCTIONS = 0.15  # fraction of nodes of three arms that are none, or lack a fourth
 N_ROUNDS = 5

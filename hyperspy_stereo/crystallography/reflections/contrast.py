@@ -45,10 +45,10 @@ class ContrastGauge:
         self._in_image = cKDTree(curves.points[:, :2])
         self._views: list[tuple[np.ndarray, np.ndarray, np.ndarray]] = []
         self._typical = np.nan
-        self._detector = "views" if network._rejected else "none"
+        self._detector = "views" if len(network.rejected) else "none"
         if agreement_of_halves(network) is not None:
             self._detector = "light field"
-        if (source := network._source) is not None:
+        if (source := network.source_images) is not None:
             for view, incidence in enumerate(source.incidence):
                 flat = _relative_contrast(source.filled(view), BACKGROUND * self._tolerance_px)
                 self._views.append((flat, source.lines[view], incidence))

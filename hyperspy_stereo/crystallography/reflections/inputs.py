@@ -106,7 +106,7 @@ def _in_views(
         "The azimuths of g fit the unrotated scans, and not their views, whose Kikuchi band is "
         f"horizontal. They are converted; in the views they are {azimuths}.",
         CalibrationWarning,
-        stacklevel=5,
+        stacklevel=4,
     )
     return rotated
 

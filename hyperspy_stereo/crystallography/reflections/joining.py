@@ -78,7 +78,7 @@ def registered(
                 f"The networks {sorted(trials)} have too few lines to be registered, and are left "
                 f"out: {figures}. Record a larger field, or with a higher dose.",
                 AlignmentWarning,
-                stacklevel=4,
+                stacklevel=3,
             )
             break
         if not best.is_significant:
@@ -93,7 +93,7 @@ def registered(
                 f"The registration of {name} is uncertain: {figures}. Compare the result with the "
                 "images before you trust its Burgers vectors.",
                 AlignmentWarning,
-                stacklevel=4,
+                stacklevel=3,
             )
         poses[number] = best.pose
     return [Reflection(networks[n], foils[n], curves[n], poses[n]) for n in sorted(poses)]
@@ -106,16 +106,18 @@ def joined_network(reflections: list[Reflection]) -> DislocationNetwork:
         network = reflection.network
         others = reflections[:number] + reflections[number + 1 :]
         points = reflection.pose.forward(network.points)
-        tangents = np.concatenate([smooth_tangents(line) for line in network._split(points)])
+        tangents = np.concatenate([smooth_tangents(line) for line in network.split_by_line(points)])
         is_known = np.zeros(len(points), bool)
         for earlier in reflections[:number]:
             is_known |= earlier.distance(points, tangents)[0] < DUPLICATE
         points, sigma = _fused_depths(reflection, points, tangents, others)
         rows = np.column_stack([points, sigma, network.confidence])
         if number == 0:
-            lines = network._split(rows)
+            lines = network.split_by_line(rows)
             continue
-        for line, known in zip(network._split(rows), network._split(is_known), strict=True):
+        for line, known in zip(
+            network.split_by_line(rows), network.split_by_line(is_known), strict=True
+        ):
             _add_new_stretches(lines, line, known, reflection.curves)
     rows = np.concatenate(lines)
     return reflections[0].network.replaced(
@@ -181,7 +183,7 @@ def _fused_depths(
     cost = np.concatenate(
         [
             ndimage.gaussian_filter1d(part, SMOOTHING_POINTS / 2, axis=0)
-            for part in network._split(cost)
+            for part in network.split_by_line(cost)
         ]
     )
     weights = softmax(-0.5 * (cost + DEPTH_TRIALS**2), axis=1)

@@ -31,9 +31,9 @@ from hyperspy_stereo.crystallography.reflections.likelihood import (
     glide_likelihood,
 )
 from hyperspy_stereo.crystallography.reflections.registration import smooth_tangents
+from hyperspy_stereo.crystallography.structure.nodes import Segment, Skeleton, find_skeleton
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.structure.nodes import Segment, Skeleton, find_skeleton
 from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
 
 if TYPE_CHECKING:
@@ -128,12 +128,43 @@ class CombinedReflections:
         return f"<CombinedReflections of {reflections}: {named} of {len(self._labels)} lines named>"
 
 
-def combine(
+def combine_reflections(
     networks: Sequence[DislocationNetwork],
     foils: Sequence[FoilOrientation],
-    kind: str | Sequence[str] | None,
+    kind: str | Sequence[str] | None = None,
 ) -> CombinedReflections:
-    """See `combine_reflections`."""
+    """Find the Burgers vectors of the lines of one area from two or more reflections.
+
+    The networks are registered in 3D, and each line is looked for in the images of every
+    reflection. Its contrast there, its glide plane and its junctions give a probability for each
+    Burgers vector of the crystal.
+
+    Parameters
+    ----------
+    networks : sequence of DislocationNetwork
+        Results of ``reconstruct()`` of scans or pairs, one for each reflection. Between them the
+        specimen may have been shifted, and tilted by up to 25 degrees.
+    foils : sequence of FoilOrientation
+        Orientation of the crystal in each network, right to about 2 degrees.
+    kind : str or sequence of str, optional
+        Types of Burgers vectors to consider, such as "ordinary"; by default all perfect ones.
+
+    Returns
+    -------
+    CombinedReflections
+        With ``to_dataframe()``, ``plot()`` and the joined ``network``.
+
+    Raises
+    ------
+    ValueError
+        If the crystals differ, a reflection is given twice, the zone axes are inconsistent, or the
+        areas do not overlap. A further network with too few lines to be registered is left out,
+        with a warning.
+
+    References
+    ----------
+    P. B. Hirsch et al., Electron Microscopy of Thin Crystals (1977), chapters 7 and 11.
+    """
     log = WarningLog()
     networks, foils = checked_inputs(networks, foils)
     candidates_of(foils, kind)  # an unknown kind is refused before the work begins
@@ -161,12 +192,14 @@ def combine(
 
 
 def _warn_of_missing_images(networks: list[DislocationNetwork]) -> None:
-    if missing := [number for number, network in enumerate(networks) if network._source is None]:
+    if missing := [
+        number for number, network in enumerate(networks) if network.source_images is None
+    ]:
         warnings.warn(
             f"The networks {missing} keep no images, so that a line counts as invisible where it "
             'was not detected. Use the results of reconstruct(), or save them as ".npz".',
             ImageQualityWarning,
-            stacklevel=4,
+            stacklevel=3,
         )
 
 
@@ -233,11 +266,11 @@ def _write_vectors(
         burgers[first], is_assigned[first] = (other - one)[is_step, None] * vector + 0.0, True
         np.add.at(of_lines, network.line_index[first], probability)
     # The last point of a line has no step of its own, and nor have those within a node.
-    for line in network._split(np.arange(len(burgers))):
+    for line in network.split_by_line(np.arange(len(burgers))):
         if len(assigned := line[is_assigned[line]]):
             following = np.searchsorted(assigned, line).clip(max=len(assigned) - 1)
             burgers[line] = burgers[assigned[following]]
-    network.burgers, network._crystal = burgers, CrystalFrame.of_foil(foil)
+    network.burgers, network.crystal_frame = burgers, CrystalFrame.of_foil(foil)
 
     of_lines /= of_lines.sum(axis=1, keepdims=True)
     has_vector = np.bincount(network.line_index, np.isfinite(burgers[:, 0])) > 0
@@ -250,9 +283,9 @@ def _record(
     network: DislocationNetwork, reflections: list[Reflection], kind: Any, new_warnings: list[str]
 ) -> None:
     """Write what all reflections contributed to the joined network's metadata."""
-    records = [each.network._record().get("Stereo", {}) for each in reflections]
+    records = [each.network.provenance.get("Stereo", {}) for each in reflections]
     earlier = [message for record in records for message in record.get("warnings", [])]
-    network._note(
+    network.note(
         sources=[name for record in records for name in record.get("sources", [])],
         warnings=list(dict.fromkeys([*earlier, *new_warnings])),
         Reflections={

@@ -100,8 +100,10 @@ def refine_network(
         refine_lines,
         flat,
         theta,
-        network._split(np.column_stack([binned_positions(xyz[:, :2], size), xyz[:, 2] / size])),
-        network._split(network.sigma / network.pixel_size / size),
+        network.split_by_line(
+            np.column_stack([binned_positions(xyz[:, :2], size), xyz[:, 2] / size])
+        ),
+        network.split_by_line(network.sigma / network.pixel_size / size),
         geometry=network.geometry,
         centre=tuple(binned_positions(centre, size)),
         parallax_azimuth=azimuth,
@@ -123,8 +125,8 @@ def refine_network(
     fitted = network.replaced(points=found * network.pixel_size, sigma=sigma * network.pixel_size)
     fitted.fit = replace(
         refined,
-        lines=network._split(found),
-        sigma=network._split(sigma),
+        lines=network.split_by_line(found),
+        sigma=network.split_by_line(sigma),
         joined=size,
         shape=shape,
         view_errors=None if refined.view_errors is None else refined.view_errors.enlarged(size),

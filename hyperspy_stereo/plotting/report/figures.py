@@ -33,7 +33,7 @@ def figures_html(result: Any) -> str:
     if is_network and result.burgers is not None and np.isfinite(result.burgers).any():
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
         figures.append((by_vector, "The same, coloured by Burgers vector."))
-    if is_network and result._source is not None:
+    if is_network and result.source_images is not None:
         caption = (
             "The left view (left), and the right view with the lines projected onto it (right)."
         )
@@ -81,7 +81,7 @@ def _overview(overview: ScanOverview) -> Figure:
 
 
 def _views(network: Any) -> Figure:
-    source = network._source
+    source = network.source_images
     height, width = source.images.shape[1:]
     figure = new_figure(WIDTH_INCH, min(WIDTH_INCH / 2 * height / width, 6), layout="constrained")
     axes = figure.subplots(1, 2)

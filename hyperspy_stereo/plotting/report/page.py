@@ -40,7 +40,7 @@ PAGE = """<!DOCTYPE html>
 def write_report(result: Any, path: str | Path) -> Path:
     """Write the report of a network or a cloud."""
     path, _ = path_to_write(path, (".html",))
-    record = result._record()
+    record = result.provenance
     stereo = record.get("Stereo", {})
     is_network = hasattr(result, "line_index")
     things = "Dislocations" if is_network else "Particles"

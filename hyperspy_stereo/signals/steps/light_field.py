@@ -100,7 +100,7 @@ def traced_network(
 
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
     network = lines_from_cores(cores, views.view_geometry, angle, min_confidence, min_length)
-    network._source = _source_images(views, cores, network, angle)
+    network.source_images = _source_images(views, cores, network, angle)
     lengths = network.rejected.set_index("reason")["length"]
     probable = lengths[[CONFIRMED, UNCONFIRMED, "halves disagree"]].sum()
     if network.n_lines and (agreement := lengths[CONFIRMED] / probable) < MIN_AGREEMENT:

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.formats.lattice import (
+from hyperspy_stereo.crystallography.formats.lattice import (
     SIGN_NOTE,
     description_lines,
     enclosing_box,
@@ -18,6 +17,7 @@ from hyperspy_stereo.lines.formats.lattice import (
     numbers,
     read_description,
 )
+from hyperspy_stereo.geometry.pixel_size import METRES
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -33,12 +33,12 @@ def ca_text(network: DislocationNetwork) -> str:
     vectors = np.zeros_like(points) if network.burgers is None else np.nan_to_num(network.burgers)
     # Each piece has one vector; a line that passes a junction has several.
     pieces = []
-    for line in network._split(np.arange(len(points))):
+    for line in network.split_by_line(np.arange(len(points))):
         changes = 1 + np.flatnonzero(np.diff(vectors[line[:-1]], axis=0).any(axis=1))
         cuts = [0, *changes, len(line) - 1]
         pieces += [line[start : stop + 1] for start, stop in pairwise(cuts) if stop > start]
 
-    frame = network._crystal or CrystalFrame("unknown", np.eye(3) / ANGSTROM_PER_NM)
+    frame = network.crystal_frame or CrystalFrame("unknown", np.eye(3) / ANGSTROM_PER_NM)
     low, high = enclosing_box(points)
     line_numbers = [int(network.line_index[piece[0]]) for piece in pieces]
     rows = ["CA_FILE_VERSION 6", "CA_LIB_VERSION 0.0.0", f"METADATA In Angstrom. {SIGN_NOTE}"]

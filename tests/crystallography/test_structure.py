@@ -6,8 +6,8 @@ import pytest
 from benchmarks.lines.planes import scene
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.crystallography.structure.planes import Plane, _lines_at
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.structure.planes import Plane, _lines_at
 
 
 def network(*corners, sigma=1.0):

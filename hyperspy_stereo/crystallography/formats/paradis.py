@@ -10,9 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.geometry.polyline import runs
-from hyperspy_stereo.lines.formats.lattice import (
+from hyperspy_stereo.crystallography.formats.lattice import (
     SIGN_NOTE,
     description_lines,
     enclosing_box,
@@ -21,8 +19,10 @@ from hyperspy_stereo.lines.formats.lattice import (
     numbers,
     read_description,
 )
-from hyperspy_stereo.lines.structure.nodes import find_skeleton
-from hyperspy_stereo.lines.structure.shapes import path_vector
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
+from hyperspy_stereo.crystallography.structure.shapes import path_vector
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.polyline import runs
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -37,12 +37,12 @@ Arms = dict[int, dict[int, np.ndarray]]  # node, its neighbour, b from the first
 def data_text(network: DislocationNetwork) -> str:
     """Return the text of a file; lines of unknown vector are left out, with a warning."""
     nanometres = nanometres_per_unit(network, ".data")
-    if network.burgers is None or network._crystal is None or np.isnan(network.burgers).all():
+    if network.burgers is None or network.crystal_frame is None or np.isnan(network.burgers).all():
         raise ValueError(
             "A .data file needs Burgers vectors, and this network knows none: save the network of "
             "hyperspy_stereo.crystal.combine_reflections(networks, foils), or write a .ca file."
         )
-    in_space = network.burgers @ network._crystal.cell
+    in_space = network.burgers @ network.crystal_frame.cell
     magnitude = float(np.nanmin(np.linalg.norm(in_space, axis=1)))
     has_step = np.append(np.diff(network.line_index) == 0, False)
     is_known = has_step & np.isfinite(in_space[:, 0])
@@ -57,7 +57,7 @@ def data_text(network: DislocationNetwork) -> str:
     for step in np.flatnonzero(is_known):
         _connect(arms, node_of[step], node_of[step + 1], in_space[step] / magnitude)
     for one, other, uvw in _links(network):
-        _connect(arms, node_of[one], node_of[other], uvw @ network._crystal.cell / magnitude)
+        _connect(arms, node_of[one], node_of[other], uvw @ network.crystal_frame.cell / magnitude)
 
     in_order = dict.fromkeys(node_of[np.concatenate(paths)].tolist()) | dict.fromkeys(arms)
     tag = {node: number for number, node in enumerate(in_order)}
@@ -65,7 +65,7 @@ def data_text(network: DislocationNetwork) -> str:
     low, high = enclosing_box(positions[list(tag)])
     lines = [_as_ranges([tag[node] for node in node_of[path]]) for path in paths]
     rows = [f"# burgMag = {magnitude * METRES['nm']:.12g}", f"# {SIGN_NOTE}"]
-    in_crystal = np.linalg.inv(network._crystal.cell)
+    in_crystal = np.linalg.inv(network.crystal_frame.cell)
     for name, axis in zip("XYZ", in_crystal, strict=True):
         rows.append(f"# labFrame{name}Dir = [ {numbers(axis / np.linalg.norm(axis))} ]")
     rows += description_lines(network, "#", burgers_nm=magnitude, lines=lines)

@@ -10,16 +10,16 @@ import pandas as pd
 from scipy import ndimage
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.geometry.views import projection_matrices
-from hyperspy_stereo.image.boundary_bands import BoundaryBand
-from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.source_images import LEVELS, SourceImages
-from hyperspy_stereo.lines.structure.boundary_fit import (
+from hyperspy_stereo.crystallography.structure.boundary_fit import (
     BandParallax,
     along_band,
     find_bands,
     fit_band_parallax,
 )
+from hyperspy_stereo.geometry.views import projection_matrices
+from hyperspy_stereo.image.boundary_bands import BoundaryBand
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.source_images import LEVELS, SourceImages
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 COLUMNS = (
@@ -59,7 +59,7 @@ def plane_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.D
 
 def find_planes(network: DislocationNetwork) -> list[Plane]:
     """Return the planes of the straight boundaries in the images that a network keeps."""
-    source = network._source
+    source = network.source_images
     if source is None:
         raise ValueError(
             "Planes are found in the images, which this network does not keep: use the result of "
@@ -139,7 +139,7 @@ def _lines_at(network: DislocationNetwork, plane: Plane) -> tuple[list[int], lis
     # The trace is known well; the error of the normal is mostly that of the inclination.
     tilt_error = np.radians(plane.error) * from_centre[:, 2]
     tolerance = CONTACT_PX + 2 * np.hypot(depth_error, tilt_error)
-    touches = network._split(np.abs(from_centre @ plane.normal) <= tolerance)
+    touches = network.split_by_line(np.abs(from_centre @ plane.normal) <= tolerance)
     inside = [n for n, line in enumerate(touches) if line.mean() >= IN_PLANE_FRACTION]
     ending = [n for n, line in enumerate(touches) if n not in inside and line[[0, -1]].any()]
     return inside, ending

@@ -79,7 +79,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     import pandas as pd
 
     rows = []
-    for number, path in enumerate(network._split(np.arange(len(network.points)))):
+    for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         row, points = describe_path(network, path, frame), network.points[path]
         x, y, z = row["direction"]
         row.update(zip("xyz", points.mean(axis=0), strict=True))

@@ -8,11 +8,11 @@ import networkx as nx
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
+from hyperspy_stereo.crystallography.structure.shapes import describe_path
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.structure.nodes import find_skeleton
-from hyperspy_stereo.lines.structure.shapes import describe_path
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 
 RIM_PX = 4.0  # within which a line ends at the edge of the images

@@ -41,7 +41,7 @@ def enclosing_box(points: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
 def description_lines(network: DislocationNetwork, prefix: str, **more: Any) -> list[str]:
     """Return short lines, which other programs skip, with what the format has no place for."""
     description = {"units": network.units, "pixel_size": network.pixel_size, **more}
-    if (frame := network._crystal) is not None:
+    if (frame := network.crystal_frame) is not None:
         description["crystal"] = [frame.name, frame.cell.tolist(), frame.hexagonal]
     text = json.dumps(description, separators=(",", ":")).replace(" ", "\\u0020")
     return [f"{prefix} {MARK} {part}" for part in wrap(text, LINE_LENGTH, break_on_hyphens=False)]
@@ -73,7 +73,7 @@ def network_of(
     index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
     network = cls(rows[:, :3], index, **about)
     if frame is not None:
-        network._crystal = frame
+        network.crystal_frame = frame
         network.burgers = np.where(
             rows[:, 3:].any(axis=1, keepdims=True), rows[:, 3:].round(9), np.nan
         )
