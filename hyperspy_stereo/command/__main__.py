@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import atexit
+import gc
 import os
 import sys
 import warnings
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import fields
 from pathlib import Path
 
@@ -15,6 +18,7 @@ from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.outputs import print_result, print_warning, write_result
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
+OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
 DEMO_HELP = """\
 Without files it takes a simulated scan and compares the lines with the true ones. With --scan, or
 with --left, --right and --angle, it does what "scan" or "pair" does, and adds pictures."""
@@ -52,7 +56,7 @@ def _single(options: argparse.Namespace) -> int:
     for name in ("left", "right", "scan"):
         given[name] = given[name] or getattr(options, f"{name}_file", None)
     texts = {name: text for name, text in given.items() if text}
-    with warnings.catch_warnings():
+    with _seldom_collecting_garbage(), warnings.catch_warnings():
         warnings.showwarning = lambda text, *_, **__: print_warning(text)
         if options.command == "demo":
             from hyperspy_stereo.demo import run_demo
@@ -64,6 +68,18 @@ def _single(options: argparse.Namespace) -> int:
     print_result(result)
     sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")
     return 0
+
+
+@contextmanager
+def _seldom_collecting_garbage() -> Iterator[None]:
+    """Save the seconds that Python spends on searching the objects of libraries and of numba."""
+    thresholds = gc.get_threshold()
+    gc.set_threshold(OBJECTS_PER_COLLECTION)
+    atexit.register(gc.freeze)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*thresholds)
 
 
 def _batch(options: argparse.Namespace) -> int:
