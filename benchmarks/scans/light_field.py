@@ -1,6 +1,6 @@
-"""The main job: how much of the lines `s.reconstruct()` finds, at which settings, and how fast.
+"""The main job: how much of the lines `s.reconstruct()` finds, and at which settings.
 
-    python -m benchmarks scans light-field [two-beam many-beam drawn empty plan speed] [--scenes N]
+    python -m benchmarks scans light-field [two-beam many-beam drawn empty plan] [--scenes N]
 
 Columns: fraction of the true length in the field that is found within 3 px; found at the right
 depth, within 12 % of the foil; fraction of the reported points that are right; of those near a
@@ -12,10 +12,6 @@ from __future__ import annotations
 
 import argparse
 import pickle
-import subprocess
-import sys
-import tempfile
-import time
 import warnings
 from collections.abc import Callable
 from functools import partial
@@ -25,10 +21,8 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from benchmarks.lines.truth import resampled
-from benchmarks.sizes import peak_gigabytes
-from hyperspy_stereo import Diffraction4DStereo, load
+from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.simulation import Microscope, random_specimen, simulate_4dstem, simulate_scan
-from hyperspy_stereo.simulation.files import write_mib
 
 RADIUS_PX, DEPTH_TOLERANCE = 3.0, 0.12
 DOSES = (60_000, 20_000, 6_000, 2_000)
@@ -207,37 +201,6 @@ def plan(folder: Path | None, n_scenes: int) -> None:
             print_row(f"{crystal}, {setting} {value:g}", rows)
 
 
-def speed() -> None:
-    """Print times of the simulator, and of whole files, each in a process of its own."""
-    specimen = random_specimen(45_500, "Ni", (288.0, 288.0), 200.0, 10)
-    many_beam_scan(0)  # compiles
-    start = time.perf_counter()
-    simulate_4dstem(specimen, Microscope(**USUAL), beams="many")
-    print(f"simulating 96 x 96 x 48 x 48 with many beams: {time.perf_counter() - start:.1f} s")
-    tile = simulate_scan((128, 128), (64, 64), descan=np.zeros((2, 2)), dose=20_000).stack
-    for side in (256, 512):
-        with tempfile.TemporaryDirectory() as folder:
-            path = Path(folder) / "scan.mib"
-            write_mib(path, np.tile(tile, (side // 128,) * 2 + (1, 1)), scan=(side, side))
-            subprocess.run([sys.executable, "-m", __spec__.name, "--time", path], check=True)
-
-
-def time_file(path: Path) -> None:
-    """Print how long a file takes from loading to lines, blind, and then the band on 256 x 256."""
-    start = time.perf_counter()
-    signal = load(path)
-    signal.reconstruct(convergence_angle=60, defocus_sign=1)
-    seconds, side = time.perf_counter() - start, len(signal.data)
-    print(f"{side} x {side} x 64 x 64, file to lines: {seconds:.1f} s, {peak_gigabytes():.1f} GB")
-    if side == 256:
-        start = time.perf_counter()
-        signal.reconstruct()
-        middle = time.perf_counter()
-        signal.virtual_stereo("band").detect_dislocations().reconstruct()
-        ratio = (time.perf_counter() - middle) / (middle - start)
-        print(f"  calibrated: {middle - start:.1f} s; the band takes {ratio:.1f} times as long")
-
-
 SCANS = {
     "two-beam": (two_beam_scan, 32),
     "many-beam": (many_beam_scan, 10),
@@ -250,22 +213,16 @@ def main() -> None:
     import hyperspy.api as hs
 
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("subjects", nargs="*", default=[*SCANS, "plan", "speed"])
+    parser.add_argument("subjects", nargs="*", default=[*SCANS, "plan"])
     parser.add_argument("--scenes", type=int, help="scans in each row")
     parser.add_argument("--folder", type=Path, help="where simulated scans are kept")
-    parser.add_argument("--time", type=Path, help="time this file only")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
-    if options.time:
-        time_file(options.time)
-        return
     print(HEADER, flush=True)
     for subject in options.subjects:
         if subject == "plan":
             plan(options.folder, options.scenes or 1)
-        elif subject == "speed":
-            speed()
         else:
             simulate, n_scenes = SCANS[subject]
             scans = [

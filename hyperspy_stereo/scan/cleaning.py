@@ -118,7 +118,8 @@ def clean_scan(
     dark, ceiling, notes = 0.0, None, []
     if survey is not None:
         bad |= _stuck_pixels(survey, filled(mean, bad), notes)
-        dark = detector_faults.dark_level(survey.sample, filled(mean, bad), bad)
+        limit = survey.reader.ceiling
+        dark = detector_faults.dark_level(survey.sample, filled(mean, bad), bad, limit)
         ceiling = _spike_ceiling(survey, notes)
     if dark:
         notes.append(f"A dark level of {dark:.4g} counts is subtracted.")
@@ -224,26 +225,11 @@ def _with_scan_faults(
     if min(bright_field.shape) < scan_faults.MIN_SIDE or not np.median(bright_field) > 0:
         return cleaning
 
-    cleaning = replace(cleaning, dose=_dose(thumbnails[..., in_disc], notes))
-    views = cleaning.corrected(np.moveaxis(thumbnails, 2, 0))
-    thumbnails = np.moveaxis(views[in_disc], 0, 2)
-    if scan_faults.is_serpentine(thumbnails):
-        cleaning = replace(cleaning, reversed_rows=np.arange(len(thumbnails)) % 2 == 1)
-        notes.append("The scan is serpentine: every second row runs backwards, and is reversed.")
-        advice = "If it is the first row that runs backwards, the result is mirrored along x."
-        warnings.warn(f"{notes[-1]} {advice}", CalibrationWarning, stacklevel=STACKLEVEL)
-    elif (row_length := scan_faults.true_row_length(thumbnails)) is not None:
-        notes.append(
-            f"The shape of the scan seems wrong: neighbouring rows of {thumbnails.shape[1]} "
-            f"positions have nothing in common, but rows of {row_length} would."
-        )
-        n_rows = bright_field.size // row_length
-        advice = (
-            f"Load it with hyperspy_stereo.load(..., navigation_shape=({row_length}, {n_rows}))."
-        )
-        warnings.warn(f"{notes[-1]} {advice}", CalibrationWarning, stacklevel=STACKLEVEL)
-
-    views = cleaning.in_order(views)
+    views = np.moveaxis(thumbnails, 2, 0)
+    cleaning = replace(cleaning, dose=_dose_by_row(thumbnails[..., in_disc], notes))
+    cleaning = _with_order(cleaning, cleaning.corrected(views[in_disc]), notes)
+    cleaning = _with_dose_by_position(cleaning, cleaning.corrected(views[in_disc]), notes)
+    views = cleaning.corrected(views)
     scattered = views[beyond].sum(axis=0) if beyond.any() else None
     vacuum = scan_faults.find_vacuum(views[in_disc].sum(axis=0), scattered)
     if not vacuum.any():
@@ -252,22 +238,41 @@ def _with_scan_faults(
     return replace(cleaning, vacuum=cleaning.in_order(vacuum))
 
 
-def _dose(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
-    """Return the dose of `Cleaning`."""
-    by_row = scan_faults.row_dose(thumbnails)[:, None]
+def _dose_by_row(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
+    """Return the dose (Ny, Nx) that flicker from row to row and flyback give."""
+    by_row = scan_faults.row_dose(thumbnails)[:, None].astype(np.float32)
     if (by_row != 1).any():
         notes.append(f"The dose changes from row to row by {by_row.std():.1%}; it is divided out.")
-    thumbnails = thumbnails / by_row[..., None].astype(np.float32)
-    is_flyback = scan_faults.flyback_columns(thumbnails.sum(axis=2))
+    is_flyback = scan_faults.flyback_columns(thumbnails.sum(axis=2) / by_row)
     if is_flyback.any():
         columns = ", ".join(str(column) for column in np.flatnonzero(is_flyback))
         notes.append(f"Flyback changes the dose of column {columns}, which copies its neighbour.")
-    by_position = scan_faults.position_dose(thumbnails[:, ~is_flyback])
-    if (by_position != 1).any():
+    return np.where(is_flyback, np.float32(np.nan), by_row)
+
+
+def _with_order(cleaning: Cleaning, views: np.ndarray, notes: list[str]) -> Cleaning:
+    """Put a serpentine scan in order, and warn if its views (K, Ny, Nx) have a wrong shape."""
+    thumbnails, (n_rows, n_columns) = np.moveaxis(views, 0, 2), views.shape[1:]
+    if scan_faults.is_serpentine(thumbnails):
+        cleaning = replace(cleaning, reversed_rows=np.arange(n_rows) % 2 == 1)
+        notes.append("The scan is serpentine: every second row runs backwards, and is reversed.")
+        advice = "If it is the first row that runs backwards, the result is mirrored along x."
+    elif (row_length := scan_faults.true_row_length(thumbnails)) is not None:
         notes.append(
-            f"The dose changes from position to position by {by_position.std():.1%}; it is divided "
-            "out."
+            f"The shape of the scan seems wrong: neighbouring rows of {n_columns} positions have "
+            f"nothing in common, but rows of {row_length} would."
         )
-    dose = np.full(thumbnails.shape[:2], np.nan, np.float32)
-    dose[:, ~is_flyback] = by_row * by_position
-    return dose
+        shape = row_length, n_rows * n_columns // row_length
+        advice = f"Load it with hyperspy_stereo.load(..., navigation_shape={shape})."
+    else:
+        return cleaning
+    warnings.warn(f"{notes[-1]} {advice}", CalibrationWarning, stacklevel=STACKLEVEL + 1)
+    return cleaning
+
+
+def _with_dose_by_position(cleaning: Cleaning, views: np.ndarray, notes: list[str]) -> Cleaning:
+    dose = scan_faults.position_dose(np.moveaxis(views, 0, 2)).astype(np.float32)
+    if (dose == 1).all():
+        return cleaning
+    notes.append(f"The dose changes between positions by {dose.std():.1%}; it is divided out.")
+    return replace(cleaning, dose=cleaning.dose * cleaning.in_order(dose))

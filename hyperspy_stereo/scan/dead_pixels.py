@@ -130,12 +130,12 @@ def _dead_rows(image: np.ndarray, least: float) -> np.ndarray:
         # between two discs that nearly touch, both widen away from the gap; a seam does not
         outer = count.take(above - 3, mode="clip"), count.take(below + 3, mode="clip")
         possible &= np.minimum(outer[0] - count[above], outer[1] - count[below]) <= 0.1 * shared
-        for a, b, used in zip(above[possible], below[possible], both[possible], strict=True):
-            ratio = image[a + 1 : b, used] / (0.5 * (image[a, used] + image[b, used]))
-            if any(
-                wrong.mean(axis=1).min() > 0.9 for wrong in (ratio < 1 / _FACTOR, ratio > _FACTOR)
-            ):
-                found[a + 1 : b] = True
+        above, below, both = above[possible], below[possible], both[possible]
+        between = above[:, None] + 1 + np.arange(width)
+        expected = 0.5 * (image[above] + image[below])[:, None]
+        for wrong in (image[between] < expected / _FACTOR, image[between] > expected * _FACTOR):
+            fraction = (wrong & both[:, None]).sum(axis=2) / shared[possible, None]
+            found[between[fraction.min(axis=1) > 0.9]] = True
     return found
 
 

@@ -28,6 +28,8 @@ from hyperspy_stereo.warning_classes import (
 if TYPE_CHECKING:
     from dask.array import Array
 
+MAX_FITTED_RADIUS_PX = 36.0
+
 
 @dataclass(frozen=True, eq=False)
 class ScanParts:
@@ -218,7 +220,7 @@ def fit_moving_disc(
     rows, columns = parts.shape if scan_shape is None else scan_shape
     dead = find_dead_pixels(parts.sums.mean(axis=0))
     sums = np.stack([filled(pattern, dead) for pattern in np.nan_to_num(parts.sums)])
-    circles = np.stack(in_threads(partial(_shifted_circle, disc=disc, dead=dead), sums))
+    circles = _circles_of_parts(sums, disc, dead)
     good = np.isfinite(circles).all(axis=1)
     if good.sum() < max(3, 0.5 * len(sums)):
         raise ValueError(
@@ -300,6 +302,24 @@ def _moved_back(sums: np.ndarray, moves: np.ndarray) -> np.ndarray:
         for part, move in zip(sums, moves, strict=True)
     ]
     return np.mean(parts, axis=0)
+
+
+def _circles_of_parts(sums: np.ndarray, disc: Disc, dead: np.ndarray) -> np.ndarray:
+    """Return the `_shifted_circle` (n, 4) of each part; a large disc is binned first."""
+    binning = int(np.ceil(disc.radius / MAX_FITTED_RADIUS_PX))
+    height, width = (n // binning for n in dead.shape)
+
+    def binned(image: np.ndarray) -> np.ndarray:
+        blocks = image[: height * binning, : width * binning].reshape(height, binning, -1, binning)
+        return blocks.sum(axis=(1, 3))
+
+    x, y = (np.add(disc.centre, 0.5) / binning - 0.5).tolist()
+    small = replace(disc, centre=(x, y), radius=disc.radius / binning)
+    small = replace(small, edge_width=disc.edge_width / binning)
+    locate = partial(_shifted_circle, disc=small, dead=binned(dead) > binning**2 / 2)
+    circles = binning * np.stack(in_threads(locate, map(binned, sums)))
+    circles[:, :2] += (binning - 1) / 2
+    return circles
 
 
 def _shifted_circle(pattern: np.ndarray, disc: Disc, dead: np.ndarray) -> np.ndarray:

@@ -19,6 +19,7 @@ PENUMBRA_FRACTION = 0.7
 MAX_FILL_DISTANCE = 0.1  # disc radii
 # Gain of the wide pixels between chips: where the background confirms it, and where there is none.
 SEAM_GAIN, UNCONFIRMED_SEAM_GAIN, MAX_BRIGHT_SEAM_PX = 1.2, 1.6, 4
+MIN_GAIN_IN_DISC = 1.05  # where a Kikuchi band may hide most of it
 MIN_SEAM_COUNTS = 30  # in the sum of all patterns, for a pixel's gain to be judged
 
 
@@ -59,17 +60,18 @@ def stuck_pixels(sample: np.ndarray, clipped_at: float = np.inf) -> np.ndarray:
     return (rate == 0) & (around > NOISY_RATE) & (sample[0] != clipped_at) & (differs | is_inside)
 
 
-def dark_level(sample: np.ndarray, mean: np.ndarray, bad: np.ndarray) -> float:
+def dark_level(sample: np.ndarray, mean: np.ndarray, bad: np.ndarray, ceiling: float) -> float:
     """Return what pixels read without electrons, or 0 if that is too little to matter.
 
     Scattered electrons also light the darkest part of the `mean` pattern. They are told by their
-    shot noise, whose variance grows with the brightness at the same rate everywhere.
+    shot noise, whose variance grows with the brightness at the same rate everywhere. Values
+    above the `ceiling` are spikes.
     """
     if len(sample) < MIN_SAMPLE or bad.mean() > 0.5:
         return 0.0
-    smooth = ndimage.median_filter(mean, 3)
+    smooth = ndimage.uniform_filter(ndimage.median_filter(mean, 3), 3)
     floor_limit, bright = np.quantile(smooth[~bad], [0.08, 0.995])
-    darkest = (smooth <= floor_limit) & ~bad
+    darkest = ndimage.binary_closing(smooth <= floor_limit, border_value=1) & ~bad
     lit = (smooth > (floor_limit + bright) / 2) & ~bad
     if not lit.any():
         return 0.0
@@ -77,12 +79,12 @@ def dark_level(sample: np.ndarray, mean: np.ndarray, bad: np.ndarray) -> float:
     if abs(floor) < MIN_DARK_FRACTION * (level - floor):
         return 0.0
     # Differences between patterns and between pixels are blind to the specimen and to the disc.
-    change = np.diff(np.nan_to_num(sample), axis=0)
+    change = np.diff(np.nan_to_num(sample).clip(max=ceiling), axis=0)
     noise = change - np.roll(change, 2, axis=2)
-    variance = np.sort(noise**2, axis=0)[:-4].mean(axis=0) / 4  # without spikes
+    variance = (noise**2).mean(axis=0) / 4
     usable = ~np.roll(bad, 2, axis=1)
     floor_variance, lit_variance = (
-        float(np.median(variance[part & usable & np.roll(part, 2, axis=1)].tolist() or [np.nan]))
+        _mean_without_outliers(variance[part & usable & np.roll(part, 2, axis=1)])
         for part in (darkest, lit)
     )
     if not lit_variance > floor_variance:
@@ -93,6 +95,11 @@ def dark_level(sample: np.ndarray, mean: np.ndarray, bad: np.ndarray) -> float:
         electrons = min(electrons, 0.3 * (level - floor))
     dark = floor - min(electrons, max(floor, 0.0))
     return dark if abs(dark) > max(MIN_DARK_FRACTION * (level - floor), 0.3 * abs(floor)) else 0.0
+
+
+def _mean_without_outliers(values: np.ndarray) -> float:
+    """A median would be 0 where most pixels count no electron."""
+    return float(np.minimum(values, np.quantile(values, 0.95)).mean()) if len(values) else np.nan
 
 
 def shadows(pattern: np.ndarray, disc: Disc, radii: np.ndarray) -> np.ndarray:
@@ -120,7 +127,7 @@ def shadows(pattern: np.ndarray, disc: Disc, radii: np.ndarray) -> np.ndarray:
 
 def beyond_repair(bad: np.ndarray, disc: Disc) -> np.ndarray:
     """Return the bad pixels that are too far from a good one to copy it."""
-    return ndimage.distance_transform_edt(bad) > max(MAX_FILL_DISTANCE * disc.radius, 1.5)
+    return ndimage.distance_transform_edt(bad) > max(MAX_FILL_DISTANCE * disc.radius, 2.0)
 
 
 def bright_seams(pattern: np.ndarray, radii: np.ndarray, n_patterns: int) -> np.ndarray:
@@ -135,8 +142,10 @@ def _bright_rows(pattern: np.ndarray, radii: np.ndarray, n_patterns: int) -> lis
     """A Kikuchi line along the rows is as bright within the disc, but not beyond it."""
     rows: list[int] = []
     counted = pattern * n_patterns > MIN_SEAM_COUNTS
+    in_disc = radii < 0.9
+    level = (pattern * in_disc).sum(axis=1) / np.maximum(in_disc.sum(axis=1), 1)
     for width in range(1, MAX_BRIGHT_SEAM_PX + 1):
-        for above in range(len(pattern) - width - 1):
+        for above in np.flatnonzero(level[1:-width] > MIN_GAIN_IN_DISC * level[: -width - 1]):
             below, between = above + width + 1, slice(above + 1, above + width + 1)
             usable = counted[above] & counted[below]
             inner = usable & (np.maximum(radii[above], radii[below]) < 0.9)
@@ -147,7 +156,7 @@ def _bright_rows(pattern: np.ndarray, radii: np.ndarray, n_patterns: int) -> lis
             beyond = np.minimum(radii[above], radii[below]) > 1.1
             if (usable & beyond).sum() >= max(0.7 * beyond.sum(), 4):
                 is_seam = np.quantile(gain[usable & beyond], 0.3) > SEAM_GAIN
-                is_seam &= np.median(gain[inner]) > 1.05
+                is_seam &= np.median(gain[inner]) > MIN_GAIN_IN_DISC
             else:
                 is_seam = np.quantile(gain[inner], 0.2) > UNCONFIRMED_SEAM_GAIN
             if is_seam:

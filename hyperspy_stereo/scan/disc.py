@@ -14,6 +14,7 @@ from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, without_hot_pixels
 
 LOG_OFFSET = 0.02  # of the disc's brightness: what is darker counts as background
+MIN_OUTER_SCORE = 0.65  # of a ring around a brighter patch; see `_strongest_ring`
 _WHOLE = (
     "Keep more of the patterns if they were cropped; else move the disc to the middle of the "
     "detector, or record at a smaller camera length if it is larger than that."
@@ -169,7 +170,7 @@ def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
     compressed = np.log1p((image - floor).clip(0) / (LOG_OFFSET * np.ptp(image) + 1e-300))
     outer_score, outer_x, outer_y, outer_radius = _strongest_ring(compressed)
     contains_patch = np.hypot(outer_x - x, outer_y - y) + radius < 1.1 * outer_radius
-    if outer_score > max(score, 0.65) and outer_radius > 1.2 * radius and contains_patch:
+    if outer_score > MIN_OUTER_SCORE and outer_radius > 1.2 * radius and contains_patch:
         return outer_x, outer_y, outer_radius
     if score > 0.65:  # a whole disc with diffracted ones over it; noise reaches 0.5
         return x, y, radius

@@ -30,7 +30,7 @@ MAX_EVIDENCE, MIN_SIGNIFICANCE = 25.0, 6.0
 # steps of 3 nm; and the least error of any direction.
 OTHER_MOTION_PX, MIN_SIGMA_DEG = 0.14, 0.5
 # Where all lines are this parallel (0 to 1), contrast that slides along them passes for parallax.
-PARALLEL, ALONG_LINES_DEG = 0.9, 15.0
+PARALLEL, ALONG_LINES_DEG = 0.9, 20.0
 MAX_STRIPE_POWER = 3.0  # times the median of all directions
 ANGLES = np.arange(0.0, 180.0, 0.5)  # degrees
 
@@ -172,6 +172,7 @@ class _Spectra:
     kx: np.ndarray
     shape: tuple[int, int]  # of the images of these spectra
     sample_px: float  # their pixel in scan px
+    anisotropy: complex  # of the contrast: 1 if it varies along x only, -1 if along y only
 
     @classmethod
     def of(cls, views: np.ndarray, grid: np.ndarray, along: np.ndarray) -> _Spectra:
@@ -190,6 +191,9 @@ class _Spectra:
         weight = np.zeros((n_rows, n_columns), np.float32)
         weight[tuple(grid.T)] = inverse_variance
 
+        shared = np.einsum("rc,rcyx->yx", weight[:, 1:], spectra[:, 1:] * spectra[:, :-1].conj())
+        k = kx + 1j * ky[:, None]
+        anisotropy = (shared.real * k**2).sum() / max((shared.real * np.abs(k) ** 2).sum(), 1e-30)
         power = np.einsum("rc,rcyx->yx", weight, np.abs(spectra) ** 2)
         spectra *= stripe_weights(power, kx, ky[:, None])
 
@@ -204,7 +208,8 @@ class _Spectra:
         energy = fft.rfft2(np.einsum("rc,rcyx->cyx", weight * gain[:, None], images**2))
         column_weight = np.bincount(grid[:, 1], inverse_variance) + 1e-12
         column_along = np.bincount(grid[:, 1], inverse_variance * along) / column_weight
-        return cls(spectra, energy, column_along, ky, kx, (kept, kept), 1 / KEPT_FREQUENCIES)
+        sample_px = 1 / KEPT_FREQUENCIES
+        return cls(spectra, energy, column_along, ky, kx, (kept, kept), sample_px, anisotropy)
 
     def common_motion(self, max_motion: float) -> tuple[np.ndarray, float]:
         """Return the motion (x, y) at which views agree best, and its standard deviations."""
@@ -241,11 +246,8 @@ class _Spectra:
 
     def refuse_motion_along_lines(self, azimuth: float) -> None:
         """Raise a ValueError if all contrast is that of parallel lines of this direction."""
-        power = (self.views[:, 1:] * self.views[:, :-1].conj()).real.sum(axis=(0, 1))
-        k = self.kx + 1j * self.ky[:, None]
-        anisotropy = (power * k**2).sum() / max((power * np.abs(k) ** 2).sum(), 1e-30)
-        from_lines = (np.rad2deg(np.angle(anisotropy)) / 2 - azimuth) % 180 - 90
-        if abs(anisotropy) > PARALLEL and abs(from_lines) < ALONG_LINES_DEG:
+        from_lines = (np.rad2deg(np.angle(self.anisotropy)) / 2 - azimuth) % 180 - 90
+        if abs(self.anisotropy) > PARALLEL and abs(from_lines) < ALONG_LINES_DEG:
             raise ValueError(
                 "All lines run in one direction, and their contrast slides along them as the beam "
                 "tilts: that cannot be told from parallax. Give the scan rotation."

@@ -14,6 +14,7 @@ MAD_TO_STD = 1.4826
 # of the first or last columns. Smaller ones do no harm, or may be the specimen's.
 MIN_ROW_FLICKER, MIN_POSITION_FLICKER, MIN_ROW_JUMP, MIN_FLYBACK = 0.004, 0.01, 0.05, 0.1
 MIN_SIGNIFICANCE = 4.0  # standard deviations
+MAX_COARSE_ROUGHNESS = 1.5
 N_SEGMENTS = 8  # of a row, of which most must agree on its dose
 ROW_TREND_SIGMA, POSITION_TREND_SIGMA = 8.0, 2.5  # px; slower changes are left to the specimen
 MAX_FLYBACK_COLUMNS = 4
@@ -83,7 +84,10 @@ def position_dose(thumbnails: np.ndarray) -> np.ndarray:
         return _robust_std(np.diff(np.diff(image, 2, axis=0), 2, axis=1)) / 6
 
     shot_noise = roughness(even / np.median(even) - odd / np.median(odd)) / 2
-    if roughness(total / level) < max(MIN_POSITION_FLICKER, 2 * shot_noise):
+    flicker = roughness(total / level)
+    # Flicker is as rough between every second position; a specimen is much rougher there.
+    is_white = roughness(total[::2, ::2] / level) < MAX_COARSE_ROUGHNESS * flicker
+    if flicker < max(MIN_POSITION_FLICKER, 2 * shot_noise) or not is_white:
         return np.ones(total.shape)
     recorded = total > 0.02 * level
     coverage = ndimage.gaussian_filter(1.0 * recorded, POSITION_TREND_SIGMA)
@@ -108,9 +112,10 @@ def true_row_length(thumbnails: np.ndarray) -> int | None:
     spectra = fft.rfft(sequence, fft.next_fast_len(2 * len(sequence)), axis=0)
     correlation = fft.irfft((np.abs(spectra) ** 2).sum(axis=1))[: len(sequence) // 8 + 1]
     best = MIN_ROW_LENGTH + int(correlation[MIN_ROW_LENGTH:].argmax())
-    is_clear = correlation[best] > MIN_ORDER_SIGNIFICANCE * _robust_std(correlation)
-    is_clear &= correlation[best] > 0.05 * correlation[0]
-    return best if is_clear and correlation[n_columns] < 0.4 * correlation[best] else None
+    chance = _robust_std(correlation)
+    is_clear = correlation[best] > max(MIN_ORDER_SIGNIFICANCE * chance, 0.05 * correlation[0])
+    are_unrelated = correlation[n_columns] < min(MIN_SIGNIFICANCE * chance, 0.4 * correlation[best])
+    return best if is_clear and are_unrelated else None
 
 
 def find_vacuum(bright_field: np.ndarray, scattered: np.ndarray | None) -> np.ndarray:
@@ -122,7 +127,7 @@ def find_vacuum(bright_field: np.ndarray, scattered: np.ndarray | None) -> np.nd
     nowhere = np.zeros(bright_field.shape, bool)
     smooth = ndimage.gaussian_filter(ndimage.median_filter(bright_field, 3), 1.0)
     plateau = np.sort(smooth, axis=None)[-MIN_VACUUM_POSITIONS]
-    vacuum = ndimage.binary_opening(smooth > VACUUM_PLATEAU * plateau, iterations=2, border_value=1)
+    vacuum = ndimage.binary_opening(smooth > VACUUM_PLATEAU * plateau, iterations=2)
     foil = smooth < MAX_FOIL_TRANSMISSION * plateau
     if scattered is None or min(vacuum.sum(), foil.sum()) < MIN_VACUUM_POSITIONS:
         return nowhere

@@ -20,6 +20,7 @@ from hyperspy_stereo.lines.light_field.core_net import (
     BINS_PER_PLANE,
     MAX_PLANES,
     MIN_PLANES,
+    N_ORIENTATION,
     STRIDE,
     CoreNet,
     plane_depths,
@@ -34,7 +35,9 @@ KIND, DEFAULT_WEIGHTS = "light_field", "light-field-1"
 TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees beyond on each side
 SURVEY_PX = 96  # side of the windows in which the range of depths is sought
 MAX_DEFOCUS_PX = 40.0
-SMALL_SCAN_PIXELS = 160**2  # up to here all four mirror images are averaged, else two
+SMALL_SCAN_PIXELS = 160**2  # up to here all four mirror images are read, else one
+MIRRORS = ((False, False), (True, True), (True, False), (False, True))  # along x and y
+HALF_WEIGHT = 0.5  # of a reading of half the electrons, in the mean of all readings
 # Interpolation and shared detector pixels make views smoother than their counts alone would.
 ELECTRONS_PER_WEIGHT = 0.45
 MAX_BINNING, MIN_BINNED_PX = 8, 48
@@ -83,13 +86,12 @@ def find_cores(
         binning *= 2
     n_planes = int(np.clip(2 * math.ceil(0.55 * (bottom - top) + 0.8), MIN_PLANES, MAX_PLANES))
     middle = (top + bottom) / 2
-    whole, halves = _read_in_tiles(
-        field, network, plane_depths(n_planes) + middle, show_progressbar
-    )
+    depths = plane_depths(n_planes) + middle
+    whole, halves, orientation = _read_in_tiles(field, network, depths, show_progressbar)
     first_depth = focus + middle - n_planes / 2 + 0.5 / BINS_PER_PLANE
     electrons = ELECTRONS_PER_WEIGHT * float(field.weight.sum())
     levels = torch.where(field.inside > 0, field.levels, torch.nan).numpy()
-    return CoreVolume(whole, halves, first_depth, binning, electrons, levels)
+    return CoreVolume(whole, halves, first_depth, binning, electrons, levels, orientation)
 
 
 def _light_field(views: Views, binning: int) -> LightField:
@@ -161,12 +163,16 @@ def _depth_range(field: LightField, network: CoreNet) -> tuple[float, float]:
     """Return the depths between which the network finds lines in some windows."""
     depths, margin = plane_depths(MAX_PLANES), STRIDE
     counts = torch.zeros(MAX_PLANES * BINS_PER_PLANE)
-    for window in _survey_windows(field, margin):
-        logits = _logits(network, [window, window.mirrored(True, True)], depths, margin)
-        probability = _probability((logits[0] + logits[1].flip(1, 2)) / 2)
+    windows = _survey_windows(field, margin)
+    if len(windows) == 1:
+        readings = [(windows[0], mirror) for mirror in MIRRORS[:2]]
+    else:  # those around the middle, each in another mirror
+        readings = list(zip(windows[1:], MIRRORS, strict=True))
+    for logits, _ in _read(network, readings, depths, margin):
+        probability = _probability(logits)
         on_lines = probability[:, probability.sum(dim=0) > 0.5]
         counts += torch.bincount(on_lines.argmax(dim=0), minlength=len(counts))
-    if counts.sum() < 20:
+    if counts.sum() < 40:
         return -2.0, 2.0
     ends = torch.searchsorted(counts.cumsum(0) / counts.sum(), torch.tensor([0.02, 0.98]))
     top, bottom = ((ends + 0.5) / BINS_PER_PLANE - MAX_PLANES / 2).tolist()
@@ -175,13 +181,14 @@ def _depth_range(field: LightField, network: CoreNet) -> tuple[float, float]:
 
 def _read_in_tiles(
     field: LightField, network: CoreNet, depths: Tensor, show_progressbar: bool
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return the probabilities by all electrons (bins, H, W) and by halves (2, planes, H, W)."""
+) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
+    """Return `probability`, `halves` and `orientation` of a `CoreVolume`."""
     whole = np.zeros((len(depths) * BINS_PER_PLANE, *field.shape), np.float32)
     halves = np.zeros((2, len(depths), *field.shape), np.float32)
-    mirrors = [(False, False), (True, True)]
-    if field.inside.sum() <= SMALL_SCAN_PIXELS:
-        mirrors += [(True, False), (False, True)]
+    orientation = np.zeros((N_ORIENTATION, len(depths), *field.shape), np.float16)
+    mirrors = MIRRORS if field.inside.sum() <= SMALL_SCAN_PIXELS else MIRRORS[:1]
+    weights = torch.tensor([1.0] * len(mirrors) + [HALF_WEIGHT] * 2)
+    weights /= weights.sum()
     counts = [math.ceil(n / TILE_PX) for n in field.shape]
     height, width = (
         STRIDE * math.ceil(n / count / STRIDE) for n, count in zip(field.shape, counts, strict=True)
@@ -197,28 +204,41 @@ def _read_in_tiles(
             continue
         tile = field.window(top - border, left - border, height + 2 * border, width + 2 * border)
         kept = np.s_[..., overlap : overlap + inside.shape[0], overlap : overlap + inside.shape[1]]
-        images = _logits(network, [tile.mirrored(*mirror) for mirror in mirrors], depths, margin)
-        upright = [
-            image.flip([2] * x + [1] * y) for image, (x, y) in zip(images, mirrors, strict=True)
-        ]
-        whole[area] = _probability(torch.stack(upright).mean(dim=0))[kept] * inside
-        for half, logits in enumerate(
-            _logits(network, [tile.half(0), tile.half(1)], depths, margin)
-        ):
-            by_plane = _probability(logits).unflatten(0, (-1, BINS_PER_PLANE)).sum(dim=1)
-            halves[half][area] = by_plane[kept] * inside
-    return whole, halves
+        readings = [(tile, mirror) for mirror in mirrors]
+        readings += [(tile.half(0), MIRRORS[1]), (tile.half(1), MIRRORS[2])]
+        logits, orientations = map(
+            torch.stack, zip(*_read(network, readings, depths, margin), strict=True)
+        )
+        whole[area] = _probability(torch.tensordot(weights, logits, 1))[kept] * inside
+        mean_orientation = torch.tensordot(weights, orientations, 1)
+        orientation[area] = functional.interpolate(mean_orientation, scale_factor=2)[kept]
+        for half, half_logits in zip(halves, logits[-2:], strict=True):
+            by_plane = _probability(half_logits).unflatten(0, (-1, BINS_PER_PLANE)).sum(dim=1)
+            half[area] = by_plane[kept] * inside
+    return whole, halves, None if network.orientation is None else orientation
 
 
-def _logits(network: CoreNet, fields: list[LightField], depths: Tensor, margin: int) -> Tensor:
-    """Run the network on light fields in pairs; PyTorch convolves single ones much slower."""
+def _read(
+    network: CoreNet,
+    readings: list[tuple[LightField, tuple[bool, bool]]],
+    depths: Tensor,
+    margin: int,
+) -> list[tuple[Tensor, Tensor]]:
+    """Run the network on light fields, each in a mirror; return its outputs without the mirror."""
     device = next(network.parameters()).device
     results = []
-    for first in range(0, len(fields), 2):
-        pair = fields[first : first + 2]
-        stacks = [focal_stack(field, depths, margin) for field in pair]
-        results.append(network(torch.stack(stacks).to(device))[0].cpu())
-    return torch.cat(results)
+    # PyTorch convolves a single volume much slower than one of two.
+    for batch in np.array_split(np.arange(len(readings)), len(readings) // 2):
+        fields, mirrors = zip(*(readings[number] for number in batch), strict=True)
+        mirrored = [field.mirrored(*mirror) for field, mirror in zip(fields, mirrors, strict=True)]
+        features = torch.stack([focal_stack(field, depths, margin) for field in mirrored])
+        outputs = (output.cpu() for output in network(features.to(device)))
+        for logits, orientation, (x, y) in zip(*outputs, mirrors, strict=True):
+            axes = [-1] * x + [-2] * y
+            # One mirror negates the azimuth of a line, and the y of its signed direction.
+            signs = torch.tensor([1, -1, 1, -1]) ** (x + y)
+            results.append((logits.flip(axes), orientation.flip(axes) * signs[:, None, None, None]))
+    return results
 
 
 def _probability(logits: Tensor) -> Tensor:

@@ -1,0 +1,183 @@
+"""Faults of detector and scan: each is corrected, or named, and a clean scan has none."""
+
+import os
+import re
+import warnings
+
+import hyperspy.api as hs
+import numpy as np
+import pytest
+from scipy import ndimage
+
+from hyperspy_stereo import Diffraction4DStereo
+from hyperspy_stereo.scan import blocks, fit_disc
+from hyperspy_stereo.simulation.files import write_mib
+
+SHAPE, SIZE, CENTRE, RADIUS = (36, 40), 40, 19.6, 13.0
+DISTANCE = np.hypot(*(np.indices((SIZE, SIZE)) - CENTRE))
+DISC = 60 / (1 + np.exp(3 * (DISTANCE - RADIUS)))
+SPECIMEN = 1 + 0.8 * ndimage.gaussian_filter(np.random.default_rng(0).normal(size=SHAPE), 1.5)
+EXPECTED = SPECIMEN[..., None, None] * (0.6 * DISC + 1.0)
+COUNTS = np.random.default_rng(1).poisson(EXPECTED).astype(np.uint16)
+
+
+def put(index, value, counts=COUNTS):
+    changed = counts.copy()
+    changed[index] = value
+    return changed
+
+
+def dosed(dose):
+    return np.random.default_rng(2).poisson(EXPECTED * dose).astype(np.uint16)
+
+
+def calibrated(counts):
+    return Diffraction4DStereo(counts).calibrate_disc(60, descan=False, show_progressbar=False)
+
+
+def contrast_error(scan, layout="light field", specimen=SPECIMEN):
+    """Largest error of the sum of all views, and of single views, relative to their level."""
+    views = np.asarray(scan.virtual_stereo(layout, direction=0.0, rotation=0.0).data)
+    total, specimen = views.sum(axis=0), specimen / specimen.mean()
+    each = views / np.median(views, axis=(1, 2), keepdims=True) - specimen
+    return np.abs(total / total.mean() - specimen).max(), np.abs(each).max()
+
+
+def notes(scan):
+    return " ".join(scan.metadata.Stereo.Cleaning.notes)
+
+
+FAULTS = {
+    "hot cluster": (put(np.s_[..., 17:20, 22:25], 65535), "stuck or hidden .*: 9"),
+    "dead cluster": (put(np.s_[..., 17:20, 22:25], 0), "stuck or hidden .*: 9"),
+    "stuck near the level": (put(np.s_[..., 17:19, 22:24], 45), "stuck or hidden .*: 4"),
+    "gaps": (put(np.s_[..., 21:24], 4095), "stuck or hidden"),
+    "bright seam": (put(np.s_[..., 15:17, :], 1.5 * COUNTS[..., 15:17, :]), "stuck or hidden"),
+    "spikes": (put(([3, 18, 30], [5, 20, 7], [12, 20, 25], [20, 14, 22]), 9000), "Spikes .*: 3"),
+    "dark level": (COUNTS * 6 + 500, r"dark level of (49\d|50\d)"),
+    "negative dark level": (COUNTS.astype(np.float32) - 20, r"dark level of -(19|20)"),
+    "flyback": (put(np.s_[:, :2], 5 * COUNTS[:, :2]), "Flyback .* column 0, 1"),
+    "one dim row": (dosed(np.where(np.arange(36) == 9, 0.5, 1)[:, None, None, None]), "row to row"),
+}
+
+
+def test_a_clean_scan_is_left_alone():
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        scan = calibrated(COUNTS)
+    assert notes(scan) == ""
+    assert (scan.metadata.Stereo.Cleaning.dose == 1).all()
+    assert contrast_error(scan)[0] < 0.04
+
+
+@pytest.mark.parametrize("layout", ["light field", "band"])
+@pytest.mark.parametrize("name", FAULTS)
+def test_a_fault_is_corrected_and_recorded(name, layout):
+    counts, note = FAULTS[name]
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        scan = calibrated(counts)
+    assert re.search(note, notes(scan))
+    specimen = put(np.s_[:, :2], SPECIMEN[:, 2:3], SPECIMEN) if name == "flyback" else SPECIMEN
+    total, single = contrast_error(scan, layout, specimen)
+    assert total < 0.1
+    assert single < 1.2
+
+
+@pytest.mark.parametrize("shape", [(36, 1, 1, 1), (36, 40, 1, 1)], ids=["rows", "positions"])
+def test_a_flickering_current_is_divided_out(shape):
+    flat = np.random.default_rng(3).normal(1, 0.08, shape) * EXPECTED.mean(axis=(0, 1))
+    counts = np.random.default_rng(4).poisson(np.broadcast_to(flat, COUNTS.shape))
+    scan = calibrated(counts)
+    assert "The dose changes" in notes(scan)
+    total = scan.virtual_stereo("light field", direction=0.0, rotation=0.0).data.sum(axis=0)
+    assert total.std() / total.mean() < 0.025
+
+
+def test_a_serpentine_scan_is_put_in_order_and_cannot_be_cropped_along_x():
+    with pytest.warns(UserWarning, match="serpentine"):
+        scan = calibrated(put(np.s_[1::2], COUNTS[1::2, ::-1]))
+    assert contrast_error(scan)[0] < 0.04
+    assert contrast_error(scan.inav[:, 3:], specimen=SPECIMEN[3:])[0] < 0.04
+    with pytest.raises(ValueError, match="Reverse the rows"):
+        contrast_error(scan.inav[5:, :])
+
+
+@pytest.mark.parametrize(
+    ("counts", "message"),
+    [
+        (COUNTS.reshape(48, 30, SIZE, SIZE), r"navigation_shape=\(40, 36\)"),
+        (np.minimum(COUNTS, 31), r"saturated: \d+% .* read 31"),
+        (COUNTS * (DISTANCE > 5), "beam stop"),
+    ],
+    ids=["shape", "saturation", "beam stop"],
+)
+def test_what_cannot_be_corrected_is_named(counts, message):
+    with pytest.warns(UserWarning, match=message):
+        calibrated(counts)
+
+
+def test_an_elliptical_disc_gives_the_directions_of_a_round_one():
+    y, x = np.indices((SIZE, SIZE)) - CENTRE
+    stretch = np.array([[1.1, 0.08], [0.08, 0.915]])
+    u, v = np.tensordot(np.linalg.inv(stretch), [x, y], 1)
+    # The brightness rises along u, so that each view tells where it looks from.
+    pattern = (100 + 2 * u) / (1 + np.exp(3 * (np.hypot(u, v) - RADIUS)))
+    scan = calibrated(np.broadcast_to(pattern, (8, 8, SIZE, SIZE)))
+    np.testing.assert_allclose(scan.metadata.Stereo.Disc.stretch, stretch, atol=0.015)
+    views = scan.virtual_stereo("light field", direction=0.0, rotation=0.0)
+    brightness = views.data[:, 4, 4] / views.metadata.Stereo.Detector.area
+    inner = np.hypot(*views.incidence.T) < 45
+    expected = 100 + 2 * RADIUS * views.incidence[:, 0] / 60
+    np.testing.assert_allclose(brightness[inner], expected[inner], atol=1.0)
+
+
+def test_a_bright_patch_is_not_taken_for_the_disc():
+    y, x = np.indices((96, 96))
+    pattern = 8.0 * (np.hypot(x - 47, y - 48) < 30) + 200.0 * (np.hypot(x - 58, y - 48) < 13)
+    assert fit_disc(ndimage.gaussian_filter(pattern, 0.7)).radius == pytest.approx(30, abs=0.5)
+
+
+def test_vacuum_is_found_by_what_it_does_not_scatter():
+    counts = put(np.s_[:, 28:], np.random.default_rng(5).poisson(1.4 * DISC, COUNTS[:, 28:].shape))
+    vacuum = calibrated(counts).metadata.Stereo.Cleaning.vacuum
+    assert (vacuum == (np.arange(40) >= 28)).mean() > 0.97
+    bright_grain = dosed(np.where(np.arange(40) >= 28, 2.3, 1)[:, None, None])
+    assert not calibrated(bright_grain).metadata.has_item("Stereo.Cleaning.vacuum")
+
+
+def test_the_cleaning_follows_crops_binning_and_files(tmp_path):
+    scan = calibrated(put(np.s_[:, 0], 4 * COUNTS[:, 0]) * 6 + 500)
+    specimen = put(np.s_[:, 0], SPECIMEN[:, 1], SPECIMEN)
+    assert contrast_error(scan.inav[:30, 4:].isig[2:, :], specimen=specimen[4:, :30])[0] < 0.04
+    assert contrast_error(scan.rebin(scale=(1, 1, 2, 2)), specimen=specimen)[0] < 0.05
+    scan.save(tmp_path / "scan.hspy")
+    again = hs.load(tmp_path / "scan.hspy", lazy=True)
+    assert notes(again) == notes(scan)
+    assert contrast_error(again, specimen=specimen)[0] < 0.04
+
+
+def test_a_file_gives_what_memory_gives_and_is_not_read_for_each_step(tmp_path, monkeypatch):
+    counts = FAULTS["spikes"][0].clip(max=4000).repeat(3, axis=2).repeat(3, axis=3)
+    counts[..., 50:52, 70:72] = 4095
+    path = write_mib(tmp_path / "scan.mib", counts, SHAPE)
+    n_frames, batches = [], blocks.frame_batches
+
+    def counted(file, *arguments):
+        n_frames.append(np.prod(file.shape[:2]))
+        return batches(file, *arguments)
+
+    monkeypatch.setattr(blocks, "frame_batches", counted)
+    lazy = hs.load(path, lazy=True, signal_type="Diffraction4D-Stereo")
+    views = []
+    for scan in (lazy, Diffraction4DStereo(counts)):
+        scan.calibrate_disc(60).calibrate_kikuchi(10.0).calibrate_rotation(0.0)
+        views.append(scan.virtual_stereo("light field"))
+    assert views[0]._lazy
+    assert sum(n_frames) / np.prod(SHAPE) < 2.1  # the survey, and one part for all steps
+    np.testing.assert_allclose(views[0].data.compute(), views[1].data, rtol=1e-5)
+
+    n_frames.clear()
+    os.utime(path, (1, 1))
+    lazy.calibrate_kikuchi(10.0)
+    assert sum(n_frames) == np.prod(SHAPE)  # a file that was written anew is read anew
