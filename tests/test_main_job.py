@@ -1,5 +1,6 @@
 """The main job on many-beam contrast: the dense foil of the demo, calibrated blind."""
 
+import re
 import warnings
 
 import numpy as np
@@ -57,7 +58,7 @@ def test_the_report_shows_what_was_cleaned_also_after_saving(tmp_path):
     lines = DislocationNetwork.load(scan.reconstruct(defocus_sign=1).save(tmp_path / "lines.npz"))
     page = lines.report(tmp_path / "report.html").read_text("utf-8")
     assert "the mean pattern with the disc" in page
-    assert "<li>4 pixels of the disc" in page
+    assert re.search(r"<li>[^<]*not used: 4\.</li>", page)
 
 
 def test_the_panel_of_a_light_field_finds_the_lines_of_its_scan():
