@@ -309,6 +309,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         )
 
     @property
+    def _refocused(self) -> np.ndarray | None:
+        """The refocused image of a light field, in the frame of its scan."""
+        source = self.source_images
+        return source.refocused if source is not None and source.refocused.size else None
+
+    @property
     def line_lengths(self) -> np.ndarray:
         """(L,) length of each line in :attr:`units`, along its points."""
         length = point_lengths(self.points, self.line_index)

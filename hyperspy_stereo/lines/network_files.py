@@ -260,7 +260,8 @@ def _from_state(
         vectors = arrays["burgers"].reshape(-1, 3)
         network.burgers = np.where(vectors.any(axis=1, keepdims=True), vectors, np.nan)
     if "source_images" in arrays:
-        network.source_images = SourceImages(*(arrays[f"source_{name}"] for name in ARRAY_NAMES))
+        stored = [name for name in ARRAY_NAMES if f"source_{name}" in arrays]
+        network.source_images = SourceImages(**{name: arrays[f"source_{name}"] for name in stored})
     if "scan_pattern" in arrays:
         network.scan_overview = ScanOverview.of_arrays(arrays, "scan_")
     network.foil_fraction = float(meta.get("foil_fraction", 1.0))

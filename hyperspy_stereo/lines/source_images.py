@@ -1,14 +1,21 @@
-"""The two images that a network keeps, in which lines and planes can be looked for later."""
+"""The images that a result keeps: two views to search again, and the refocused image to show."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.scan.refocusing import FocalSeries
+
 LEVELS = 255  # in which probabilities are stored
-ARRAY_NAMES = ("images", "lines", "boundary", "incidence")
+ARRAY_NAMES = ("images", "lines", "boundary", "incidence", "refocused")
+PLANE_STEP_PX, MAX_PLANES = 1.0, 16  # of parallax in the outermost view
+BLEND_SIGMA_PX = 2.0  # over which one plane of focus gives way to the next
+BACKGROUND_DISTANCE_PX = 6.0  # from a line
+MIN_ROW_DARKNESS = 0.3  # of that of the row in which lines are darkest
 
 
 @dataclass(frozen=True, eq=False)
@@ -19,6 +26,8 @@ class SourceImages:
     lines: np.ndarray  # uint8: probability of a line, in `LEVELS`
     boundary: np.ndarray  # the same for boundaries; empty if they were not looked for
     incidence: np.ndarray  # (2, 2), mrad
+    # Of a light field: `refocused_image`, in the frame of the scan. Empty for other views.
+    refocused: np.ndarray = field(default_factory=lambda: np.zeros((0, 0), np.float32))
 
     @classmethod
     def of_views(
@@ -70,3 +79,86 @@ def half_disc_views(
         images.append(image)
         directions.append(direction)
     return np.stack(images), np.array(directions)
+
+
+def refocused_image(
+    views: np.ndarray, slopes: np.ndarray, points: np.ndarray, inside: np.ndarray | None
+) -> np.ndarray:
+    """Return the sum (H, W) of views, focused everywhere at the depth of the nearest point.
+
+    Parameters
+    ----------
+    views : (V, H, W) ndarray
+        Views of one exposure.
+    slopes : (V, 2) ndarray
+        Tangent of the incidence of each view.
+    points : (N, 3) ndarray
+        x, y and z of lines or particles, px. Without any, the sharpest plane is returned.
+    inside : (H, W) bool ndarray or None
+        Pixels that contain data. The image is continued beyond them.
+    """
+    max_slope = float(np.hypot(*slopes.T).max()) or 1.0
+    if inside is not None and inside.any():
+        rows, columns = ndimage.distance_transform_edt(~inside, None, False, True)
+        views = views[:, rows, columns]
+    if len(points) == 0:
+        series = FocalSeries(views, slopes / max_slope)
+        return series.image(series.sharpest_depth())
+
+    depths = points[:, 2] * max_slope
+    series = FocalSeries(views, slopes / max_slope, max_depth=np.abs(depths).max() + 1)
+    last_pixel = np.array(views.shape[:0:-1]) - 1
+    x, y = np.rint(points[:, :2]).astype(int).clip(0, last_pixel).T
+    depth_map = np.full(views.shape[1:], np.nan)
+    depth_map[y, x] = depths
+    nearest = ndimage.distance_transform_edt(np.isnan(depth_map), None, False, True)
+    depth_map = ndimage.gaussian_filter(depth_map[tuple(nearest)], BLEND_SIGMA_PX)
+
+    step = max(PLANE_STEP_PX, np.ptp(depths) / MAX_PLANES)
+    middle = np.median(depths)
+    plane_map = (depth_map - middle) / step
+    image = np.zeros(views.shape[1:], np.float32)
+    for plane in range(int(np.floor(plane_map.min())), int(np.ceil(plane_map.max())) + 1):
+        weight = np.maximum(1 - np.abs(plane_map - plane), 0)
+        image += weight * series.image(middle + step * plane)
+    return image
+
+
+def views_with_dark_lines(
+    views: np.ndarray, slopes: np.ndarray, rows: np.ndarray, points: np.ndarray
+) -> np.ndarray:
+    """Return which views (V,) belong to the `rows` (V,) of a disc that show lines darkest.
+
+    Far from the Kikuchi band a dislocation is faint or bright, and would fade in the sum. The
+    `points` (N, 3) of the lines are in px; without any, all views are chosen.
+    """
+    if len(points) == 0:
+        return np.ones(len(views), bool)
+    numbers, row_index = np.unique(rows, return_inverse=True)
+    at_lines, beside_lines = np.zeros((2, len(numbers)))
+    angles = np.pi / 4 * np.arange(8)
+    ring = BACKGROUND_DISTANCE_PX * np.column_stack([np.cos(angles), np.sin(angles)])
+    offsets = np.vstack([np.zeros(2), ring])[:, None]
+    for view, slope, row in zip(views, slopes, row_index, strict=True):
+        x, y = np.moveaxis(points[:, :2] - points[:, 2:] * slope + offsets, -1, 0)
+        values = ndimage.map_coordinates(view, [y, x], float, order=0, mode="nearest")
+        at_lines[row] += values[0].mean()
+        beside_lines[row] += values[1:].mean()
+    darkness = 1 - at_lines / np.maximum(beside_lines, 1e-30)
+    if darkness.max() <= 0:
+        return np.ones(len(views), bool)
+    return darkness[row_index] >= MIN_ROW_DARKNESS * darkness.max()
+
+
+def in_scan_frame(
+    image: np.ndarray, to_scan: np.ndarray, scan_shape: tuple[int, int] | None
+) -> np.ndarray:
+    """Return an image of rotated views on the grid of their scan; NaN where they have no data."""
+    if scan_shape is None:
+        return image.astype(np.float32)
+    rows, columns = np.indices(scan_shape).reshape(2, -1)
+    x, y = apply_affine(invert_affine(to_scan), np.column_stack([columns, rows])).T
+    upright = ndimage.map_coordinates(image, [y, x], np.float32, order=3, mode="nearest")
+    height, width = image.shape
+    upright[(x < -0.51) | (x > width - 0.49) | (y < -0.51) | (y > height - 0.49)] = np.nan
+    return upright.reshape(scan_shape)

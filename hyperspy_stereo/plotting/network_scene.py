@@ -9,14 +9,20 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from matplotlib import rcParams
 from numpy.typing import ArrayLike
-from skimage.transform import resize_local_mean
+from skimage.transform import resize, resize_local_mean
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.geometry.affine import apply_affine, identity_affine, invert_affine
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.plotting.isosurface import with_tomogram
-from hyperspy_stereo.plotting.overlay import reprojection_png, stretch, views_of
+from hyperspy_stereo.plotting.overlay import (
+    REFOCUSED_PERCENTILES,
+    reprojection_png,
+    shows_refocused,
+    stretch,
+    views_of,
+)
 from hyperspy_stereo.plotting.plane_meshes import with_planes
 from hyperspy_stereo.plotting.scene import (
     Camera,
@@ -44,6 +50,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.view3d import View3D
 
 DEFAULT_SIZE = (640, 480)  # px
+PICTURE_PX = 512  # a browser draws the images about 700 px wide
 
 
 @either_spelling
@@ -104,7 +111,11 @@ def plot_network(
     'Figure'
     """
     checks = {}
-    if scene.get("images") is not None:
+    if scene.get("images") is not None and shows_refocused(network, scene["images"]):
+        views = scene["images"] = views_of(scene["images"])
+        limits = scene.get("depth_limits")
+        checks["refocused"] = partial(reprojection_png, network, views, None, size[0], limits)
+    elif scene.get("images") is not None:
         views = views_of(scene["images"])
         if views.incidence is not None and len(views.images) != len(network.incidence):
             # Dozens of views were averaged for matching, so show them averaged too.
@@ -182,7 +193,8 @@ def network_scene(
     depth_limits : (float, float), optional
         Ends of the colour bar, in the unit of the network; the range of the points by default.
     images : StereoPair, DislocationMap or array of shape (V, H, W), optional
-        Views to lay on the surfaces of the foil; see :func:`face_pictures`.
+        Views to lay on the surfaces of the foil; see :func:`face_pictures`. A light field is shown
+        by its refocused image.
     crystal : CrystalLines or FoilOrientation, optional
         Orientation of the crystal: gives the axes and the Burgers vectors.
     volume : signal, optional
@@ -234,12 +246,18 @@ def network_scene(
     lateral = np.full(len(depth), 0.5 * network.pixel_size)
     errors = np.column_stack([lateral, lateral, sigma])
     bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors)
+    if images is None:
+        pictures: tuple[Picture, ...] = ()
+    elif shows_refocused(network, images):
+        pictures = _refocused_pictures(network, foil)
+    else:
+        pictures = face_pictures(network, foil, *views_of(images))
     scene = Scene(
         foil=foil,
         lines=Lines(network.points, network.line_index, scalars, radius, errors),
         bars=bars,
         labels=labels,
-        pictures=() if images is None else face_pictures(network, foil, *views_of(images)),
+        pictures=pictures,
         camera=camera or Camera(),
         title=f"{network.n_lines} dislocation lines",
         units=units,
@@ -291,6 +309,19 @@ def network_foil(network: DislocationNetwork) -> Foil:
         middle, half = (top + bottom) / 2, network.foil_thickness / 2
         top, bottom = min(top, middle - half), max(bottom, middle + half)
     return slab(corners, top, bottom)
+
+
+def _refocused_pictures(network: DislocationNetwork, foil: Foil) -> tuple[Picture, ...]:
+    """Lay the refocused image on both surfaces: seen along the beam, each line covers its image."""
+    image = np.asarray(network._refocused)
+    layers = stretch(image, REFOCUSED_PERCENTILES), np.isfinite(image).astype(float)
+    shape = [min(side * PICTURE_PX // max(image.shape), 4 * side) for side in image.shape]
+    grey, opacity = (resize(layer, shape, order=3, mode="edge") for layer in layers)
+    xy = apply_affine(invert_affine(network.to_scan), pixels_of(image.shape)) * network.pixel_size
+    return tuple(
+        Picture("refocused", side, grey, opacity, np.column_stack([xy, np.full(4, depth)]))
+        for side, depth in (("low", foil.low), ("high", foil.high))
+    )
 
 
 def face_pictures(
@@ -351,7 +382,7 @@ def face_pictures(
     images, angles = for_both_eyes(array, theta, network.geometry)
     matrices, shifts = projection_matrices(angles, network.geometry, network.image_centre)
     shown = np.ones(shape, bool) if inside is None else np.asarray(inside, bool)
-    step = np.ceil(max(shape) / 512)  # a browser draws the images about 700 px wide
+    step = np.ceil(max(shape) / PICTURE_PX)
     pictures = []
     faces = (("left view", "low", foil.low), ("right view", "high", foil.high))
     for image, matrix, shift, (name, side, depth) in zip(

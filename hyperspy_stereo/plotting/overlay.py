@@ -16,6 +16,7 @@ from matplotlib.patheffects import withStroke
 from mpl_toolkits.axes_grid1.anchored_artists import AnchoredSizeBar
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (
@@ -32,6 +33,9 @@ from hyperspy_stereo.plotting.style import (
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
+
+REFOCUSED_PERCENTILES = (0.05, 99.9)  # little is clipped: a few small particles keep their shape
+CIRCLE_GAP_PX = 1.2  # between a particle and the circle around it
 
 
 class Views(NamedTuple):
@@ -385,10 +389,84 @@ def plot_lines(
     return ax
 
 
+def show_refocused(ax: Axes | None, result: Any, width: float = 6.0) -> Axes:
+    """Draw the refocused image of a network or a cloud, in px of its scan, with a scale bar."""
+    image = result._refocused
+    has_data = np.isfinite(image)
+    rows, columns = (np.flatnonzero(has_data.any(axis=axis)) for axis in (1, 0))
+    shape = np.ptp(rows) + 1, np.ptp(columns) + 1
+    ax = image_axes(ax, shape, width)
+    grey = np.where(has_data, stretch(image, REFOCUSED_PERCENTILES), 1.0)
+    show_grey(ax, grey).set_interpolation("lanczos")
+    ax.set(xlim=(columns[0] - 0.5, columns[-1] + 0.5), ylim=(rows[-1] + 0.5, rows[0] - 0.5))
+    scale_bar(ax, shape, result.pixel_size / affine_scale(result.to_scan), result.units)
+    return ax
+
+
+def plot_on_refocused(
+    result: Any,
+    ax: Axes | None = None,
+    width: float = 1.3,
+    numbers: bool = False,
+    depth_limits: tuple[float, float] | None = None,
+    colour_bar: bool = True,
+) -> Axes:
+    """Draw the lines of a network or the particles of a cloud on its refocused image.
+
+    The other arguments are those of :func:`plot_reprojection`.
+    """
+    has_bar = colour_bar and len(result.points) > 0
+    ax = show_refocused(ax, result, 6.9 if has_bar else 6.0)
+    xy, depth = result.points_in_scan[:, :2], result.points[:, 2]
+    if hasattr(result, "line_index"):
+        drawn = _lines_by_depth(ax, xy, result, width, numbers)
+    else:
+        radius = result.radius * affine_scale(result.to_scan) / result.pixel_size
+        drawn = circles(ax, xy, 1.2 * radius + CIRCLE_GAP_PX, facecolor="none", lw=width)
+        rim = withStroke(linewidth=width + 0.8, foreground="0.25")  # yellow on a light image
+        drawn.set(array=depth, cmap="viridis", edgecolor=None, path_effects=[rim])
+    drawn.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
+    if has_bar:
+        _depth_bar(ax, drawn, result.units)
+    return ax
+
+
+def _lines_by_depth(
+    ax: Axes, xy: np.ndarray, network: DislocationNetwork, width: float, numbers: bool
+) -> Collection:
+    """Draw the lines of a network, whose points are at `xy` (N, 2) in the image."""
+    ends = segments(xy, network.line_index)
+    pieces = LineCollection(list(ends), cmap="viridis", lw=width, capstyle="round")
+    pieces.set_array(segments(network.points[:, 2], network.line_index)[:, 0])
+    halo = [withStroke(linewidth=2.5, foreground="white")]
+    for number in range(network.n_lines if numbers else 0):
+        line = xy[network.line_index == number]
+        text = ax.annotate(str(number), line[len(line) // 2], (5, 5), textcoords="offset points")
+        text.set(fontsize=9, color="black", annotation_clip=True, path_effects=halo)
+    return ax.add_collection(pieces, autolim=False)
+
+
+def _depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
+    ax.figure.colorbar(drawn, ax=ax, label=f"depth z ({literal(units)})", shrink=0.85, pad=0.02)
+
+
+def shows_refocused(network: DislocationNetwork, images: Any) -> bool:
+    """Return whether the refocused image of a network stands for `images`: its own light field."""
+    if network._refocused is None:
+        return False
+    if images is None:
+        return True
+    if isinstance(images, Views):
+        shape = images.images.shape
+    else:
+        shape = images._views_array().shape if hasattr(images, "_views_array") else np.shape(images)
+    return shape == (len(network.incidence), *(network.image_shape or ()))
+
+
 def plot_reprojection(
     network: DislocationNetwork,
-    images: Any,
-    view: int = 0,
+    images: Any = None,
+    view: int | None = None,
     incidence: tuple[float, float] | None = None,
     ax: Axes | None = None,
     width: float = 1.6,
@@ -396,16 +474,16 @@ def plot_reprojection(
     depth_limits: tuple[float, float] | None = None,
     colour_bar: bool = True,
 ) -> Axes:
-    """Draw the lines over a view, coloured by depth.
+    """Draw the lines over a view, or over the refocused image of their scan, coloured by depth.
 
     Parameters
     ----------
     network : DislocationNetwork
         May be empty.
     images : StereoPair, DislocationMap with its images, or array of shape (V, H, W)
-        The views.
-    view : int
-        Which of them.
+        The views. Lines from a light field need none.
+    view : int, optional
+        Number of the view. By default the refocused image of a light field, else the first view.
     incidence : (theta_x, theta_y), optional
         mrad, for a view that was not used in the reconstruction: the strictest check. By
         default that of the given pair or map, otherwise the network's for that view.
@@ -438,7 +516,15 @@ def plot_reprojection(
            [20.,  9.]])
     """
 
+    if view is None and incidence is None and shows_refocused(network, images):
+        return plot_on_refocused(network, ax, width, numbers, depth_limits, colour_bar)
+    if images is None:
+        raise ValueError(
+            "No images were given, which only the refocused image of a light field can do without: "
+            "call plot_reprojection(lines, pair) with the views that were reconstructed."
+        )
     views, inside, known = views_of(images)
+    view = 0 if view is None else view
     if isinstance(view, bool) or not isinstance(view, int | np.integer):
         raise ValueError(f"view is the number of a view; {view!r} was given.")
     if not 0 <= view < len(views):
@@ -460,26 +546,19 @@ def plot_reprojection(
     image = views[view] if inside is None else np.where(inside, views[view], np.nan)
     has_bar = colour_bar and len(network.points) > 0
     ax = show_image(ax, image, 6.6 if has_bar else 6.0)
-    depth, drawn = network.points[:, 2], network.reproject(incidence)
-    ends = segments(np.vstack([*drawn, np.zeros((0, 2))]), network.line_index)
-    pieces = LineCollection(list(ends), cmap="viridis", lw=width, capstyle="round")
-    pieces.set_array(segments(depth, network.line_index)[:, 0])
+    xy = np.vstack([*network.reproject(incidence), np.zeros((0, 2))])
+    pieces = _lines_by_depth(ax, xy, network, width, numbers)
+    depth = network.points[:, 2]
     pieces.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
-    ax.add_collection(pieces, autolim=False)
     if has_bar:
-        label = f"depth z ({literal(network.units)})"
-        ax.figure.colorbar(pieces, ax=ax, label=label, shrink=0.85, pad=0.02)
-    halo = [withStroke(linewidth=2.5, foreground="white")]
-    for number, line in enumerate(drawn if numbers else []):
-        text = ax.annotate(str(number), line[len(line) // 2], (5, 5), textcoords="offset points")
-        text.set(fontsize=9, color="black", annotation_clip=True, path_effects=halo)
+        _depth_bar(ax, pieces, network.units)
     scale_bar(ax, image.shape, network.pixel_size, network.units)
     return ax
 
 
 @plain_style
 def reprojection_png(
-    network: DislocationNetwork, views: Views, view: int, width: int, limits: tuple | None
+    network: DislocationNetwork, views: Views, view: int | None, width: int, limits: tuple | None
 ) -> bytes:
     """:func:`plot_reprojection` next to the bare view, as PNG bytes; width in px."""
     rows, columns = views.images.shape[1:]
@@ -487,5 +566,8 @@ def reprojection_png(
     figure = new_figure(width / 100, height / 100, layout="constrained")
     bare, drawn = figure.subplots(1, 2)
     plot_reprojection(network, views, view, ax=drawn, depth_limits=limits, colour_bar=False)
-    show_grey(image_axes(bare, (rows, columns)), drawn.images[0].get_array())
+    if view is None:
+        show_refocused(bare, network)
+    else:
+        show_grey(image_axes(bare, (rows, columns)), drawn.images[0].get_array())
     return png_of(figure)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.particles.statistics import of_the_slab
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.network_scene import rendered
@@ -93,7 +94,10 @@ def particle_scene(
 
     # The imaged area, as deep as the points shown, or with the thickness that was set.
     low, high = (points.min(axis=0), points.max(axis=0)) if len(points) else np.zeros((2, 3))
-    if cloud.image_shape is not None:
+    if cloud.scan_shape is not None and abs(cloud.to_scan[0, 1]) > 1e-9:  # rotated views
+        corners = apply_affine(invert_affine(cloud.to_scan), pixels_of(cloud.scan_shape))
+        corners *= cloud.pixel_size
+    elif cloud.image_shape is not None:
         corners = pixels_of(cloud.image_shape) * cloud.pixel_size
     elif len(points):
         width = float((high - low)[:2].max())

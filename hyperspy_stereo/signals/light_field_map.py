@@ -13,6 +13,8 @@ from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.light_field import CORES
 
 if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 CORES_FRAME = f"{CORES}.transform", f"{CORES}.grid"
@@ -34,10 +36,15 @@ class LightFieldMap(DislocationMap):
         if self.metadata.has_item(CORES) and not self.metadata.has_item(CORES_FRAME[0]):
             self.metadata.set_item(CORES_FRAME[0], np.eye(2, 3))
 
+    def _is_unscaled(self) -> bool:
+        """Return whether the map has the pixels of its volume, at most cropped."""
+        to_volume = self._frame(*CORES_FRAME)
+        return to_volume is not None and np.allclose(to_volume[:, :2], np.eye(2))
+
     def _cores(self) -> CoreVolume:
         """Return the part of the volume that this map covers."""
         to_volume = self._frame(*CORES_FRAME)
-        if to_volume is None or not np.allclose(to_volume[:, :2], np.eye(2)):
+        if to_volume is None or not self._is_unscaled():
             raise ValueError(
                 "This map was binned or mirrored after its lines were found in the light field. Do "
                 "that to the scan or to its views, then call detect_dislocations()."
@@ -62,6 +69,29 @@ class LightFieldMap(DislocationMap):
                 "field the depths are found with the lines. Leave them out."
             )
         return light_field.traced_network(self, self._cores(), min_confidence, min_length), {}
+
+    def plot_overlay(self, view: int | None = None, **kwargs: Any) -> Axes:
+        """Show the lines on the refocused image of the scan, coloured by depth; return the axes.
+
+        The image is the sum of those rows of the disc that show the lines darkest, in focus
+        everywhere at the depth of the nearest line.
+
+        Parameters
+        ----------
+        view : int, optional
+            Number of a single view to show instead, under the probability of a core.
+        **kwargs
+            ``ax``, ``width``, ``numbers``, ``depth_limits`` and ``colour_bar`` of
+            :func:`~hyperspy_stereo.plotting.plot_reprojection`. With a `view`, those of
+            :meth:`DislocationMap.plot_overlay`.
+        """
+        from hyperspy_stereo.plotting.overlay import plot_on_refocused
+
+        if view is None and "threshold" not in kwargs and self.n_views > 1 and self._is_unscaled():
+            lines = self.reconstruct()
+            if lines._refocused is not None:
+                return plot_on_refocused(lines, **kwargs)
+        return super().plot_overlay(0 if view is None else view, **kwargs)
 
 
 class LazyLightFieldMap(LazySignal2D, LightFieldMap):

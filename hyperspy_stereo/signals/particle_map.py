@@ -192,24 +192,30 @@ class ParticleMap(ViewStack):
         cloud.provenance = record_of(self.metadata, {"view": view})
         return cloud
 
-    def plot_particles(self, view: int = 0, **kwargs: Any) -> Axes:
-        """Show one view with its particles as circles, or with their outlines.
+    def plot_particles(self, view: int | None = None, **kwargs: Any) -> Axes:
+        """Show the particles as circles, or with their outlines, on a view or the refocused image.
 
         Parameters
         ----------
-        view : int
-            Which view.
+        view : int, optional
+            Number of the view. By default the first; particles that were found by refocusing are
+            shown on the refocused image, in the frame of the scan and coloured by depth.
         **kwargs
-            Passed to :func:`hyperspy_stereo.plotting.particle_charts.plot_particle_image`.
+            Passed to :func:`hyperspy_stereo.plotting.particle_charts.plot_particle_image`. The
+            refocused image takes ``ax``, ``width``, ``depth_limits`` and ``colour_bar``.
 
         Raises
         ------
         ValueError
             If there is no such view.
         """
+        from hyperspy_stereo.plotting.overlay import plot_on_refocused
         from hyperspy_stereo.plotting.particle_charts import plot_particle_image
 
-        view = self._check_view(view)
+        is_refocused = self.metadata.has_item("Stereo.Detection.Centres") and self.n_views > 1
+        if view is None and is_refocused and "contours" not in kwargs:
+            return plot_on_refocused(self.reconstruct(), **kwargs)
+        view = self._check_view(0 if view is None else view)
         pixel_size, units = self._image_axes()
         found = read_detections(self)[view]
         image = self._shown(self.attached("images"))[view]
@@ -217,6 +223,10 @@ class ParticleMap(ViewStack):
         return plot_particle_image(
             image, found.positions, found.radius, pixel_size=pixel_size, units=units, **kwargs
         )
+
+    def plot_overlay(self, view: int | None = None, **kwargs: Any) -> Axes:
+        """Call :meth:`plot_particles`, under the name that maps of lines have for it."""
+        return self.plot_particles(view, **kwargs)
 
     def attached(self, name: str) -> np.ndarray:
         """The `images` that travel with this map, (V, H, W).

@@ -10,6 +10,9 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.lines.light_field import volume
+from hyperspy_stereo.plotting.network_scene import network_scene
+from hyperspy_stereo.plotting.overlay import plot_reprojection
+from hyperspy_stereo.plotting.report.figures import figures_html
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
 
 
@@ -158,3 +161,26 @@ def test_a_scan_of_another_program_blind(shared_data):
     cores = [np.array(line["points_nm"]) for line in known["lines"] if line["points_nm"]]
     errors = depth_errors(network.points_in_scan, cores, known["step_nm"])
     assert np.mean(np.abs(errors - np.nanmedian(errors)) < 0.12 * known["thickness_nm"]) > 0.8
+
+
+def test_lines_are_shown_upright_on_the_refocused_image(lines, maps):
+    ax = maps.plot_overlay()
+    image = np.asarray(ax.images[0].get_array())
+    assert image.shape == (56, 64)
+    x, y = np.vstack(ax.collections[0].get_segments()).T
+    on_lines = image[np.rint(y).astype(int).clip(0, 55), np.rint(x).astype(int).clip(0, 63)]
+    assert np.median(on_lines) < np.quantile(image, 0.1)
+    for shown in (plot_reprojection(lines), plot_reprojection(lines, maps)):
+        np.testing.assert_allclose(shown.images[0].get_array(), image, atol=0.02)
+    assert plot_reprojection(lines, maps, 3).images[0].get_array().shape == maps.data.shape[1:]
+    assert [each.name for each in network_scene(lines, images=maps).pictures] == 2 * ["refocused"]
+    assert maps.isig[10:50, 10:50].plot_overlay().images
+    assert maps.inav[4].plot_overlay().images
+
+
+def test_the_refocused_image_is_saved_and_reported(lines, tmp_path):
+    again = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
+    np.testing.assert_array_equal(again._refocused, lines._refocused)
+    assert "The refocused image" in figures_html(again)
+    with pytest.raises(ValueError, match="No images were given"):
+        plot_reprojection(DislocationNetwork.load(lines.save(tmp_path / "lines.csv")))

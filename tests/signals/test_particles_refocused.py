@@ -43,6 +43,16 @@ def test_a_light_field_gives_particles_in_the_frame_of_the_scan(scene, maps):
     assert (maps.reconstruct(depth_range=(0, 500)).points[:, 2] >= 0).all()
 
 
+def test_particles_at_all_depths_are_sharp_in_the_overlay(scene, maps):
+    ax = maps.plot_overlay()
+    image = np.asarray(ax.images[0].get_array())
+    x, y = np.rint(scene[1][:, :2]).astype(int).T
+    assert image.shape == (64, 64)
+    assert image[y, x].max() < 0.6 * np.median(image)
+    assert len(ax.collections[0].get_offsets()) == len(x)
+    assert maps.plot_overlay(3).images[0].get_array().shape == maps.data.shape[1:]
+
+
 def test_two_sigma_contain_most_depths():
     errors, n_true, n_found = [], 0, 0
     scenes = {"stacked": True}, {"texture": 0.03}, {"band": 0.6}, {"contrast": 0.3}

@@ -11,7 +11,13 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
-from hyperspy_stereo.plotting.overlay import scale_bar, show_image, show_tint
+from hyperspy_stereo.plotting.overlay import (
+    plot_on_refocused,
+    scale_bar,
+    show_image,
+    show_refocused,
+    show_tint,
+)
 from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, literal, new_figure, plain_style
 
 if TYPE_CHECKING:
@@ -33,7 +39,11 @@ def figures_html(result: Any) -> str:
     if is_network and result.burgers is not None and np.isfinite(result.burgers).any():
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
         figures.append((by_vector, "The same, coloured by Burgers vector."))
-    if is_network and result.source_images is not None:
+    if getattr(result, "_refocused", None) is not None:
+        things = "lines" if is_network else "particles"
+        caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
+        figures.append((_refocused(result), caption))
+    elif is_network and result.source_images is not None:
         caption = (
             "The left view (left), and the right view with the lines projected onto it (right)."
         )
@@ -77,6 +87,16 @@ def _overview(overview: ScanOverview) -> Figure:
     scan.set(xticks=[], yticks=[])
     scan.set_title("dose over the scan", fontsize=10)
     figure.colorbar(dose, ax=scan, shrink=0.85, extend="both")
+    return figure
+
+
+def _refocused(result: Any) -> Figure:
+    height, width = result._refocused.shape
+    figure_height = min(0.44 * WIDTH_INCH * height / width, 6)
+    figure = new_figure(WIDTH_INCH, max(figure_height, 1.5), layout="constrained")
+    bare, drawn = figure.subplots(1, 2)
+    show_refocused(bare, result)
+    plot_on_refocused(result, drawn, width=0.9)
     return figure
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import warnings
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.lines import source_images
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
@@ -117,7 +119,7 @@ def traced_network(
 def _source_images(
     views: ViewStack, cores: CoreVolume, network: DislocationNetwork, angle: float
 ) -> SourceImages | None:
-    """Return a left and a right view of a light field or of its map, for the network to keep."""
+    """Return two views and the refocused image of a light field or its map, for the network."""
     is_map = views.metadata.has_item(CORES)
     counts = views._attached("images", "detect_dislocations") if is_map else views._recorded()
     if counts is None:
@@ -127,7 +129,17 @@ def _source_images(
     counts = np.asarray(counts).reshape(-1, *shape)
     images, incidence = half_disc_views(counts, views.incidence, float(depth))
     lines = cores.projections(np.tan(incidence / 1000) / np.tan(angle / 1000), shape)
-    return SourceImages.of_views(images, lines, None, incidence, views._inside_scan())
+    inside = views._inside_scan()
+    source = SourceImages.of_views(images, lines, None, incidence, inside)
+
+    points = network.points / network.pixel_size
+    slopes = np.tan(views.incidence / 1000)
+    grid = np.asarray(views.metadata.get_item(GRID))
+    rows = grid[:, 0] if len(grid) == len(counts) else np.arange(len(counts))
+    chosen = source_images.views_with_dark_lines(counts, slopes, rows, points)
+    sharp = source_images.refocused_image(counts[chosen], slopes[chosen], points, inside)
+    upright = source_images.in_scan_frame(sharp, network.to_scan, network.scan_shape)
+    return replace(source, refocused=upright)
 
 
 def _in_disc_radii(views: ViewStack) -> np.ndarray:

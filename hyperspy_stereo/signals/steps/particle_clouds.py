@@ -9,6 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.lines.source_images import in_scan_frame, refocused_image
 from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import Detections
@@ -132,7 +133,7 @@ def _refocused_cloud(
         "depth_middle": float(np.median(points[:, 2])) if len(points) else None,
         "to_field": maps._to_field().tolist(),
     }
-    return ParticleCloud(
+    cloud = ParticleCloud(
         points,
         pixel_size * found.radius,
         pixel_size * found.sigma,
@@ -150,6 +151,10 @@ def _refocused_cloud(
         to_scan=maps.view_transform,
         scan_shape=maps._scan_shape(),
     )
+    images = maps.attached("images")
+    sharp = refocused_image(images, slopes(maps.incidence), found.points, maps._inside_scan())
+    cloud._refocused = in_scan_frame(sharp, cloud.to_scan, cloud.scan_shape)
+    return cloud
 
 
 def planar_cloud(maps: ViewStack, view: int) -> ParticleCloud:
