@@ -411,7 +411,7 @@ class StereoPair(ViewStack):
             "matched": round particles, by a matched filter and a joint fit that separates
             overlapping ones. "refocused": the same in the refocused volume of three or more views
             of one exposure; it replaces "matched" in a light field, and in four or more segments
-            whose particles are below 4 px or too faint for one view. "outlines": any shape and
+            that singly show nothing, or disagree on particles below 5 px. "outlines": any shape and
             size, by a U-Net. "sam": the same by Segment Anything, an optional extra. "hough" and
             "contours": circles or regions by thresholds.
         show_progressbar : bool, optional

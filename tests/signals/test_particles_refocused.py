@@ -130,6 +130,14 @@ def test_a_rotated_pair_gives_points_in_scan():
     assert len(depth_errors(cloud, truth, 3.0)) >= len(truth) - 2
 
 
+def test_segments_that_match_one_by_one_are_not_refocused():
+    points = np.random.default_rng(0).uniform([4, 4, -20], [35, 35, 20], (30, 3))
+    incidence = segment_incidence(6.0)
+    images = particle_views(points, 0.6, incidence, (96, 96), noise=0.1).images
+    maps = StereoPair(images).set_incidence(incidence).detect_particles(3)
+    assert maps.metadata.Stereo.Detection.method == "matched"
+
+
 def test_a_dead_segment_is_left_out(scene):
     views = scene[0].virtual_stereo(segments=8)
     views.data[5] = 0
@@ -142,6 +150,6 @@ def test_tiles_find_the_same_particles(monkeypatch):
     incidence = segment_incidence(6.0, 8)
     images = particle_views(points, 0.6, incidence, (120, 120), noise=0.1).images
     views = StereoPair(images).set_incidence(incidence)
-    whole = views.detect_particles(3).reconstruct()
+    whole = views.detect_particles(3, "refocused").reconstruct()
     monkeypatch.setattr(focal_stack, "TILE_PX", 50)
-    assert len(views.as_lazy().detect_particles(3).reconstruct()) == len(whole) == 20
+    assert len(views.as_lazy().detect_particles(3, "refocused").reconstruct()) == len(whole) == 20

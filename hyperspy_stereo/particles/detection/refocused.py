@@ -16,6 +16,7 @@ from hyperspy_stereo.particles.detection import ground
 from hyperspy_stereo.particles.detection.focal_stack import NEARBY_RADII, Views, find_spots
 from hyperspy_stereo.particles.detection.scale import check_polarity
 from hyperspy_stereo.particles.detection.search import split_spots, suspects
+from hyperspy_stereo.particles.detection.texture import typical_height
 from hyperspy_stereo.particles.fit import (
     Cameras,
     Prior,
@@ -39,6 +40,8 @@ BINNED_RADIUS_PX = 1.6  # larger particles are binned to between one and two tim
 RADIUS_STEP = np.sqrt(2)  # ratio of successive radii that are tried
 RADIUS_SPREAD = 0.2  # relative 1-sigma of the radius before a particle is fitted
 PIXEL_BLUR_PX = 0.45
+PROFILE_MISFIT = 0.04  # of the height: at a high dose it takes the place of noise
+ANGLE_ERROR = 0.01  # relative 1-sigma of the directions: a tenth of a pixel on a small disc
 MAX_PASSES = 6
 MIN_VIEW_HEIGHT = 0.4  # of the common height, for a view to show a particle
 MIN_VIEW_FRACTION = 0.6  # of the views, which must show it unless the noise hides it
@@ -249,7 +252,6 @@ class _Fit:
         self.threshold = np.inf
         self.residual = views.without_background(radius)
         self.noise = views.noise(self.residual)
-        self.min_noise = self.noise / 10  # what is left of noiseless particles is their misfit
 
     @property
     def cameras(self) -> Cameras:
@@ -308,7 +310,9 @@ class _Fit:
             kernels.add_to(images, self.params, self.cameras, table, -1.0)
             without_particles = replace(self.views, images=images)
             self.residual = without_particles.without_background(self.shape.radius)
-            self.noise = np.maximum(self.views.noise(self.residual), self.min_noise)
+            self.noise = self.views.noise(self.residual)
+            if len(self.params):
+                self.noise = np.hypot(self.noise, PROFILE_MISFIT * typical_height(self.params))
             self.params = fit_particles(
                 self.residual, self.params, self.cameras, self.shape, self.prior, table
             )
@@ -383,7 +387,7 @@ class _Fit:
         significance = self.params[:, 3] * np.sqrt(information[:, 3, 3])
         is_distinct = significance > self.threshold
         # Among much higher particles, a spot must also stand out of the texture after its fit.
-        is_faint = self.params[:, 3] < SETTINGS.hidden * np.median(self.params[:, 3])
+        is_faint = self.params[:, 3] < SETTINGS.hidden * typical_height(self.params)
         if is_faint.any():
             is_distinct &= ~is_faint | (significance > self.threshold * self.excess_noise()[:, 3])
         pairs = cKDTree(self.params[:, :3]).query_pairs(
@@ -426,6 +430,8 @@ class _Fit:
         disagreement = np.sqrt((gradient**2).sum(axis=0) / precision)
         excess = np.maximum(self.excess_noise(), disagreement)
         sigma = white * excess
+        from_middle = self.params[:, 2] - np.median(self.params[:, 2])
+        sigma[:, 2] = np.hypot(sigma[:, 2], ANGLE_ERROR * from_middle)
         heights, _ = self.view_heights()
         height = self.params[:, 3]
         is_crowded = white[:, 2] > 2 * own_sigma(information, self.prior)[:, 2]

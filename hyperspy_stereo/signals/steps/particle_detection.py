@@ -28,9 +28,10 @@ from hyperspy_stereo.particles.detection.matched import detect_particles
 from hyperspy_stereo.particles.detection.outlines import labelled_particles, outlined_particles
 from hyperspy_stereo.particles.detection.refocused import detect_refocused
 from hyperspy_stereo.particles.detection.sam import MODEL, sam_particles
-from hyperspy_stereo.particles.detection.scale import check_diameter, find_shape
+from hyperspy_stereo.particles.detection.scale import CROWD, check_diameter, find_shape
 from hyperspy_stereo.particles.detection.unet import KIND, WEIGHTS
 from hyperspy_stereo.particles.profile import OUTLINE, Detections, ParticleShape, matched_filter
+from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import lie_in_rods
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
@@ -62,8 +63,8 @@ METHODS = {
     "outlines": ("blur", "polarity", "weights"),
     "sam": ("keep_edge", "max_overlap", "model", "polarity"),
 }
-# Views of one exposure are refocused for smaller particles, which one view confuses with texture.
-SMALL_DIAMETER_PX = 4.0
+SMALL_DIAMETER_PX = 5.0  # a single view can confuse smaller particles with texture
+MIN_MATCHED_FRACTION = 0.75  # of the detections of all views
 MIN_VIEWS_TO_REFOCUS = 4
 DETECTORS: dict[str, Callable[..., Detections]] = {
     "hough": hough_particles,
@@ -106,8 +107,7 @@ def detected_particles(
     if diameter is not None:
         diameter = _checks.real_number(diameter, "diameter", "units of the images") / pixel_size
         check_diameter(diameter, views.shape[-2:], any_size=method in OUTLINED)
-    can_refocus = method == "matched" and _can_refocus(pair)
-    if method == "refocused" or (can_refocus and (diameter or np.inf) < SMALL_DIAMETER_PX):
+    if method == "refocused":
         return _refocused_map(pair, diameter, settings, show_progressbar)
     read = [dask.delayed(np.asarray)(view) for view in views]
     # The U-Net knows lettering, and the flat parts of one image are not to be taken for drawings.
@@ -126,12 +126,6 @@ def detected_particles(
         if not pair._lazy:
             pictures[0] = dask.delayed(first, traverse=False)
         shape = find_shape(image[picture_rows(drawn)], diameter, known["polarity"])
-        if can_refocus and diameter is None and not drawn.any():
-            seen = shape or find_shape(  # the first view may be that of a dead segment
-                pictures[-1].compute(scheduler="synchronous").image, None, known["polarity"]
-            )
-            if seen is None or 2 * seen.radius < SMALL_DIAMETER_PX:
-                return _refocused_map(pair, None, settings, show_progressbar)
         run = partial(_matched, diameter=diameter, shape=shape, **known)
     elif labels is not None:
         known, run = {}, partial(labelled_particles)
@@ -151,6 +145,8 @@ def detected_particles(
         # Compiled kernels release the GIL, and numba's setting limits them; torch has its own.
         threads = 1 if method in ("outlines", "sam") else numba.get_num_threads()
         found, rows, *shown = dask.compute(*wanted, scheduler="threads", num_workers=threads)
+    if method == "matched" and _needs_refocusing(pair, found, diameter):
+        return _refocused_map(pair, diameter, settings, show_progressbar)
     if pair._lazy:  # images and responses are computed on demand, view by view
         responses = [dask.delayed(_response)(*each) for each in zip(images, found, strict=True)]
         shown = [
@@ -168,9 +164,21 @@ def detected_particles(
     return _as_map(pair, images, response, found, diameter, known)
 
 
-def _can_refocus(views: ViewStack) -> bool:
+def _needs_refocusing(views: ViewStack, found: list[Detections], diameter: float | None) -> bool:
+    """Return whether segments show particles too small or too faint to be found one by one."""
     has_directions = views.metadata.has_item(INCIDENCE) and views.n_views >= MIN_VIEWS_TO_REFOCUS
-    return has_directions and views.geometry == "tiltless" and views.stereo_angle > 0
+    if not has_directions or views.geometry != "tiltless" or views.stereo_angle == 0:
+        return False
+    counts = np.array([len(own) for own in found])
+    if not counts.any():
+        return True
+    size = diameter or 2 * np.median(np.concatenate([own.radius for own in found]))
+    if size >= SMALL_DIAMETER_PX:
+        return False
+    match = reconstruct_particles(np.asarray(views._views_array()), found, views.incidence)
+    matched = match.rejected["used"] / counts.sum()
+    is_crowd = len(match) >= CROWD and matched > MIN_MATCHED_FRACTION / 2
+    return matched < MIN_MATCHED_FRACTION and not is_crowd  # refocused, a crowd looks like texture
 
 
 def _refocused_map(
