@@ -31,6 +31,7 @@ SCENES: dict[str, dict[str, Any]] = {
     "on a rough film": {"texture": 0.03},
     "in a bent crystal": {"band": 0.6},
 }
+WITH_SEGMENTS = ("dark, 2.5 px", "on a rough film")
 
 
 def random_points(count: int, radius: float, side: int, seed: int, stacked: bool) -> np.ndarray:
@@ -107,12 +108,14 @@ def depth_errors(cloud: ParticleCloud, truth: np.ndarray, radius: float) -> np.n
     return (offsets[found, true, 2] * STEP_NM / cloud.sigma[found, 2])[is_match]
 
 
-def main(n_seeds: int = 3) -> None:
+def main(n_seeds: int = 1) -> None:
     print("scene               views        particles  recall  precision  σz (nm)  within 2σ")
     for name, scene in SCENES.items():
         scans = [drawn_scan(**scene, seed=seed) for seed in range(n_seeds)]
         radius = scene.get("radius", 1.5)
-        layouts = {"light field": {"layout": "light field"}, "8 segments": {"segments": 8}}
+        layouts: dict[str, dict[str, Any]] = {"light field": {"layout": "light field"}}
+        if name in WITH_SEGMENTS:
+            layouts["8 segments"] = {"segments": 8}
         for label, layout in layouts.items():
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")
