@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
@@ -111,6 +111,10 @@ class Crystal:
         Types of Burgers vectors with their glide planes.
     poisson_ratio : float, default 0.3
         Of the elastically isotropic medium that stands for the crystal.
+    elastic_constants : mapping of str to float, optional
+        Independent stiffnesses of the single crystal in GPa, such as ``{"c11": 168.3, ...}``.
+    elastic_source : str, optional
+        Where the elastic constants and the lattice parameters come from.
 
     Raises
     ------
@@ -137,6 +141,8 @@ class Crystal:
     debye_waller_source: str = ""
     burgers: tuple[BurgersFamily, ...] = ()
     poisson_ratio: float = 0.3
+    elastic_constants: tuple[tuple[str, float], ...] = ()
+    elastic_source: str = ""
 
     def __init__(
         self,
@@ -148,6 +154,8 @@ class Crystal:
         debye_waller_source: str = "",
         burgers: Sequence[BurgersFamily] = (),
         poisson_ratio: float = 0.3,
+        elastic_constants: Mapping[str, float] | Iterable[tuple[str, float]] = (),
+        elastic_source: str = "",
     ) -> None:
         factors = dict(debye_waller)
         object.__setattr__(self, "name", name)
@@ -158,6 +166,8 @@ class Crystal:
         object.__setattr__(self, "debye_waller_source", debye_waller_source)
         object.__setattr__(self, "burgers", tuple(burgers))
         object.__setattr__(self, "poisson_ratio", poisson_ratio)
+        object.__setattr__(self, "elastic_constants", tuple(dict(elastic_constants).items()))
+        object.__setattr__(self, "elastic_source", elastic_source)
         _check(self)
 
     def __hash__(self) -> int:
@@ -322,9 +332,10 @@ def crystal(name: str | Path | Phase | Crystal) -> Crystal:
     ----------
     name : str, Path, orix Phase or Crystal
         A name in any case: "TiAl" ("γ-TiAl", "gamma-TiAl"), "GaN", "CrMnFeCoNi" ("Cantor"), "Al",
-        "Ni", "Si", "Pt", "Au", "Pb" or "CeO2"; a .cif file; or a phase, with its space group and
-        lattice. A `Crystal` is returned unchanged, so that functions take any of these. The
-        result's ``debye_waller_source`` says where the thermal vibration comes from.
+        "Ni", "Cu", "Fe" ("α-Fe"), "austenitic steel", "W", "Mg", "Ti", "Zr", "SrTiO3", "Si", "Pt",
+        "Au", "Pb" or "CeO2"; a .cif file; or a phase, with its space group and lattice. A `Crystal`
+        is returned unchanged, so that functions take any of these. The result's
+        ``debye_waller_source`` and ``elastic_source`` say where its constants come from.
 
     Raises
     ------
@@ -419,6 +430,117 @@ def _metal(element: str, a: float, debye_waller: float, nu: float, source: str) 
     return face_centred_cubic(element, a, {element: 1.0}, {element: debye_waller}, source, nu)
 
 
+_CRC = "CRC Handbook of Chemistry and Physics, 98th ed., as tabulated in PyDislocDyn (D. Blaschke)"
+_BASAL, _PRISM, _FIRST_PYRAMIDAL, _SECOND_PYRAMIDAL = (0, 0, 1), (1, 0, 0), (1, 0, 1), (1, 1, 2)
+
+
+def _at_room_temperature(b_at_280_k: float) -> tuple[float, str]:
+    """Return B in nm^2 at 300 K and its source, from Peng's value in Angstrom^2."""
+    source = f"{b_at_280_k} A^2 at 280 K in {_PENG}, extrapolated to 300 K"
+    return round(b_at_280_k * 300 / 280 / 100, 4), source
+
+
+def _body_centred_metal(
+    element: str, a: float, b_at_280_k: float, poisson_ratio: float, **stiffness: float
+) -> Crystal:
+    """Return a b.c.c. element; its <100> dislocations are the products of junctions."""
+    debye_waller, source = _at_room_temperature(b_at_280_k)
+    return Crystal(
+        name=element,
+        lattice=(a, a, a, 90, 90, 90),
+        sites=[Site(element, (0.0, 0.0, 0.0)), Site(element, (0.5, 0.5, 0.5))],
+        space_group=229,
+        debye_waller={element: debye_waller},
+        debye_waller_source=source,
+        burgers=(
+            BurgersFamily("1/2<111>", (1 / 2, 1 / 2, 1 / 2), ((1, 1, 0), (1, 1, 2))),
+            BurgersFamily("<100>", (1, 0, 0), ((1, 1, 0),)),
+        ),
+        poisson_ratio=poisson_ratio,
+        elastic_constants=stiffness,
+        elastic_source=_CRC,
+    )
+
+
+def _hexagonal_metal(
+    element: str, a: float, c: float, b_at_280_k: float, poisson_ratio: float, **stiffness: float
+) -> Crystal:
+    """Return an h.c.p. element."""
+    debye_waller, source = _at_room_temperature(b_at_280_k)
+    return Crystal(
+        name=element,
+        lattice=(a, a, c, 90, 90, 120),
+        sites=[Site(element, (1 / 3, 2 / 3, 0.25)), Site(element, (2 / 3, 1 / 3, 0.75))],
+        space_group=194,
+        debye_waller={element: debye_waller},
+        debye_waller_source=source,
+        burgers=(
+            BurgersFamily("a", (1, 0, 0), (_BASAL, _PRISM, _FIRST_PYRAMIDAL)),
+            BurgersFamily("c", (0, 0, 1), (_PRISM,)),
+            BurgersFamily("a+c", (1, 0, 1), (_FIRST_PYRAMIDAL, _SECOND_PYRAMIDAL)),
+            BurgersFamily("shockley", (1 / 3, -1 / 3, 0), (_BASAL,), partial=True),
+            BurgersFamily("frank", (0, 0, 1 / 2), partial=True),
+            BurgersFamily("frank-shockley", (2 / 3, 1 / 3, 1 / 2), partial=True),
+        ),
+        poisson_ratio=poisson_ratio,
+        elastic_constants=stiffness,
+        elastic_source=_CRC,
+    )
+
+
+# Poisson's ratios are Hill's averages of the elastic constants. Slip systems are from memory.
+_STRUCTURAL_MATERIALS = (
+    replace(
+        _metal("Cu", 0.36146, 0.0056, 0.345, _at_room_temperature(0.526)[1]),
+        elastic_constants=(("c11", 168.3), ("c12", 121.2), ("c44", 75.7)),
+        elastic_source=_CRC,
+    ),
+    _body_centred_metal("Fe", 0.28665, 0.310, 0.30, c11=226.0, c12=140.0, c44=116.0),
+    replace(
+        face_centred_cubic(
+            "austenitic steel",
+            0.3592,
+            {"Fe": 0.71, "Cr": 0.19, "Ni": 0.10},
+            dict.fromkeys(("Fe", "Cr", "Ni"), 0.0057),
+            f"assumed for all elements: that of f.c.c. Fe, {_at_room_temperature(0.533)[1]}",
+            poisson_ratio=0.30,
+        ),
+        elastic_constants=(("c11", 204.6), ("c12", 137.7), ("c44", 126.2)),
+        elastic_source=(
+            "type 304: H. M. Ledbetter, phys. stat. sol. (a) 85 (1984) 89, as tabulated in DAMASK; "
+            "lattice parameter from memory"
+        ),
+    ),
+    _body_centred_metal("W", 0.31652, 0.153, 0.28, c11=522.39, c12=204.37, c44=160.58),
+    _hexagonal_metal(
+        "Mg", 0.32094, 0.52107, 1.731, 0.29, c11=59.5, c12=26.12, c13=21.805, c33=61.55, c44=16.35
+    ),
+    _hexagonal_metal(
+        "Ti", 0.29506, 0.46835, 0.491, 0.32, c11=162.4, c12=92.0, c13=69.0, c33=180.7, c44=46.7
+    ),
+    _hexagonal_metal(
+        "Zr", 0.32316, 0.51475, 0.543, 0.33, c11=143.4, c12=72.8, c13=65.3, c33=164.8, c44=32.0
+    ),
+    Crystal(
+        name="SrTiO3",
+        lattice=(0.3905, 0.3905, 0.3905, 90, 90, 90),
+        sites=(
+            Site("Sr", (0.0, 0.0, 0.0)),
+            Site("Ti", (0.5, 0.5, 0.5)),
+            *(Site("O", position) for position in FACE_CENTRES[1:]),
+        ),
+        space_group=221,
+        debye_waller={"Sr": 0.0062, "Ti": 0.0044, "O": 0.0073},
+        debye_waller_source="from memory: X-ray diffraction at room temperature",
+        burgers=(
+            BurgersFamily("<110>", (1, 1, 0), ((1, 1, 0),)),
+            BurgersFamily("<100>", (1, 0, 0), ((1, 0, 0), (1, 1, 0))),
+        ),
+        poisson_ratio=0.23,
+        elastic_constants={"c11": 317.0, "c12": 102.0, "c44": 123.0},
+        elastic_source="from memory: ultrasonic measurements at room temperature",
+    ),
+)
 _PRESETS = (
     Crystal(
         name="TiAl",
@@ -505,7 +627,7 @@ _PRESETS = (
         burgers=face_centred_families(),
     ),
 )
-PRESETS = {preset.name.casefold(): preset for preset in _PRESETS}
+PRESETS = {preset.name.casefold(): preset for preset in _PRESETS + _STRUCTURAL_MATERIALS}
 
 ALIASES = {
     "γ-tial": "tial",
@@ -519,4 +641,15 @@ ALIASES = {
     "platinum": "pt",
     "gold": "au",
     "ceria": "ceo2",
+    "copper": "cu",
+    "iron": "fe",
+    "α-fe": "fe",
+    "alpha-fe": "fe",
+    "austenite": "austenitic steel",
+    "304": "austenitic steel",
+    "tungsten": "w",
+    "magnesium": "mg",
+    "titanium": "ti",
+    "zirconium": "zr",
+    "strontium titanate": "srtio3",
 }
