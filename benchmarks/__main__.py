@@ -26,6 +26,7 @@ SUBJECTS = {
         "large-scan",
         "denoising",
         "demo-scan",
+        "dislocation-dynamics",
     ],
     "detection": ["versions", "real-pictures", "adapting"],
     "particles": ["accuracy", "crowded", "light-field", "outlines", "real-tilts"],

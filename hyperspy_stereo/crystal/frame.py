@@ -6,16 +6,18 @@ from dataclasses import dataclass
 from fractions import Fraction
 from itertools import product
 from math import gcd
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.crystal.burgers import slip_systems
 from hyperspy_stereo.crystal.indices import (
     LARGEST_DENOMINATOR,
     direction_label,
     is_positive,
     plane_label,
 )
+from hyperspy_stereo.crystal.structure import PRESETS, Crystal
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
@@ -36,11 +38,15 @@ _INDICES = np.array(
 
 @dataclass(frozen=True, eq=False)
 class CrystalFrame:
-    """A crystal's `name`, and its `cell` (3, 3): rows a, b, c in the specimen frame, in nm."""
+    """A crystal's `name`, and its `cell` (3, 3): rows a, b, c in the specimen frame, in nm.
+
+    `slip_planes` are the indices (hkl) of all planes on which its dislocations glide.
+    """
 
     name: str
     cell: np.ndarray
     hexagonal: bool = False
+    slip_planes: tuple[tuple[int, ...], ...] = ()
 
     @classmethod
     def of_foil(cls, foil: FoilOrientation) -> CrystalFrame:
@@ -50,7 +56,35 @@ class CrystalFrame:
                 f"foil is a {type(foil).__name__}: give a FoilOrientation(crystal, zone_axis, g, "
                 "azimuth) of hyperspy_stereo.crystal."
             )
-        return cls(foil.crystal.name, foil.crystal.direct @ foil.matrix.T, foil.crystal.hexagonal)
+        material = foil.crystal
+        cell = material.direct @ foil.matrix.T
+        return cls(material.name, cell, material.hexagonal, _slip_planes(material))
+
+    @classmethod
+    def from_list(cls, values: list[Any]) -> CrystalFrame:
+        """Return the frame of `to_list`; where older files lack slip planes, a preset has them."""
+        name, cell, hexagonal, *planes = values
+        if not planes and name.casefold() in PRESETS:
+            planes = list(_slip_planes(PRESETS[name.casefold()]))
+        return cls(name, np.array(cell), bool(hexagonal), tuple(map(tuple, planes)))
+
+    def to_list(self) -> list[Any]:
+        """Return the frame as plain values for a file."""
+        return [self.name, self.cell.tolist(), int(self.hexagonal), *map(list, self.slip_planes)]
+
+    @property
+    def axes(self) -> np.ndarray:
+        """The crystal's Cartesian axes (x along a, z along c*) as rows, in the specimen frame."""
+        a, b, _ = self.cell
+        c_star = np.cross(a, b)
+        axes = np.array([a, np.cross(c_star, a), c_star])
+        return axes / np.linalg.norm(axes, axis=1, keepdims=True)
+
+    def glide_normals(self, burgers: np.ndarray) -> np.ndarray:
+        """Return the unit normals (K, 3) of the slip planes that contain a vector (x, y, z)."""
+        normals = np.reshape(self.slip_planes, (-1, 3)) @ np.linalg.inv(self.cell).T
+        normals /= np.linalg.norm(normals, axis=1, keepdims=True)
+        return normals[np.abs(normals @ burgers) < 1e-4 * np.linalg.norm(burgers)]
 
     def vector_label(self, uvw: np.ndarray) -> str:
         """Return a label such as 1/2[1-10]; "" for NaN."""
@@ -68,6 +102,11 @@ class CrystalFrame:
         """Return the simplest [uvw] that fits a direction within its error; "" if none does."""
         indices = _simplest(self.cell, direction, error_deg)
         return "" if indices is None else direction_label(indices, self.hexagonal)
+
+
+def _slip_planes(material: Crystal) -> tuple[tuple[int, ...], ...]:
+    systems = slip_systems(material, [family.kind for family in material.burgers])
+    return tuple(dict.fromkeys(tuple(map(int, system.plane)) for system in systems))
 
 
 def _simplest(basis: np.ndarray, unit_vector: np.ndarray, error_deg: float) -> list[int] | None:

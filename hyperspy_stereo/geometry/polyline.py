@@ -47,3 +47,35 @@ def evenly(points: ArrayLike, step: float = 4.0) -> np.ndarray:
     arc = arc_length(points)
     at = np.linspace(0.0, arc[-1], max(int(np.ceil(arc[-1] / step - 1e-9)), 1) + 1)
     return np.column_stack([np.interp(at, arc, column) for column in points.T])
+
+
+def clip_to_box(
+    points: np.ndarray, low: np.ndarray, high: np.ndarray
+) -> list[tuple[np.ndarray, np.ndarray]]:
+    """Return the parts of a polyline (n, 3) within a box, each with the numbers of its steps."""
+    start, step = points[:-1], np.diff(points, axis=0)
+    is_parallel = step == 0
+    divisor = np.where(is_parallel, 1.0, step)
+    at_faces = np.sort([(low - start) / divisor, (high - start) / divisor], axis=0)
+    enters = np.where(is_parallel, 0.0, at_faces[0]).max(axis=1).clip(min=0)
+    leaves = np.where(is_parallel, 1.0, at_faces[1]).min(axis=1).clip(max=1)
+    is_beside = (is_parallel & ((start < low) | (start >= high))).any(axis=1)
+    inside = np.flatnonzero((leaves > enters) & ~is_beside)
+    if len(inside) == 0:
+        return []
+    parts = []
+    for steps in runs(inside, np.cumsum(enters > 0)):
+        first = start[steps[0]] + enters[steps[0]] * step[steps[0]]
+        last = start[steps[-1]] + leaves[steps[-1]] * step[steps[-1]]
+        parts.append((np.vstack([first, points[steps[1:]], last]), steps))
+    return parts
+
+
+def periodic_parts(
+    points: np.ndarray, period: np.ndarray, low: np.ndarray, high: np.ndarray
+) -> list[tuple[np.ndarray, np.ndarray]]:
+    """As `clip_to_box`, for all images of a polyline that repeats with a `period` (3,)."""
+    first = np.ceil((low - points.max(axis=0)) / period).astype(int)
+    last = np.floor((high - points.min(axis=0)) / period).astype(int)
+    shifts = [(first + image) * period for image in np.ndindex(*(last - first + 1).clip(min=0))]
+    return [part for shift in shifts for part in clip_to_box(points + shift, low, high)]

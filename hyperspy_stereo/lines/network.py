@@ -651,7 +651,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Write the network; the suffix gives the format.
 
         ``.npz`` keeps everything, ``.vtp`` (ParaView) and ``.csv`` all but the images. ``.ca``
-        (OVITO) and ``.data`` (ParaDiS, ExaDiS) keep points, lines and Burgers vectors.
+        (OVITO) keeps points, lines and Burgers vectors; ``.data`` (ParaDiS, ExaDiS) has fewer
+        nodes, which are moved into slip planes.
         """
         from hyperspy_stereo.lines.network_files import SUFFIXES, save_network
 

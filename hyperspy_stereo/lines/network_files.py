@@ -215,7 +215,7 @@ def network_state(network: DislocationNetwork) -> tuple[dict[str, np.ndarray], d
         "provenance": json.dumps(network.provenance),
     }
     if (frame := network.crystal_frame) is not None:
-        meta["crystal"] = [frame.name, frame.cell.tolist(), int(frame.hexagonal)]
+        meta["crystal"] = frame.to_list()
     if network.burgers is not None:
         arrays["burgers"] = np.nan_to_num(network.burgers)  # zero is no Burgers vector
     if network.fit is not None:
@@ -248,8 +248,7 @@ def _from_state(
     )
     network.provenance = record_from_text(meta.get("provenance"))
     if "crystal" in meta:
-        name, cell, hexagonal = meta["crystal"]
-        network.crystal_frame = CrystalFrame(name, np.array(cell), bool(hexagonal))
+        network.crystal_frame = CrystalFrame.from_list(meta["crystal"])
     if "burgers" in arrays and arrays["burgers"].size != network.points.size:
         warnings.warn(
             "Points were taken out of the file or added to it: its Burgers vectors are left out.",

@@ -17,6 +17,7 @@ from .imaging.microscope import ScanNoise as ScanNoise
 from .specimen import Boundary as Boundary
 from .specimen import Specimen as Specimen
 from .specimen import SurfaceSpot as SurfaceSpot
+from .specimens.cutting import cut_foil as cut_foil
 from .specimens.random import random_specimen as random_specimen
 from .specimens.tilting import tilted_specimen as tilted_specimen
 from .truth import Truth as Truth

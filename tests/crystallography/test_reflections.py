@@ -14,7 +14,9 @@ from hyperspy_stereo.crystal.burgers import slip_systems
 from hyperspy_stereo.crystal.orientation import rotated_foil
 from hyperspy_stereo.geometry.polyline import evenly
 
-pytestmark = pytest.mark.filterwarnings("ignore:.*keep no images", "ignore:.*left out")
+pytestmark = pytest.mark.filterwarnings(
+    "ignore:.*keep no images", "ignore:.*left out", "ignore:Nodes were moved"
+)
 CONDITIONS = [((2, 5, 7), (1, 1, -1)), ((3, 3, 7), (2, -2, 0)), ((0, 3, 7), (2, 0, 0))]
 FOILS = [FoilOrientation("Ni", *each, azimuth=90) for each in CONDITIONS]
 JUNCTION = np.array([[0.5, -0.5, 0], [0, 0.5, -0.5], [-0.5, 0, 0.5]])
@@ -128,11 +130,9 @@ def test_invisibility_is_measured_in_the_images_of_a_simulated_foil(tmp_path):
     assert np.nanmin(contrast) < 0.3 < 0.9 < np.nanmax(contrast)
 
 
-@pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv", ".ca", ".data"])
+@pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv", ".ca"])
 def test_files_keep_points_lines_and_vectors(suffix, tmp_path):
     network = combined()[2].network
-    if suffix == ".data":
-        network = network.keep(np.isfinite(network.burgers[:, 0]))
     again = load(network.save(tmp_path / f"network{suffix}"))
     np.testing.assert_allclose(again.points, network.points, atol=1e-6)
     np.testing.assert_array_equal(again.line_index, network.line_index)

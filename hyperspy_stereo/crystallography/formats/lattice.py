@@ -42,7 +42,7 @@ def description_lines(network: DislocationNetwork, prefix: str, **more: Any) -> 
     """Return short lines, which other programs skip, with what the format has no place for."""
     description = {"units": network.units, "pixel_size": network.pixel_size, **more}
     if (frame := network.crystal_frame) is not None:
-        description["crystal"] = [frame.name, frame.cell.tolist(), frame.hexagonal]
+        description["crystal"] = frame.to_list()
     text = json.dumps(description, separators=(",", ":")).replace(" ", "\\u0020")
     return [f"{prefix} {MARK} {part}" for part in wrap(text, LINE_LENGTH, break_on_hyphens=False)]
 
@@ -53,8 +53,7 @@ def read_description(rows: list[str]) -> tuple[dict[str, Any], CrystalFrame | No
     description = json.loads(text or "{}")
     if "crystal" not in description:
         return description, None
-    name, cell, hexagonal = description["crystal"]
-    return description, CrystalFrame(name, np.array(cell), hexagonal)
+    return description, CrystalFrame.from_list(description["crystal"])
 
 
 def numbers(values: Any) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import warnings
 from collections import defaultdict
 from itertools import pairwise
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystallography.formats.gliding import choose_planes, project_nodes, thinned
 from hyperspy_stereo.crystallography.formats.lattice import (
     SIGN_NOTE,
     description_lines,
@@ -22,7 +24,7 @@ from hyperspy_stereo.crystallography.formats.lattice import (
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.crystallography.structure.shapes import path_vector
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.geometry.polyline import runs
+from hyperspy_stereo.geometry.polyline import periodic_parts
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -30,45 +32,58 @@ if TYPE_CHECKING:
 FREE, PINNED = 0, 7  # the only constraints that mean the same to every program
 MAX_IMBALANCE = 1e-6  # of the Burgers vectors at a free node, in units of b
 MIN_SINE = 0.05  # between b and a segment, below which that is a screw without a plane of its own
+NODE_SPACING_PX = 8.0
+MIN_NODE_SPACING_B = 20.0
 
 Arms = dict[int, dict[int, np.ndarray]]  # node, its neighbour, b from the first to the second
 
 
 def data_text(network: DislocationNetwork) -> str:
-    """Return the text of a file; lines of unknown vector are left out, with a warning."""
+    """Return the text of a file on the crystal's axes, with few nodes that lie in slip planes.
+
+    Lines of unknown vector are left out, with a warning.
+    """
     nanometres = nanometres_per_unit(network, ".data")
-    if network.burgers is None or network.crystal_frame is None or np.isnan(network.burgers).all():
+    frame = network.crystal_frame
+    if network.burgers is None or frame is None or np.isnan(network.burgers).all():
         raise ValueError(
             "A .data file needs Burgers vectors, and this network knows none: save the network of "
             "hyperspy_stereo.crystal.combine_reflections(networks, foils), or write a .ca file."
         )
-    in_space = network.burgers @ network.crystal_frame.cell
-    magnitude = float(np.nanmin(np.linalg.norm(in_space, axis=1)))
-    has_step = np.append(np.diff(network.line_index) == 0, False)
-    is_known = has_step & np.isfinite(in_space[:, 0])
-    _warn_of_unknown(network, has_step & ~is_known)
+    vectors = network.burgers @ frame.cell
+    magnitude = float(np.nanmin(np.linalg.norm(vectors, axis=1)))
+    measured = _measured_arms(network, vectors, frame)
+    spacing = max(NODE_SPACING_PX * network.pixel_size, MIN_NODE_SPACING_B * magnitude / nanometres)
+    lateral = np.full(len(network.points), network.pixel_size)
+    variance = np.column_stack([lateral, lateral, np.hypot(network.sigma, lateral)]) ** 2
 
-    # Points at one position are one node, as both ends of a loop are.
-    positions, node_of = np.unique(network.points, axis=0, return_inverse=True)
-    paths = [
-        np.append(run, run[-1] + 1) for run in runs(np.flatnonzero(is_known), network.line_index)
-    ]
+    paths = []
     arms: Arms = defaultdict(dict)
-    for step in np.flatnonzero(is_known):
-        _connect(arms, node_of[step], node_of[step + 1], in_space[step] / magnitude)
-    for one, other, uvw in _links(network):
-        _connect(arms, node_of[one], node_of[other], uvw @ network.crystal_frame.cell / magnitude)
+    planes = {}  # normal of each segment that has a slip plane
+    for chain in _chains(measured):
+        vector = measured[chain[0]][chain[1]]
+        path = np.array(chain)[thinned(network.points[chain], spacing, chain[0] == chain[-1])]
+        paths.append(path.tolist())
+        for one, other in pairwise(paths[-1]):
+            _connect(arms, one, other, vector / magnitude)
+        if len(normals := frame.glide_normals(vector)):
+            chosen = choose_planes(network.points[path], variance[path], normals)
+            planes.update(zip(pairwise(paths[-1]), chosen, strict=True))
+    segments = np.array(list(planes))
+    points = project_nodes(network.points, variance, segments, np.array(list(planes.values())))
+    nodes = list(dict.fromkeys(node for path in paths for node in path))
+    movement = _report_movement(network, np.linalg.norm(points - network.points, axis=1)[nodes])
 
-    in_order = dict.fromkeys(node_of[np.concatenate(paths)].tolist()) | dict.fromkeys(arms)
-    tag = {node: number for number, node in enumerate(in_order)}
-    positions = positions * nanometres / magnitude
-    low, high = enclosing_box(positions[list(tag)])
-    lines = [_as_ranges([tag[node] for node in node_of[path]]) for path in paths]
-    rows = [f"# burgMag = {magnitude * METRES['nm']:.12g}", f"# {SIGN_NOTE}"]
-    in_crystal = np.linalg.inv(network.crystal_frame.cell)
-    for name, axis in zip("XYZ", in_crystal, strict=True):
-        rows.append(f"# labFrame{name}Dir = [ {numbers(axis / np.linalg.norm(axis))} ]")
-    rows += description_lines(network, "#", burgers_nm=magnitude, lines=lines)
+    tag = {node: number for number, node in enumerate(nodes)}
+    axes = frame.axes
+    positions = points @ axes.T * nanometres / magnitude
+    low, high = enclosing_box(positions[nodes])
+    lines = [_as_ranges([tag[node] for node in path]) for path in paths]
+    rows = [f"# burgMag = {magnitude * METRES['nm']:.12g}", f"# {SIGN_NOTE}", f"# {movement}"]
+    rows += ["# The axes are those of the crystal: useLabFrame is not needed."]
+    for name, axis in zip("XYZ", np.eye(3), strict=True):
+        rows.append(f"# labFrame{name}Dir = [ {numbers(axis)} ]")
+    rows += description_lines(network, "#", burgers_nm=magnitude, lines=lines, axes=axes.tolist())
     rows += ["dataFileVersion = 4", "numFileSegments = 1"]
     for name, corner in (("min", low), ("max", high)):
         rows += [f"{name}Coordinates = [", *numbers(corner).split(), "]"]
@@ -81,9 +96,40 @@ def data_text(network: DislocationNetwork) -> str:
         constraint = FREE if is_balanced else PINNED
         rows.append(f"0,{number} {numbers(positions[node])} {len(own)} {constraint}")
         for neighbour, vector in own.items():
-            normal = _glide_normal(vector, positions[neighbour] - positions[node])
-            rows += [f"  0,{tag[neighbour]} {numbers(vector)}", f"  {numbers(normal)}"]
+            normal = planes.get((node, neighbour), planes.get((neighbour, node)))
+            if normal is None:
+                normal = _glide_normal(vector, points[neighbour] - points[node])
+            rows.append(f"  0,{tag[neighbour]} {numbers((axes @ vector).round(12))}")
+            rows.append(f"  {numbers((axes @ normal).round(12))}")
     return "\n".join(rows) + "\n"
+
+
+def _measured_arms(network: DislocationNetwork, vectors: np.ndarray, frame: CrystalFrame) -> Arms:
+    """Return the graph of all steps whose vector (nm) is known; nodes are indices of points."""
+    has_step = np.append(np.diff(network.line_index) == 0, False)
+    is_known = has_step & np.isfinite(vectors[:, 0])
+    _warn_of_unknown(network, has_step & ~is_known)
+    # Points at one position are one node, as both ends of a loop are.
+    _, first, inverse = np.unique(network.points, axis=0, return_index=True, return_inverse=True)
+    node_of = first[inverse.ravel()]
+    arms: Arms = defaultdict(dict)
+    for step in np.flatnonzero(is_known):
+        _connect(arms, node_of[step], node_of[step + 1], vectors[step])
+    for one, other, uvw in _links(network):
+        _connect(arms, node_of[one], node_of[other], uvw @ frame.cell)
+    return arms
+
+
+def _report_movement(network: DislocationNetwork, distances: np.ndarray) -> str:
+    """Return how far nodes were moved, and warn of it if that is more than a pixel."""
+    movement = (
+        f"Nodes were moved into slip planes by {np.median(distances):.3g} {network.units} in the "
+        f"median, and by up to {distances.max():.3g} {network.units}."
+    )
+    if distances.max() > network.pixel_size:
+        message = f"{movement} A .ca or .vtp file keeps the lines as they were measured."
+        warnings.warn(message, UserWarning, stacklevel=5)
+    return movement
 
 
 def _warn_of_unknown(network: DislocationNetwork, is_unknown: np.ndarray) -> None:
@@ -92,7 +138,7 @@ def _warn_of_unknown(network: DislocationNetwork, is_unknown: np.ndarray) -> Non
             f"{count} of {network.n_lines} lines are left out, wholly or in part: their Burgers "
             "vector is unknown, which a .data file cannot say. A .ca or .vtp file keeps them.",
             UserWarning,
-            stacklevel=5,
+            stacklevel=6,
         )
 
 
@@ -100,6 +146,8 @@ def _connect(arms: Arms, one: int, other: int, vector: np.ndarray) -> None:
     if one != other:
         arms[int(one)][int(other)] = arms[int(one)].get(int(other), 0) + vector
         arms[int(other)][int(one)] = -arms[int(one)][int(other)]
+        if np.abs(arms[int(one)][int(other)]).max() < MAX_IMBALANCE:  # they annihilate
+            del arms[int(one)][int(other)], arms[int(other)][int(one)]
 
 
 def _links(network: DislocationNetwork) -> list[tuple[int, int, np.ndarray]]:
@@ -138,7 +186,10 @@ def _as_ranges(tags: list[int]) -> list[list[int]]:
 
 
 def read_data(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
-    """Return the network of a file; that of another program is in units of b, on cubic axes."""
+    """Return the network of a file; that of another program is in units of b, on cubic axes.
+
+    Its box is taken as periodic: a line that leaves it is cut, and goes on at the opposite face.
+    """
     head, found, body = text.partition("nodalData")
     if not found or not text.endswith(("\n", "\r")):
         raise ValueError("it has no nodalData, or was cut short")
@@ -167,22 +218,52 @@ def read_data(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     frame = frame or CrystalFrame("crystal", np.eye(3))
     magnitude, units = description.get("burgers_nm", 1.0), description.get("units", "b")
     scale = magnitude * METRES["nm"] / METRES.get(units, METRES["nm"])
+    axes = np.array(description.get("axes", np.eye(3)))
+    box = None if description else _box(head)
     lines = []
     for path in paths or _chains(arms):
-        vectors = [arms[one].get(other, np.zeros(3)) for one, other in pairwise(path)]
-        uvw = magnitude * np.array([*vectors, vectors[-1]]) @ np.linalg.inv(frame.cell)
-        lines.append(np.column_stack([scale * positions[path], uvw]))
-    return network_of(cls, lines, frame, units=units, pixel_size=description.get("pixel_size", 1.0))
+        vectors = np.array([arms[one].get(other, np.zeros(3)) for one, other in pairwise(path)])
+        uvw = magnitude * vectors @ axes @ np.linalg.inv(frame.cell)
+        parts = [(positions[path], np.arange(len(uvw)))]
+        if box is not None:
+            parts = _folded(positions[path], *box)
+        for points, steps in parts:
+            lines.append(np.column_stack([scale * points @ axes, uvw[[*steps, steps[-1]]]]))
+    pixel_size = description.get("pixel_size", 1.0)
+    network = network_of(cls, lines, frame, units=units, pixel_size=pixel_size)
+    if box is not None:
+        network.note(periodic_box=box)
+    return network
+
+
+def _box(head: str) -> np.ndarray | None:
+    """Return the low and the high corner (2, 3) that a header gives."""
+    corners = [re.search(rf"{name}Coordinates\s*=\s*\[([^]]*)]", head) for name in ("min", "max")]
+    values = [corner[1].split() for corner in corners if corner]
+    return np.array(values, float) if len(values) == 2 else None
+
+
+def _folded(
+    points: np.ndarray, low: np.ndarray, high: np.ndarray
+) -> list[tuple[np.ndarray, np.ndarray]]:
+    """Return the parts of a path in a periodic box, whose steps lead to the nearest image."""
+    period = high - low
+    jumps = np.rint(np.diff(points, axis=0, prepend=points[:1]) / period)
+    return periodic_parts(points - jumps.cumsum(axis=0) * period, period, low, high)
 
 
 def _chains(arms: Arms) -> list[list[int]]:
-    """Return the paths between ends and junctions, and then the loops."""
+    """Return the paths between ends, junctions and changes of the vector, and then the loops."""
+    is_inner = {
+        node: len(own) == 2 and np.abs(sum(own.values())).max() < MAX_IMBALANCE
+        for node, own in arms.items()
+    }
     unused = {node: set(own) for node, own in arms.items()}
     chains = []
-    for start in sorted(arms, key=lambda node: len(arms[node]) == 2):
+    for start in sorted(arms, key=is_inner.__getitem__):
         while unused[start]:
             path = [start]
-            while unused[path[-1]] and (len(path) == 1 or len(arms[path[-1]]) == 2):
+            while unused[path[-1]] and (len(path) == 1 or is_inner[path[-1]]):
                 following = unused[path[-1]].pop()
                 unused[following].discard(path[-1])
                 path.append(following)
