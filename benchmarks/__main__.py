@@ -16,7 +16,7 @@ from pathlib import Path
 SUBJECTS = {
     "lines": [
         *("whole-lines", "pile-ups", "joint-fit", "tilt-series", "real-pairs"),
-        *("burgers", "reflections", "planes", "tomography", "tomograms"),
+        *("burgers", "reflections", "junctions", "planes", "tomography", "tomograms"),
     ],
     "scans": [
         "light-field",

@@ -42,6 +42,7 @@ class Scene:
     foils: list
     lines: list
     vectors: list  # uvw
+    lines_of_each: list | None = None  # the true lines in the scan of each network
 
     def true_line(self, network, chosen):
         """Return the number of the true line that some points follow, or None."""
@@ -99,9 +100,9 @@ def simulated(seed, as_scans):
     ]
     specimen = specimens[0]
     to_lattice = np.linalg.inv(foils[0].crystal.direct @ foils[0].matrix.T)
-    lines = [evenly(line.points, 1.0) for line in specimen.dislocations]
+    lines = [[evenly(line.points, 1.0) for line in each.dislocations] for each in specimens]
     vectors = [line.burgers @ to_lattice for line in specimen.dislocations]
-    return Scene(networks, [nominal(foil, rng) for foil in foils], lines, vectors)
+    return Scene(networks, [nominal(foil, rng) for foil in foils], lines[0], vectors, lines)
 
 
 def recorded(folder):

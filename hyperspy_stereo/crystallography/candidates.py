@@ -2,39 +2,34 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.crystal.burgers import burgers_vectors, slip_systems
-from hyperspy_stereo.crystallography.lines import TWISTED
+from hyperspy_stereo.crystallography.decision import decide
+from hyperspy_stereo.crystallography.likelihood import (
+    Candidate,
+    Sighting,
+    candidates_of,
+    energy_likelihood,
+    glide_likelihood,
+    visibility_likelihood,
+)
+from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.matches import is_ring
 
 if TYPE_CHECKING:
     import pandas as pd
 
-    from hyperspy_stereo.crystallography.lines import CrystalLines, LineShape
-
-
-@dataclass(frozen=True)
-class CandidateLimits:
-    """Prior odds of visibility and glide; chosen on simulated networks of six crystals."""
-
-    sure: float = 0.95  # total probability of the remaining vectors
-    faint: float = 0.05  # how often a line with g.b = 0 is visible, relative to others
-    astray: float = 0.2  # share of lines that do not lie in a glide plane of their b
-
-
-LIMITS = CandidateLimits()
-
+    from hyperspy_stereo.crystallography.lines import CrystalLines
 
 SEVERAL = "several"
 UNKNOWN = "too short"
 NONE = "none visible"
-WANDER = np.radians(2.0)  # of a gliding line about its plane
+LATERAL_TOLERANCE_PX = 2.0
+# That a line is in the network is all that one reflection says of its visibility.
+DETECTED = Sighting(length=np.inf, detected=1.0, contrast=np.nan, detector="none")
 COLUMNS = (
     *("line", "candidate", "kind", "decided_by", "left", "g.b", "angle", "angle_error"),
     *("candidates", "told by"),
@@ -46,12 +41,11 @@ def burgers_candidates(
 ) -> pd.DataFrame:
     """List the Burgers vectors that each line may have, and name one where no other is left.
 
-    Two things distinguish them: a visible line has, except for the faint contrast of edges, a b
-    with g·b other than 0; and most lines lie in a glide plane of their b. The list holds the
-    likeliest vectors, which together have a probability of 95 %. One g seldom leaves a single one,
-    as glide planes hold several that it shows. More follows from `kind`, if the type is known; from
-    a second g, in which some of them are invisible (``crystal.burgers.g_dot_b_table``); and from
-    the contrast itself (``lines.burgers_evidence``).
+    This is the evidence and the rule of ``combine_reflections``, for one reflection: a visible
+    line has, except for the faint contrast of edges, a b with g·b other than 0; most lines lie in
+    a glide plane of their b; and long vectors are rare. The list holds the likeliest vectors, which
+    together have a probability of 95 %. One g seldom leaves a single one, as glide planes hold
+    several that it shows. More follows from `kind`, if the type is known, and from a second g.
 
     Parameters
     ----------
@@ -77,9 +71,8 @@ def burgers_candidates(
 
     Notes
     -----
-    Lines that follow the axis of a grown layer, closed loops, which may be prismatic, and lines
-    that leave every plane are judged by g alone. On g·b = 0: P. B. Hirsch et al., Electron
-    Microscopy of Thin Crystals (1977), chapter 7.
+    The shape of lines in a layer grown along c does not count, and closed loops may be prismatic.
+    On g·b = 0: P. B. Hirsch et al., Electron Microscopy of Thin Crystals (1977), chapter 7.
 
     Examples
     --------
@@ -95,37 +88,25 @@ def burgers_candidates(
     """
     import pandas as pd
 
-    from hyperspy_stereo.simulation.specimens.systems import grown_along_c
-
-    crystal = lines.foil.crystal
-    labels = {b.uvw: b.label for b in burgers_vectors(crystal, kind) if kind or not b.partial}
-    normals = defaultdict(list)
-    for system in slip_systems(crystal, kind):
-        normals[labels[system.burgers]].append(lines.foil.plane_normal(system.plane))
     table = lines.burgers(kind)
-    of_line = dict(list(table[table.burgers.isin(labels.values())].groupby("line")))
-    network = lines.network
+    candidates = candidates_of([lines.foil], kind) if lines.foil.crystal.burgers else []
+    of_line = {line: options.set_index("burgers") for line, options in table.groupby("line")}
     rows = []
     for shape in lines.shapes:
         row = {"line": shape.line, "candidate": "", "kind": "", "decided_by": "", "left": 0}
         row |= {"g.b": np.nan, "angle": np.nan, "angle_error": np.nan, "candidates": ""}
         rows.append(row)
-        options = of_line.get(shape.line)
-        if options is None or not options.visible.any():
+        if not any(candidate.is_visible[0] for candidate in candidates):
             continue
-        by_g = np.where(options.visible, 1.0, LIMITS.faint)
-        points = network.points[network.line_index == shape.line] / network.pixel_size
-        if grown_along_c(crystal) or is_ring(points[:, :2]):
-            likely = by_g
-        else:
-            glide = [_glide(shape, normals[label]) for label in options.burgers]
-            likely = by_g * (LIMITS.astray + (1 - LIMITS.astray) * np.array(glide))
-        left = options.iloc[_likeliest(likely)]
+        evidence = _evidence(lines, shape.line, candidates)
+        labels = [candidates[number].label for number in decide(evidence).remaining(0)]
+        left = of_line[shape.line].loc[labels].reset_index()
         kinds = left.kind.unique()
         row |= {"left": len(left), "candidates": ", ".join(left.burgers)}
         row |= {"candidate": SEVERAL, "kind": kinds[0] if len(kinds) == 1 else ""}
         if len(left) == 1:
-            by = "g" if len(_likeliest(by_g)) == 1 else "plane"
+            evidence.pop("glide plane", None)
+            by = "g" if decide(evidence).is_determined[0] else "plane"
             row |= {"candidate": left.burgers.iloc[0], "decided_by": by}
             row |= left.iloc[0][["g.b", "angle", "angle_error"]].to_dict()
     chosen = pd.DataFrame(rows, columns=COLUMNS)
@@ -134,30 +115,25 @@ def burgers_candidates(
     return chosen
 
 
-def _glide(shape: LineShape, normals: list[np.ndarray]) -> float:
-    """Likelihood ratio of a line's shape: lying in one of these planes against lying in none."""
-    if not normals:
-        return 1.0
-    candidates = np.array(normals)
-    if shape.plane is not None:
-        errors, axes = np.linalg.eigh(shape.plane.covariance)  # the first axis is the normal
-        sigma = np.hypot(np.sqrt(errors[1:]), WANDER)
-        off = ((candidates @ axes[:, 1:] / sigma) ** 2).sum(axis=1)
-        return float(np.exp(-off.min() / 2) / sigma.prod())
-    if shape.twisted > TWISTED:
-        return 0.0
-    errors = np.einsum("ni,ij,nj->n", candidates, shape.fit.covariance, candidates)
-    sigma = np.sqrt(np.maximum(errors, 0) + WANDER**2)
-    density = np.maximum(np.sqrt(2 / np.pi) / sigma, 1.0)  # relative to a random direction
-    return float((density * np.exp(-((candidates @ shape.fit.direction / sigma) ** 2) / 2)).max())
+def _evidence(lines: CrystalLines, line: int, candidates: list[Candidate]) -> dict[str, np.ndarray]:
+    """Return the table of evidence of one line, with a single row."""
+    from hyperspy_stereo.simulation.specimens.systems import grown_along_c
 
-
-def _likeliest(weights: np.ndarray) -> np.ndarray:
-    """Indices of the likeliest vectors, up to a total probability of `sure`, including ties."""
-    order = np.argsort(-weights.round(9), kind="stable")
-    ranked = weights[order] / weights.sum()
-    last = ranked[np.searchsorted(ranked.cumsum(), LIMITS.sure)]
-    return order[ranked >= last * (1 - 1e-6)]
+    network = lines.network
+    is_own = network.line_index == line
+    points, g = network.points[is_own], lines.foil.g_vector()[None]
+    chord = points[-1:] - points[:1]  # only a measured contrast depends on the direction
+    evidence = {
+        "energy": energy_likelihood(candidates),
+        "visibility": visibility_likelihood(candidates, [DETECTED], g, chord),
+    }
+    if not grown_along_c(lines.foil.crystal):
+        lateral = LATERAL_TOLERANCE_PX * network.pixel_size
+        is_loop = is_ring(points[:, :2] / network.pixel_size)
+        evidence["glide plane"] = glide_likelihood(
+            candidates, evenly(points, lateral), network.sigma[is_own], lateral, is_loop
+        )
+    return {source: likelihood[None] for source, likelihood in evidence.items()}
 
 
 def decided(label: str) -> bool:

@@ -14,6 +14,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.crystallography.decision import decide
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import project
@@ -31,9 +32,9 @@ if TYPE_CHECKING:
 class EvidenceLimits:
     """How images are compared with simulated ones."""
 
-    # Log likelihood ratio between the best two values of |g.b| above which the best is accepted:
-    # the other is then a thousand times less likely.
-    sure: float = 7.0
+    # Weight of the log likelihood: errors of the model are shared by many pixels. With it, a ratio
+    # of a thousand between two values of |g.b| is a probability of 95 %.
+    weight: float = 0.42
     # nm from the line within which its image is compared; contrast dies out over xi_g / 3.
     near: float = 25.0
     # px, 1-sigma of a traced line's position, along each axis.
@@ -128,11 +129,13 @@ class CandidateImages:
         chi2, depth = by_depth.min(axis=1), self.depths[by_depth.argmin(axis=1)]
         misfit = float(chi2.min() / (self.use.sum() - 4 * len(views)))
         chi2 = chi2 / max(misfit, 1.0)
-        # The best |g.b| is the answer if the next one is far enough behind.
+        # Contrast tells |g.b| only: the vectors of one value count as one, with the best of them.
         rounded = np.round(self.g_dot_b, 3)
         ranking = sorted((chi2[rounded == value].min(), value) for value in np.unique(rounded))
         ratio = float(ranking[1][0] - ranking[0][0]) / 2 if len(ranking) > 1 else np.inf
-        answer = float(ranking[0][1]) if ratio >= LIMITS.sure else None
+        excess = np.array([[least - chi2.min() for least, _ in ranking]])
+        decision = decide({"contrast": np.exp(-LIMITS.weight * excess / 2)})
+        answer = float(ranking[0][1]) if decision.is_determined[0] else None
         return BurgersEvidence(chi2, depth, self.g_dot_b, misfit, ratio, answer)
 
 

@@ -448,15 +448,20 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return line_table(self, self._frame_of(foil))
 
-    def graph(self, foil: FoilOrientation | None = None) -> nx.MultiGraph:
+    def graph(
+        self, foil: FoilOrientation | None = None, min_probability: float = 0.5
+    ) -> nx.MultiGraph:
         """Return the nodes of the network and the segments between them.
 
-        Lines that cross in the image meet only if their depths agree beyond chance.
+        Most lines that touch in the image do not meet. Each junction therefore has a `probability`,
+        from the depths and the shape of its arms, which was calibrated on simulated foils.
 
         Parameters
         ----------
         foil : FoilOrientation, optional
             Gives planes their indices; not needed after ``combine_reflections``.
+        min_probability : float
+            Lines stay apart where a junction is less probable than this.
 
         Returns
         -------
@@ -477,7 +482,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.crystallography import network_graph
 
-        return network_graph(self, self._frame_of(foil))
+        return network_graph(self, self._frame_of(foil), min_probability)
 
     def planes(self, foil: FoilOrientation | None = None) -> pd.DataFrame:
         """Return a row for each flat boundary, twin or fault that crosses the images.

@@ -162,7 +162,7 @@ def test_a_kind_that_the_crystal_lacks_is_refused():
 
 @pytest.mark.parametrize("whole", [True, False], ids=["prismatic loop", "half a glissile loop"])
 def test_a_curved_line_is_no_screw_and_a_loop_may_be_prismatic(whole):
-    """Of six visible vectors several stay possible, whatever direction the ends happen to have."""
+    """A glide plane leaves several vectors; a loop on (110) can only be prismatic."""
     foil = FoilOrientation("Al", zone_axis=(0, 0, 1), g=(2, 0, 0))
     normal = foil.plane_normal((1, 1, 0) if whole else (1, 1, 1))
     first = np.cross(normal, [0.0, 0.0, 1.0])
@@ -173,7 +173,7 @@ def test_a_curved_line_is_no_screw_and_a_loop_may_be_prismatic(whole):
         loop = np.concatenate([loop, loop[:1]])
     lines = DislocationNetwork(loop, [0] * len(loop), np.full(len(loop), 0.5), units="nm")
     table = burgers_candidates(lines.in_crystal(foil))
-    assert table.loc[0, "candidate"] == SEVERAL
+    assert table.loc[0, "candidate"] == ("1/2[110]" if whole else SEVERAL)
 
 
 def test_an_unknown_direction_has_no_name():

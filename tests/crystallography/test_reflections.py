@@ -104,6 +104,35 @@ def test_a_third_network_with_too_few_lines_is_left_out():
         assert len(combine_reflections([*networks[:2], sparse], FOILS).foils) == 2
 
 
+def test_few_common_lines_register_where_nothing_was_moved():
+    lines = true_lines(0)[:-3]
+    common = [line for line in lines if all(abs(line[1] @ foil.g) > 0.1 for foil in FOILS[:2])][:2]
+    first, second = (seen(common + true_lines(n, 50)[:-3], FOILS[n - 1]) for n in (1, 2))
+    with pytest.warns(UserWarning, match="few lines in common"):
+        result = combine_reflections([first, second], FOILS[:2])
+    x, y, _ = result.network.provenance["Stereo"]["Reflections"]["shift"][1]
+    assert np.hypot(x, y) < 8  # twice the lateral tolerance
+
+
+def test_a_given_shift_places_a_network_without_common_lines():
+    lines = true_lines(0)[:-3]
+    own = [line for line in lines if abs(line[1] @ FOILS[0].g) < 0.1]
+    networks = [seen(lines, FOILS[0]), seen(own, FOILS[1], (60, -35, 0))]
+    joined = combine_reflections(networks, FOILS[:2], shifts=[(0, 0), (60, -35)]).network
+    added = joined.points[len(networks[0].points) :] @ FOILS[0].matrix @ FOILS[1].matrix.T
+    np.testing.assert_allclose(added[:, :2], seen(own, FOILS[1]).points[:, :2], atol=10)
+    with pytest.raises(ValueError, match="for each network"):
+        combine_reflections(networks, FOILS[:2], shifts=(60, -35))
+
+
+def test_the_table_of_evidence_gives_the_probabilities():
+    result = combined()[2]
+    sources = result.evidence.loc[0].droplevel("segment")
+    assert set(sources.index) == {"energy", "visibility", "glide plane", "conservation"}
+    product = sources.prod()
+    np.testing.assert_allclose(product / product.sum(), result.probabilities.loc[0], atol=1e-6)
+
+
 def test_what_cannot_be_combined_is_refused():
     _, networks, _ = combined()
     with pytest.raises(ValueError, match="another crystal"):

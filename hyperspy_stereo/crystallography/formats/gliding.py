@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import numpy as np
 from scipy import sparse
+from scipy.ndimage import uniform_filter1d
 from scipy.sparse.linalg import splu
 
 from hyperspy_stereo.geometry.polyline import arc_length
 
+SMOOTHED_POINTS = 5
 MIN_SEGMENTS_OF_LOOP = 6
 CROSS_SLIP_CHI2 = 12.0  # that a change to another plane must gain
 DAMPING = 1e-10  # relative: the constraints around a loop depend on each other
@@ -16,10 +18,12 @@ N_REFINEMENTS = 3
 
 def thinned(points: np.ndarray, spacing: float, is_loop: bool) -> np.ndarray:
     """Return the indices of points (n, 3) that are about `spacing` apart, with both ends."""
-    arc = arc_length(points)
+    # Noise in depth would lengthen the line.
+    arc = arc_length(uniform_filter1d(points, min(SMOOTHED_POINTS, len(points) // 3 + 1), axis=0))
     n_segments = max(round(arc[-1] / spacing), MIN_SEGMENTS_OF_LOOP if is_loop else 2)
     targets = np.linspace(0, arc[-1], n_segments + 1)
-    return np.unique(np.rint(np.interp(targets, arc, np.arange(len(arc)))).astype(int))
+    inner = np.rint(np.interp(targets[1:-1], arc, np.arange(len(arc)))).astype(int)
+    return np.unique([0, *inner, len(points) - 1])
 
 
 def choose_planes(points: np.ndarray, variance: np.ndarray, normals: np.ndarray) -> np.ndarray:

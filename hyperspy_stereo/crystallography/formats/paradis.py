@@ -22,7 +22,6 @@ from hyperspy_stereo.crystallography.formats.lattice import (
     read_description,
 )
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
-from hyperspy_stereo.crystallography.structure.shapes import path_vector
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import periodic_parts
 
@@ -52,7 +51,9 @@ def data_text(network: DislocationNetwork) -> str:
         )
     vectors = network.burgers @ frame.cell
     magnitude = float(np.nanmin(np.linalg.norm(vectors, axis=1)))
-    measured = _measured_arms(network, vectors, frame)
+    measured = _measured_arms(network, vectors)
+    if not any(measured.values()):
+        raise ValueError("No line of known Burgers vector has a length: write a .ca file instead.")
     spacing = max(NODE_SPACING_PX * network.pixel_size, MIN_NODE_SPACING_B * magnitude / nanometres)
     lateral = np.full(len(network.points), network.pixel_size)
     variance = np.column_stack([lateral, lateral, np.hypot(network.sigma, lateral)]) ** 2
@@ -60,7 +61,8 @@ def data_text(network: DislocationNetwork) -> str:
     paths = []
     arms: Arms = defaultdict(dict)
     planes = {}  # normal of each segment that has a slip plane
-    for chain in _chains(measured):
+    chains = [chain if chain[1] <= chain[-2] else chain[::-1] for chain in _chains(measured)]
+    for chain in sorted(chains, key=lambda chain: chain[1]):  # in the order of the lines
         vector = measured[chain[0]][chain[1]]
         path = np.array(chain)[thinned(network.points[chain], spacing, chain[0] == chain[-1])]
         paths.append(path.tolist())
@@ -104,19 +106,21 @@ def data_text(network: DislocationNetwork) -> str:
     return "\n".join(rows) + "\n"
 
 
-def _measured_arms(network: DislocationNetwork, vectors: np.ndarray, frame: CrystalFrame) -> Arms:
+def _measured_arms(network: DislocationNetwork, vectors: np.ndarray) -> Arms:
     """Return the graph of all steps whose vector (nm) is known; nodes are indices of points."""
     has_step = np.append(np.diff(network.line_index) == 0, False)
-    is_known = has_step & np.isfinite(vectors[:, 0])
-    _warn_of_unknown(network, has_step & ~is_known)
-    # Points at one position are one node, as both ends of a loop are.
-    _, first, inverse = np.unique(network.points, axis=0, return_index=True, return_inverse=True)
-    node_of = first[inverse.ravel()]
+    _warn_of_unknown(network, has_step & np.isnan(vectors[:, 0]))
     arms: Arms = defaultdict(dict)
-    for step in np.flatnonzero(is_known):
-        _connect(arms, node_of[step], node_of[step + 1], vectors[step])
-    for one, other, uvw in _links(network):
-        _connect(arms, node_of[one], node_of[other], uvw @ frame.cell)
+    for segment in find_skeleton(network).segments:
+        nodes = [segment.start, *segment.points[1:-1].tolist(), segment.end]
+        vector = np.full(3, np.nan)
+        for (one, other), ends in zip(pairwise(segment.points), pairwise(nodes), strict=True):
+            first = min(one, other)
+            # A gap between two lines keeps the vector of the step before it.
+            if abs(other - one) == 1 and has_step[first]:
+                vector = (other - one) * vectors[first]
+            if np.isfinite(vector).all():
+                _connect(arms, *ends, vector)
     return arms
 
 
@@ -148,24 +152,6 @@ def _connect(arms: Arms, one: int, other: int, vector: np.ndarray) -> None:
         arms[int(other)][int(one)] = -arms[int(one)][int(other)]
         if np.abs(arms[int(one)][int(other)]).max() < MAX_IMBALANCE:  # they annihilate
             del arms[int(one)][int(other)], arms[int(other)][int(one)]
-
-
-def _links(network: DislocationNetwork) -> list[tuple[int, int, np.ndarray]]:
-    """Return the gaps between ends of lines and the nodes that they meet, with their vectors."""
-    links = []
-    is_line_end = (
-        np.diff(network.line_index, prepend=-1) + np.diff(network.line_index, append=-1) != 0
-    )
-    for segment in find_skeleton(network).segments:
-        uvw = path_vector(network, segment.points)
-        path = [segment.start, *segment.points.tolist(), segment.end]
-        for one, other in pairwise(path):
-            is_gap = network.line_index[one] != network.line_index[other] or (
-                abs(one - other) > 1 and is_line_end[one] and is_line_end[other]
-            )
-            if is_gap and np.isfinite(uvw).all():
-                links.append((one, other, uvw))
-    return links
 
 
 def _glide_normal(vector: np.ndarray, sense: np.ndarray) -> np.ndarray:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 import numpy as np
 from scipy import ndimage
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.crystallography.likelihood import Sighting
 from hyperspy_stereo.crystallography.reflections.joining import SAME_LINE, Reflection
 from hyperspy_stereo.crystallography.reflections.registration import smooth_tangents
 from hyperspy_stereo.geometry.affine import apply_affine
@@ -23,16 +22,6 @@ STRETCH_POINTS = (11, 61)
 ALONG_QUANTILE = 0.7  # along a path: contrast fades near the surfaces
 MIN_POINTS = 6
 TYPICAL_QUANTILE = 0.6  # of the contrast of all detected lines, some of which are residual
-
-
-@dataclass(frozen=True)
-class Sighting:
-    """What one reflection shows of a path."""
-
-    length: float  # in lateral tolerances, that could be looked at; 0 if it is hidden or outside
-    detected: float  # fraction of that on which a line was detected
-    contrast: float  # relative to that of a typical line; NaN without images
-    detector: str  # that found the lines: "views", "light field", or "none" for given ones
 
 
 class ContrastGauge:

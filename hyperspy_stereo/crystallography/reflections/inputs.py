@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import combinations
 
 import numpy as np
+from numpy.typing import ArrayLike
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
@@ -54,6 +55,19 @@ def checked_inputs(
             )
         networks = [n if n.units == units[0] else n.rescale(units=units[0]) for n in networks]
     return networks, _in_views(foils, networks)
+
+
+def checked_shifts(shifts: ArrayLike | None, n_networks: int) -> np.ndarray | None:
+    """Return the shifts as an array (networks, 2), or None if they are to be found."""
+    if shifts is None:
+        return None
+    values = np.asarray(shifts, float)
+    if values.shape != (n_networks, 2) or not np.isfinite(values).all():
+        raise ValueError(
+            f"shifts={shifts!r} was given; one finite (x, y) is needed for each network, such as "
+            f"{[(0, 0)] * n_networks} if nothing was moved."
+        )
+    return values
 
 
 def reflection_label(foil: FoilOrientation) -> str:

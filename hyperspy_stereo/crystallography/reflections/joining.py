@@ -17,6 +17,7 @@ from hyperspy_stereo.crystallography.reflections.registration import (
     Curves,
     Pose,
     register,
+    register_near,
     smooth_tangents,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, bridge, runs
@@ -48,11 +49,12 @@ class Reflection:
 
 
 def registered(
-    networks: list[DislocationNetwork], foils: list[FoilOrientation]
+    networks: list[DislocationNetwork], foils: list[FoilOrientation], shifts: np.ndarray | None
 ) -> list[Reflection]:
     """Register each network to all that are registered already, the clearest first.
 
-    One with too few lines to be placed is left out with a warning, if two others remain.
+    One with too few lines to be placed is left out with a warning, if two others remain. With
+    `shifts` (networks, 2) all are placed: by their common lines if these agree, else as given.
     """
     curves = [Curves.of_network(network) for network in networks]
     poses = {0: Pose(np.eye(3), np.zeros(3))}
@@ -60,14 +62,38 @@ def registered(
         moved = [curves[number].moved(pose) for number, pose in poses.items()]
         points = np.concatenate([each.points for each in moved])
         tangents = np.concatenate([each.tangents for each in moved])
-        trials = {}
+        trials, fixed, expected = {}, {}, {}
         for number in sorted(set(range(len(networks))) - set(poses)):
             lateral, _, axial = np.maximum(curves[0].scale, curves[number].scale)
+            fixed[number] = Curves(points, tangents, lateral, axial)
             nominal = foils[0].matrix @ foils[number].matrix.T
-            trials[number] = register(
-                Curves(points, tangents, lateral, axial), curves[number], nominal
+            moved_by = (
+                np.zeros(2) if shifts is None else shifts[number] - shifts[0] @ nominal[:2, :2]
             )
+            middle = _middle(networks[number]) + np.append(moved_by, 0)
+            expected[number] = Pose(nominal, _middle(networks[0]) - nominal @ middle)
+            if shifts is None:
+                trials[number] = register(fixed[number], curves[number], nominal)
+            else:
+                trials[number] = register_near(fixed[number], curves[number], expected[number])
         number = max(trials, key=lambda key: trials[key].shared - trials[key].by_chance)
+        if shifts is not None:
+            poses[number] = (
+                trials[number].pose if trials[number].is_significant else expected[number]
+            )
+            continue
+        if not trials[number].is_significant:
+            unmoved = {n: register_near(fixed[n], curves[n], expected[n]) for n in trials}
+            if placed := [n for n in unmoved if unmoved[n].is_significant]:
+                warnings.warn(
+                    f"networks[{placed[0]}] has few lines in common with the others. It is placed "
+                    "by these, as they agree with a specimen that was not moved. Compare the "
+                    "result with the images, or give shifts=.",
+                    AlignmentWarning,
+                    stacklevel=3,
+                )
+                poses[placed[0]] = unmoved[placed[0]].pose
+                continue
         best, name = trials[number], f"networks[{number}], g = {reflection_label(foils[number])},"
         figures = (
             f"{best.shared:.0%} of the length can be matched, and {best.by_chance:.0%} by chance"
@@ -86,7 +112,7 @@ def registered(
                 f"{name} does not overlap with the others: {figures}. Check that all show the same "
                 "area, that zone axis, azimuth and tilt of each foil are right to a few "
                 "degrees, and that no depth is mirrored. Reflections with no line in common "
-                "need a third one."
+                "need a third one, or shifts=, such as [(0, 0), (0, 0)] if nothing was moved."
             )
         if best.shared < SAFE_OVER_CHANCE * best.by_chance:
             warnings.warn(
@@ -97,6 +123,13 @@ def registered(
             )
         poses[number] = best.pose
     return [Reflection(networks[n], foils[n], curves[n], poses[n]) for n in sorted(poses)]
+
+
+def _middle(network: DislocationNetwork) -> np.ndarray:
+    """Return the centre of a network's images (else the origin), at the middle of its depths."""
+    centre = (0.0, 0.0) if network.image_shape is None else network.image_centre
+    depth = np.quantile(network.points[:, 2], [0.05, 0.95]).mean()
+    return np.append(np.multiply(centre, network.pixel_size), depth)
 
 
 def joined_network(reflections: list[Reflection]) -> DislocationNetwork:

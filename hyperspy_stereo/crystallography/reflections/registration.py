@@ -26,6 +26,9 @@ N_CANDIDATES = 8  # shifts that are refined
 WIDENINGS = (2.5, 2.5, 1.8, 1.8, 1.3, 1.3, 1.0, 1.0, 1.0, 1.0)  # of the tolerances, step by step
 CORRELATION_LENGTH = 8.0  # lateral tolerances of line that share one error
 MIN_SHARED_FRACTION = 0.11  # of the smaller network's length
+# Near an expected shift: its error in lateral tolerances, and the least shared fraction.
+MAX_DRIFT, MIN_SHARED_NEAR = 4.0, 0.04
+N_CANDIDATES_NEAR, N_DECOYS = 2, 8
 MIN_OVER_CHANCE, SAFE_OVER_CHANCE = 1.35, 1.7
 
 
@@ -115,11 +118,12 @@ class Registration:
     pose: Pose
     shared: float
     by_chance: float
+    min_shared: float = MIN_SHARED_FRACTION
 
     @property
     def is_significant(self) -> bool:
         """Whether the networks share more than those of different areas would."""
-        return self.shared >= max(MIN_SHARED_FRACTION, MIN_OVER_CHANCE * self.by_chance)
+        return self.shared >= max(self.min_shared, MIN_OVER_CHANCE * self.by_chance)
 
 
 def register(fixed: Curves, moving: Curves, rotation: np.ndarray) -> Registration:
@@ -132,12 +136,31 @@ def register(fixed: Curves, moving: Curves, rotation: np.ndarray) -> Registratio
     return Registration(pose, fraction * shared, fraction * by_chance)
 
 
-def _best_pose(fixed: Curves, moving: Curves, rotation: np.ndarray) -> tuple[Pose, float]:
-    """Return the best pose, and the fraction of `moving` that it matches."""
+def register_near(fixed: Curves, moving: Curves, expected: Pose) -> Registration:
+    """Find the pose near an expected one, whose depth is open.
+
+    Few shifts are tried, so that chance matches little, and few common lines are significant.
+    """
+    pose, shared = _best_pose(fixed, moving, expected.rotation, expected.shift)
+    inverted_points = 2 * moving.points.mean(axis=0) - moving.points
+    inverted = Curves(inverted_points, moving.tangents, moving.lateral, moving.axial)
+    by_chance = 0.0
+    for angle in np.linspace(0, 2 * np.pi, N_DECOYS, endpoint=False):
+        aside = 2 * MAX_DRIFT * fixed.lateral * np.array([np.cos(angle), np.sin(angle), 0])
+        _, matched = _best_pose(fixed, inverted, expected.rotation, expected.shift + aside)
+        by_chance = max(by_chance, matched)
+    fraction = max(len(moving.points) / len(fixed.points), 1.0)
+    return Registration(pose, fraction * shared, fraction * by_chance, MIN_SHARED_NEAR)
+
+
+def _best_pose(
+    fixed: Curves, moving: Curves, rotation: np.ndarray, near: np.ndarray | None = None
+) -> tuple[Pose, float]:
+    """Return the best pose (`near` a shift, if given), and the fraction of `moving` it matches."""
     moving = moving.thinned(MAX_REFINED_POINTS)
     rotated = moving.moved(Pose(rotation, np.zeros(3)))
     results = []
-    for shift in _voted_shifts(fixed, rotated):
+    for shift in _voted_shifts(fixed, rotated, near):
         pose = _refined(fixed, moving, Pose(rotation, shift))
         moved = moving.moved(pose)
         distance, _ = fixed.nearest(moved.points, moved.tangents)
@@ -145,23 +168,26 @@ def _best_pose(fixed: Curves, moving: Curves, rotation: np.ndarray) -> tuple[Pos
     return max(results, key=lambda result: result[1], default=(Pose(rotation, np.zeros(3)), 0.0))
 
 
-def _voted_shifts(fixed: Curves, moving: Curves) -> np.ndarray:
+def _voted_shifts(fixed: Curves, moving: Curves, near: np.ndarray | None) -> np.ndarray:
     """Return the shifts (K, 3) that most pairs of parallel points vote for."""
     fixed, moving = fixed.thinned(MAX_VOTERS), moving.thinned(MAX_VOTERS)
     directions = [cKDTree(_direction_features(each.tangents)) for each in (fixed, moving)]
     pairs = directions[0].sparse_distance_matrix(directions[1], 1.0, output_type="ndarray")
-    if len(pairs) == 0:
-        return np.zeros((0, 3))
     votes = fixed.points[pairs["i"]] - moving.points[pairs["j"]]
     # The error of the rotation smears the votes of a wide field.
     smear = np.radians(ROTATION_SIGMA_DEG) * np.ptp(fixed.points, axis=0).max() / 6
+    if near is not None:
+        votes = votes[np.hypot(*(votes - near)[:, :2].T) < MAX_DRIFT * fixed.lateral + smear]
+    if len(votes) == 0:
+        return np.zeros((0, 3))
     cell = np.maximum(fixed.scale, smear)
     cells = np.floor((votes - votes.min(axis=0)) / cell).astype(int)
     counts = np.zeros(cells.max(axis=0) + 1)
     np.add.at(counts, tuple(cells.T), 1)
     peaks = ndimage.gaussian_filter(counts, 0.8) - ndimage.gaussian_filter(counts, 4.0)
     maxima = np.argwhere(peaks == ndimage.maximum_filter(peaks, 5))
-    best = maxima[np.argsort(-peaks[tuple(maxima.T)])[:N_CANDIDATES]]
+    n_candidates = N_CANDIDATES if near is None else N_CANDIDATES_NEAR
+    best = maxima[np.argsort(-peaks[tuple(maxima.T)])[:n_candidates]]
     return votes.min(axis=0) + (best + 0.5) * cell
 
 

@@ -9,26 +9,31 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import pandas as pd
+from numpy.typing import ArrayLike
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
-from hyperspy_stereo.crystallography.reflections.candidates import FurtherReflections, candidates_of
-from hyperspy_stereo.crystallography.reflections.conservation import (
-    conserved_probabilities,
-    signed_vectors,
+from hyperspy_stereo.crystallography.conservation import conservation_likelihood, signed_vectors
+from hyperspy_stereo.crystallography.decision import Decision, decide
+from hyperspy_stereo.crystallography.likelihood import (
+    Candidate,
+    candidates_of,
+    energy_likelihood,
+    glide_likelihood,
+    visibility_likelihood,
 )
 from hyperspy_stereo.crystallography.reflections.contrast import ContrastGauge
-from hyperspy_stereo.crystallography.reflections.inputs import checked_inputs, reflection_label
+from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
+from hyperspy_stereo.crystallography.reflections.inputs import (
+    checked_inputs,
+    checked_shifts,
+    reflection_label,
+)
 from hyperspy_stereo.crystallography.reflections.joining import (
     Reflection,
     joined_network,
     registered,
-)
-from hyperspy_stereo.crystallography.reflections.likelihood import (
-    Candidate,
-    contrast_likelihood,
-    glide_likelihood,
 )
 from hyperspy_stereo.crystallography.reflections.registration import smooth_tangents
 from hyperspy_stereo.crystallography.structure.nodes import Segment, Skeleton, find_skeleton
@@ -39,8 +44,6 @@ from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-DECISIVE_ODDS = 10.0  # of the likeliest vector against the next
-MIN_PROBABILITY = 0.9  # several unlikely vectors together are a rival too
 # Weight of the evidence, from a segment that only one reflection can see to one that two can see
 # over this many lateral tolerances. Short lines are often false, or mixtures of two.
 EVIDENCE_WEIGHTS, COMPARED_LENGTH = (0.3, 1.0), 25.0
@@ -59,11 +62,15 @@ class CombinedReflections:
         The orientations, refined by the registration.
     probabilities : pandas.DataFrame
         A row for each line, and a column for each Burgers vector.
+    evidence : pandas.DataFrame
+        The likelihoods behind them, relative to the best of each row. Rows are indexed by `line`,
+        `segment` (between two nodes) and `source`: energy, visibility, glide plane, conservation.
     """
 
     network: DislocationNetwork
     foils: list[FoilOrientation]
     probabilities: pd.DataFrame
+    evidence: pd.DataFrame
     _candidates: list[Candidate]
     _contrast: np.ndarray  # (lines, reflections)
     _labels: list[str]
@@ -75,16 +82,17 @@ class CombinedReflections:
         -------
         pandas.DataFrame
             `line`: its number in the first network, then those that only others show. `burgers`:
-            the vector but for its sign, "" unless it is ten times likelier than the next; with its
-            `kind` and `probability`. `candidates`: all within a factor of ten of the likeliest.
+            the vector but for its sign, "" unless it has a probability of 95 %; with its
+            `kind` and `probability`. `candidates`: the likeliest, which together have 95 %.
             `next_g`: a reflection that would decide between them. `length`, `plane`, `character`:
             as in ``line_table()``. `contrast (hkl)`: measured, with 1 for a typical visible line;
             NaN where the line is hidden or outside the images.
         """
         further, rows = FurtherReflections(self.foils, self._candidates), []
-        for line, probability in enumerate(self.probabilities.to_numpy()):
+        decision = Decision(self.probabilities.to_numpy())
+        for line, probability in enumerate(decision.probability):
             order = np.argsort(-probability, kind="stable")
-            remaining = order[probability[order] * DECISIVE_ODDS > probability.max()]
+            remaining = decision.remaining(line)
             label = self._labels[line]
             if not label:
                 remaining = order[: max(len(remaining), 2)]
@@ -132,6 +140,7 @@ def combine_reflections(
     networks: Sequence[DislocationNetwork],
     foils: Sequence[FoilOrientation],
     kind: str | Sequence[str] | None = None,
+    shifts: ArrayLike | None = None,
 ) -> CombinedReflections:
     """Find the Burgers vectors of the lines of one area from two or more reflections.
 
@@ -148,6 +157,10 @@ def combine_reflections(
         Orientation of the crystal in each network, right to about 2 degrees.
     kind : str or sequence of str, optional
         Types of Burgers vectors to consider, such as "ordinary"; by default all perfect ones.
+    shifts : array-like of shape (networks, 2), optional
+        Position x, y of one feature in each network, relative to the centre of its images and in
+        the first network's unit: all zero if nothing was moved. For reflections with too few
+        lines in common; by default the shifts are found.
 
     Returns
     -------
@@ -169,7 +182,9 @@ def combine_reflections(
     networks, foils = checked_inputs(networks, foils)
     candidates_of(foils, kind)  # an unknown kind is refused before the work begins
     _warn_of_missing_images(networks)
-    reflections = _with_refined_foils(registered(networks, foils))
+    reflections = _with_refined_foils(
+        registered(networks, foils, checked_shifts(shifts, len(networks)))
+    )
     foils = [reflection.foil for reflection in reflections]
     candidates = candidates_of(foils, kind)
     network = joined_network(reflections)
@@ -178,16 +193,19 @@ def combine_reflections(
     gauges = [ContrastGauge(reflection) for reflection in reflections]
     g = np.array([foils[0].g_vector(foil.g) for foil in foils])
     lateral = reflections[0].curves.lateral
-    evidence = [_evidence(network, s, candidates, gauges, g, lateral) for s in skeleton.segments]
+    rows = [_evidence(network, s, candidates, gauges, g, lateral) for s in skeleton.segments]
+    evidence = {source: np.array([row[source] for row in rows]) for source in rows[0]}
     uvw = np.array([candidate.uvw for candidate in candidates])
-    of_segments = conserved_probabilities(np.array(evidence), uvw, skeleton)
+    evidence["conservation"] = conservation_likelihood(decide(evidence).probability, uvw, skeleton)
+    of_segments = decide(evidence).probability
     of_lines, labels = _write_vectors(network, skeleton, of_segments, candidates, foils[0])
 
     contrast = [[gauge.sighting(line).contrast for gauge in gauges] for line in network.lines]
     _record(network, reflections, kind, log.messages)
     probabilities = pd.DataFrame(of_lines, columns=[candidate.label for candidate in candidates])
+    table = _evidence_table(evidence, network, skeleton, probabilities.columns)
     return CombinedReflections(
-        network, foils, probabilities, candidates, np.array(contrast), labels
+        network, foils, probabilities, table, candidates, np.array(contrast), labels
     )
 
 
@@ -221,25 +239,37 @@ def _evidence(
     gauges: list[ContrastGauge],
     g: np.ndarray,
     lateral: float,
-) -> np.ndarray:
-    """Return the probability of each candidate for one segment by itself."""
+) -> dict[str, np.ndarray]:
+    """Return the likelihood of each candidate by each source, for one segment by itself."""
     path = network.points[segment.points]
     sightings = [gauge.sighting(path) for gauge in gauges]
-    # Frank's rule: the energy of a line grows with b², and long vectors are rare.
-    probability = np.array([1 / (each.vector @ each.vector) for each in candidates])
-    probability *= contrast_likelihood(candidates, sightings, g, smooth_tangents(path))
     sigma, is_loop = network.sigma[segment.points], segment.start == segment.end
-    probability *= glide_likelihood(candidates, evenly(path, lateral), sigma, lateral, is_loop)
+    evidence = {
+        "energy": energy_likelihood(candidates),
+        "visibility": visibility_likelihood(candidates, sightings, g, smooth_tangents(path)),
+        "glide plane": glide_likelihood(candidates, evenly(path, lateral), sigma, lateral, is_loop),
+    }
     # Invisibility is a comparison: it takes two reflections that can both see the segment.
     compared = sorted(sighting.length for sighting in sightings)[-2]
-    probability **= np.interp(compared, (0, COMPARED_LENGTH), EVIDENCE_WEIGHTS)
-    return probability / probability.sum()
+    weight = np.interp(compared, (0, COMPARED_LENGTH), EVIDENCE_WEIGHTS)
+    weight *= network.confidence[segment.points].mean()  # a doubtful line may be none at all
+    return {source: likelihood**weight for source, likelihood in evidence.items()}
 
 
-def _is_decided(probability: np.ndarray) -> np.ndarray:
-    """Return whether the best of each row is far likelier than the next, and than all others."""
-    ranked = np.sort(np.pad(probability, ((0, 0), (1, 0))))
-    return (ranked[:, -1] >= DECISIVE_ODDS * ranked[:, -2]) & (ranked[:, -1] >= MIN_PROBABILITY)
+def _evidence_table(
+    evidence: dict[str, np.ndarray],
+    network: DislocationNetwork,
+    skeleton: Skeleton,
+    labels: pd.Index,
+) -> pd.DataFrame:
+    """Return a row for each source and segment, under every line that the segment belongs to."""
+    rows = {}
+    for number, segment in enumerate(skeleton.segments):
+        for line in np.unique(network.line_index[segment.points]).tolist():
+            for source, likelihood in evidence.items():
+                rows[line, number, source] = likelihood[number] / likelihood[number].max()
+    index = pd.MultiIndex.from_tuples(rows, names=["line", "segment", "source"])
+    return pd.DataFrame(list(rows.values()), index, labels).sort_index()
 
 
 def _write_vectors(
@@ -251,7 +281,7 @@ def _write_vectors(
 ) -> tuple[np.ndarray, list[str]]:
     """Give the network its vectors; return the probabilities and the label of each line."""
     vectors = np.array([candidates[best].uvw for best in of_segments.argmax(axis=1)])
-    vectors[~_is_decided(of_segments)] = np.nan
+    vectors[~Decision(of_segments).is_determined] = np.nan
     vectors = signed_vectors(vectors, of_segments.max(axis=1), skeleton)
 
     burgers = np.full(network.points.shape, np.nan)
@@ -274,7 +304,7 @@ def _write_vectors(
 
     of_lines /= of_lines.sum(axis=1, keepdims=True)
     has_vector = np.bincount(network.line_index, np.isfinite(burgers[:, 0])) > 0
-    is_named = has_vector & _is_decided(of_lines)
+    is_named = has_vector & Decision(of_lines).is_determined
     names = [candidates[best].label for best in of_lines.argmax(axis=1)]
     return of_lines, [name if named else "" for name, named in zip(names, is_named, strict=True)]
 

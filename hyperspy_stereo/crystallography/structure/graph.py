@@ -19,9 +19,13 @@ RIM_PX = 4.0  # within which a line ends at the edge of the images
 SURFACE_FRACTION = 0.12  # of the thickness: images of lines fade before they reach a surface
 
 
-def network_graph(network: DislocationNetwork, frame: CrystalFrame | None) -> nx.MultiGraph:
+def network_graph(
+    network: DislocationNetwork, frame: CrystalFrame | None, min_probability: float
+) -> nx.MultiGraph:
     """See `DislocationNetwork.graph`."""
-    skeleton = find_skeleton(network)
+    if not 0 <= min_probability <= 1:
+        raise ValueError(f"min_probability must be from 0 to 1; {min_probability!r} was given.")
+    skeleton = find_skeleton(network, min_probability)
     graph = nx.MultiGraph(units=network.units, loops=[])
     arms = skeleton.arms()
     numbers = {point: number for number, point in enumerate(sorted(arms))}
@@ -35,6 +39,8 @@ def network_graph(network: DislocationNetwork, frame: CrystalFrame | None) -> nx
             position=network.points[point].copy(),
             sigma=float(network.sigma[point]),
         )
+        if degree > 2:
+            graph.nodes[number]["probability"] = skeleton.probability[point]
     for segment in skeleton.segments:
         start, end = numbers[segment.start], numbers[segment.end]
         attributes = describe_path(network, segment.points, frame)

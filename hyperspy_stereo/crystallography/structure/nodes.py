@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
@@ -10,6 +10,10 @@ import numpy as np
 from scipy.cluster.hierarchy import DisjointSet
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.crystallography.structure.junctions import (
+    junction_features,
+    junction_probability,
+)
 from hyperspy_stereo.geometry.polyline import arc_length, runs, tangents
 
 if TYPE_CHECKING:
@@ -20,16 +24,14 @@ MAX_GAP_PX = 7.0  # by which an end may stop short of the line that it points to
 END_PX = 8.0  # of a line, that give the direction of its end
 NODE_PX = 6.0  # along a line, within which contacts are one node; no arm is shorter
 CROSSING_PX = 1.2
+COINCIDENT_PX = 1e-6  # ends this near were given as one node, and not measured
 MIN_ANGLE_DEG = 25.0  # below it lines run side by side
 MIN_DEPTH_SIGMA_PX = 1.5
-MAX_SIGMA_PER_THICKNESS = 0.09
-# A third arm pulls a line aside. One that ends on a straight line mostly just fades near it, unless
-# their depths are known this well.
-MIN_KINK_DEG, STRAIGHT_SIGMA_PER_THICKNESS = 22.0, 0.03
 MAX_SIGMAS = 2.2  # between the depths of an end and of the line that it meets
 # Most lines that cross in an image do not meet. Equal depths must be this many times likelier for
 # lines that meet than by chance, which takes a sigma far below the thickness of the foil.
 CROSSING_ODDS = 12.0
+MIN_JUNCTION_PROBABILITY = 0.5
 MIN_RING_POINTS, RING_GAP_PX = 8, 4.0
 
 
@@ -47,6 +49,8 @@ class Skeleton:
     """The segments of a network. A node is named by the index of the point at which it lies."""
 
     segments: list[Segment]
+    probability: dict[int, float] = field(default_factory=dict)  # of each junction, that it is one
+    features: dict[int, np.ndarray] = field(default_factory=dict)  # from which that follows
 
     def arms(self) -> dict[int, list[tuple[int, int]]]:
         """Return the segments of each node, with 1 if they leave it and -1 if they arrive."""
@@ -57,17 +61,53 @@ class Skeleton:
         return arms
 
 
-def find_skeleton(network: DislocationNetwork) -> Skeleton:
-    """Split the lines of a network at junctions, and join those whose ends meet."""
+def find_skeleton(
+    network: DislocationNetwork, min_probability: float = MIN_JUNCTION_PROBABILITY
+) -> Skeleton:
+    """Split the lines of a network at probable junctions, and join those whose ends meet."""
     if network.n_lines == 0:
         return Skeleton([])
     points = network.points / network.pixel_size
     sigma = np.hypot(network.sigma / network.pixel_size, MIN_DEPTH_SIGMA_PX)
     lines = runs(np.arange(len(points)), network.line_index)
     arc = np.concatenate([arc_length(points[line, :2]) for line in lines])
+    exact = _coincident_ends(points, lines)
     contacts = _end_contacts(points, sigma, lines, arc, network.line_index)
+    settled = set(np.ravel(exact))
+    contacts = [(end, other) for end, other in contacts if end not in settled]
     contacts += _crossings(points, sigma, lines, network.line_index)
+    segments, name_of = _split_at(exact + contacts, points, lines, arc)
 
+    probability, features, thickness = {}, {}, _thickness(points)
+    for node, arms in Skeleton(segments).arms().items():
+        if len(arms) > 2:
+            paths = [segments[number].points[::sense] for number, sense in arms]
+            probability[node] = 1.0
+            if np.ptp(points[[path[0] for path in paths]], axis=0).max() > COINCIDENT_PX:
+                features[node] = junction_features(points, sigma, paths, thickness)
+                probability[node] = junction_probability(features[node])
+    unlikely = {node for node in probability if probability[node] < min_probability}
+    if unlikely:
+        line_of = network.line_index
+        contacts = [
+            (one, other)
+            for one, other in contacts
+            if name_of[one] not in unlikely or line_of[one] == line_of[other]  # a loop stays closed
+        ]
+        segments, name_of = _split_at(exact + contacts, points, lines, arc)
+    probability = {
+        name_of[node]: value for node, value in probability.items() if node not in unlikely
+    }
+    junctions = [node for node, arms in Skeleton(segments).arms().items() if len(arms) > 2]
+    return Skeleton(
+        segments, {node: probability.get(node, min_probability) for node in junctions}, features
+    )
+
+
+def _split_at(
+    contacts: list[tuple[int, int]], points: np.ndarray, lines: list[np.ndarray], arc: np.ndarray
+) -> tuple[list[Segment], dict[int, int]]:
+    """Return the segments between contacts, and the node that each end or contact belongs to."""
     nodes = DisjointSet([int(end) for line in lines for end in line[[0, -1]]])
     for one, other in contacts:
         nodes.add(one)
@@ -92,12 +132,19 @@ def find_skeleton(network: DislocationNetwork) -> Skeleton:
         for one, other in pairwise(stops):
             if name_of[one] != name_of[other] or arc[other] - arc[one] >= 2 * NODE_PX:
                 segments.append(Segment(name_of[one], name_of[other], np.arange(one, other + 1)))
-    return Skeleton(_joined_end_to_end(segments))
+    return _joined_end_to_end(segments), name_of
 
 
 def _distance(points: np.ndarray, arc: np.ndarray, one: int, other: int) -> float:
     """Return the distance along a line; depth counts little, as it is the least certain."""
     return float(np.hypot(arc[other] - arc[one], (points[other, 2] - points[one, 2]) / 4))
+
+
+def _coincident_ends(points: np.ndarray, lines: list[np.ndarray]) -> list[tuple[int, int]]:
+    """Return the pairs of ends that are at one position, as in the network of a simulation."""
+    ends = np.unique([line[[0, -1]] for line in lines])
+    pairs = cKDTree(points[ends]).query_pairs(COINCIDENT_PX / 2)
+    return [(int(ends[one]), int(ends[other])) for one, other in sorted(pairs)]
 
 
 def _end_contacts(
@@ -113,9 +160,6 @@ def _end_contacts(
     is_inner = np.concatenate(
         [np.minimum(arc[line], arc[line[-1]] - arc[line]) > NODE_PX for line in lines]
     )
-    is_straight = np.concatenate([_kinks(points[line], arc[line]) < MIN_KINK_DEG for line in lines])
-    max_sigma = np.where(is_straight, STRAIGHT_SIGMA_PER_THICKNESS, MAX_SIGMA_PER_THICKNESS)
-    max_sigma *= _thickness(points)
     for line in lines:
         first, last = int(line[0]), int(line[-1])
         is_closed = np.hypot(*(points[first, :2] - points[last, :2])) <= RING_GAP_PX
@@ -139,20 +183,10 @@ def _end_contacts(
             cost = sideways**2 + in_depth**2 + 0.3 * (ahead / MAX_GAP_PX) ** 2
             # A line that runs into another at a glancing angle is mostly lost beside it.
             is_glancing = np.abs(direction[near] @ outwards[:2]) > np.cos(np.radians(MIN_ANGLE_DEG))
-            # With a large sigma, depths agree by chance.
-            floor = np.sqrt(2) * MIN_DEPTH_SIGMA_PX * is_straight[near]
-            is_vague = np.hypot(sigma[near], sigma[end]) > np.hypot(max_sigma[near], floor)
-            cost[is_inner[near] & (is_glancing | is_vague)] = np.inf
+            cost[is_inner[near] & is_glancing] = np.inf
             if len(near) and cost.min() < 1:
                 contacts.append((end, int(near[cost.argmin()])))
     return contacts
-
-
-def _kinks(line: np.ndarray, arc: np.ndarray) -> np.ndarray:
-    """Return by how many degrees a line turns in the image around each of its points."""
-    position = line[:, 0] + 1j * line[:, 1]
-    before, after = (np.interp(arc + side * END_PX, arc, position) for side in (-1, 1))
-    return np.abs(np.angle((after - position) * np.conj(position - before), deg=True))
 
 
 def _crossings(

@@ -88,7 +88,7 @@ def methods_of(result: Any, stereo: dict[str, Any], things: str) -> tuple[str, l
         sentences.append(
             f"Burgers vectors in {reflections['crystal']} were assigned from the contrast under "
             f"g = {', '.join(reflections['g'])} {cite('contrast')}, from glide planes and from "
-            "their conservation at junctions, where one was ten times likelier than any other. "
+            "their conservation at junctions, where one had a probability of 95 % or more. "
             "Their signs were not determined."
         )
     if edits := stereo.get("edits"):

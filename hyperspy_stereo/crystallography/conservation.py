@@ -9,39 +9,49 @@ import numpy as np
 
 from hyperspy_stereo.crystallography.structure.nodes import Skeleton
 
-FALSE_JUNCTIONS = 0.15  # fraction of nodes of three arms that are none, or lack a fourth
+FAULTY_ARMS = 0.1  # fraction of true junctions that lack a fourth arm, or have a wrong one
 N_ROUNDS = 5
 MAX_ARMS = 8
 
 
-def conserved_probabilities(
+def conservation_likelihood(
     probability: np.ndarray, uvw: np.ndarray, skeleton: Skeleton
 ) -> np.ndarray:
-    """Update the probabilities (S, C) of vectors `uvw` (C, 3) by belief propagation over nodes."""
+    """Return what its junctions say of each segment, (S, C), by belief propagation.
+
+    `probability` (S, C) is that of the vectors `uvw` (C, 3) by all other evidence. A junction
+    counts as far as it is probable.
+    """
     a, b, c = uvw[:, None, None], uvw[None, :, None], uvw[None, None, :]
     sums = [a + i * b + j * c for i, j in product((1, -1), repeat=2)]
     is_conserved = np.any([np.abs(total).max(axis=-1) < 1e-6 for total in sums], axis=0)
     if not is_conserved.any():
-        return probability
-    factor = FALSE_JUNCTIONS + (1 - FALSE_JUNCTIONS) * is_conserved / is_conserved.mean()
-    triples = [[number for number, _ in arms] for arms in skeleton.arms().values()]
-    triples = [arms for arms in triples if len(arms) == len(set(arms)) == 3]
+        return np.ones_like(probability)
+    triples, factors = [], []
+    for node, node_arms in skeleton.arms().items():
+        arms = [number for number, _ in node_arms]
+        if len(arms) == len(set(arms)) == 3:
+            weight = skeleton.probability[node] * (1 - FAULTY_ARMS)
+            triples.append(arms)
+            factors.append(1 - weight + weight * is_conserved / is_conserved.mean())
     messages = np.ones((len(triples), 3, len(uvw)))
-    belief = probability.copy()
+    likelihood = np.ones_like(probability)
     for _ in range(N_ROUNDS):
-        for arms, message in zip(triples, messages, strict=True):
-            incoming = belief[arms] / message
+        for arms, factor, message in zip(triples, factors, messages, strict=True):
+            likelihood[arms] /= message
+            incoming = probability[arms] * likelihood[arms]
             incoming /= incoming.sum(axis=1, keepdims=True)
             # The factor is the same for every order of the arms.
             message[:] = [factor @ incoming[arm - 1] @ incoming[arm - 2] for arm in range(3)]
-            belief[arms] = incoming * message
-    return belief / belief.sum(axis=1, keepdims=True)
+            likelihood[arms] *= message
+    return likelihood
 
 
 def signed_vectors(vectors: np.ndarray, certainty: np.ndarray, skeleton: Skeleton) -> np.ndarray:
     """Give vectors (S, 3) the signs that conserve them at every node whose arms are all known.
 
-    Where no signs do, the least certain arm becomes unknown (NaN).
+    Where no signs do, the least certain arm becomes unknown (NaN), unless the junction itself is
+    less certain still.
     """
     vectors, is_fixed = vectors.copy(), np.zeros(len(vectors), bool)
     graph = nx.Graph((segment.start, segment.end) for segment in skeleton.segments)
@@ -59,5 +69,7 @@ def signed_vectors(vectors: np.ndarray, certainty: np.ndarray, skeleton: Skeleto
                 vectors, is_fixed[numbers] = trial, True
                 break
         else:
-            vectors[numbers[certainty[numbers].argmin()]] = np.nan
+            weakest = numbers[certainty[numbers].argmin()]
+            if certainty[weakest] <= skeleton.probability[node]:
+                vectors[weakest] = np.nan
     return vectors

@@ -1,44 +1,19 @@
-"""The Burgers vectors that are considered, and the reflection that would tell some apart."""
+"""The reflection that would tell the remaining Burgers vectors of a line apart."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from itertools import product
 
 import numpy as np
 
-from hyperspy_stereo.crystal.burgers import burgers_vectors, slip_systems
 from hyperspy_stereo.crystal.extinction import is_allowed
 from hyperspy_stereo.crystal.indices import is_positive, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystallography.reflections.likelihood import Candidate
+from hyperspy_stereo.crystallography.likelihood import Candidate
 
 MAX_INDEX = 2
 MAX_FURTHER_TILT_DEG = 40.0
 TILT_PER_LENGTH_DEG = 30.0  # that is accepted rather than a g longer by that of the shortest used
-
-
-def candidates_of(
-    foils: list[FoilOrientation], kind: str | Sequence[str] | None
-) -> list[Candidate]:
-    """Return one of each pair b, -b of the crystal, in the frame of the first foil."""
-    foil = foils[0]
-    systems = slip_systems(foil.crystal, kind)
-    candidates = []
-    for b in burgers_vectors(foil.crystal, kind):
-        if is_positive(b.uvw) and (kind is not None or not b.partial):
-            normals = [foil.plane_normal(s.plane) for s in systems if s.burgers == b.uvw]
-            is_visible = np.array([b.visible(each.g) for each in foils])
-            uvw, vector = np.array(b.uvw, float), foil.burgers(b.uvw)
-            candidates.append(
-                Candidate(b.label, b.kind, uvw, vector, np.reshape(normals, (-1, 3)), is_visible)
-            )
-    if not candidates:
-        raise ValueError(
-            f"{foil.crystal.name} has no Burgers vectors to choose from: make a Crystal with "
-            "burgers=(BurgersFamily(...),)."
-        )
-    return candidates
 
 
 class FurtherReflections:

@@ -1,16 +1,19 @@
-"""How well each Burgers vector explains the contrast and the shape of one segment.
+"""Sources of evidence: how well each Burgers vector explains the images and shape of a line.
 
 The constants were chosen on simulated foils of `benchmarks.lines.reflections`.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
 
 import numpy as np
 
-from hyperspy_stereo.crystallography.reflections.contrast import Sighting
+from hyperspy_stereo.crystal.burgers import burgers_vectors, slip_systems
+from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.geometry.polyline import arc_length
 
 # Natural logarithm of the contrast, relative to a typical line's. With g·b = 0 the edge component
@@ -48,7 +51,45 @@ class Candidate:
     is_visible: np.ndarray  # under each reflection
 
 
-def contrast_likelihood(
+@dataclass(frozen=True)
+class Sighting:
+    """What one reflection shows of a path."""
+
+    length: float  # in lateral tolerances, that could be looked at; 0 if it is hidden or outside
+    detected: float  # fraction of that on which a line was detected
+    contrast: float  # relative to that of a typical line; NaN without images
+    detector: str  # that found the lines: "views", "light field", or "none" for given ones
+
+
+def candidates_of(
+    foils: list[FoilOrientation], kind: str | Sequence[str] | None
+) -> list[Candidate]:
+    """Return one of each pair b, -b of the crystal, in the frame of the first foil."""
+    foil = foils[0]
+    systems = slip_systems(foil.crystal, kind)
+    candidates = []
+    for b in burgers_vectors(foil.crystal, kind):
+        if is_positive(b.uvw) and (kind is not None or not b.partial):
+            normals = [foil.plane_normal(s.plane) for s in systems if s.burgers == b.uvw]
+            is_visible = np.array([b.visible(each.g) for each in foils])
+            uvw, vector = np.array(b.uvw, float), foil.burgers(b.uvw)
+            candidates.append(
+                Candidate(b.label, b.kind, uvw, vector, np.reshape(normals, (-1, 3)), is_visible)
+            )
+    if not candidates:
+        raise ValueError(
+            f"{foil.crystal.name} has no Burgers vectors to choose from: make a Crystal with "
+            "burgers=(BurgersFamily(...),)."
+        )
+    return candidates
+
+
+def energy_likelihood(candidates: list[Candidate]) -> np.ndarray:
+    """Return how common each candidate is: a line's energy grows with b² (Frank's rule)."""
+    return np.array([1 / (each.vector @ each.vector) for each in candidates])
+
+
+def visibility_likelihood(
     candidates: list[Candidate], sightings: list[Sighting], g: np.ndarray, tangents: np.ndarray
 ) -> np.ndarray:
     """Return a likelihood for each candidate; `g` (R, 3) are the reflections in 1/nm."""

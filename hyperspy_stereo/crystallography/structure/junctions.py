@@ -1,0 +1,63 @@
+"""The probability that lines which touch in the image meet in space."""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy.special import expit
+
+from hyperspy_stereo.geometry.polyline import arc_length
+
+ARM_PX = 15.0  # of an arm, that give its direction and its sigma
+FULL_BEND_DEG = 45.0
+FULL_OPENING_DEG = 60.0
+FULL_LENGTH_PX = 25.0
+DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
+# Of a logistic regression on `junction_features`: python -m benchmarks lines junctions --fit
+WEIGHTS = np.array([-3.6, 1.05, 3.6, 1.1, 0.5])
+
+
+def junction_features(
+    points: np.ndarray, sigma: np.ndarray, arms: list[np.ndarray], thickness: float
+) -> np.ndarray:
+    """Return what tells a junction from lines that touch by chance. All of it is geometry.
+
+    Parameters
+    ----------
+    points : numpy.ndarray of shape (N, 3)
+        Points of the network, px.
+    sigma : numpy.ndarray of shape (N,)
+        Error of their depths, px.
+    arms : list of numpy.ndarray
+        Indices of the points of each arm, from the node outwards.
+    thickness : float
+        Range of depths at which lines pass each other by chance, px.
+
+    Returns
+    -------
+    numpy.ndarray of shape (5,)
+        A constant 1; the log likelihood ratio of the depths; and, each from 0 to 1, the bend, the
+        narrowest opening between two arms, and the length of the shortest.
+    """
+    arcs = [arc_length(points[arm, :2]) for arm in arms]
+    stubs = [arm[: np.searchsorted(arc, ARM_PX) + 1] for arm, arc in zip(arms, arcs, strict=True)]
+    x, y, _ = np.array([points[stub[-1]] - points[stub[0]] for stub in stubs]).T
+    azimuths = np.sort(np.degrees(np.arctan2(y, x)))
+    openings = np.diff(azimuths, append=azimuths[0] + 360)
+    # The tensions of the arms balance, so that none runs straight on and not all lie on one side.
+    # A line that merely crosses another, or fades near it, leaves it straight.
+    off_straight = np.abs((azimuths[:, None] - azimuths) % 360 - 180)
+    bend = off_straight.min() if openings.max() < 180 else 0.0
+
+    difference = np.ptp([points[arm[0], 2] for arm in arms])
+    error = np.sqrt(2 * np.mean([np.median(sigma[stub]) ** 2 for stub in stubs]))
+    at_best = np.log(thickness / (np.sqrt(2 * np.pi) * error))
+    misfit = (DEGREES_OF_FREEDOM + 1) / 2 * np.log1p((difference / error) ** 2 / DEGREES_OF_FREEDOM)
+
+    shortest = min(arc[-1] for arc in arcs)
+    shape = [bend / FULL_BEND_DEG, openings.min() / FULL_OPENING_DEG, shortest / FULL_LENGTH_PX]
+    return np.array([1.0, at_best - misfit, *np.minimum(shape, 1.0)])
+
+
+def junction_probability(features: np.ndarray) -> float:
+    """Return the probability of a junction with these `junction_features`."""
+    return float(expit(features @ WEIGHTS))
