@@ -29,7 +29,7 @@ class Decision:
         """Return the likeliest candidates that together have `MIN_PROBABILITY`, with their ties."""
         order = np.argsort(-self.probability[line].round(3), kind="stable")
         ranked = self.probability[line, order]
-        last = ranked[np.searchsorted(ranked.cumsum(), MIN_PROBABILITY)]
+        last = ranked[: np.searchsorted(ranked.cumsum(), MIN_PROBABILITY) + 1].min()
         return order[ranked >= last * (1 - 1e-6)]
 
 

@@ -62,7 +62,8 @@ def test_vectors_are_named_and_lines_keep_their_numbers():
     lines, networks, result = combined()
     table, network = result.to_dataframe(), result.network
     assert len(table) == len(lines)
-    assert (table.burgers != "").mean() >= 0.75
+    assert (table.probability >= 0.9).mean() >= 0.75
+    assert ((table.burgers != "") == (table.probability >= 0.95)).all()
     for row, points in zip(table.itertuples(), network.lines, strict=True):
         distances = [
             np.linalg.norm((p @ FOILS[0].matrix.T).mean(0) - points.mean(0)) for p, _ in lines
