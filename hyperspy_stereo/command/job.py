@@ -14,15 +14,12 @@ from typing import TYPE_CHECKING, Any
 from hyperspy_stereo.command.outputs import Result
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 PAIR_ONLY = ("left", "right", "angle", "tilt_axis", "geometry", "align")
 SCAN_ONLY = ("scan", "vacuum", "alpha", "defocus_sign", "shape", "rotation", "flip", "kikuchi")
 YES, NO = ("yes", "true", "1"), ("no", "false", "0")
-SCAN_CALIBRATION = ("kikuchi_azimuth", "scan_rotation", "scan_rotation_sigma", "defocus")
-NO_BAND = "No Kikuchi band can be seen"  # how a scan of no crystal is refused
 STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
 
 
@@ -239,36 +236,12 @@ def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
             pair.compute(show_progressbar=False)
         result = _match_views(pair, job)
     else:
-        result = Result(_lines_of_light_field(scan, job))
-    # The views know only the angles that they were formed with, which may be placeholders.
-    calibration = {name: scan.metadata.Stereo.get_item(name) for name in SCAN_CALIBRATION}
-    result.network.note(**calibration)
-    is_calibrated = calibration["scan_rotation"] is not None
+        options = _line_limits(job, scan.axes_manager.navigation_axes[0].units)
+        options |= {"device": job.device, "weights": job.weights, "show_progressbar": False}
+        result = Result(scan.reconstruct(job.alpha, job.defocus_sign, **options))
+    is_calibrated = scan.metadata.has_item("Stereo.scan_rotation")
     refocused = scan.refocus(show_progressbar=False) if is_calibrated else None
     return replace(result, scan=scan, refocused=refocused)
-
-
-def _lines_of_light_field(scan: Diffraction4DStereo, job: Job) -> DislocationNetwork:
-    """Return the lines of a scan; none, with a warning, if it has parallax but is no crystal."""
-    from hyperspy_stereo.lines.network import DislocationNetwork
-    from hyperspy_stereo.provenance import record_of
-    from hyperspy_stereo.signals.steps.overview import describe_scan
-    from hyperspy_stereo.warning_classes import ImageQualityWarning
-
-    options = _line_limits(job, scan.axes_manager.navigation_axes[0].units)
-    options |= {"device": job.device, "weights": job.weights, "show_progressbar": False}
-    try:
-        return scan.reconstruct(job.alpha, job.defocus_sign, **options)
-    except ValueError as refusal:
-        if NO_BAND not in str(refusal) or not scan.metadata.has_item("Stereo.scan_rotation"):
-            raise
-        message = f"No lines are reported: they cannot be told from other contrast. {refusal}"
-        warnings.warn(message, ImageQualityWarning, stacklevel=2)
-    views = scan.virtual_stereo("light field", direction=0.0, show_progressbar=False)
-    network = DislocationNetwork.seen_by(views.view_geometry, [], [])
-    network.provenance = record_of(views.metadata, {})
-    describe_scan(views, network)
-    return network
 
 
 def _line_limits(job: Job, units: object) -> dict[str, Any]:

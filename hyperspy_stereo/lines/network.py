@@ -342,8 +342,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         "low confidence" (also what too few rows of a band agree on), "too short", "gap" (filled
         gaps that bridge nothing), "taken out" (by :meth:`keep`). "kept" is what became lines.
         "boundary" is the edges and fringes of straight boundaries. From a light field also
-        "halves disagree" (lines that two halves of the electrons do not both show) and
-        "kept, unconfirmed" (such stretches within lines that they do show).
+        "halves disagree" (lines that two halves of the electrons do not both show), "kept,
+        unconfirmed" (such stretches within lines that they do show), and "texture" (contrast that
+        is the same at every excitation).
         """
         import pandas as pd
 

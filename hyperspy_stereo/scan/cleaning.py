@@ -198,9 +198,9 @@ def _note_bad_pixels(bad: np.ndarray, inside: np.ndarray, disc: Disc, notes: lis
         notes.append(f"Dead, stuck or hidden pixels in the disc are not used: {n_bad}.")
     if detector_faults.beyond_repair(bad, disc)[inside].mean() > MAX_HIDDEN_FRACTION:
         warnings.warn(
-            f"{bad[inside].mean():.0%} of the disc is hidden by the shadow of a beam stop, a gap or "
-            "dead pixels. The other views are used, and may miss lines. Retract the beam stop, or "
-            "move the disc onto a clear part of the detector.",
+            f"{bad[inside].mean():.0%} of the disc is hidden by the shadow of a beam stop, a gap "
+            "or dead pixels. The other views are used, and may miss lines. Retract the beam stop, "
+            "or move the disc onto a clear part of the detector.",
             ImageQualityWarning,
             stacklevel=STACKLEVEL,
         )
@@ -212,8 +212,11 @@ def _with_scan_faults(
     """Add what the thumbnails tell about dose, order and vacuum."""
     reader = survey.reader
     # What bad pixels and the dark level add is the same in every pattern.
-    static = reader.binned(np.where(bad, np.nan_to_num(survey.mean), cleaning.dark_level))
+    mean = np.nan_to_num(survey.mean)
+    static = reader.binned(np.where(bad, mean, cleaning.dark_level))
     usable = np.isfinite(survey.thumbnails).all(axis=(0, 1)) & (reader.binned(~bad) > 0)
+    # Hot pixels are not: they are cut off at the ceiling in some patterns, and not in others.
+    usable &= reader.binned(bad & (mean > mean[~bad].max())) == 0
     thumbnails = survey.thumbnails[:, :, usable] - static[usable].astype(np.float32)
     in_disc = (reader.binned(radii < 1) > 0)[usable]
     beyond = (reader.binned(radii < SCATTERING_RADIUS) == 0)[usable]

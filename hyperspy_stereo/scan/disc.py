@@ -13,8 +13,10 @@ from threadpoolctl import threadpool_limits
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, without_hot_pixels
 
-LOG_OFFSET = 0.02  # of the disc's brightness: what is darker counts as background
-MIN_OUTER_SCORE = 0.65  # of a ring around a brighter patch; see `_strongest_ring`
+# Fractions of a pattern's brightness: a disc near a zone axis is brighter than the first nearly
+# everywhere, and than the second in places; a diffuse background is not.
+DIMMEST_FRACTION, PATCHY_FRACTION = 0.04, 0.15
+MIN_OUTER_SCORE = 0.65  # see `_strongest_ring`
 _WHOLE = (
     "Keep more of the patterns if they were cropped; else move the disc to the middle of the "
     "detector, or record at a smaller camera length if it is larger than that."
@@ -165,13 +167,8 @@ def _has_step(image, fitted) -> bool:
 def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
     """Centre (x, y) and radius to a few per cent: a ring of slopes, or else a round outline."""
     score, x, y, radius = _strongest_ring(image)
-    # Near a zone axis, a bright patch may have a steeper rim than the dark parts of the disc.
-    floor = np.quantile(image, 0.05)
-    compressed = np.log1p((image - floor).clip(0) / (LOG_OFFSET * np.ptp(image) + 1e-300))
-    outer_score, outer_x, outer_y, outer_radius = _strongest_ring(compressed)
-    contains_patch = np.hypot(outer_x - x, outer_y - y) + radius < 1.1 * outer_radius
-    if outer_score > MIN_OUTER_SCORE and outer_radius > 1.2 * radius and contains_patch:
-        return outer_x, outer_y, outer_radius
+    if (outer := _rim_around_patch(image, (x, y), radius)) is not None:
+        return outer
     if score > 0.65:  # a whole disc with diffracted ones over it; noise reaches 0.5
         return x, y, radius
     # Of a disc that the frame cuts only an outline is left.
@@ -195,6 +192,24 @@ def _first_circle(image: np.ndarray) -> tuple[float, float, float]:
             "pattern or the mean over many frames."
         )
     return best[1], best[2], best[3]
+
+
+def _rim_around_patch(
+    image: np.ndarray, centre: tuple[float, float], radius: float
+) -> tuple[float, float, float] | None:
+    """Return the disc around a circle, if that is only one of its bright patches."""
+    floor = np.quantile(image, 0.05)
+    relative = (image - floor) / max(bright_level(image) - floor, 1e-300)
+    score, x, y, outer_radius = _strongest_ring(relative.clip(0, DIMMEST_FRACTION))
+    contains_patch = np.hypot(x - centre[0], y - centre[1]) + radius < 1.15 * outer_radius
+    if score < MIN_OUTER_SCORE or outer_radius < 1.2 * radius or not contains_patch:
+        return None
+    rows, columns = np.indices(image.shape)
+    beyond = (np.hypot(columns - x, rows - y) - outer_radius) / max(0.08 * outer_radius, 2.0)
+    inside, outside = (relative[np.abs(beyond - side) < 0.5] for side in (-1.2, 1.2))
+    if not len(outside) or np.quantile(inside, 0.8) < PATCHY_FRACTION:
+        return None
+    return (x, y, outer_radius) if np.median(inside) > 4 * np.median(outside) else None
 
 
 def _strongest_ring(image: np.ndarray) -> tuple[float, float, float, float]:

@@ -19,7 +19,7 @@ N_SEGMENTS = 8  # of a row, of which most must agree on its dose
 ROW_TREND_SIGMA, POSITION_TREND_SIGMA = 8.0, 2.5  # px; slower changes are left to the specimen
 MAX_FLYBACK_COLUMNS = 4
 MAX_SEQUENCE, MIN_ROW_LENGTH = 2**14, 12  # positions in which the length of a row is sought
-MIN_ORDER_SIGNIFICANCE = 8.0
+MIN_ORDER_SIGNIFICANCE = 6.0
 # Vacuum is within this fraction of the brightest part of the scan, the foil is darker than the
 # second, and vacuum scatters less than the third of what the foil scatters beyond the disc.
 VACUUM_PLATEAU, MAX_FOIL_TRANSMISSION, MAX_VACUUM_SCATTERING = 0.95, 0.9, 0.3

@@ -35,7 +35,6 @@ from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
-    ImageQualityWarning,
     WarningLog,
 )
 
@@ -408,13 +407,14 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Raises
         ------
         ValueError
-            If the convergence angle is not known, there is no disc, or there are lines but no band
-            or no parallax to calibrate by.
+            If the convergence angle is not known, there is no disc, or there are lines but no
+            parallax to calibrate by.
 
         Warns
         -----
         UserWarning
-            If a calibration is unsure, or the scan is unlike those that the network knows.
+            If a calibration is unsure, or the scan is unlike those that the network knows. A
+            scan without a Kikuchi band gives no lines, and says so.
 
         Examples
         --------
@@ -449,13 +449,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         cores, detection = light_field.detect_cores(views, options, show_progressbar)
         lines = light_field.traced_network(views, cores, confidence, min_length)
         if refusal is not None:
-            if lines.n_lines:
-                raise refusal
-            warnings.warn(
-                f"The scan shows no lines, and is not calibrated for them. {refusal}",
-                ImageQualityWarning,
-                stacklevel=2,
-            )
+            lines = light_field.without_calibration(self, views, lines, refusal)
         describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
         settings = {"min_confidence": confidence, "min_length": min_length}

@@ -94,6 +94,13 @@ def test_a_flickering_current_is_divided_out(shape):
     assert total.std() / total.mean() < 0.025
 
 
+def test_faults_together_are_all_found():
+    counts = dosed(np.random.default_rng(3).normal(1, 0.06, (36, 1, 1, 1)))
+    counts[:, 0] *= 8
+    found = notes(calibrated(put(np.s_[..., 17:19, 22:24], 65535, counts)))
+    assert all(fault in found for fault in ("stuck", "Flyback", "row to row"))
+
+
 def test_a_serpentine_scan_is_put_in_order_and_cannot_be_cropped_along_x():
     with pytest.warns(UserWarning, match="serpentine"):
         scan = calibrated(put(np.s_[1::2], COUNTS[1::2, ::-1]))
@@ -134,8 +141,12 @@ def test_an_elliptical_disc_gives_the_directions_of_a_round_one():
 
 def test_a_bright_patch_is_not_taken_for_the_disc():
     y, x = np.indices((96, 96))
-    pattern = 8.0 * (np.hypot(x - 47, y - 48) < 30) + 200.0 * (np.hypot(x - 58, y - 48) < 13)
-    assert fit_disc(ndimage.gaussian_filter(pattern, 0.7)).radius == pytest.approx(30, abs=0.5)
+    distance, patch = np.hypot(x - 47, y - 48), 200.0 * (np.hypot(x - 58, y - 48) < 13)
+    disc = (35 + 25 * np.sin(x / 3) * np.cos(y / 4)) * (distance < 30)
+    assert fit_disc(ndimage.gaussian_filter(disc + patch, 0.7)).radius == pytest.approx(30, abs=0.5)
+    # The diffuse background that the hole of a dark-field detector lets through is no disc.
+    background = 10.0 * (distance < 30)
+    assert fit_disc(ndimage.gaussian_filter(background + patch, 0.7)).radius < 14
 
 
 def test_vacuum_is_found_by_what_it_does_not_scatter():

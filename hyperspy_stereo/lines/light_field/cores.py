@@ -28,6 +28,8 @@ class CoreVolume:
         The local rocking curves, as in `LightField`; NaN outside the scan.
     orientation : (4, planes, h, w) ndarray, optional
         Direction of the lines and sign of g.b, as `CoreNet` gives them.
+    zones : (8, planes, h, w) ndarray, optional
+        The contrast in zones across the Kikuchi band; see `zone_images`.
     origin : (float, float)
         x and y of the volume's corner from that of the views, px of the views.
     """
@@ -39,12 +41,17 @@ class CoreVolume:
     electrons: float
     levels: np.ndarray | None = None
     orientation: np.ndarray | None = None
+    zones: np.ndarray | None = None
     origin: tuple[float, float] = (0.0, 0.0)
 
     @property
     def bins_per_plane(self) -> int:
         """Bins of `probability` in each plane of `halves`."""
         return len(self.probability) // self.halves.shape[1]
+
+    def plane_of(self, bins: np.ndarray) -> np.ndarray:
+        """Return depths in bins of `probability` as positions among the planes."""
+        return (bins + 0.5) / self.bins_per_plane - 0.5
 
     def in_views(self, voxels: np.ndarray) -> np.ndarray:
         """Return x, y and depth (n, 3) in px of the views for x, y and bin (n, 3) of the volume."""

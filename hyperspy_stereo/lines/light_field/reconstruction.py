@@ -12,6 +12,7 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.light_field.boundaries import is_boundary
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.texture import is_texture
 from hyperspy_stereo.lines.light_field.tracing import MIN_POINTS, trace_ridges
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
@@ -72,8 +73,8 @@ def lines_from_cores(
     min_length = MIN_LENGTH_PX * voxel_size if min_length is None else min_length
     by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
     by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
-    reasons = (CONFIRMED, UNCONFIRMED, "too short", "low confidence", "halves disagree", "boundary")
-    tally = {reason: np.zeros(2) for reason in reasons}
+    reasons = ("too short", "low confidence", "halves disagree", "boundary", "texture")
+    tally = {reason: np.zeros(2) for reason in (CONFIRMED, UNCONFIRMED, *reasons)}
     prior = _depth_moments(cores.probability)
     lines = []
     paths = trace_ridges(cores.probability)
@@ -91,10 +92,12 @@ def lines_from_cores(
             tally["halves disagree"] += size
         elif cores.levels is not None and is_boundary(line.voxels[:, :2], cores.levels):
             tally["boundary"] += size
+        elif _is_texture(line, cores):
+            tally["texture"] += size
         else:
             tally[CONFIRMED] += fraction * size
             tally[UNCONFIRMED] += (1 - fraction) * size
-            lines.append(line)
+            lines.append(_in_positive_sense(line, cores))
     _meet_at_junctions(lines)
 
     def joined(name: str) -> np.ndarray:
@@ -112,6 +115,26 @@ def lines_from_cores(
             reason: (round(count), float(length)) for reason, (count, length) in tally.items()
         },
     )
+
+
+def _is_texture(line: _Line, cores: CoreVolume) -> bool:
+    if cores.zones is None:
+        return False
+    xy, plane = line.voxels[:, :2], cores.plane_of(line.voxels[:, 2])
+    return is_texture(xy, plane, cores.zones)
+
+
+def _in_positive_sense(line: _Line, cores: CoreVolume) -> _Line:
+    """Order the points so that g.b is more likely positive, for g along y (FS/RH)."""
+    if cores.orientation is None:
+        return line
+    x, y, bins = line.voxels.T
+    voxels = np.rint([cores.plane_of(bins), y, x]).astype(int)
+    nearest = np.ravel_multi_index(tuple(voxels), cores.orientation.shape[1:], mode="clip")
+    signed_direction = cores.orientation[2:].reshape(2, -1)[:, nearest].T
+    if (signed_direction * np.gradient(line.voxels[:, :2], axis=0)).sum() >= 0:
+        return line
+    return _Line(**{name: values[::-1] for name, values in vars(line).items()})
 
 
 def _depth_moments(probability: np.ndarray) -> tuple[float, float]:
@@ -165,7 +188,7 @@ def _fitted_line(
     voxels = np.column_stack([xy, depth])
     if closed:
         voxels[[0, -1]] = (voxels[0] + voxels[-1]) / 2
-    plane = (depth + 0.5) / cores.bins_per_plane - 0.5
+    plane = cores.plane_of(depth)
     confirmed = ndimage.map_coordinates(by_both, [plane, *xy.T[::-1]], order=0, mode="nearest")
     return _Line(voxels, sigma, presence, confirmed)
 

@@ -28,6 +28,7 @@ from hyperspy_stereo.lines.light_field.core_net import (
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.field import LightField, blurred
 from hyperspy_stereo.lines.light_field.focal_stack import focal_stack
+from hyperspy_stereo.lines.light_field.texture import zone_images
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 
@@ -91,7 +92,8 @@ def find_cores(
     first_depth = focus + middle - n_planes / 2 + 0.5 / BINS_PER_PLANE
     electrons = ELECTRONS_PER_WEIGHT * float(field.weight.sum())
     levels = torch.where(field.inside > 0, field.levels, torch.nan).numpy()
-    return CoreVolume(whole, halves, first_depth, binning, electrons, levels, orientation)
+    zones = zone_images(field, depths)
+    return CoreVolume(whole, halves, first_depth, binning, electrons, levels, orientation, zones)
 
 
 def _light_field(views: Views, binning: int) -> LightField:

@@ -14,13 +14,16 @@ from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
+from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE, write
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
 from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
     ImageQualityWarning,
 )
 
 if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
@@ -51,6 +54,13 @@ def detect_cores(
         raise ValueError(
             f"Lines are found in scans of at least {MIN_SCAN_PX} x {MIN_SCAN_PX} positions; this "
             "one is smaller. Scan a larger field."
+        )
+    if views.metadata.get_item("Stereo.Detector.along_band") is False:
+        warnings.warn(
+            "The scan shows no Kikuchi band, and lines are found only in views along one. Give it "
+            "by calibrate_kikuchi(azimuth=...), or tilt the specimen until one crosses the disc.",
+            CalibrationWarning,
+            stacklevel=5,
         )
     device = checked_device(settings.get("device", "cuda" if torch.cuda.is_available() else None))
     network, info = volume.load_network(settings.get("weights", volume.DEFAULT_WEIGHTS), device)
@@ -114,6 +124,24 @@ def traced_network(
             stacklevel=3,
         )
     return network
+
+
+def without_calibration(
+    scan: Signal2D, views: ViewStack, lines: DislocationNetwork, refusal: ValueError
+) -> DislocationNetwork:
+    """Return the empty result of a scan that lacks its band or its rotation, or raise `refusal`."""
+    stereo = scan.metadata.Stereo
+    # A rotation that was measured without a band means that the whole disc shows one picture.
+    if lines.n_lines and not stereo.has_item("scan_rotation_sigma"):
+        raise refusal
+    warnings.warn(
+        f"The scan shows no lines, and is not calibrated for them. {refusal}",
+        ImageQualityWarning,
+        stacklevel=3,
+    )
+    angles = ("kikuchi_azimuth", "scan_rotation")
+    write(views, **{name: stereo.get_item(name) for name in angles})  # not their placeholders
+    return lines.keep(np.zeros(lines.n_lines, bool)) if lines.n_lines else lines
 
 
 def _source_images(

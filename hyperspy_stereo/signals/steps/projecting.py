@@ -96,13 +96,19 @@ def light_field_views(
     """Return all views in rows along the Kikuchi band; lazy if the scan is."""
     axes, frames = image_axes(signal), scan_state.disc_frames(signal)
     rotation, flip = scan_rotation(signal, rotation)
-    line = line_of_detectors(signal, direction, show_progressbar)
+    try:
+        line, along_band = line_of_detectors(signal, direction, show_progressbar), True
+    except ValueError:
+        if direction != "auto":
+            raise
+        line, along_band = (0.0, 0.0), False  # particles need no band
     masks, grid = light_field_detectors(signal, frames, line)
     mrad_per_px = scan_state.read(signal).mrad_per_px * frames.reader.binning
     details = {
         "shape": "masks",
         "layout": LAYOUT,
         "grid": grid,
+        "along_band": along_band,
         "area": masks.sum(axis=(1, 2)) * frames.reader.binning**2,
         "centres": frames.on_detector(incidence_of(masks, frames.disc) + frames.disc.centre),
         "incidence": incidence_of(masks, frames.disc, frames.pattern, mrad_per_px),
@@ -244,6 +250,9 @@ def _as_signal(
         Detector=details,
         Disc={"centre": list(state.disc.centre), "radius": state.disc.radius},
     )
+    if rotation == signal.metadata.get_item("Stereo.scan_rotation"):
+        for name in ("scan_rotation_sigma", "defocus"):
+            scan_state.write(pair, **{name: signal.metadata.Stereo.get_item(name)})
     # The rest of what plot_detectors() draws.
     scan_state.write(pair, scan_state.DISC, mrad_per_px=state.mrad_per_px, pattern=state.pattern)
     dead = scan_state.dead_pixels(signal)
