@@ -30,6 +30,7 @@ from hyperspy_stereo.plotting.style import (
     plain_style,
     png_of,
 )
+from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -49,16 +50,28 @@ class Views(NamedTuple):
     incidence: np.ndarray | None = None
 
 
+def _stack_shape(stack: Any) -> tuple[int, int, int]:
+    """Return (V, H, W) of a pair or a map."""
+    width, height = stack.axes_manager.signal_shape
+    return stack.n_views, height, width
+
+
 def views_of(images: Any) -> Views:
     """The views of a pair, a map or an array, with their valid area and their incidences."""
     if isinstance(images, Views):
         return images
     inside = incidence = None
-    if hasattr(images, "_views_array"):
-        inside = images._inside_scan()
+    if hasattr(images, "n_views"):
+        scan_shape = images.metadata.get_item("Stereo.scan_shape")
+        if images.view_transform is not None and scan_shape is not None:
+            inside = inside_scan(images.view_transform, _stack_shape(images)[1:], scan_shape)
         if images.metadata.has_item("Stereo.incidence"):
             incidence = images.incidence
-        images = images.attached("images") if hasattr(images, "attached") else images._views_array()
+        images = (
+            images.attached("images")
+            if hasattr(images, "attached")
+            else images.data.reshape(_stack_shape(images))
+        )
         if images is None:
             raise ValueError(
                 "These maps do not contain the images that they were made from: give the "
@@ -459,7 +472,7 @@ def shows_refocused(network: DislocationNetwork, images: Any) -> bool:
     if isinstance(images, Views):
         shape = images.images.shape
     else:
-        shape = images._views_array().shape if hasattr(images, "_views_array") else np.shape(images)
+        shape = _stack_shape(images) if hasattr(images, "n_views") else np.shape(images)
     return shape == (len(network.incidence), *(network.image_shape or ()))
 
 

@@ -32,18 +32,19 @@ class LightField(StereoPair):
     _signal_type = "LightField"
     _alias_signal_types = ["light_field"]  # noqa: RUF012 (HyperSpy's own form)
 
-    def _has_all_views(self) -> bool:
+    def has_all_views(self) -> bool:
+        """Return whether no view of the grid was taken out, as refocusing needs."""
         return len(self.metadata.get_item(light_field.GRID, default=())) == self.n_views
 
     def _detect_lines(
         self, method: str, settings: dict[str, Any], show_progressbar: bool | None
     ) -> ViewStack:
-        if method != DEFAULT_METHOD or not self._has_all_views():
+        if method != DEFAULT_METHOD or not self.has_all_views():
             return super()._detect_lines(method, settings, show_progressbar)
         return light_field.detected_map(self, settings, show_progressbar)
 
     def _particle_method(self, method: str) -> str:
-        return "refocused" if method == "matched" and self._has_all_views() else method
+        return "refocused" if method == "matched" and self.has_all_views() else method
 
 
 class LazyLightField(LazySignal2D, LightField):

@@ -10,6 +10,7 @@ from hyperspy_stereo.scan.detectors import default_radius
 from hyperspy_stereo.signals.checks import progress, real_number
 from hyperspy_stereo.signals.scan_state import read
 from hyperspy_stereo.signals.steps.calibrating import clear_slit, line_of_detectors
+from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
 from hyperspy_stereo.signals.steps.projecting import scan_rotation
 from hyperspy_stereo.widgets.detector_pair import LARGEST, DetectorPair, LiveViews
 from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
@@ -127,5 +128,5 @@ def explorer(
 
 
 def _views(pair: StereoPair, whole: bool) -> LiveViews:
-    left, right = pair._shown(np.asarray(pair._views_array(), dtype=float))
-    return LiveViews(left, right, pair.stereo_angle, *pair._image_axes(), whole)
+    left, right = displayed_views(pair).astype(float)
+    return LiveViews(left, right, pair.stereo_angle, *pixel_scale(pair), whole)

@@ -15,6 +15,7 @@ from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.plotting.style import png_of
+from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
 from hyperspy_stereo.widgets.reconstruction_pictures import (
     aligned_figure,
@@ -311,7 +312,7 @@ class ReconstructionPanel(LastingPanel):
             self._show_picture(step, png_of(traced_figure(result, self.steps.result("align"))))
         elif step == "match":
             maps = self.steps.result("detect")
-            left, _ = maps._shown(maps._for_both_eyes(maps.attached("images")))
+            left, _ = displayed_views(maps, maps.attached("images"), both_eyes=True)
             self._show_picture(step, png_of(matched_figure(result, left)))
         elif step == "view":
             self._show_lines(result, self.steps.knobs.colour)
@@ -340,7 +341,7 @@ class ReconstructionPanel(LastingPanel):
         controls = self._controls
         self._outputs: dict[str, Any] = {}
         self._hint = widgets.HTML(layout=WIDE)
-        pages, units = [], self.steps._pair._image_axes()[1]
+        pages, units = [], pixel_scale(self.steps._pair)[1]
         for step, fields in knob_fields(units, self.steps.can_align).items():
             for field in fields.values():
                 field.style.description_width = "108px" if step == "crystal" else "132px"

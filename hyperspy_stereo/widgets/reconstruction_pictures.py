@@ -14,6 +14,7 @@ from hyperspy_stereo.plotting import overlay
 from hyperspy_stereo.plotting.network_scene import for_both_eyes
 from hyperspy_stereo.plotting.scene import NAME_COLOURS, UNNAMED
 from hyperspy_stereo.plotting.style import new_figure, plain_style, png_of
+from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 @plain_style
 def aligned_figure(pair: StereoPair) -> Figure:
     """The left view, and the anaglyph of the outermost views."""
-    views, scale = pair._shown(pair._for_both_eyes(pair._views_array())), pair._image_axes()
+    views, scale = displayed_views(pair, both_eyes=True), pixel_scale(pair)
     figure, left, right = _panels(views.shape[1:], "left view", "anaglyph, red–cyan")
     overlay.scale_bar(overlay.show_image(left, views[0]), views.shape[1:], *scale)
     overlay.plot_anaglyph(views[0], views[1], right, *scale)
@@ -33,16 +34,16 @@ def aligned_figure(pair: StereoPair) -> Figure:
 @plain_style
 def detected_figure(maps: Any, averaged: bool = False) -> Figure:
     """What was detected in the outermost views of a DislocationMap, or in the means at its ends."""
-    views, line = maps.attached("images"), np.asarray(maps._views_array())
-    if averaged:  # the views of a light field are mostly noise one by one
-        views, line = maps._for_both_eyes(views), maps._for_both_eyes(line)
-    views, boundary = np.asarray(maps._shown(views)), maps.attached("boundary")
+    # The views of a light field are mostly noise one by one.
+    views = displayed_views(maps, maps.attached("images"), both_eyes=averaged)
+    line = np.nan_to_num(displayed_views(maps, both_eyes=averaged))
+    boundary = maps.attached("boundary")
     threshold = float(maps.metadata.Stereo.Detection.threshold)
     titles = [f"{name} view: lines orange, boundaries blue" for name in ("left", "right")]
     figure, *axes = _panels(views.shape[1:], *titles)
     for ax, view in zip(axes, (0, -1), strict=True):
         edge = None if boundary is None else boundary[view]
-        overlay.plot_detection(views[view], line[view], edge, threshold, ax, *maps._image_axes())
+        overlay.plot_detection(views[view], line[view], edge, threshold, ax, *pixel_scale(maps))
     return figure
 
 
@@ -71,8 +72,9 @@ def matched_figure(network: Any, view: np.ndarray | None) -> Figure:
 @plain_style
 def traced_figure(network: Any, views: StereoPair) -> Figure:
     """The lines of a light field on its left and its right view, coloured by depth."""
-    images, incidence = for_both_eyes(views._views_array(), views.incidence, views.geometry)
-    eyes = overlay.Views(images, views._inside_scan(), incidence)
+    stack = overlay.views_of(views)
+    images, incidence = for_both_eyes(stack.images, views.incidence, views.geometry)
+    eyes = overlay.Views(images, stack.inside, incidence)
     figure, left, right = _panels(images.shape[1:], "left view", "right view")
     overlay.plot_reprojection(network, eyes, 0, ax=left, colour_bar=False)
     overlay.plot_reprojection(network, eyes, 1, ax=right)

@@ -303,7 +303,7 @@ class ReconstructionSteps:
     @property
     def reads_light_field(self) -> bool:
         """Whether lines are found in all views at once, as by ``reconstruct()`` of their scan."""
-        is_whole = isinstance(self._pair, LightField) and self._pair._has_all_views()
+        is_whole = isinstance(self._pair, LightField) and self._pair.has_all_views()
         return is_whole and self.knobs.method == "unet"
 
     def _calls(self, step: str) -> list[Call]:
