@@ -26,7 +26,7 @@ from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 
 EDGES = (0.0, 0.2, 0.5, 0.8, 1.0)
 # The depths enter as a log likelihood ratio, whose weight is 1 if their errors are right.
-PRIOR_WEIGHTS, PRIOR_SIGMA = np.array([0.0, 1.0, 0.0, 0.0, 0.0]), np.array([10, 0.3, 3, 2, 2])
+PRIOR_WEIGHTS, PRIOR_SIGMA = np.array([0.0, 1.0, 0.0]), np.array([10, 0.3, 3])
 
 
 def labelled_junctions(network, lines):

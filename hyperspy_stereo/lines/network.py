@@ -309,7 +309,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         )
 
     @property
-    def _refocused(self) -> np.ndarray | None:
+    def refocused_image(self) -> np.ndarray | None:
         """The refocused image of a light field, in the frame of its scan."""
         source = self.source_images
         return source.refocused if source is not None and source.refocused.size else None

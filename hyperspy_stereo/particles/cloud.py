@@ -142,7 +142,7 @@ class ParticleCloud(Calibrated, WithProvenance):
         self.to_scan = as_affine(to_scan)
         self.scan_shape = as_shape(scan_shape)
         self._thickness: tuple[float, float] | None = None
-        self._refocused: np.ndarray | None = None  # image in the frame of the scan; not saved
+        self.refocused_image: np.ndarray | None = None  # image in the frame of the scan; not saved
 
     @property
     def points_in_scan(self) -> np.ndarray:

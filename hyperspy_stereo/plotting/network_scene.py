@@ -313,7 +313,7 @@ def network_foil(network: DislocationNetwork) -> Foil:
 
 def _refocused_pictures(network: DislocationNetwork, foil: Foil) -> tuple[Picture, ...]:
     """Lay the refocused image on both surfaces: seen along the beam, each line covers its image."""
-    image = np.asarray(network._refocused)
+    image = np.asarray(network.refocused_image)
     layers = stretch(image, REFOCUSED_PERCENTILES), np.isfinite(image).astype(float)
     shape = [min(side * PICTURE_PX // max(image.shape), 4 * side) for side in image.shape]
     grey, opacity = (resize(layer, shape, order=3, mode="edge") for layer in layers)

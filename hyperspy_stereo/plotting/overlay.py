@@ -404,7 +404,7 @@ def plot_lines(
 
 def show_refocused(ax: Axes | None, result: Any, width: float = 6.0) -> Axes:
     """Draw the refocused image of a network or a cloud, in px of its scan, with a scale bar."""
-    image = result._refocused
+    image = result.refocused_image
     has_data = np.isfinite(image)
     rows, columns = (np.flatnonzero(has_data.any(axis=axis)) for axis in (1, 0))
     shape = np.ptp(rows) + 1, np.ptp(columns) + 1
@@ -465,7 +465,7 @@ def _depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
 
 def shows_refocused(network: DislocationNetwork, images: Any) -> bool:
     """Return whether the refocused image of a network stands for `images`: its own light field."""
-    if network._refocused is None:
+    if network.refocused_image is None:
         return False
     if images is None:
         return True

@@ -89,7 +89,7 @@ class LightFieldMap(DislocationMap):
 
         if view is None and "threshold" not in kwargs and self.n_views > 1 and self._is_unscaled():
             lines = self.reconstruct()
-            if lines._refocused is not None:
+            if lines.refocused_image is not None:
                 return plot_on_refocused(lines, **kwargs)
         return super().plot_overlay(0 if view is None else view, **kwargs)
 

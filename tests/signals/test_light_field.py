@@ -180,7 +180,7 @@ def test_lines_are_shown_upright_on_the_refocused_image(lines, maps):
 
 def test_the_refocused_image_is_saved_and_reported(lines, tmp_path):
     again = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
-    np.testing.assert_array_equal(again._refocused, lines._refocused)
+    np.testing.assert_array_equal(again.refocused_image, lines.refocused_image)
     assert "The refocused image" in figures_html(again)
     with pytest.raises(ValueError, match="No images were given"):
         plot_reprojection(DislocationNetwork.load(lines.save(tmp_path / "lines.csv")))

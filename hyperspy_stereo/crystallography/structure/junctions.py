@@ -9,11 +9,9 @@ from hyperspy_stereo.geometry.polyline import arc_length
 
 ARM_PX = 15.0  # of an arm, that give its direction and its sigma
 FULL_BEND_DEG = 45.0
-FULL_OPENING_DEG = 60.0
-FULL_LENGTH_PX = 25.0
 DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
 # Of a logistic regression on `junction_features`: python -m benchmarks lines junctions --fit
-WEIGHTS = np.array([-3.6, 1.05, 3.6, 1.1, 0.5])
+WEIGHTS = np.array([-2.0, 0.9, 4.9])
 
 
 def junction_features(
@@ -34,9 +32,8 @@ def junction_features(
 
     Returns
     -------
-    numpy.ndarray of shape (5,)
-        A constant 1; the log likelihood ratio of the depths; and, each from 0 to 1, the bend, the
-        narrowest opening between two arms, and the length of the shortest.
+    numpy.ndarray of shape (3,)
+        A constant 1, the log likelihood ratio of the depths, and the bend from 0 to 1.
     """
     arcs = [arc_length(points[arm, :2]) for arm in arms]
     stubs = [arm[: np.searchsorted(arc, ARM_PX) + 1] for arm, arc in zip(arms, arcs, strict=True)]
@@ -52,10 +49,7 @@ def junction_features(
     error = np.sqrt(2 * np.mean([np.median(sigma[stub]) ** 2 for stub in stubs]))
     at_best = np.log(thickness / (np.sqrt(2 * np.pi) * error))
     misfit = (DEGREES_OF_FREEDOM + 1) / 2 * np.log1p((difference / error) ** 2 / DEGREES_OF_FREEDOM)
-
-    shortest = min(arc[-1] for arc in arcs)
-    shape = [bend / FULL_BEND_DEG, openings.min() / FULL_OPENING_DEG, shortest / FULL_LENGTH_PX]
-    return np.array([1.0, at_best - misfit, *np.minimum(shape, 1.0)])
+    return np.array([1.0, at_best - misfit, min(bend / FULL_BEND_DEG, 1.0)])
 
 
 def junction_probability(features: np.ndarray) -> float:

@@ -39,7 +39,7 @@ def figures_html(result: Any) -> str:
     if is_network and result.burgers is not None and np.isfinite(result.burgers).any():
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
         figures.append((by_vector, "The same, coloured by Burgers vector."))
-    if getattr(result, "_refocused", None) is not None:
+    if getattr(result, "refocused_image", None) is not None:
         things = "lines" if is_network else "particles"
         caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
         figures.append((_refocused(result), caption))
@@ -91,7 +91,7 @@ def _overview(overview: ScanOverview) -> Figure:
 
 
 def _refocused(result: Any) -> Figure:
-    height, width = result._refocused.shape
+    height, width = result.refocused_image.shape
     figure_height = min(0.44 * WIDTH_INCH * height / width, 6)
     figure = new_figure(WIDTH_INCH, max(figure_height, 1.5), layout="constrained")
     bare, drawn = figure.subplots(1, 2)

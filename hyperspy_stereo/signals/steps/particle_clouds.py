@@ -153,7 +153,7 @@ def _refocused_cloud(
     )
     images = maps.attached("images")
     sharp = refocused_image(images, slopes(maps.incidence), found.points, maps._inside_scan())
-    cloud._refocused = in_scan_frame(sharp, cloud.to_scan, cloud.scan_shape)
+    cloud.refocused_image = in_scan_frame(sharp, cloud.to_scan, cloud.scan_shape)
     return cloud
 
 
