@@ -11,7 +11,7 @@ ARM_PX = 15.0  # of an arm, that give its direction and its sigma
 FULL_BEND_DEG = 45.0
 DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
 # Of a logistic regression on `junction_features`: python -m benchmarks lines junctions --fit
-WEIGHTS = np.array([-2.0, 0.9, 4.9])
+WEIGHTS = np.array([-2.2, 0.9, 4.9])
 
 
 def junction_features(
