@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
-from scipy import linalg, ndimage
+from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
@@ -24,11 +24,14 @@ PIXEL_EVIDENCE = 0.4
 DEPTH_STEP_BINS = 0.8  # standard deviation of the change of depth from one pixel to the next
 # A path may have strayed onto another line: it is cut where its depth jumps by this many bins.
 JUMP_PROBABILITY, JUMP_BINS = 1e-2, 3.0
-MODE_WIDTH_BINS = 5.0  # beyond it a depth belongs to another line
-DEPTH_STIFFNESS = 20.0  # weight of the curvature of the depth along a line, px**4 per bin**2
+MODE_WIDTH_BINS = 4.0  # beyond it a depth belongs to another line
+# Most dislocations lie in a plane. Before the data are seen, these are the standard deviations of
+# its slope (bins per px) and of the departure from it, which changes over this length.
+PLANE_SLOPE_STD, DEPARTURE_STD_BINS, DEPARTURE_LENGTH_PX = 0.4, 2.0, 12.0
+OUTLIER_BINS = 2.0  # a depth this far from the line counts half: it may be that of a crossing one
 # Where the views say little, the network falls back on the middle of the foil. Along a line that
 # pull does not average out as noise does, so this much of it is undone.
-PRIOR_CORRECTION, MAX_STRETCH = 0.5, 1.4
+PRIOR_CORRECTION, MAX_STRETCH = 0.2, 1.4
 # The network is taught a width of its own, which is no error; and errors of neighbours add up.
 TAUGHT_VARIANCE_BINS, SIGMA_SCALE, MIN_SIGMA_BINS = 0.25, 0.8, 0.25
 # A half of the electrons confirms a point by this probability within a pixel and a plane.
@@ -36,7 +39,7 @@ HALF_PROBABILITY = 0.35
 MIN_CONFIRMED_FRACTION = 0.7  # of a line
 # A true line is clear somewhere: its best tenth must exceed the least confidence by this factor.
 BEST_TENTH_FACTOR = 1.3
-JUNCTION_PX, JUNCTION_BINS = 3.0, 4.0  # an end this near to another line meets it
+JUNCTION_PX, JUNCTION_BINS = 3.0, 2.0  # an end this near to another line meets it
 
 
 @dataclass(frozen=True, eq=False)
@@ -180,7 +183,7 @@ def _fitted_line(
     prior_mean, prior_variance = prior
     pull = PRIOR_CORRECTION * np.maximum(variance - TAUGHT_VARIANCE_BINS, 0) / (prior_variance + 1)
     mean = prior_mean + (mean - prior_mean) / np.maximum(1 - pull, 1 / MAX_STRETCH)
-    depth = _smoothed(mean, mass * presence / (variance + 0.1) + 1e-6)
+    depth = _nearly_planar(xy, mean, PIXEL_EVIDENCE * mass * presence / (variance + 0.1) + 1e-6)
     squared_error = variance + (mean - depth) ** 2 + (1 - mass) * MODE_WIDTH_BINS
     sigma = SIGMA_SCALE * np.sqrt(np.maximum(squared_error - TAUGHT_VARIANCE_BINS, 0))
     sigma = np.hypot(ndimage.gaussian_filter1d(sigma, 2.0), MIN_SIGMA_BINS)
@@ -208,14 +211,19 @@ def _depth_posterior(profiles: np.ndarray, jump: float) -> np.ndarray:
     return posterior / posterior.sum(axis=1, keepdims=True)
 
 
-def _smoothed(values: np.ndarray, weights: np.ndarray) -> np.ndarray:
-    """Return the curve nearest to weighted values that bends little (Whittaker's smoother)."""
-    ones = np.ones(len(values) - 2)
-    bands = np.zeros((3, len(values)))
-    bands[0] = weights + DEPTH_STIFFNESS * np.convolve(ones, [1, 4, 1])
-    bands[1, :-1] = DEPTH_STIFFNESS * np.convolve(ones, [-2, -2])
-    bands[2, :-2] = DEPTH_STIFFNESS * ones
-    return linalg.solveh_banded(bands, weights * values, lower=True)
+def _nearly_planar(xy: np.ndarray, depth: np.ndarray, weights: np.ndarray) -> np.ndarray:
+    """Return the depths along a path (n, 2) that fit weighted ones and stay near one plane."""
+    along = np.arange(len(xy))[:, None] / DEPARTURE_LENGTH_PX
+    bumps = np.exp(-((along - np.arange(-1, along.max() + 2)) ** 2))
+    # Each term is scaled by its standard deviation, so that all are held back alike.
+    plane = np.column_stack([np.ones(len(xy)), PLANE_SLOPE_STD * (xy - xy.mean(axis=0))])
+    terms = np.hstack([plane, DEPARTURE_STD_BINS * bumps])
+    prior = np.diag(1.0 * (np.arange(terms.shape[1]) > 0))  # the mean depth is free
+    fitted = depth
+    for _ in range(5):
+        weighted = terms.T * weights / (1 + ((depth - fitted) / OUTLIER_BINS) ** 2)
+        fitted = terms @ np.linalg.solve(weighted @ terms + prior, weighted @ depth)
+    return fitted
 
 
 def _meet_at_junctions(lines: list[_Line]) -> None:
