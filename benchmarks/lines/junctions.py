@@ -64,6 +64,7 @@ def print_table(rows, weights=WEIGHTS):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--foils", type=int, default=10, help="of each kind of recording")
+    parser.add_argument("--only-pairs", action="store_true", help="scans take five times as long")
     parser.add_argument("--first", type=int, default=2000, help="seed")
     parser.add_argument("--folder", type=Path, help="where simulated scenes are kept")
     parser.add_argument("--fit", action="store_true", help="print the weights that fit best")
@@ -71,7 +72,7 @@ def main():
     warnings.simplefilter("ignore")
     hs.preferences.General.show_progressbar = False
     rows = []
-    for number, name in enumerate(("pairs", "scans")):
+    for number, name in enumerate(("pairs",) if options.only_pairs else ("pairs", "scans")):
         first = options.first + number * options.foils
         for seed in range(first, first + options.foils):
             scene = kept(

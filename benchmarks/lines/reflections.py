@@ -92,6 +92,7 @@ def print_rows(name, scenes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--foils", type=int, default=10, help="of each kind of recording")
+    parser.add_argument("--only-pairs", action="store_true", help="scans take five times as long")
     parser.add_argument("--first", type=int, default=2000, help="seed")
     parser.add_argument("--recorded", type=Path, help="folder with foil_200.npz and the others")
     parser.add_argument("--folder", type=Path, help="where simulated scenes are kept")
@@ -99,7 +100,7 @@ def main():
     warnings.simplefilter("ignore")
     hs.preferences.General.show_progressbar = False
     print("          g  foils  refused  lines   named   right   junctions found       false")
-    for number, name in enumerate(("pairs", "scans")):
+    for number, name in enumerate(("pairs",) if options.only_pairs else ("pairs", "scans")):
         first = options.first + number * options.foils
         makers = {
             seed: partial(simulated, seed, name == "scans")

@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.crystallography.structure.nodes import Skeleton
 
-FAULTY_ARMS = 0.1  # fraction of true junctions that lack a fourth arm, or have a wrong one
+FAULTY_ARMS = 0.3  # fraction of true junctions that lack an arm, or whose arm is traced astray
 N_ROUNDS = 5
 MAX_ARMS = 8
 

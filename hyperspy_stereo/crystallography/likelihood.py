@@ -59,6 +59,7 @@ class Sighting:
     detected: float  # fraction of that on which a line was detected
     contrast: float  # relative to that of a typical line; NaN without images
     detector: str  # that found the lines: "views", "light field", or "none" for given ones
+    misplaced: float = 0.0  # probability that the path was looked for where it is not
 
 
 def candidates_of(
@@ -113,6 +114,9 @@ def visibility_likelihood(
             expected = np.log(np.where(is_visible[:, k], 1.0, residual))[:, None]
             deviation = (measured - expected) / sigma[:, [k]]
             term = term + _log_student(deviation) - np.log(sigma[:, [k]])
+        if sighting.misplaced > 0:
+            relative = np.exp(term - term.max())
+            term = np.log(sighting.misplaced + (1 - sighting.misplaced) * relative)
         log_likelihood += term * min(sighting.length / FULL_EVIDENCE_LENGTH, 1.0)
     likelihood = np.exp(log_likelihood - log_likelihood.max()).sum(axis=1)
     return likelihood / likelihood.sum()

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import numpy as np
 from scipy import ndimage
 from scipy.spatial import cKDTree
+from scipy.special import stdtr
 
-from hyperspy_stereo.crystallography.likelihood import Sighting
+from hyperspy_stereo.crystallography.likelihood import (
+    DEGREES_OF_FREEDOM,
+    DETECTED_FRACTIONS,
+    Sighting,
+)
 from hyperspy_stereo.crystallography.reflections.joining import SAME_LINE, Reflection
 from hyperspy_stereo.crystallography.reflections.registration import smooth_tangents
 from hyperspy_stereo.geometry.affine import apply_affine
@@ -30,6 +37,8 @@ class ContrastGauge:
     def __init__(self, reflection: Reflection) -> None:
         self._reflection = reflection
         network, curves = reflection.network, reflection.curves
+        self.beam = reflection.pose.rotation[:, 2]  # in the common frame
+        self.search_radius = SEARCH * curves.lateral
         self._tolerance_px = curves.lateral / network.pixel_size
         self._in_image = cKDTree(curves.points[:, :2])
         self._views: list[tuple[np.ndarray, np.ndarray, np.ndarray]] = []
@@ -97,6 +106,26 @@ class ContrastGauge:
                 ndimage.map_coordinates(lines, strip, order=0).max(axis=1) / LEVELS
             )
         return np.mean(amplitudes, axis=0), np.mean(probabilities, axis=0)
+
+
+def compare_sightings(
+    gauges: list[ContrastGauge], path: np.ndarray, sigma: float
+) -> list[Sighting]:
+    """Return what each reflection shows of a path whose depth has an error `sigma`.
+
+    After a tilt, a wrong depth puts the path beside its image, where it seems to be invisible.
+    """
+    sightings = [gauge.sighting(path) for gauge in gauges]
+    detected = np.nan_to_num([sighting.detected for sighting in sightings])
+    beam = gauges[int(detected.argmax())].beam
+    normals = np.cross(smooth_tangents(path), beam)
+    for number in np.flatnonzero(detected < DETECTED_FRACTIONS[0]):
+        gauge = gauges[number]
+        sideways = sigma * np.abs(normals @ gauge.beam).mean()
+        if sideways > 0:
+            misplaced = 2 * stdtr(DEGREES_OF_FREEDOM, -gauge.search_radius / sideways)
+            sightings[number] = replace(sightings[number], misplaced=float(misplaced))
+    return sightings
 
 
 def _relative_contrast(image: np.ndarray, sigma: float) -> np.ndarray:

@@ -84,7 +84,7 @@ def registered(
             continue
         if not trials[number].is_significant:
             unmoved = {n: register_near(fixed[n], curves[n], expected[n]) for n in trials}
-            if placed := [n for n in unmoved if unmoved[n].is_significant]:
+            if placed := [n for n in unmoved if unmoved[n].is_confirmed_by(trials[n])]:
                 warnings.warn(
                     f"networks[{placed[0]}] has few lines in common with the others. It is placed "
                     "by these, as they agree with a specimen that was not moved. Compare the "

@@ -28,6 +28,7 @@ CORRELATION_LENGTH = 8.0  # lateral tolerances of line that share one error
 MIN_SHARED_FRACTION = 0.11  # of the smaller network's length
 # Near an expected shift: its error in lateral tolerances, and the least shared fraction.
 MAX_DRIFT, MIN_SHARED_NEAR = 4.0, 0.04
+AS_GOOD = 0.98  # fraction of the best match, which two refinements of one pose reach
 N_CANDIDATES_NEAR, N_DECOYS = 2, 8
 MIN_OVER_CHANCE, SAFE_OVER_CHANCE = 1.35, 1.7
 
@@ -124,6 +125,13 @@ class Registration:
     def is_significant(self) -> bool:
         """Whether the networks share more than those of different areas would."""
         return self.shared >= max(self.min_shared, MIN_OVER_CHANCE * self.by_chance)
+
+    def is_confirmed_by(self, anywhere: Registration) -> bool:
+        """Whether a pose near an expected one is significant, or no shift `anywhere` is better.
+
+        Parallel lines match in many places, but seldom best at just the expected one.
+        """
+        return self.is_significant or self.shared >= max(self.min_shared, AS_GOOD * anywhere.shared)
 
 
 def register(fixed: Curves, moving: Curves, rotation: np.ndarray) -> Registration:

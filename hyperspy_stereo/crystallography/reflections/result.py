@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -23,7 +23,7 @@ from hyperspy_stereo.crystallography.likelihood import (
     glide_likelihood,
     visibility_likelihood,
 )
-from hyperspy_stereo.crystallography.reflections.contrast import ContrastGauge
+from hyperspy_stereo.crystallography.reflections.contrast import ContrastGauge, compare_sightings
 from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
 from hyperspy_stereo.crystallography.reflections.inputs import (
     checked_inputs,
@@ -70,10 +70,10 @@ class CombinedReflections:
     network: DislocationNetwork
     foils: list[FoilOrientation]
     probabilities: pd.DataFrame
-    evidence: pd.DataFrame
     _candidates: list[Candidate]
     _contrast: np.ndarray  # (lines, reflections)
     _labels: list[str]
+    evidence: pd.DataFrame = field(default_factory=pd.DataFrame)
 
     def to_dataframe(self) -> pd.DataFrame:
         """Return a row for each line.
@@ -205,7 +205,7 @@ def combine_reflections(
     probabilities = pd.DataFrame(of_lines, columns=[candidate.label for candidate in candidates])
     table = _evidence_table(evidence, network, skeleton, probabilities.columns)
     return CombinedReflections(
-        network, foils, probabilities, table, candidates, np.array(contrast), labels
+        network, foils, probabilities, candidates, np.array(contrast), labels, table
     )
 
 
@@ -242,8 +242,8 @@ def _evidence(
 ) -> dict[str, np.ndarray]:
     """Return the likelihood of each candidate by each source, for one segment by itself."""
     path = network.points[segment.points]
-    sightings = [gauge.sighting(path) for gauge in gauges]
     sigma, is_loop = network.sigma[segment.points], segment.start == segment.end
+    sightings = compare_sightings(gauges, path, float(np.median(sigma)))
     evidence = {
         "energy": energy_likelihood(candidates),
         "visibility": visibility_likelihood(candidates, sightings, g, smooth_tangents(path)),

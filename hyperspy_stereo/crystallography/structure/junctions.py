@@ -10,7 +10,8 @@ from hyperspy_stereo.geometry.polyline import arc_length
 ARM_PX = 15.0  # of an arm, that give its direction and its sigma
 FULL_BEND_DEG = 45.0
 DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
-# Of a logistic regression on `junction_features`: python -m benchmarks lines junctions --fit
+# After a logistic regression, `python -m benchmarks lines junctions --fit`, on foils that were
+# richer in junctions than most; the first weight is lowered for that.
 WEIGHTS = np.array([-2.2, 0.9, 4.9])
 
 
