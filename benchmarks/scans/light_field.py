@@ -1,16 +1,19 @@
 """The main job: how much of the lines `s.reconstruct()` finds, and at which settings.
 
     python -m benchmarks scans light-field [two-beam many-beam drawn empty plan] [--scenes N]
+    python -m benchmarks scans light-field --recorded FOLDER ...
 
 Columns: fraction of the true length in the field that is found within 3 px; found at the right
 depth, within 12 % of the foil; fraction of the reported points that are right; of those near a
 line, the fraction within two sigma, the median depth error in nm, and the median distance from the
-core in px. Depths are absolute, counted from the focus. Rotations are given, except in "many-beam".
+core in px. Depths are absolute, counted from the focus. Rotations are given, except in "many-beam"
+and in recorded scans: NAME.npz with `counts`, and NAME.json with the truth from another program.
 """
 
 from __future__ import annotations
 
 import argparse
+import json
 import pickle
 import warnings
 from collections.abc import Callable
@@ -130,6 +133,20 @@ def planned_scan(crystal: str, settings: dict, number: int) -> dict:
     return diffracted(specimen, Microscope(**settings), number, beams="many")
 
 
+def recorded_scan(path: Path) -> dict:
+    """Read a scan that another program has simulated, by the file of its truth."""
+    truth = json.loads(path.read_text(encoding="utf-8"))
+    lines = [np.array(line["points_nm"]) for line in truth["lines"] if len(line["points_nm"]) > 1]
+    return {
+        "counts": np.load(path.with_suffix(".npz"))["counts"],
+        "lines": [line - (0, 0, truth["focus_nm"]) for line in lines],
+        "step": truth["step_nm"],
+        "thickness": truth["thickness_nm"],
+        "angle": truth["alpha_mrad"],
+        "rotation": truth["rotation_deg"],
+    }
+
+
 def cached(folder: Path | None, name: str, simulate: Callable[[], dict]) -> dict:
     """Return a scan from the folder, or simulate it and keep it there."""
     if folder is None:
@@ -159,15 +176,16 @@ def print_row(name: str, rows: list[list[float]]) -> None:
 def accuracy(kind: str, scans: list[dict]) -> None:
     """Print the mean scores of the light field, and for drawn scans those of the pair."""
     rows, pairs, rotations = [], [], []
+    is_blind = kind in ("many-beam", "recorded")
     for scan in scans:
-        signal = calibrated(scan, blind=kind == "many-beam")
+        signal = calibrated(scan, blind=is_blind)
         try:
             rows.append(score(signal.reconstruct(defocus_sign=1), scan))
         except ValueError:  # a refusal counts as nothing found
             rows.append([0.0, 0.0, *[np.nan] * 4])
             continue
         stereo = signal.metadata.Stereo
-        if kind == "many-beam":
+        if is_blind:
             error = (stereo.scan_rotation - scan["rotation"] + 180) % 360 - 180
             rotations.append(f"{error:.1f} ({stereo.scan_rotation_sigma:.1f})")
         if kind == "drawn":
@@ -216,10 +234,15 @@ def main() -> None:
     parser.add_argument("subjects", nargs="*", default=[*SCANS, "plan"])
     parser.add_argument("--scenes", type=int, help="scans in each row")
     parser.add_argument("--folder", type=Path, help="where simulated scans are kept")
+    parser.add_argument("--recorded", type=Path, nargs="+", help="score the scans in these folders")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
     print(HEADER, flush=True)
+    if options.recorded:
+        paths = [path for folder in options.recorded for path in sorted(folder.glob("*.json"))]
+        accuracy("recorded", [recorded_scan(path) for path in paths])
+        return
     for subject in options.subjects:
         if subject == "plan":
             plan(options.folder, options.scenes or 1)

@@ -224,14 +224,16 @@ def export_columns(
 def export_light_field(
     folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
 ) -> Path:
-    """Export a run of the light field's network, say as "light-field-1", in half precision."""
+    """Export a run of the light field's network, say as "light-field-2", in half precision."""
     config = load_config(Path(folder) / "config.json", LightFieldConfig)
     model = build_light_field(config)
     state, info = _read_run(
         folder, config, snapshot, model, name, "light_field", model.architecture
     )
     halved = {key: tensor.half() for key, tensor in state.items()}
-    return _write(to, halved, info, specimens=config.specimens)
+    start = f"It began with the weights `{config.start}`; see their card.\n" if config.start else ""
+    others = config.validation_specimens
+    return _write(to, halved, info, specimens=config.specimens, others=others, start=start)
 
 
 def export_particles(
