@@ -60,7 +60,7 @@ def data_text(network: DislocationNetwork) -> str:
 
     paths = []
     arms: Arms = defaultdict(dict)
-    planes = {}  # normal of each segment that has a slip plane
+    planes: dict[tuple[int, int], np.ndarray] = {}  # normal of each segment that has a slip plane
     chains = [chain if chain[1] <= chain[-2] else chain[::-1] for chain in _chains(measured)]
     for chain in sorted(chains, key=lambda chain: chain[1]):  # in the order of the lines
         vector = measured[chain[0]][chain[1]]
