@@ -259,7 +259,7 @@ class DislocationMap(ViewStack):
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
         disparity_range = checked_settings(disparity_range, refine)
         log = WarningLog()
-        network, settings = self._trace_lines(
+        network, settings = self._specialised()._trace_lines(
             confidence, min_length, disparity_range, refine, show_progressbar
         )
         describe_scan(self, network)

@@ -99,8 +99,8 @@ class ViewStack(SafeSaving, Signal2D):
     """In the metadata: affine from px of the images, as they were when it was written, and their
     grid then. Both follow crops and rebinning, whatever the axes are calibrated to."""
     _special_types: dict[str, tuple[str, str]] = {}  # noqa: RUF012
-    """For a signal type: an entry of the metadata, and the subclass that it makes a signal. Files
-    of version 0.2 have light fields and their maps under the general types."""
+    """For a signal type: an entry of the metadata, and the subclass that then does the work.
+    Files of version 0.2 have light fields and their maps under the general types."""
 
     def __init__(self, *args: Any, **kwds: Any) -> None:
         if args and isinstance(args[0], BaseSignal):  # with its calibration and metadata
@@ -111,9 +111,15 @@ class ViewStack(SafeSaving, Signal2D):
         for axis in self.axes_manager.signal_axes:
             if axis.is_uniform:
                 calibrate(axis)
+
+    def _specialised(self) -> Any:
+        """Return this signal, or the same as the subclass that its metadata call for."""
         entry, special_type = self._special_types.get(self._signal_type, (None, None))
-        if entry is not None and self.metadata.has_item(entry):
-            self.set_signal_type(special_type)
+        if entry is None or not self.metadata.has_item(entry):
+            return self
+        signal = self._deepcopy_with_new_data(self.data)
+        signal.set_signal_type(special_type)
+        return signal
 
     def __repr__(self) -> str:
         """HyperSpy's line with the stereo angle and the size of a pixel, where they are known."""

@@ -32,7 +32,7 @@ from hyperspy_stereo.lines.light_field.texture import zone_images
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 
-KIND, DEFAULT_WEIGHTS = "light_field", "light-field-1"
+KIND, DEFAULT_WEIGHTS = "light_field", "light-field-2"
 TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees beyond on each side
 SURVEY_PX = 96  # side of the windows in which the range of depths is sought
 MAX_DEFOCUS_PX = 40.0
