@@ -52,7 +52,7 @@ def _without(options: Mapping[str, str], unused: Sequence[str]) -> dict[str, str
 def _run_simulated(options: Mapping[str, str], out: Path) -> None:
     print_row("scan", "a simulated nickel foil with many-beam contrast ...")
     from hyperspy_stereo.datasets import demo_scan
-    from hyperspy_stereo.plotting.scan_figures import comparison_figure
+    from hyperspy_stereo.plotting.report.comparison import comparison_figure
 
     # The focus is above the foil. All else is calibrated from the data.
     job = Job.of_texts({"scan": str(demo_scan.FILE), "defocus_sign": "1", **options}, Path())
@@ -81,7 +81,7 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
 
 def _write_with_pictures(result: Result, out: Path) -> None:
     """Write the files of the command, two views for the eye, and pictures of the lines."""
-    from hyperspy_stereo.plotting.scan_figures import lines_figure
+    from hyperspy_stereo.plotting.overlay import plot_on_refocused
     from hyperspy_stereo.plotting.style import new_figure
 
     write_result(result, out, interactive_page=True)
@@ -93,8 +93,9 @@ def _write_with_pictures(result: Result, out: Path) -> None:
     if result.maps is not None:
         ax = result.maps.plot_overlay(ax=new_figure(6, 6).add_subplot())
         save_figure(ax.figure, out / "detection.png")
-    elif result.refocused is not None:
-        save_figure(lines_figure(result.network, result.refocused.data), out / "detection.png")
+    elif result.network.refocused_image is not None:
+        ax = plot_on_refocused(result.network, new_figure(6.9, 6).add_subplot())
+        save_figure(ax.figure, out / "detection.png")
 
 
 def _views_for_the_eye(result: Result) -> StereoPair | None:

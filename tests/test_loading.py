@@ -46,6 +46,8 @@ USABLE = [
     ("nion/ref_F_1_2.dm4", IMAGE, (4,), (2, 3)),
     ("nion/ref_T_0_2.dm4", IMAGE, (3,), (5, 4)),
     ("nion/synthetic_4d_6x8x64x64_nionwriter.dm4", SCAN, (8, 6), (64, 64)),
+    ("real_patterns/felix_LiNbO3_000.dm3", IMAGE, (), (168, 168)),
+    ("real_patterns/felix_Si_000.dm3", IMAGE, (), (152, 152)),
     ("rsciio/blockfile/test1.blo", SCAN, (2, 3), (144, 144)),
     ("rsciio/blockfile/test2.blo", SCAN, (3, 2), (5, 5)),
     ("rsciio/digitalmicrograph/2D/test-1.dm4", IMAGE, (), (2, 2)),

@@ -44,6 +44,9 @@ def restore_axes(signal: Any) -> None:
 
 def _count_patterns(path: Path) -> int:
     """Return the number of patterns in all data files; name those that are missing."""
+    first_part = f"{path.stem.removesuffix('_master')}_data_000001.h5"
+    if not h5py.is_hdf5(path) and not (path.parent / first_part).exists():
+        raise _missing_files(path, [first_part])
     with whole_file(path, "master file of an ARINA scan"), h5py.File(path) as master:
         parts = master["entry/data"]
         links = [parts.get(name, getlink=True) for name in parts]
@@ -51,7 +54,11 @@ def _count_patterns(path: Path) -> int:
         missing = [name for name in files if not (path.parent / name).exists()]
         if not missing:
             return sum(len(parts[name]) for name in parts)
-    raise ValueError(
+    raise _missing_files(path, missing)
+
+
+def _missing_files(path: Path, missing: list[str]) -> ValueError:
+    return ValueError(
         f"{path.name} only describes the data, of which {', '.join(missing)} is not next to it. "
         "Copy all data files to the same folder."
     )

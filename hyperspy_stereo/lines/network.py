@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.source_images import SourceImages
-    from hyperspy_stereo.scan.overview import ScanOverview
+    from hyperspy_stereo.scan.cleaning.overview import ScanOverview
     from hyperspy_stereo.signals.view_stack import ViewStack
     from hyperspy_stereo.widgets.line_editor import LineEditor
 

@@ -23,7 +23,7 @@ from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text
-from hyperspy_stereo.scan.overview import ScanOverview
+from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines

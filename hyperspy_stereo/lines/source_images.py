@@ -8,7 +8,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
-from hyperspy_stereo.scan.refocusing import FocalSeries
+from hyperspy_stereo.scan.refocusing.focal_series import FocalSeries
 
 LEVELS = 255  # in which probabilities are stored
 ARRAY_NAMES = ("images", "lines", "boundary", "incidence", "refocused")

@@ -12,14 +12,14 @@ from scipy import ndimage
 from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.image.bad_pixels import filled
-from hyperspy_stereo.scan.blocks import block_edges
+from hyperspy_stereo.scan.cleaning.blocks import block_edges
+from hyperspy_stereo.scan.cleaning.survey import block_sums
 from hyperspy_stereo.scan.dead_pixels import (
     find_dead_pixels,
     without_hot_pixels,
 )
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
-from hyperspy_stereo.scan.survey import block_sums
 from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,

@@ -13,7 +13,6 @@ from scipy import ndimage
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.disc_parallax import disc_parallax
 from hyperspy_stereo.scan.kikuchi import bin_patterns, square_cells
 from hyperspy_stereo.scan.light_field import light_field_masks
 from hyperspy_stereo.scan.line_shifts import (
@@ -25,6 +24,7 @@ from hyperspy_stereo.scan.line_shifts import (
 )
 from hyperspy_stereo.scan.parallax import parallax_direction
 from hyperspy_stereo.scan.projection import project
+from hyperspy_stereo.scan.refocusing.disc_parallax import disc_parallax
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
 )

@@ -11,6 +11,7 @@ from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.signals.dislocation_map import DislocationMap
 from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.light_field import CORES
+from hyperspy_stereo.signals.view_stack import grid_of
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -39,7 +40,11 @@ class LightFieldMap(DislocationMap):
     def _is_unscaled(self) -> bool:
         """Return whether the map has the pixels of its volume, at most cropped."""
         to_volume = self._frame(*CORES_FRAME)
-        return to_volume is not None and np.allclose(to_volume[:, :2], np.eye(2))
+        if to_volume is None or not np.allclose(to_volume[:, :2], np.eye(2)):
+            return False
+        # Under its general type a map was mirrored without a trace in the frame.
+        scales = np.multiply(self.metadata.get_item(CORES_FRAME[1]).scale, grid_of(self)["scale"])
+        return bool(scales.min() > 0)
 
     def _cores(self) -> CoreVolume:
         """Return the part of the volume that this map covers."""

@@ -13,7 +13,7 @@ from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.provenance import record_of
-from hyperspy_stereo.scan.cleaning import clean_scan
+from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
 from hyperspy_stereo.scan.light_field import LAYOUT

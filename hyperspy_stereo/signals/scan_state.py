@@ -16,12 +16,12 @@ from scipy import ndimage
 
 from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
-from hyperspy_stereo.scan.cleaning import Cleaning, CleanScan
+from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
+from hyperspy_stereo.scan.cleaning.stage import Cleaning, CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.disc_frames import DiscFrames
 
 CONVERGENCE_ANGLE = "Acquisition_instrument.TEM.convergence_angle"
 DISC, CLEANING = "Stereo.Disc", "Stereo.Cleaning"

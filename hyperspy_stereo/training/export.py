@@ -233,6 +233,7 @@ def export_light_field(
     halved = {key: tensor.half() for key, tensor in state.items()}
     start = f"It began with the weights `{config.start}`; see their card.\n" if config.start else ""
     others = config.validation_specimens
+    to = to or FOLDER / "light_field"
     return _write(to, halved, info, specimens=config.specimens, others=others, start=start)
 
 

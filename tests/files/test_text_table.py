@@ -84,7 +84,7 @@ def test_columns_go_by_their_names(tmp_path, saved):
         (lambda text: re.sub("(?m)^# units.*\n", "", text), "'# units: ...' is missing"),
         (lambda text: text.replace("x,y,z", "x,y,depth"), "no column 'z'"),
         (lambda text: text.replace("x,y,z", "x,y,x"), "two columns 'x'|no column 'z'"),
-        (lambda text: re.sub(r"\n0,[^,]+", "\n0,#N/A", text, count=1), "line 15 .*'#N/A'"),
+        (lambda text: re.sub(r"\n0,[^,]+", "\n0,#N/A", text, count=1), "line 16 .*'#N/A'"),
         (lambda text: re.sub(r"\n0,[^,]+", '\n0,"1,234.5"', text, count=1), "1,234.5"),
         (lambda text: spreadsheet(text, "\t").replace("\t0.", "\t1,234\t0."), "thousands"),
         # decimal points taken for separators of thousands

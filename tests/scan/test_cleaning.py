@@ -10,7 +10,8 @@ import pytest
 from scipy import ndimage
 
 from hyperspy_stereo import Diffraction4DStereo
-from hyperspy_stereo.scan import blocks, fit_disc
+from hyperspy_stereo.scan import fit_disc
+from hyperspy_stereo.scan.cleaning import blocks
 from hyperspy_stereo.simulation.files import write_mib
 
 SHAPE, SIZE, CENTRE, RADIUS = (36, 40), 40, 19.6, 13.0

@@ -85,7 +85,7 @@ def test_a_cropped_map_has_the_lines_of_its_part(lines, maps):
     assert np.median(cKDTree(lines.points_in_scan).query(part.points_in_scan)[0]) < 1
 
 
-def test_files_with_the_general_types_open_as_light_fields(scan, lines, maps, tmp_path):
+def test_files_with_the_general_types_work_as_light_fields(scan, lines, maps, tmp_path):
     views = scan.virtual_stereo("light field")
     for signal, general_type in ((views, "StereoPair"), (maps, "DislocationMap")):
         path = tmp_path / f"{general_type}.hspy"
@@ -93,7 +93,10 @@ def test_files_with_the_general_types_open_as_light_fields(scan, lines, maps, tm
         with h5py.File(path, "r+") as file:
             (experiment,) = file["Experiments"].values()
             experiment["metadata/Signal"].attrs["signal_type"] = general_type
-        assert type(hs.load(path)) is type(signal)
+        opened = hs.load(path)
+        assert type(opened).__name__ == general_type
+        opened = opened.detect_dislocations() if signal is views else opened
+        np.testing.assert_allclose(opened.reconstruct().points, lines.points, atol=0.05)
     assert isinstance(views, LightField)
     assert isinstance(views, StereoPair)
 

@@ -21,7 +21,7 @@ from hyperspy_stereo.plotting.overlay import (
 from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, literal, new_figure, plain_style
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.scan.overview import ScanOverview
+    from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 
 DPI = 150
 MIN_DOSE_RANGE = 0.05  # relative, either way: an even dose is not stretched into a pattern

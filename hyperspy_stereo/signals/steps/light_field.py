@@ -141,7 +141,7 @@ def without_calibration(
     )
     angles = ("kikuchi_azimuth", "scan_rotation")
     write(views, **{name: stereo.get_item(name) for name in angles})  # not their placeholders
-    return lines.keep(np.zeros(lines.n_lines, bool)) if lines.n_lines else lines
+    return lines.keep(np.zeros(len(lines.points), bool)) if lines.n_lines else lines
 
 
 def _source_images(

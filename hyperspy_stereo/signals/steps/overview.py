@@ -8,8 +8,8 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import apply_affine
+from hyperspy_stereo.scan.cleaning.overview import ScanOverview, outlines
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.overview import ScanOverview, outlines
 from hyperspy_stereo.signals import scan_state
 
 if TYPE_CHECKING:

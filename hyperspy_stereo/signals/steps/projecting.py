@@ -9,7 +9,8 @@ import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.scan.cleaning import Cleaning
+from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames, detector_views
+from hyperspy_stereo.scan.cleaning.stage import Cleaning
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames, without_lost_frames
 from hyperspy_stereo.scan.detectors import (
     Layout,
@@ -19,7 +20,6 @@ from hyperspy_stereo.scan.detectors import (
     layout_positions,
     slit_semi_axes,
 )
-from hyperspy_stereo.scan.disc_frames import DiscFrames, detector_views
 from hyperspy_stereo.scan.light_field import LAYOUT, light_field_masks
 from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.scan.rectified import rectified_frame, rectify, rectify_many

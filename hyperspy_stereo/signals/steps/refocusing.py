@@ -8,10 +8,10 @@ from numpy.typing import ArrayLike
 from tqdm import tqdm
 
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.detectors import incidence_of
-from hyperspy_stereo.scan.disc_frames import DiscFrames
 from hyperspy_stereo.scan.kikuchi import square_cells
-from hyperspy_stereo.scan.refocusing import MAX_DEPTH_PX, FocalSeries
+from hyperspy_stereo.scan.refocusing.focal_series import MAX_DEPTH_PX, FocalSeries
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, projecting
 

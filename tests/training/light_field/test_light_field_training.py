@@ -37,5 +37,5 @@ def test_a_run_is_exported_and_does_worse_than_the_shipped_weights(tmp_path):
     batch = crops(7)
     torch.testing.assert_close(crops(7)["features"], batch["features"])
     untrained, _ = load_network(tmp_path / "small-1.safetensors", "cpu")
-    shipped, _ = load_network("light-field-1", "cpu")
+    shipped, _ = load_network("light-field-2", "cpu")
     assert loss(shipped, batch)["loss"] < 0.8 * loss(untrained, batch)["loss"]

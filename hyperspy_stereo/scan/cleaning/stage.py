@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
-from hyperspy_stereo.scan import detector_faults, scan_faults
+from hyperspy_stereo.scan.cleaning import detector_faults, scan_faults
+from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
+from hyperspy_stereo.scan.cleaning.survey import Survey, survey_scan
 from hyperspy_stereo.scan.dead_pixels import (
     describe_lost_frames,
     find_dead_pixels,
@@ -18,8 +20,6 @@ from hyperspy_stereo.scan.dead_pixels import (
 )
 from hyperspy_stereo.scan.descan import mean_pattern, moving_disc, parts_of, steady_mean
 from hyperspy_stereo.scan.disc import Disc, fit_disc
-from hyperspy_stereo.scan.ellipse import disc_radii, fit_ellipse
-from hyperspy_stereo.scan.survey import Survey, survey_scan
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:

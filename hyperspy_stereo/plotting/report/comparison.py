@@ -1,4 +1,4 @@
-"""The lines of a scan on its refocused image, alone and next to the true ones."""
+"""The lines of a scan on its refocused image, next to the true ones."""
 
 from __future__ import annotations
 
@@ -19,19 +19,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 DEPTH_COLOURS = "viridis"
-
-
-@plain_style
-def lines_figure(network: DislocationNetwork, image: np.ndarray) -> Figure:
-    """Draw the lines, coloured by depth, on an `image` in the frame of the scan."""
-    figure = new_figure(6.8, 6, layout="constrained")
-    ax = show_image(figure.add_subplot(), image)
-    scale_bar(ax, image.shape, network.pixel_size, network.units)
-    if network.n_lines:
-        points = network.points_in_scan * (1, 1, network.pixel_size)
-        drawn = _draw_lines(ax, segments(points, network.line_index), colour_limits(points[:, 2]))
-        figure.colorbar(drawn, label=f"depth from the focus ({literal(network.units)})", pad=0.02)
-    return figure
 
 
 @plain_style

@@ -9,7 +9,7 @@ import dask
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.scan.blocks import (
+from hyperspy_stereo.scan.cleaning.blocks import (
     BLOCKS_PER_SIDE,
     Area,
     Binned,

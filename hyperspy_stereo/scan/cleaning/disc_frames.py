@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.scan.blocks import (
+from hyperspy_stereo.scan.cleaning.blocks import (
     Area,
     FrameReader,
     joined,
@@ -17,15 +17,15 @@ from hyperspy_stereo.scan.blocks import (
     part_of,
     read_patterns,
 )
-from hyperspy_stereo.scan.cleaning import CleanScan
+from hyperspy_stereo.scan.cleaning.detector_faults import beyond_repair
+from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, rounding_matrix
+from hyperspy_stereo.scan.cleaning.stage import CleanScan
+from hyperspy_stereo.scan.cleaning.survey import max_spikes
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
-from hyperspy_stereo.scan.detector_faults import beyond_repair
 from hyperspy_stereo.scan.direct_reading import FrameFile, untouched_file
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.ellipse import disc_radii, rounding_matrix
 from hyperspy_stereo.scan.kernels import Runs, sum_block
 from hyperspy_stereo.scan.projection import finished_views, placed_masks, project
-from hyperspy_stereo.scan.survey import max_spikes
 
 if TYPE_CHECKING:
     from dask.array import Array
