@@ -115,6 +115,7 @@ def main() -> None:
             record(path, options.side, options.detector)
         print(f"{opened(path).data.shape}, {path.stat().st_size / 1e9:.1f} GB")
         print(f"{'':14s}     s  in plain readings  file read  GB")
+        in_new_process(read_plainly, path)  # so that all jobs find the same in the system's cache
         plain = in_new_process(read_plainly, path)[0]
         print(f"{'read_plainly':14s}{plain:6.1f}")
         for prepare in (file_to_lines, refocus):

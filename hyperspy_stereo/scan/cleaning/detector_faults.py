@@ -76,7 +76,8 @@ def dark_level(sample: np.ndarray, mean: np.ndarray, bad: np.ndarray, ceiling: f
     if not lit.any():
         return 0.0
     floor, level = float(np.median(mean[darkest])), float(np.median(mean[lit]))
-    if abs(floor) < MIN_DARK_FRACTION * (level - floor):
+    is_below_one_count = abs(floor) < 0.5 and np.array_equal(sample, np.rint(sample))
+    if is_below_one_count or abs(floor) < MIN_DARK_FRACTION * (level - floor):
         return 0.0
     # Differences between patterns and between pixels are blind to the specimen and to the disc.
     change = np.diff(np.nan_to_num(sample).clip(max=ceiling), axis=0)
