@@ -309,7 +309,7 @@ def fit_rim(
     def solved(matrix, right):
         """Least squares with a trace of damping, and the inverse of the normal matrix."""
         normal = matrix.T @ matrix
-        size = np.sqrt(np.maximum(np.diag(normal), 1e-300))
+        size = np.sqrt(np.maximum(np.diag(normal), 1e-200))
         scaled = normal / np.outer(size, size) + 1e-9 * np.eye(len(size))
         inverse = np.linalg.inv(scaled) / np.outer(size, size)
         return inverse @ (matrix.T @ right), inverse

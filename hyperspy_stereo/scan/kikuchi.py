@@ -27,6 +27,7 @@ NOISY = 0.2
 SIGNIFICANT = 12  # least F of the band against an even map
 MIDDLE_PX = 128  # side of the part of a scan whose contrast is read where the band is known
 RIVAL_POWER = 0.5  # of the strongest band in the mean pattern; others above it compete with it
+RIVAL_MARGIN = 1.5  # by which a rival must explain the contrast better than the strongest band
 PATTERN_SIGMA_DEG = 0.3  # usual error of an azimuth from the mean pattern
 
 
@@ -111,7 +112,9 @@ def _band_of_pattern(
     """Choose among the bands of the mean pattern, and find where along its normal contrast is."""
     rivals = [band for band in bands if band.power >= RIVAL_POWER * bands[0].power]
     fits = [_fit_band(centres, variance, band.azimuth)[1] for band in rivals]
-    chosen = int(np.argmax([fit["significance"] for fit in fits]))
+    significance = np.array([fit["significance"] for fit in fits])
+    significance[0] *= RIVAL_MARGIN
+    chosen = int(significance.argmax())
     band, figures = rivals[chosen], fits[chosen]
     if len(rivals) > 1:
         listed = ", ".join(f"{rival.azimuth:.0f}" for rival in rivals)

@@ -24,8 +24,9 @@ def row_pitch(convergence_angle: float) -> float:
     """Return the distance of the inner rows in disc radii, for a semi-angle in mrad.
 
     Contrast changes across the band within 3 to 5 mrad; a narrow probe has room for finer rows.
+    The outermost rows always lie within the disc, as they are what tells texture from lines.
     """
-    return float(np.clip(convergence_angle / 14, 2.5, 4.5) / max(convergence_angle, 20.0))
+    return float(np.clip(convergence_angle / 14, 2.5, 4.5) / max(convergence_angle, 25.0))
 
 
 def view_weights(

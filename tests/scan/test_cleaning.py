@@ -125,6 +125,15 @@ def test_what_cannot_be_corrected_is_named(counts, message):
         calibrated(counts)
 
 
+def test_the_arm_of_a_beam_stop_does_not_move_the_disc():
+    y, x = np.indices((SIZE, SIZE)) - CENTRE
+    shadow = (DISTANCE < 4.5) | ((np.abs(x) < 2) & (y > 0))
+    with pytest.warns(UserWarning, match="beam stop"):
+        disc = Diffraction4DStereo(COUNTS * ~shadow).calibrate_disc(60).metadata.Stereo.Disc
+    np.testing.assert_allclose(disc.centre, CENTRE, atol=0.1)
+    assert np.abs(disc.descan).max() < 0.005
+
+
 def test_an_elliptical_disc_gives_the_directions_of_a_round_one():
     y, x = np.indices((SIZE, SIZE)) - CENTRE
     stretch = np.array([[1.1, 0.08], [0.08, 0.915]])

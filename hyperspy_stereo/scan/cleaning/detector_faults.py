@@ -108,7 +108,8 @@ def shadows(pattern: np.ndarray, disc: Disc, radii: np.ndarray) -> np.ndarray:
 
     `radii` is the distance (H, W) of each pixel from the centre, in disc radii.
     """
-    inside = radii < 1 - (2 * disc.edge_width + 1) / disc.radius
+    limit = 1 - (2 * disc.edge_width + 1) / disc.radius
+    inside = radii < limit
     if not inside.any():
         return inside
     level = np.median(pattern[inside])
@@ -122,8 +123,14 @@ def shadows(pattern: np.ndarray, disc: Disc, radii: np.ndarray) -> np.ndarray:
         is_black = np.median(pattern[region]) < BLACK_FRACTION * level
         if is_black or (is_sharp and length < MAX_DIM_LENGTH):
             hidden |= region
-    rim = ndimage.binary_dilation(hidden, iterations=2) & (radii < 1.2)
-    return hidden | (rim & (pattern < PENUMBRA_FRACTION * level) & (inside | (pattern <= 0)))
+    beside = ndimage.binary_dilation(hidden, iterations=2) & inside
+    hidden |= beside & (pattern < PENUMBRA_FRACTION * level)
+    # The arm of a beam stop goes on across the rim, where the disc is dim by itself.
+    centre = np.reshape(disc.centre[::-1], (2, 1, 1))
+    inwards = (limit - 1 / disc.radius) / np.maximum(radii, limit)
+    within = centre + (np.indices(pattern.shape) - centre) * inwards
+    crosses_rim = ndimage.map_coordinates(hidden, within, order=0) & ~inside & (radii < 1.3)
+    return hidden | crosses_rim
 
 
 def beyond_repair(bad: np.ndarray, disc: Disc) -> np.ndarray:

@@ -129,6 +129,9 @@ def clean_scan(
     disc = fit_disc(source - dark if vacuum is None else source)
     mean = filled(mean, bad) - dark
     bad |= find_dead_pixels(mean)
+    if vacuum is None:  # a shadow would pull on the disc of each part of the scan
+        radii = disc_radii(mean.shape, *fit_ellipse(mean, disc))
+        bad |= detector_faults.shadows(mean, disc, radii)
     parts = None
     if survey is not None and descan and max(stack.shape[:2]) >= MIN_DESCAN_SIDE:
         parts = parts_of(survey.sums, stack.shape[:2], bad, dark)
