@@ -199,7 +199,8 @@ def cleaning(signal) -> Cleaning:
         return Cleaning()
     values = node.as_dictionary()
     notes = tuple(str(note) for note in values.pop("notes", ()))
-    return Cleaning(notes, **{k: np.asarray(v) if np.ndim(v) else v for k, v in values.items()})
+    values |= {name: np.asarray(value) for name, value in values.items() if np.ndim(value)}
+    return Cleaning(notes, **values)
 
 
 def write_cleaning(signal, found: Cleaning) -> None:

@@ -26,7 +26,8 @@ def zone_images(field: LightField, depths: Tensor) -> np.ndarray:
     along, across = np.moveaxis(field.incidence.numpy(), -1, 0)
     row_weight = weight.sum(axis=1)
     row_across = (weight * across).sum(axis=1) / np.maximum(row_weight, 1e-12)
-    zones = np.array_split(np.flatnonzero(row_weight), min(N_ZONES, np.count_nonzero(row_weight)))
+    present = np.flatnonzero(row_weight)
+    zones = np.array_split(present, min(N_ZONES, len(present)))
     images = np.zeros((len(zones), len(depths), *field.shape), np.float16)
     for plane, depth in enumerate(depths.tolist()):
         rows = shifted_sums(contrast, weight[None], depth * along, depth * row_across, 0)[0]

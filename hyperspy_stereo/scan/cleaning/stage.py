@@ -18,7 +18,7 @@ from hyperspy_stereo.scan.dead_pixels import (
     listed,
     lost_frames,
 )
-from hyperspy_stereo.scan.descan import mean_pattern, moving_disc, parts_of, steady_mean
+from hyperspy_stereo.scan.descan import ScanParts, mean_pattern, moving_disc, parts_of, steady_mean
 from hyperspy_stereo.scan.disc import Disc, fit_disc
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
@@ -115,7 +115,8 @@ def clean_scan(
         )
     if known_bad is not None:
         bad |= known_bad
-    dark, ceiling, notes = 0.0, None, []
+    notes: list[str] = []
+    dark, ceiling = 0.0, None
     if survey is not None:
         bad |= _stuck_pixels(survey, filled(mean, bad), notes)
         limit = survey.reader.ceiling
@@ -136,7 +137,7 @@ def clean_scan(
     if survey is not None and descan and max(stack.shape[:2]) >= MIN_DESCAN_SIDE:
         parts = parts_of(survey.sums, stack.shape[:2], bad, dark)
     disc, plane = moving_disc(disc, parts, vacuum, filled(mean, bad) if survey else None)
-    steady = filled(mean, bad) if parts is None or plane is None else steady_mean(parts, plane, bad)
+    steady = _steady_pattern(mean, parts, plane, bad)
     disc, stretch = fit_ellipse(steady, disc)
     if stretch is not None:
         excess = np.linalg.cond(stretch) - 1
@@ -148,13 +149,19 @@ def clean_scan(
         hidden |= detector_faults.bright_seams(mean, radii, survey.n_above.size)
     if (hidden & ~bad).any():
         bad |= hidden
-        is_moving = parts is not None and plane is not None
-        steady = steady_mean(parts, plane, bad) if is_moving else filled(mean, bad)
+        steady = _steady_pattern(mean, parts, plane, bad)
     _note_bad_pixels(bad, radii < 1, disc, notes)
     cleaning = Cleaning(dark_level=dark, spike_ceiling=ceiling)
     if survey is not None:
         cleaning = _with_scan_faults(cleaning, survey, bad, radii, notes)
     return CleanScan(disc, stretch, plane, steady, bad, replace(cleaning, notes=tuple(notes)))
+
+
+def _steady_pattern(
+    mean: np.ndarray, parts: ScanParts | None, plane: np.ndarray | None, bad: np.ndarray
+) -> np.ndarray:
+    """Return the mean pattern without bad pixels, and without the smear of a descan."""
+    return filled(mean, bad) if parts is None or plane is None else steady_mean(parts, plane, bad)
 
 
 def _refuse_missing_patterns(frames: np.ndarray | Array) -> None:

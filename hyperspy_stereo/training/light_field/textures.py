@@ -103,7 +103,7 @@ def _round_things(rng: np.random.Generator) -> np.ndarray:
     usual_radius = log_uniform(rng, 1, 20)
     shell, filling = rng.random() < 0.6, rng.uniform(0, 1)
     picture = np.zeros((SIDE, SIDE))
-    for _ in range(rng.integers(2, 4 + 70 / usual_radius)):
+    for _ in range(rng.integers(2, int(4 + 70 / usual_radius))):
         radius = usual_radius * rng.lognormal(0, 0.2)
         distance = np.hypot(x - rng.uniform(0, SIDE), y - rng.uniform(0, SIDE))
         sphere = np.sqrt(np.maximum(1 - (distance / radius) ** 2, 0))
