@@ -16,6 +16,7 @@ from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, wit
 # Fractions of a pattern's brightness: a disc near a zone axis is brighter than the first nearly
 # everywhere, and than the second in places; a diffuse background is not.
 DIMMEST_FRACTION, PATCHY_FRACTION = 0.04, 0.15
+MIN_OUTER_RADIUS = 1.6  # radii of the patch; diffracted discs that overlap a disc reach less far
 MIN_OUTER_SCORE = 0.65  # see `_strongest_ring`
 _WHOLE = (
     "Keep more of the patterns if they were cropped; else move the disc to the middle of the "
@@ -202,7 +203,7 @@ def _rim_around_patch(
     relative = (image - floor) / max(bright_level(image) - floor, 1e-300)
     score, x, y, outer_radius = _strongest_ring(relative.clip(0, DIMMEST_FRACTION))
     contains_patch = np.hypot(x - centre[0], y - centre[1]) + radius < 1.15 * outer_radius
-    if score < MIN_OUTER_SCORE or outer_radius < 1.2 * radius or not contains_patch:
+    if score < MIN_OUTER_SCORE or outer_radius < MIN_OUTER_RADIUS * radius or not contains_patch:
         return None
     rows, columns = np.indices(image.shape)
     beyond = (np.hypot(columns - x, rows - y) - outer_radius) / max(0.08 * outer_radius, 2.0)

@@ -159,6 +159,13 @@ def test_a_bright_patch_is_not_taken_for_the_disc():
     assert fit_disc(ndimage.gaussian_filter(background + patch, 0.7)).radius < 14
 
 
+def test_discs_that_overlap_the_direct_one_are_not_taken_for_it():
+    y, x = np.indices((32, 32)) - 15.4
+    discs = ((0, 0, 30), (3, 0, 6), (-3, 0, 6), (0, 3, 6), (0, -3, 6))
+    pattern = sum(level * (np.hypot(x - dx, y - dy) < 12.5) for dx, dy, level in discs)
+    assert fit_disc(ndimage.gaussian_filter(1.0 * pattern, 0.8)).radius < 13.5
+
+
 def test_vacuum_is_found_by_what_it_does_not_scatter():
     counts = put(np.s_[:, 28:], np.random.default_rng(5).poisson(1.4 * DISC, COUNTS[:, 28:].shape))
     vacuum = calibrated(counts).metadata.Stereo.Cleaning.vacuum
