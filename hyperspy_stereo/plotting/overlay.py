@@ -407,7 +407,7 @@ def show_refocused(ax: Axes | None, result: Any, width: float = 6.0) -> Axes:
     image = result.refocused_image
     has_data = np.isfinite(image)
     rows, columns = (np.flatnonzero(has_data.any(axis=axis)) for axis in (1, 0))
-    shape = np.ptp(rows) + 1, np.ptp(columns) + 1
+    shape = int(np.ptp(rows)) + 1, int(np.ptp(columns)) + 1
     ax = image_axes(ax, shape, width)
     grey = np.where(has_data, stretch(image, REFOCUSED_PERCENTILES), 1.0)
     show_grey(ax, grey).set_interpolation("lanczos")

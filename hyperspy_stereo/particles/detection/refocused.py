@@ -403,9 +403,8 @@ class _Fit:
         Each particle is moved to empty positions around it, where the residual pulls on its
         parameters as it does at the particle: with texture, and with electrons that views share.
         """
-        distances = self.shape.radius * np.sqrt(
-            np.linspace(*np.square(PROBE_DISTANCE_RADII), N_PROBES)
-        )
+        nearest, farthest = PROBE_DISTANCE_RADII
+        distances = self.shape.radius * np.sqrt(np.linspace(nearest**2, farthest**2, N_PROBES))
         golden_angles = np.pi * (3 - np.sqrt(5)) * np.arange(N_PROBES)
         probes = np.repeat(self.params[:, None], N_PROBES, axis=1)
         probes[..., 0] += distances * np.cos(golden_angles)

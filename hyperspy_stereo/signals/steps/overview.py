@@ -40,6 +40,9 @@ def describe_scan(views: ViewStack, network: DislocationNetwork) -> None:
 
 def _fraction_in_field(views: ViewStack, region: np.ndarray) -> float:
     """Return how much of the scan that the views show lies in a region (Ny, Nx) of it."""
-    pixels = np.argwhere(views._inside_scan())[:, ::-1]
+    inside = views._inside_scan()
+    if inside is None:  # views that have lost their place in the scan
+        return float(region.mean())
+    pixels = np.argwhere(inside)[:, ::-1]
     x, y = apply_affine(views.view_transform, pixels).T
     return float(ndimage.map_coordinates(region, [y, x], order=0, mode="nearest").mean())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
+from typing import Any
 
 import numpy as np
 
@@ -192,7 +193,7 @@ def virtual_views(
 
 def _as_signal(
     signal,
-    views: np.ndarray,
+    views: Any,
     details: dict,
     kikuchi: float | None,
     rotation: float,
