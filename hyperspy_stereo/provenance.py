@@ -3,17 +3,37 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from hyperspy_stereo._version import __version__
-from hyperspy_stereo.warning_classes import WARNINGS
+from hyperspy_stereo.geometry.views import stereo_angle
+from hyperspy_stereo.warning_classes import warnings_in
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.geometry.rescaling import Rescaling
 
 SOURCES = "Stereo.sources"
+CONVERGENCE_ANGLE = "Acquisition_instrument.TEM.convergence_angle"
+# Entries of a record that follow a corrected calibration. Lengths are in the unit of the result.
+LATERAL_LENGTHS = (
+    "Stereo.Reconstruction.min_length",
+    "Stereo.Detection.diameter",
+    "Stereo.Detection.found_diameter",
+)
+DEPTHS = ("Stereo.defocus", "Stereo.Reconstruction.depth_range")
+ANGLES = (
+    "Stereo.angle",
+    "Stereo.incidence",
+    "Stereo.Detection.seen_from",
+    "Stereo.Detector.incidence",
+    "Stereo.Disc.mrad_per_px",
+)
+MAX_NAMED_FILES = 8
 MAX_RECORDED_VALUES = 16  # larger arrays are data, not settings
 NOT_SETTINGS = (
     "Cores",
@@ -88,15 +108,57 @@ def record_of(
         if metadata.has_item(branch):
             tree[branch] = plain(metadata.get_item(branch))
     tree.get("General", {}).pop("FileIO", None)  # times of loading: equal runs give equal files
-    by_step = plain(metadata.get_item(WARNINGS, default={}))
-    earlier = [message for text in by_step.values() for message in text.splitlines()]
     tree.setdefault("Stereo", {}).update(
         version=__version__,
         sources=source_files(metadata),
         Reconstruction=plain(settings),
-        warnings=list(dict.fromkeys([*earlier, *new_warnings])),
+        warnings=list(dict.fromkeys([*warnings_in(metadata), *new_warnings])),
     )
     return tree
+
+
+def note_rescaling(result: WithProvenance, change: Rescaling) -> None:
+    """Convert the lengths and angles in the record of a result, and list the change as an edit."""
+    record, before, after = result.provenance, change.before, change.after
+    factors = dict.fromkeys(LATERAL_LENGTHS, change.lateral) | dict.fromkeys(DEPTHS, change.axial)
+    changes = []
+    if (before.pixel_size, before.units) != (after.pixel_size, after.units):
+        changes.append(
+            f"pixel size from {before.pixel_size:.4g} {before.units} to {after.pixel_size:.4g} "
+            f"{after.units}"
+        )
+    if change.changes_angle:
+        old, new = stereo_angle(before.incidence), stereo_angle(after.incidence)
+        factors |= dict.fromkeys(ANGLES, new / old)
+        changes.append(f"stereo angle from {old:.3g}° to {new:.3g}°")
+        if "Disc" in record.get("Stereo", {}):  # the rim of the disc gave the views their angles
+            factors[CONVERGENCE_ANGLE] = new / old
+            changes.append("the convergence angle in proportion")
+    for name, factor in factors.items():
+        *branches, leaf = name.split(".")
+        node = record
+        for branch in branches:
+            node = node.get(branch, {})
+        if isinstance(node.get(leaf), int | float | list):  # not None, nor "auto"
+            node[leaf] = np.multiply(node[leaf], factor).tolist()
+    result.provenance = record
+    result.note_edit(f"rescale: {', '.join(changes) or 'no change'}")
+
+
+def name_sources(signal: Any, paths: Sequence[Path]) -> None:
+    """Write the names of the files of a signal to its metadata; a long series by its ends."""
+    names = [path.name for path in paths]
+    if len(names) > MAX_NAMED_FILES:
+        names = [f"{names[0]} to {names[-1]} ({len(names)} files)"]
+    signal.metadata.set_item(SOURCES, "\n".join(names))
+
+
+def sources_of(signal: Any) -> list[str]:
+    """Return the names of the files of a signal, also where only HyperSpy's loader knows them."""
+    loaded = signal.tmp_parameters
+    if (names := source_files(signal.metadata)) or not loaded.has_item("extension"):
+        return names
+    return [f"{loaded.filename}.{loaded.extension.lstrip('.')}"]
 
 
 def source_files(metadata: Any) -> list[str]:

@@ -131,7 +131,7 @@ def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
 
     log = warning_classes.WarningLog()
     # They stand in the result and its report. Others' notices mean nothing on a command line.
-    warnings.filterwarnings("ignore", category=warning_classes._LoggedWarning)
+    warnings.filterwarnings("ignore", category=warning_classes.RecordedWarning)
     warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
     if job.scan is None:
         result = _reconstruct_pair(job)

@@ -16,6 +16,7 @@ from natsort import natsorted
 from numpy.typing import NDArray
 
 from hyperspy_stereo.files.paths import whole_file
+from hyperspy_stereo.warning_classes import RecordedWarning
 
 # Frames whose time stamps are read to find rows; of later ones those at the ends of rows.
 _STAMPS = 10_000
@@ -257,7 +258,8 @@ def scan_rows(
                     f"The header of {name} announces a scan of {columns} x {rows} positions, but "
                     f"there are {frames} frames, which are loaded as a series. Give "
                     "navigation_shape=(columns, rows) if they are a scan.",
-                    stacklevel=4,
+                    RecordedWarning,
+                    stacklevel=5,
                 )
             return None
         complete = frames // columns
@@ -429,7 +431,8 @@ def in_recorded_order(parts: Sequence[MibInfo]) -> Sequence[MibInfo]:
                 "The files are separate acquisitions, and are joined in the order given, which is "
                 f"not that of their numbers: {', '.join(path.name for path in paths[:4])}, ... "
                 "Load them by a name with a wildcard to have them sorted.",
-                stacklevel=5,
+                RecordedWarning,
+                stacklevel=6,
             )
         return parts
     parts = sorted(parts, key=lambda part: part.number)
@@ -476,7 +479,8 @@ def joined(parts: Sequence[MibInfo]) -> MibInfo:
         warnings.warn(
             f"{first.path.name} begins with frame {first.number}: the start of the acquisition is "
             "missing, and the scan begins there.",
-            stacklevel=4,
+            RecordedWarning,
+            stacklevel=5,
         )
     return replace(
         first,
@@ -534,7 +538,8 @@ def _warn_of_left_out(info: MibInfo, rows: ScanRows, first: int, last: int) -> N
             f"patterns, but by its time stamps {name} contains rows of {length}, and the scan "
             "comes out scrambled. Give (columns, rows), here "
             f"navigation_shape=({length}, {(last - start) // length}).",
-            stacklevel=4,
+            RecordedWarning,
+            stacklevel=5,
         )
     elif not info.cut and (before or each or after > 0):
         counts = {"before the scan": before, "after each of its rows": each, "after it": after}
@@ -543,7 +548,8 @@ def _warn_of_left_out(info: MibInfo, rows: ScanRows, first: int, last: int) -> N
             f"{name} contains {last - first} frames in rows of {rows.length}, more than the "
             f"{rows.columns} x {rows.rows} positions of its scan. Left out are {where}; "
             f"navigation_shape=({last - first}, 1) loads all.",
-            stacklevel=4,
+            RecordedWarning,
+            stacklevel=5,
         )
 
 

@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.files.tables import END_KEY, END_MARK
+from hyperspy_stereo.warning_classes import RecordedWarning
 
 DECIMAL_COMMA = re.compile(r"\s*[-+]?\d*,\d+([eE][-+]?\d+)?\s*")
 THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(,\d{3})+")  # 54,064 may be that, 0,064 cannot
@@ -67,7 +68,7 @@ class TextTable:
                     where = f"line {reader.line_num} of {path.name}"
                     warnings.warn(
                         f"{where} is not as it was saved, and is left out: {line[:60]}",
-                        UserWarning,
+                        RecordedWarning,
                         stacklevel=5,
                     )
         self.blob = "".join(blob)
@@ -86,6 +87,7 @@ class TextTable:
             raise ValueError(f"it ends within a line, without the mark of its end: {remedy}")
         warnings.warn(
             f"{self._file_name} may have lost its end, after {len(self._rows)} rows: {remedy}.",
+            RecordedWarning,
             stacklevel=5,
         )
 

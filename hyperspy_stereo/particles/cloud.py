@@ -37,7 +37,8 @@ from hyperspy_stereo.particles.distribution.radial_distribution import (
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.particles.spectra import particle_spectra
 from hyperspy_stereo.particles.summary import cloud_html, cloud_text
-from hyperspy_stereo.provenance import WithProvenance
+from hyperspy_stereo.provenance import WithProvenance, note_rescaling
+from hyperspy_stereo.warning_classes import WarningLog
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -201,7 +202,7 @@ class ParticleCloud(Calibrated, WithProvenance):
         if self._thickness is not None:
             thickness, error = self._thickness
             cloud._thickness = thickness * change.given, error * change.given
-        cloud.note_edit(f"rescale({pixel_size}, {stereo_angle}, {units!r})")
+        note_rescaling(cloud, change)
         return cloud
 
     # Size of the slab --------------------------------------------------------------------------
@@ -528,7 +529,8 @@ class ParticleCloud(Calibrated, WithProvenance):
     @classmethod
     def load(cls, path: str | Path) -> ParticleCloud:
         """Read what :meth:`save` wrote."""
-        return load_cloud(cls, path)
+        log = WarningLog()
+        return log.added_to(load_cloud(cls, path), "load")
 
     def plot(self, colour: str = "depth", backend: str = "ipyvolume", **kwargs: Any) -> Any:
         """Show the particles as balls of their radius in the slab.

@@ -73,7 +73,8 @@ class LightFieldMap(DislocationMap):
                 'disparity_range and refine="joint" belong to the matching of views; in a light '
                 "field the depths are found with the lines. Leave them out."
             )
-        return light_field.traced_network(self, self._cores(), min_confidence, min_length), {}
+        arguments = self, self._cores(), min_confidence, min_length
+        return light_field.traced_network(*arguments), light_field.selection(*arguments)
 
     def plot_overlay(self, view: int | None = None, **kwargs: Any) -> Axes:
         """Show the lines on the refocused image of the scan, coloured by depth; return the axes.

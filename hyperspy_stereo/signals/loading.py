@@ -20,8 +20,10 @@ from hyperspy_stereo.files.merlin import check_frames, load_mib
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.pictures import picture, stack_of_files, without_colour
 from hyperspy_stereo.geometry.pixel_size import length_name
+from hyperspy_stereo.provenance import name_sources, source_files
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.warning_classes import WarningLog
 
 HDF5 = ("h5", "hdf5")
 SCAN_TYPE = "Diffraction4D-Stereo"
@@ -88,7 +90,18 @@ def load(
     >>> s = load("scan.mib", navigation_shape=(256, 256))  # doctest: +SKIP
     >>> s = load("pattern_*.tif", navigation_shape=(64, 48))  # doctest: +SKIP
     """
+    log = WarningLog()
     paths = _paths(filename)
+    loaded = _load(paths, navigation_shape, lazy, reader_arguments)
+    if hasattr(loaded, "axes_manager") and (len(paths) > 1 or not source_files(loaded.metadata)):
+        name_sources(loaded, paths)
+    return log.added_to(loaded, "load")
+
+
+def _load(
+    paths: list[Path], navigation_shape: Sequence[int] | None, lazy: bool, reader_arguments: dict
+):
+    """Return what some files contain; the arguments are those of `load`."""
     path, shape = paths[0], None
     if navigation_shape is not None:
         sides = np.atleast_1d(navigation_shape).tolist()

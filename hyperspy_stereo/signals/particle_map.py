@@ -188,8 +188,9 @@ class ParticleMap(ViewStack):
         [200.0]
         """
         self._check_images(1)
+        log = WarningLog()
         cloud = planar_cloud(self, range(self.n_views)[self._check_view(view)])
-        cloud.provenance = record_of(self.metadata, {"view": view})
+        cloud.provenance = record_of(self.metadata, {"view": view}, log.messages)
         return cloud
 
     def plot_particles(self, view: int | None = None, **kwargs: Any) -> Axes:

@@ -12,7 +12,7 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.provenance import record_of
+from hyperspy_stereo.provenance import record_of, sources_of
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
@@ -36,6 +36,7 @@ from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,
+    withdraw_warnings,
 )
 
 if TYPE_CHECKING:
@@ -120,7 +121,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> round(Diffraction4DStereo(pattern).calibrate_disc(60).metadata.Stereo.Disc.radius)
         10
         """
-        log = WarningLog()
+        log = WarningLog(vacuum)
         scan_state.check_scan(self, dimensions=(0, 1, 2))
         if convergence_angle is None:
             convergence_angle = self.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
@@ -143,7 +144,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 CalibrationWarning,
                 stacklevel=2,
             )
-        self.metadata.set_item(scan_state.CONVERGENCE_ANGLE, angle)
+        scan_state.write_convergence_angle(self, angle)
+        vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
+        fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
+        scan_state.write(self, scan_state.DISC, vacuum=fitted_to)
         scan_state.write_disc(self, disc.centre, radius=disc.radius, edge_width=disc.edge_width)
         scan_state.write(self, scan_state.DISC, descan=scan.descan, stretch=scan.stretch)
         scan_state.write(self, scan_state.DISC, pattern=scan.pattern.astype(np.float32))
@@ -295,14 +299,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 )
             angle, sigma, defocus, flip = fit.angle, float(fit.sigma), fit.defocus, measured_flip
             if defocus_sign is None:
-                warnings.warn(
-                    "The depth may be mirrored: the data fit this scan rotation and the opposite "
-                    "one alike. Give defocus_sign=1 if the specimen lies beyond the focus of the "
-                    "probe (overfocus), -1 if before it, or rotation=... from a calibration "
-                    "specimen.",
-                    CalibrationWarning,
-                    stacklevel=2,
-                )
+                warnings.warn(calibrating.MAY_BE_MIRRORED, CalibrationWarning, stacklevel=2)
         scan_state.write(
             self, scan_rotation=angle, scan_flip=flip, scan_rotation_sigma=sigma, defocus=defocus
         )
@@ -353,10 +350,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.calibrate_rotation(-18).refocus(depths=[-20, 0, 20], upsample=2).data.shape
         (3, 40, 40)
         """
+        log = WarningLog()
         scan_state.check_scan(self)
         if not self.metadata.has_item(scan_state.DISC):
             self.calibrate_disc(show_progressbar=show_progressbar)
-        return refocused(self, depths, upsample, rows, show_progressbar)
+        return log.added_to(refocused(self, depths, upsample, rows, show_progressbar), "refocus")
 
     def reconstruct(
         self,
@@ -452,7 +450,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             lines = light_field.without_calibration(self, views, lines, refusal)
         describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
-        settings = {"min_confidence": confidence, "min_length": min_length}
+        settings = light_field.selection(views, cores, confidence, min_length)
         lines.provenance = record_of(views.metadata, settings, log.messages)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 
@@ -464,7 +462,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         refusal = None
         if known("Stereo.kikuchi_azimuth") is None:
             try:
-                calibrating.write_kikuchi(self, *calibrating.find_kikuchi(self, show_progressbar))
+                calibrating.measure_kikuchi(self, show_progressbar)
             except ValueError as no_band:
                 refusal = no_band
         other_sign = (defocus_sign or 0) * known("Stereo.defocus", default=0.0) < 0
@@ -476,6 +474,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 return no_parallax
         else:
             calibrating.warn_of_other_sign(self, defocus_sign)
+            if defocus_sign is not None:
+                withdraw_warnings(self, "calibrate_rotation", calibrating.MAY_BE_MIRRORED)
         return refusal
 
     def virtual_stereo(
@@ -546,6 +546,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.virtual_stereo("line", n_views=5, direction=37.0, rotation=-18.0).n_views
         5
         """
+        log = WarningLog()
         scan_state.check_scan(self)
         if masks is not None and np.ndim(masks) == 2:
             return projecting.single_image(self, np.asarray(masks))
@@ -556,7 +557,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                     "The light field has detectors of its own: leave out n_views, radius, shape, "
                     "positions, segments and masks, or choose another layout."
                 )
-            return projecting.light_field_views(self, direction, rotation, show_progressbar)
+            views = projecting.light_field_views(self, direction, rotation, show_progressbar)
+            return log.added_to(views, "virtual_stereo")
         axes, disc = projecting.image_axes(self), scan_state.read(self).disc
         rotation, flip = projecting.scan_rotation(self, rotation)
         if sum(own is not None for own in (positions, segments, masks)) > 1:
@@ -576,7 +578,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             masks, details, kikuchi = projecting.round_detectors(
                 self, layout, n_views, radius, shape, direction, positions, show_progressbar
             )
-        return projecting.virtual_views(self, masks, details, kikuchi, rotation, flip, axes)
+        views = projecting.virtual_views(self, masks, details, kikuchi, rotation, flip, axes)
+        return log.added_to(views, "virtual_stereo")
 
     def interactive_stereo(
         self,

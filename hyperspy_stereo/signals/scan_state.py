@@ -16,14 +16,15 @@ from scipy import ndimage
 
 from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
+from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.stage import Cleaning, CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.warning_classes import withdraw_warnings
 
-CONVERGENCE_ANGLE = "Acquisition_instrument.TEM.convergence_angle"
 DISC, CLEANING = "Stereo.Disc", "Stereo.Cleaning"
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
 SERPENTINE_CUT = (
@@ -146,6 +147,15 @@ def write(signal, node: str = "Stereo", **values: object) -> None:
             delattr(signal.metadata.get_item(node), name)
 
 
+def write_convergence_angle(signal, angle: float) -> None:
+    """Write the semi-angle in mrad; a defocus that was measured with another one follows it."""
+    earlier = signal.metadata.get_item(CONVERGENCE_ANGLE)
+    defocus = signal.metadata.get_item("Stereo.defocus")
+    if defocus is not None and earlier not in (None, angle):
+        write(signal, defocus=float(defocus * np.tan(earlier / 1000) / np.tan(angle / 1000)))
+    signal.metadata.set_item(CONVERGENCE_ANGLE, angle)
+
+
 def write_disc(signal, centre: Iterable[float], **values: object) -> None:
     """Write entries of the disc, with the shapes of the patterns and scan that they hold for."""
     axes = signal.axes_manager
@@ -235,6 +245,8 @@ def forget(signal, *also: str) -> None:
         calibrated = name.startswith(("Disc", "Cleaning", "kikuchi_", "scan_rotation", "defocus"))
         if calibrated or name in also:
             delattr(stereo, name)
+    for step in ("calibrate_disc", "calibrate_kikuchi", "calibrate_rotation"):
+        withdraw_warnings(signal, step)
 
 
 def replace(source, target) -> None:

@@ -93,7 +93,7 @@ class StereoPair(ViewStack):
         >>> StereoPair.from_images(left, right, stereo_angle=8, pixel_size=2.5, units="nm")
         <StereoPair, title: , dimensions: (2|64, 64), stereo angle 8°, 2.5 nm/px>
         """
-        log = WarningLog()
+        log = WarningLog(left, right)
         if is_series((left, right)):
             settings = stereo_angle, geometry, pixel_size, units
             return over_time(lambda a, b: cls.from_images(a, b, *settings), (left, right))
@@ -158,8 +158,8 @@ class StereoPair(ViewStack):
         >>> two_rings.incidence[:, 0].round(1).tolist()
         [8.7, -8.7, 26.2, -26.2]
         """
-        log = WarningLog()
         items = as_list(images)
+        log = WarningLog(*items)
         if len(items) < 2:
             raise ValueError(f"at least two images are needed, got {len(items)}.")
         if is_series(items):
@@ -258,8 +258,9 @@ class StereoPair(ViewStack):
         for key, value in registered.report.items():
             result.metadata.set_item(f"Stereo.Alignment.{key}", value)
         result.metadata.set_item("Stereo.epipolar_angle", 0.0)
-        result.set_incidence(registered.incidence)
-        return log.recorded_in(result, "align")
+        result.metadata.set_item("Stereo.geometry", self.geometry)
+        result._write_incidence(registered.incidence)
+        return log.added_to(result, "align")
 
     def _with_images(self, images: np.ndarray, to_input: np.ndarray) -> StereoPair:
         """These views on another grid; the affine `to_input` leads from its px to the present."""
@@ -312,8 +313,9 @@ class StereoPair(ViewStack):
         """
         from hyperspy_stereo.signals.steps.denoising import denoised_views
 
+        log = WarningLog()
         check_size(self.data.shape, "denoise")
-        return denoised_views(self, mask, steps, show_progressbar)
+        return log.added_to(denoised_views(self, mask, steps, show_progressbar), "denoise")
 
     def detect_dislocations(
         self,
@@ -504,9 +506,11 @@ class StereoPair(ViewStack):
         >>> float(tomogram.axes_manager["z"].axis[tomogram.data[:, 4, 16].argmax()])
         8.0
         """
-        return tomograms.tomogram_of(
+        log = WarningLog(self)
+        volume = tomograms.tomogram_of(
             self, method, thickness, polarity, iterations, show_progressbar
         )
+        return log.added_to(volume, "tomogram")
 
     def place_tomogram(self, volume: Any, axes: str = "zyx") -> Signal2D:
         """Give a tomogram that another program made from these views the frame of :meth:`tomogram`.
@@ -525,7 +529,8 @@ class StereoPair(ViewStack):
         ValueError
             If `axes` does not name three axes, or the volume's shape does not fit the images.
         """
-        return tomograms.placed_tomogram(self, volume, axes)
+        log = WarningLog(self)
+        return log.added_to(tomograms.placed_tomogram(self, volume, axes), "place_tomogram")
 
     def gui(self, display: bool = True, toolkit: str | Iterable[str] | None = None, **knobs: Any):
         """Show a panel that goes from these views to lines in 3D and their crystal."""

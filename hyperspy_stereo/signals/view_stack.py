@@ -21,6 +21,7 @@ from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
+    WarningLog,
 )
 
 
@@ -223,6 +224,7 @@ class ViewStack(SafeSaving, Signal2D):
         >>> pair.set_incidence([4, -4], "tilt").incidence.round(1).tolist()
         [[69.8, 0.0], [-69.8, 0.0]]
         """
+        log = WarningLog()
         rows = checks.number_array(incidence, "incidence")
         known = geometry or self.metadata.get_item("Stereo.geometry")
         largest = np.abs(rows).max(initial=0)
@@ -246,7 +248,7 @@ class ViewStack(SafeSaving, Signal2D):
         stereo_angle(rows)
         self.metadata.set_item("Stereo.geometry", check_geometry(known or "tiltless"))
         self._write_incidence(rows)
-        return self
+        return log.recorded_in(self, "set_incidence")
 
     def _write_incidence(self, rows: np.ndarray) -> None:
         self.metadata.set_item(INCIDENCE, rows)

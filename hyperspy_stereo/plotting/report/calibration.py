@@ -14,13 +14,19 @@ def calibration_of(record: dict[str, Any]) -> dict[str, Any]:
         "convergence_angle_mrad": microscope.get("convergence_angle"),
         "disc_centre_px": disc.get("centre"),
         "disc_radius_px": disc.get("radius"),
-        "kikuchi_azimuth_deg": stereo.get("kikuchi_azimuth"),
+        "kikuchi_azimuth_deg": kikuchi_azimuth_of(stereo),
         "scan_rotation_deg": stereo.get("scan_rotation"),
         "scan_rotation_sigma_deg": stereo.get("scan_rotation_sigma"),
         "scan_flip": stereo.get("scan_flip"),
         "defocus": stereo.get("defocus"),
         "corrections": list(stereo.get("Cleaning", {}).get("notes") or []),
     }
+
+
+def kikuchi_azimuth_of(stereo: dict[str, Any]) -> float | None:
+    """Return the azimuth of the band that the detectors lay along; None if there was none."""
+    has_band = stereo.get("Detector", {}).get("along_band", True)
+    return stereo.get("kikuchi_azimuth") if has_band else None
 
 
 def calibration_rows(calibration: dict[str, Any], units: str) -> list[tuple[str, str]]:

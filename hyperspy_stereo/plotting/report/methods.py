@@ -1,22 +1,31 @@
-"""The methods paragraph of a result, from its record, and the works that it cites."""
+"""The methods paragraph of a result, and the works that it cites.
+
+It only words what the steps have recorded. No number comes from a default of this version: the
+result may have been made with other settings, or by another version.
+"""
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from hyperspy_stereo.geometry.views import stereo_angle
+from hyperspy_stereo.plotting.report.calibration import kikuchi_azimuth_of
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
     "unet": "O. Ronneberger, P. Fischer and T. Brox, U-Net: convolutional networks for biomedical "
     "image segmentation, MICCAI (2015) 234, doi:10.1007/978-3-319-24574-4_28.",
+    "tiltless": "E. Oveisi et al., Tilt-less 3-D electron imaging and reconstruction of complex "
+    "curvilinear structures, Scientific Reports 7 (2017) 10630, doi:10.1038/s41598-017-07537-6.",
     "parallax": "B. Hudson and M. J. Makin, J. Phys. E 3 (1970) 311.",
     "contrast": "P. B. Hirsch, A. Howie, R. B. Nicholson, D. W. Pashley and M. J. Whelan, Electron "
     "Microscopy of Thin Crystals, Krieger (1977).",
 }
 DETECTORS = {
     "unet": "detected in each view by a U-Net",
-    "light field": "located in three dimensions by a U-Net that reads all views at once",
+    "light field": "located in three dimensions by a U-Net that reads the views refocused to a "
+    "series of depths",
     "ridge": "detected in each view by a ridge filter",
     "matched": "detected in each view by matched filters",
     "refocused": "located in the refocused volume of all views, and fitted to them",
@@ -27,121 +36,167 @@ DETECTORS = {
 }
 
 
-def methods_of(result: Any, stereo: dict[str, Any], things: str) -> tuple[str, list[str]]:
-    """Return the paragraph and its references; `stereo` is the record below ``Stereo``."""
-    references = [
-        f"The hyperspy_stereo developers, hyperspy_stereo, version {stereo.get('version')}.",
-        WORKS["hyperspy"],
-    ]
+CITATION = re.compile(rf"\[({'|'.join(WORKS)})\]")  # in a sentence, such as [unet]
 
-    def cite(work: str) -> str:
-        if WORKS[work] not in references:
-            references.append(WORKS[work])
-        return f"[{references.index(WORKS[work]) + 1}]"
 
+def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
+    """Return the paragraph and its references; `things` are "Dislocations" or "Particles"."""
+    stereo = result.provenance.get("Stereo", {})
+    version = stereo.get("version")
     sentences = [
-        f"The data were analysed with hyperspy_stereo {stereo.get('version')} [1], an extension of "
-        "HyperSpy [2].",
-        *_acquisition(result, stereo),
+        f"The data were analysed with hyperspy_stereo {version} [1], an extension of HyperSpy "
+        "[hyperspy].",
+        *_scan(stereo),
+        *_views(result, stereo),
+        *_detection(stereo, things),
+        *_depths(result, stereo),
+        *_selection(stereo, result.units),
+        *_burgers_vectors(stereo),
+        *_edits(stereo),
     ]
+    paragraph = " ".join(sentences)
+    cited = list(dict.fromkeys(CITATION.findall(paragraph)))
+    paragraph = CITATION.sub(lambda key: f"[{cited.index(key[1]) + 2}]", paragraph)
+    own = f"The hyperspy_stereo developers, hyperspy_stereo, version {version}."
+    return paragraph, [own, *(WORKS[key] for key in cited)]
+
+
+def _scan(stereo: dict[str, Any]) -> list[str]:
+    """Return sentences on a 4D-STEM scan, its cleaning and its calibration."""
+    disc = stereo.get("Disc", {})
+    if "mrad_per_px" not in disc:
+        return []
+    rows, columns = stereo["scan_shape"]
+    fitted_to = "patterns recorded in vacuum" if "vacuum" in disc else "the mean pattern"
+    sentences = [
+        f"One 4D-STEM scan of {columns} × {rows} positions was used (convergence semi-angle "
+        f"{disc['radius'] * disc['mrad_per_px']:.3g} mrad). Its bright-field disc was fitted to "
+        f"{fitted_to}.",
+        *(stereo.get("Cleaning", {}).get("notes") or []),
+    ]
+    rotation, sigma = stereo.get("scan_rotation"), stereo.get("scan_rotation_sigma")
+    mirrored = ", with a mirrored detector" if stereo.get("scan_flip") else ""
+    if rotation is None:
+        how = "could not be measured"
+    elif sigma is None:
+        how = f"was taken as {rotation:.1f}°{mirrored}"
+    else:
+        how = f"was measured from the parallax as {rotation:.1f}° ± {sigma:.1f}°{mirrored}"
+    return [*sentences, f"The rotation between scan and detector {how}."]
+
+
+def _views(result: Any, stereo: dict[str, Any]) -> list[str]:
+    """Return sentences on how the views were made, registered and denoised."""
+    sentences = []
+    if len(result.incidence) > 1:
+        pixels = f"pixels of {result.pixel_size:.4g} {result.units}"
+        if result.geometry == "tilt":
+            how = "recorded by tilting the specimen"
+        elif "Detector" not in stereo:
+            how = "recorded in one exposure, without tilting [tiltless]"
+        else:
+            where = "in the disc" if kikuchi_azimuth_of(stereo) is None else "along a Kikuchi band"
+            how = f"formed by virtual detectors {where}, without tilting [tiltless]"
+        sentences.append(
+            f"The {len(result.incidence)} views, spanning {stereo_angle(result.incidence):.3g}°, "
+            f"with {'uncalibrated pixels' if result.units == 'px' else pixels}, were {how}."
+        )
+    if (residual := stereo.get("Alignment", {}).get("residual")) is not None:
+        sentences.append(f"The views were registered to a residual of {residual:.2g} px.")
+    if (steps := stereo.get("Denoising", {}).get("steps")) is not None:
+        sentences.append(
+            f"The views were denoised by a neural network trained on them alone, in {steps} steps."
+        )
+    return sentences
+
+
+def _is_traced(stereo: dict[str, Any]) -> bool:
+    """Return whether lines were traced in the volume of a light field, and not matched."""
+    return stereo.get("Detection", {}).get("method") == "light field"
+
+
+def _detection(stereo: dict[str, Any], things: str) -> list[str]:
+    sentences = []
     detection = stereo.get("Detection", {})
-    is_traced = detection.get("method") == "light field" and things == "Dislocations"
     if (how := DETECTORS.get(detection.get("method"))) is not None:
         weights = detection.get("weights")
         details = [f"weights {weights['name']}"] if isinstance(weights, dict) else []
-        if "threshold" in detection and things == "Dislocations" and not is_traced:
+        if "threshold" in detection and things == "Dislocations" and not _is_traced(stereo):
             details.append(f"threshold {detection['threshold']:.2g}")
-        cited = f" {cite('unet')}" if "U-Net" in how else ""
-        sentences.append(
-            f"{things} were {how}{cited}" + (f" ({', '.join(details)})." if details else ".")
-        )
+        how = how.replace("U-Net", "U-Net [unet]")
+        sentences.append(f"{things} were {how}" + (f" ({', '.join(details)})." if details else "."))
     if (columns := stereo.get("Columns")) is not None:
         sentences.append(
             f"Atomic columns were located in a {columns.get('mode')} image, and their atoms "
             f"counted as {columns.get('crystal')}. Each column is centred on z = 0: its height "
             "was not measured."
         )
-    if len(result.incidence) > 1:
-        fitted = ", and fitted to the images of all views" if getattr(result, "fit", None) else ""
-        origin = (
-            "They are counted from the focus of the probe."
-            if is_traced
-            else "Only differences of depth are measured."
-        )
-        sentences.append(
-            f"Depths were obtained from the parallax {cite('parallax')}{fitted}. {origin} "
-            "Errors are one standard deviation."
-        )
+    return sentences
+
+
+def _depths(result: Any, stereo: dict[str, Any]) -> list[str]:
+    if len(result.incidence) < 2:
+        return []
+    # A part of a network has no `fit`, although its depths were fitted.
+    is_fitted = stereo.get("Reconstruction", {}).get("fitted") or getattr(result, "fit", None)
+    fitted = ", and fitted to the images of all views" if is_fitted else ""
+    return [
+        f"Depths were obtained from the parallax [parallax]{fitted}.",
+        "They are counted from the focus of the probe."
+        if _is_traced(stereo)
+        else "Only differences of depth are measured.",
+        "Errors are one standard deviation.",
+    ]
+
+
+def _selection(stereo: dict[str, Any], units: str) -> list[str]:
+    """Return sentences on which lines or points were kept."""
     settings = stereo.get("Reconstruction", {})
-    if is_traced and "min_confidence" in settings:
-        sentences.append(_selection_of_traced_lines(settings, result.units))
-    elif "min_confidence" in settings:
-        shortest = settings.get("min_length")
-        too_short = (
-            "" if shortest is None else f", and lines shorter than {shortest:g} {result.units},"
-        )
-        sentences.append(
-            f"Points with a confidence below {settings['min_confidence']:g}{too_short} were "
-            "discarded."
-        )
-    if (reflections := stereo.get("Reflections")) is not None:
-        sentences.append(
-            f"Burgers vectors in {reflections['crystal']} were assigned from the contrast under "
-            f"g = {', '.join(reflections['g'])} {cite('contrast')}, from glide planes and from "
-            "their conservation at junctions, where one had a probability of 95 % or more. "
-            "Their signs were not determined."
-        )
-    if edits := stereo.get("edits"):
-        sentences.append(
-            f"The result was then edited in {len(edits)} step{'s' * (len(edits) > 1)}, listed "
-            "below."
-        )
-    return " ".join(sentences), references
+    if "min_confidence" not in settings:
+        return []
+    confidence, shortest = settings["min_confidence"], settings.get("min_length")
+    # Up to version 0.2, this edit left the recorded lengths in their old calibration.
+    if any(edit.startswith("rescale(") for edit in stereo.get("edits", [])):
+        shortest = None
+    if not _is_traced(stereo):
+        short = "" if shortest is None else f", as were pieces shorter than {shortest:.4g} {units}"
+        return [
+            f"Matches with a confidence below {confidence:g} were discarded{short}; depths were "
+            "interpolated across short gaps within a line."
+        ]
+    limits = [f"a mean probability of at least {confidence:g}"]
+    if shortest is not None:
+        limits.append(f"a projected length of at least {shortest:.4g} {units}")
+    fraction = settings.get("min_confirmed_fraction")
+    part = "most" if fraction is None else f"at least {fraction:.0%}"
+    return [
+        "Lines were traced in the volume of the U-Net, and kept or discarded as a whole: a line "
+        f"needed {' and '.join(limits)}, and two independent halves of the electrons both had to "
+        f"show {part} of it.",
+        "Lines that looked like boundaries or surface texture were discarded.",
+    ]
 
 
-def _selection_of_traced_lines(settings: dict[str, Any], units: str) -> str:
-    """Return the sentence on which lines of a light field were kept."""
-    from hyperspy_stereo.lines.light_field import reconstruction
-
-    shortest = settings.get("min_length")
-    length = (
-        f"{reconstruction.MIN_LENGTH_PX:g} voxels" if shortest is None else f"{shortest:g} {units}"
-    )
-    return (
-        "Lines were traced in that volume, and kept or discarded as a whole. Those kept have a "
-        f"mean probability of at least {settings['min_confidence']:g} and a projected length of "
-        f"at least {length}, and two independent halves of the electrons both show at least "
-        f"{reconstruction.MIN_CONFIRMED_FRACTION:.0%} of each."
-    )
+def _burgers_vectors(stereo: dict[str, Any]) -> list[str]:
+    if (reflections := stereo.get("Reflections")) is None:
+        return []
+    return [
+        f"Burgers vectors in {reflections['crystal']} were assigned from the contrast under "
+        f"g = {', '.join(reflections['g'])} [contrast], from glide planes and from "
+        "their conservation at junctions, where one had a probability of 95 % or more. "
+        "Their signs were not determined."
+    ]
 
 
-def _acquisition(result: Any, stereo: dict[str, Any]) -> list[str]:
-    """Return sentences on the views and their calibration."""
+def _edits(stereo: dict[str, Any]) -> list[str]:
+    edits = stereo.get("edits", [])
+    n_changes = sum(not edit.startswith("rescale") for edit in edits)
     sentences = []
-    pixels = (
-        "uncalibrated pixels"
-        if result.units == "px"
-        else f"pixels of {result.pixel_size:.4g} {result.units}"
-    )
-    if len(result.incidence) > 1:
-        how = (
-            "by tilting the specimen"
-            if result.geometry == "tilt"
-            else "in one exposure, without tilting"
-        )
+    if n_changes < len(edits):
+        sentences.append("The calibration was changed afterwards; the new one is quoted here.")
+    if n_changes:
         sentences.append(
-            f"The {len(result.incidence)} views, spanning "
-            f"{stereo_angle(result.incidence):.3g}°, with {pixels}, were recorded {how}."
+            f"The result was then edited in {n_changes} step{'s' * (n_changes > 1)}, listed below, "
+            "to which the limits above were not applied."
         )
-    if "mrad_per_px" in stereo.get("Disc", {}):
-        disc, degrees = stereo["Disc"], stereo.get("scan_rotation")
-        rotation = "not known" if degrees is None else f"{degrees:.1f}°"
-        sentences.append(
-            "They were formed by virtual detectors in the bright-field disc of a 4D-STEM scan "
-            f"(convergence semi-angle {disc['radius'] * disc['mrad_per_px']:.3g} mrad, scan "
-            f"rotation {rotation})."
-        )
-        sentences += stereo.get("Cleaning", {}).get("notes") or []
-    if (residual := stereo.get("Alignment", {}).get("residual")) is not None:
-        sentences.append(f"They were registered to a residual of {residual:.2g} px.")
     return sentences

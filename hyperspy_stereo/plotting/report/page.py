@@ -44,7 +44,7 @@ def write_report(result: Any, path: str | Path) -> Path:
     stereo = record.get("Stereo", {})
     is_network = hasattr(result, "line_index")
     things = "Dislocations" if is_network else "Particles"
-    paragraph, references = methods_of(result, stereo, things)
+    paragraph, references = methods_of(result, things)
     warnings = [f'<p class="warning">{escape(text)}</p>' for text in stereo.get("warnings", [])]
     sections = {
         "Summary": html_table("", (summary_figures if is_network else cloud_figures)(result)),

@@ -14,7 +14,7 @@ from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -25,6 +25,11 @@ Line = tuple[float, float]  # azimuth in degrees, and offset from the disc's cen
 MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS = 12.0, 3.0
 MIN_SIGNED_PARALLAX_PX = 0.7  # at the rim; nearer to the focus the sign of the defocus is unsure
 MIN_CHECKED_SIDE = 24  # positions
+MAY_BE_MIRRORED = (
+    "The depth may be mirrored: the data fit this scan rotation and the opposite one alike. Give "
+    "defocus_sign=1 if the specimen lies beyond the focus of the probe (overfocus), -1 if before "
+    "it, or rotation=... from a calibration specimen."
+)
 
 
 def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float, dict]:
@@ -34,6 +39,13 @@ def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float
         patterns, descan = frames.part()
     azimuth, band = kikuchi_azimuth(patterns, frames.disc, descan, frames.dead, frames.pattern)
     return azimuth, _scaled(band, frames.reader.binning)
+
+
+def measure_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> None:
+    """Find the Kikuchi line for another step, and write it with its warnings."""
+    log = WarningLog()
+    write_kikuchi(signal, *find_kikuchi(signal, show_progressbar))
+    log.recorded_in(signal, "calibrate_kikuchi")
 
 
 def write_kikuchi(signal: Signal2D, azimuth: float, band: dict) -> None:
@@ -95,7 +107,7 @@ def measure_rotation(
     """Return rotation and flip; the Kikuchi band is calibrated first, if the scan has one."""
     if not signal.metadata.has_item("Stereo.kikuchi_azimuth"):
         try:
-            write_kikuchi(signal, *find_kikuchi(signal, show_progressbar))
+            measure_kikuchi(signal, show_progressbar)
         except ValueError as no_band:
             try:
                 return _rotation_along(signal, None, flip, defocus_sign, show_progressbar)

@@ -126,6 +126,21 @@ def traced_network(
     return network
 
 
+def selection(
+    views: ViewStack, cores: CoreVolume, min_confidence: float, min_length: float | None
+) -> dict[str, float]:
+    """Return the limits by which `traced_network` keeps a line, with its defaults spelled out."""
+    from hyperspy_stereo.lines.light_field import reconstruction
+
+    if min_length is None:
+        min_length = reconstruction.MIN_LENGTH_PX * cores.binning * views._image_axes()[0]
+    return {
+        "min_confidence": min_confidence,
+        "min_length": min_length,
+        "min_confirmed_fraction": reconstruction.MIN_CONFIRMED_FRACTION,
+    }
+
+
 def without_calibration(
     scan: Signal2D, views: ViewStack, lines: DislocationNetwork, refusal: ValueError
 ) -> DislocationNetwork:

@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames, detector_views
 from hyperspy_stereo.scan.cleaning.stage import Cleaning
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames, without_lost_frames
@@ -34,7 +35,7 @@ from hyperspy_stereo.signals.steps.calibrating import (
 )
 from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.warning_classes import WARNINGS, ImageQualityWarning, withdraw_warnings
 
 
 def image_axes(signal) -> list[dict]:
@@ -227,8 +228,11 @@ def _as_signal(
         # All in one block: lost frames are known from all views, a rotation needs each of them
         # whole, and dask would read the scan again for every piece. Views are small next to it.
         block = (len(views), *shape)
+        # A warning from within the graph would come too late for the record, or stay on a worker.
+        total = cleaning.bright_field
+        is_announced = total is not None and _warn_of_lost_frames(cleaning.corrected(total[None]))
         views = views.rechunk(-1).map_blocks(
-            _rectified, cleaning, azimuth, many, chunks=block, meta=views._meta
+            _rectified, cleaning, azimuth, many, not is_announced, chunks=block, meta=views._meta
         )
 
     scan_origin = [axis["offset"] / axis["scale"] for axis in axes[::-1]] if azimuth else None
@@ -254,9 +258,12 @@ def _as_signal(
     if rotation == signal.metadata.get_item("Stereo.scan_rotation"):
         for name in ("scan_rotation_sigma", "defocus"):
             scan_state.write(pair, **{name: signal.metadata.Stereo.get_item(name)})
+    else:
+        withdraw_warnings(pair, "calibrate_rotation")
     # The rest of what plot_detectors() draws.
     scan_state.write(pair, scan_state.DISC, mrad_per_px=state.mrad_per_px, pattern=state.pattern)
     dead = scan_state.dead_pixels(signal)
+    scan_state.write(pair, scan_state.DISC, vacuum=signal.metadata.get_item("Stereo.Disc.vacuum"))
     scan_state.write(pair, scan_state.DISC, stretch=state.stretch, dead_pixels=dead)
     if signal.metadata.has_item("Stereo.kikuchi_azimuth"):
         line, offset = line_of_detectors(signal, "auto", False)
@@ -269,28 +276,39 @@ def _as_signal(
 
 
 def hand_on_description(signal, result) -> None:
-    """Give an image of a scan what its metadata say about file, microscope and specimen."""
-    for node in ("General", "Acquisition_instrument", "Sample"):
-        if signal.metadata.has_item(node):
-            result.metadata.add_dictionary({node: signal.metadata.get_item(node).as_dictionary()})
+    """Give an image of a scan its files, microscope and specimen, and the warnings so far."""
+    for name in ("General", "Acquisition_instrument", "Sample", WARNINGS):
+        if signal.metadata.has_item(name):
+            result.metadata.add_node(name)
+            entries = signal.metadata.get_item(name).as_dictionary()
+            result.metadata.get_item(name).add_dictionary(entries)
+    scan_state.write(result, sources="\n".join(sources_of(signal)) or None)
 
 
-def cleaned_views(views: np.ndarray, cleaning: Cleaning) -> np.ndarray:
+def cleaned_views(views: np.ndarray, cleaning: Cleaning, warn: bool = True) -> np.ndarray:
     """Correct dose and order of the views (V, Ny, Nx) of a scan, and fill its lost frames."""
     views = cleaning.corrected(views)
-    lost = lost_frames(views)
-    if not lost.any():
-        return views
-    warnings.warn(
-        f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
-        ImageQualityWarning,
-        stacklevel=4,
-    )
+    if warn:
+        _warn_of_lost_frames(views)
     return without_lost_frames(views)
 
 
-def _rectified(views: np.ndarray, cleaning: Cleaning, azimuth: float, many: bool) -> np.ndarray:
-    views = cleaned_views(views, cleaning)
+def _warn_of_lost_frames(views: np.ndarray) -> bool:
+    """Warn if views (V, Ny, Nx) have lost frames, and return whether they have."""
+    lost = lost_frames(views)
+    if lost.any():
+        warnings.warn(
+            f"{describe_lost_frames(lost)} In the views their pixels are filled from those around.",
+            ImageQualityWarning,
+            stacklevel=5,
+        )
+    return bool(lost.any())
+
+
+def _rectified(
+    views: np.ndarray, cleaning: Cleaning, azimuth: float, many: bool, warn: bool = True
+) -> np.ndarray:
+    views = cleaned_views(views, cleaning, warn)
     return rectify_many(views, azimuth) if many else rectify(views, azimuth)[0]
 
 
@@ -300,4 +318,6 @@ def single_image(signal, mask: np.ndarray) -> StereoPair:
     axes = [{"name": "view", "size": 1, "navigate": True}]
     axes += [{**axis.get_axis_dictionary(), "navigate": False} for axis in scan]
     image = project(signal.data, mask[None])
-    return (LazyStereoPair if signal._lazy else StereoPair)(image, axes=axes)
+    view = (LazyStereoPair if signal._lazy else StereoPair)(image, axes=axes)
+    hand_on_description(signal, view)
+    return view
