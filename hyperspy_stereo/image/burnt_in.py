@@ -46,6 +46,7 @@ class DrawnMarks:
     flat: float = 0.25  # of the typical difference between neighbours: a strip has no noise
     empty: float = 0.9  # share of equal neighbours in a row of a strip without text
     full: float = 0.3  # the same with text
+    plain: float = 0.5  # fraction of a strip that has its background's grey level
     first: int = 10  # rows that give the grey level of a strip
     block: int = 8  # px, JPEG block: the image may bleed this far into a strip
     noisy: int = 3  # rows on either side that locate the edge of the image
@@ -113,6 +114,28 @@ def data_strips(view: np.ndarray) -> np.ndarray:
     found[: _strip_above(view)] = True
     found[len(view) - _strip_above(view[::-1], upside_down=True) :] = True
     return found
+
+
+def distinct_strips(view: np.ndarray) -> np.ndarray:
+    """Mask (H, W) of the data strips of a single image that differ from it along their whole edge.
+
+    Without a second view, a scale bar on an even background would pass for a strip.
+    """
+    view = np.asarray(view, dtype=np.float32)
+    is_strip = np.zeros(view.shape, bool)
+    max_height = int(MARKS.most * len(view))
+    picture_range = np.ptp(view[max_height : len(view) - max_height])
+    for step in (1, -1):
+        rows = view[::step]
+        height = _strip_above(rows, upside_down=step < 0)
+        if height == 0:
+            continue
+        deviation = np.abs(rows[: height + MARKS.block] - np.median(rows[:height]))
+        tolerance = np.quantile(deviation[:height], MARKS.plain)
+        differs = deviation[height:] > MARKS.extreme * picture_range
+        if tolerance <= MARKS.bar_extreme * picture_range and differs.mean() >= MARKS.solid:
+            is_strip[::step][:height] = True
+    return is_strip
 
 
 def _strip_above(view: np.ndarray, upside_down: bool = False) -> int:
