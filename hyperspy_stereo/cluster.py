@@ -3,11 +3,19 @@
 from __future__ import annotations
 
 import sys
+import warnings
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager, nullcontext
+from threading import Lock
 from typing import Any, TypeVar
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
+
+# The threads of a worker share the settings of its process.
+_lock = Lock()
+_running_jobs: set[object] = set()
+_process_settings = ExitStack()
 
 
 def active_client() -> Any:
@@ -50,7 +58,7 @@ def as_finished(
         for number, item in enumerate(items)
     }
     try:
-        for future in as_completed(numbers):
+        for future in as_completed(numbers, loop=client.loop):
             try:
                 result = future.result()
             except Exception as error:
@@ -69,17 +77,50 @@ class _Opaque:
         self.item = item
 
 
-def _on_worker(function: Callable[[Any], Result], wrapped: _Opaque) -> Result | Exception:
-    import dask
-    import numba
+def worker_number() -> int | None:
+    """Return the number of the worker that runs this code, if its cluster numbers them."""
+    if "distributed" not in sys.modules:
+        return None
     from distributed import get_worker
 
-    # A job reads its own data: tasks that it sent back to the cluster could wait for its own
-    # thread. Workers in the client's process share its settings, and must leave them alone.
-    if not get_worker().address.startswith("inproc"):
-        dask.config.set(scheduler="synchronous")
-        numba.set_num_threads(1)  # the other cores belong to other jobs
     try:
-        return function(wrapped.item)
+        name = get_worker().name
+    except ValueError:
+        return None
+    return name if isinstance(name, int) else None
+
+
+def _on_worker(function: Callable[[Any], Result], wrapped: _Opaque) -> Result | Exception:
+    from distributed import get_worker
+
+    # Workers in the client's process share its settings, and must leave them alone.
+    is_own_process = not get_worker().address.startswith("inproc")
+    try:
+        with _settings_of_a_job() if is_own_process else nullcontext():
+            return function(wrapped.item)
     except Exception as error:  # the caller reports it; the worker would log it as its own
         return error
+
+
+@contextmanager
+def _settings_of_a_job() -> Iterator[None]:
+    """Set a worker up for a job; when its last job ends, it is again as its owner had it."""
+    import dask
+    import numba
+
+    job, n_threads = object(), numba.get_num_threads()
+    with _lock:
+        if not _running_jobs:
+            # A job reads its own data: tasks sent back to the cluster could wait for its thread.
+            _process_settings.enter_context(dask.config.set(scheduler="synchronous"))
+            _process_settings.enter_context(warnings.catch_warnings())  # jobs add filters
+        _running_jobs.add(job)
+    numba.set_num_threads(1)  # of this thread; the other cores belong to other jobs
+    try:
+        yield
+    finally:
+        numba.set_num_threads(n_threads)
+        with _lock:
+            _running_jobs.remove(job)
+            if not _running_jobs:
+                _process_settings.close()

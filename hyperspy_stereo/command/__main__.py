@@ -16,6 +16,7 @@ from pathlib import Path
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.outputs import print_result, print_warning, write_result
+from hyperspy_stereo.warning_classes import WarningLog
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
 OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
@@ -41,9 +42,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return train(arguments[1:])
     parser = _parser()
     options = parser.parse_args(arguments)
+    log = WarningLog()
     try:
-        return _batch(options) if options.command == "batch" else _single(options)
+        with warnings.catch_warnings():
+            warnings.showwarning = lambda text, *_, **__: print_warning(text)
+            return _batch(options) if options.command == "batch" else _single(options)
     except (ValueError, TypeError, OSError, ImportError) as error:
+        if options.command != "batch":  # no result will list them, and they may name the cause
+            for message in dict.fromkeys(log.messages):
+                print_warning(message)
         sys.stderr.write(f"{parser.prog}: {error}\n")
         return BAD_INPUT
     except KeyboardInterrupt:
@@ -56,8 +63,7 @@ def _single(options: argparse.Namespace) -> int:
     for name in ("left", "right", "scan"):
         given[name] = given[name] or getattr(options, f"{name}_file", None)
     texts = {name: text for name, text in given.items() if text}
-    with _seldom_collecting_garbage(), warnings.catch_warnings():
-        warnings.showwarning = lambda text, *_, **__: print_warning(text)
+    with _seldom_collecting_garbage():
         if options.command == "demo":
             from hyperspy_stereo.demo import run_demo
 

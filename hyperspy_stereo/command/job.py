@@ -111,11 +111,6 @@ class Job:
         if extra := [name for name in foreign if getattr(self, name) is not None]:
             raise ValueError(f"A {kind} takes no {' and no '.join(extra)}: leave that out.")
 
-    @property
-    def files(self) -> list[Path]:
-        """The files that are read."""
-        return [value for value in vars(self).values() if isinstance(value, Path)]
-
 
 def _located(name: str, folder: Path) -> Path:
     """Return the absolute path of a file, whose name may have been written on Windows."""

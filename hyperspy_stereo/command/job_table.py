@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import csv
 import io
+import os
 import re
-import sys
 import unicodedata
 from dataclasses import fields
 from pathlib import Path
 
 from hyperspy_stereo.command.job import Job
+from hyperspy_stereo.command.outputs import print_warning
 from hyperspy_stereo.files.text_table import decoded
 
 COLUMNS = ("name", *(field.name for field in fields(Job)))
 SEPARATORS = ",;\t|"
+FILE_SUFFIX = re.compile(r"\.[a-z]\w{1,4}$", re.IGNORECASE)
 SURPLUS = "surplus"  # key for the cells of a row that have no column
 
 
@@ -29,7 +31,10 @@ def read_job_table(path: Path) -> list[dict[str, str]]:
         rows = _rows(text, separator)
         for number, row in enumerate(rows):
             names = [_column_name(cell) for cell in row]
+            if row[0].startswith("# "):
+                continue
             if "scan" in names or {"left", "right"} <= set(names):
+                _check_quotes(path, rows[number + 1 :], separator, len(names))
                 return _records(path, names, rows[number + 1 :])
     raise ValueError(
         f"{path.name} has no row with the names of the columns: it needs left, right and angle for "
@@ -40,30 +45,55 @@ def read_job_table(path: Path) -> list[dict[str, str]]:
 def _rows(text: str, separator: str) -> list[list[str]]:
     reader = csv.reader(io.StringIO(text, newline=None), delimiter=separator, skipinitialspace=True)
     try:
-        rows = [[cell.strip().strip("\ufeff\u200b") for cell in row] for row in reader]
+        return [row for row in reader if any(map(_stripped, row))]
     except csv.Error:  # not this separator, or no text at all
         return []
-    return [row for row in rows if any(row) and not row[0].startswith("#")]
+
+
+def _stripped(cell: str) -> str:
+    return cell.strip().strip("\ufeff\u200b")
+
+
+def _check_quotes(path: Path, rows: list[list[str]], separator: str, n_columns: int) -> None:
+    """Refuse a table in which a stray quotation mark has made one cell of several rows."""
+    for cell in (cell for row in rows for cell in row):
+        hidden = cell.partition("\n")[2]
+        if hidden.strip() and cell.count(separator) >= n_columns - 1:
+            raise ValueError(
+                f"In {path.name} a quotation mark is not closed, and hides the row "
+                f"{hidden.splitlines()[0]!r}: remove the mark in the row above it."
+            )
 
 
 def _column_name(cell: str) -> str:
-    return re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", cell).strip().casefold())
+    return re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", _stripped(cell)).strip().casefold())
 
 
 def _records(path: Path, names: list[str], rows: list[list[str]]) -> list[dict[str, str]]:
     if twice := [name for name in COLUMNS if names.count(name) > 1]:
         raise ValueError(f"{path.name} has the column {twice[0]!r} twice: remove one.")
-    if not rows:
-        raise ValueError(f"{path.name} has no jobs below the names of its columns.")
     if unknown := [name for name in names if name and name not in COLUMNS]:
-        sys.stderr.write(
-            f"Warning: the columns {', '.join(unknown)} are not used. Known are: "
-            f"{', '.join(COLUMNS)}.\n"
+        print_warning(
+            f"the columns {', '.join(unknown)} are not used. Known are: {', '.join(COLUMNS)}."
         )
     records = []
-    for row in rows:
+    for cells in rows:
+        row = [_stripped(cell) for cell in cells]
         record = {name: cell for name, cell in zip(names, row, strict=False) if name in COLUMNS}
+        if row[0].startswith("#") and not _names_a_file(record, path.parent):
+            print_warning(f"this row is skipped as a comment: {', '.join(filter(None, row))}")
+            continue
         if any(row[len(names) :]):
             record[SURPLUS] = ", ".join(row[len(names) :])
         records.append(record)
+    if not records:
+        raise ValueError(f"{path.name} has no jobs below the names of its columns.")
     return records
+
+
+def _names_a_file(record: dict[str, str], folder: Path) -> bool:
+    """Return whether a row that begins with # is a job, such as that of the sample "#3"."""
+    name = record.get("scan") or record.get("left") or ""
+    if name.startswith("#"):  # or the row is switched off
+        return os.path.exists(folder / name)  # noqa: PTH110 (a long comment is no error here)
+    return bool(FILE_SUFFIX.search(name))

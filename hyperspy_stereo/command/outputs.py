@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import shutil
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 NETWORK_FILES = ("network.npz", "network.vtp", "network.csv")
 RESULT_FILES = (*NETWORK_FILES, "report.html")
 SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png")
+PAGE = "network.html"
+RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
 DPI = 150
 
 _drawing = Lock()  # matplotlib's settings are shared by the threads of a worker
@@ -73,7 +76,7 @@ class Result:
 def write_result(result: Result, out: Path, interactive_page: bool = False) -> None:
     """Write `RESULT_FILES` to the folder `out`, and of a scan the `SCAN_FILES` that it gives."""
     out.mkdir(parents=True, exist_ok=True)
-    for name in SCAN_FILES:  # those of an earlier job would pass for this one's
+    for name in (RECEIPT, PAGE, *SCAN_FILES):  # those of an earlier job would pass for this one's
         (out / name).unlink(missing_ok=True)
     for name in NETWORK_FILES:
         result.network.save(out / name)
@@ -87,7 +90,17 @@ def write_result(result: Result, out: Path, interactive_page: bool = False) -> N
         if result.refocused is not None:
             save_figure(refocused_figure(result), out / "refocused.png")
         if interactive_page:
-            result.network.plot(show=False).save_html(out / "network.html")
+            result.network.plot(show=False).save_html(out / PAGE)
+
+
+def remove_results(folder: Path) -> None:
+    """Remove what a job has written to a folder, finished or not; other files stay."""
+    if not folder.is_dir():
+        return
+    for name in (RECEIPT, PAGE, *RESULT_FILES, *SCAN_FILES):
+        (folder / name).unlink(missing_ok=True)
+    for unfinished in folder.glob(".*.part"):
+        shutil.rmtree(unfinished, ignore_errors=True)
 
 
 def refocused_figure(result: Result) -> Figure:
@@ -138,5 +151,10 @@ def print_warning(message: object) -> None:
 
 def print_row(name: str, text: str) -> None:
     """Print one line of the command's table."""
-    sys.stdout.write(f"{name:<14} {text}\n")
+    print_line(f"{name:<14} {text}")
+
+
+def print_line(text: str) -> None:
+    """Print a line at once, also into a file or a pipe."""
+    sys.stdout.write(text + "\n")
     sys.stdout.flush()

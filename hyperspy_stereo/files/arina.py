@@ -10,6 +10,8 @@ import h5py
 
 from hyperspy_stereo.files.paths import whole_file
 
+MASTER_FILE = "master file of an ARINA scan"
+
 
 def is_master_file(path: Path) -> bool:
     """Return whether a file has the name of the one that links the data files of a scan."""
@@ -30,6 +32,14 @@ def scan_shape(path: Path, given: tuple[int, int] | None) -> tuple[int, int]:
     return columns, rows
 
 
+def linked_files(path: Path) -> list[Path]:
+    """Return the data files that a master file names."""
+    with whole_file(path, MASTER_FILE), h5py.File(path) as master:
+        parts = master["entry/data"]
+        links = [parts.get(name, getlink=True) for name in parts]
+    return [path.parent / link.filename for link in links if isinstance(link, h5py.ExternalLink)]
+
+
 def restore_axes(signal: Any) -> None:
     """Name the scan axes as the patterns were recorded, and give their step in nm; in place."""
     for axis, name in zip(signal.axes_manager.navigation_axes, "xy", strict=False):
@@ -47,14 +57,10 @@ def _count_patterns(path: Path) -> int:
     first_part = f"{path.stem.removesuffix('_master')}_data_000001.h5"
     if not h5py.is_hdf5(path) and not (path.parent / first_part).exists():
         raise _missing_files(path, [first_part])
-    with whole_file(path, "master file of an ARINA scan"), h5py.File(path) as master:
-        parts = master["entry/data"]
-        links = [parts.get(name, getlink=True) for name in parts]
-        files = [link.filename for link in links if isinstance(link, h5py.ExternalLink)]
-        missing = [name for name in files if not (path.parent / name).exists()]
-        if not missing:
-            return sum(len(parts[name]) for name in parts)
-    raise _missing_files(path, missing)
+    if missing := [file.name for file in linked_files(path) if not file.exists()]:
+        raise _missing_files(path, missing)
+    with whole_file(path, MASTER_FILE), h5py.File(path) as master:
+        return sum(len(part) for part in master["entry/data"].values())
 
 
 def _missing_files(path: Path, missing: list[str]) -> ValueError:

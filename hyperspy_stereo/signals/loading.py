@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import glob
 import logging
-import re
 import struct
 import zipfile
 from collections.abc import Sequence
@@ -12,13 +10,13 @@ from pathlib import Path
 
 import hyperspy.api as hs
 import numpy as np
-from natsort import natsorted
 
 from hyperspy_stereo.files import arina, nexus
 from hyperspy_stereo.files.axes import patterns_first, restore_empad_step, restore_pixel_sizes
+from hyperspy_stereo.files.companions import data_files, matching_files
 from hyperspy_stereo.files.merlin import check_frames, load_mib
 from hyperspy_stereo.files.paths import whole_file
-from hyperspy_stereo.files.pictures import picture, stack_of_files, without_colour
+from hyperspy_stereo.files.pictures import picture, stack_of_files, through_palette, without_colour
 from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.provenance import name_sources, source_files
 from hyperspy_stereo.signals import result_files
@@ -171,8 +169,7 @@ def _paths(filename: str | Path | Sequence[str | Path]) -> list[Path]:
     """The files that a name, a name with wildcards or several names stand for, in their order."""
     if isinstance(filename, str | Path):
         path = Path(filename)
-        wildcards = not path.exists() and any(sign in path.name for sign in "*?[")
-        paths = natsorted(path.parent.glob(path.name)) if wildcards else [path]
+        paths = matching_files(path)
         if not paths:
             raise FileNotFoundError(f"no file matches {str(path)!r} (in {Path.cwd()}).")
     else:
@@ -211,22 +208,16 @@ def _largest_stack(path: Path) -> np.ndarray:
 
 def _check_companion(path: Path) -> None:
     """Refuse a file whose data lie in another one that is not next to it."""
-    ending, stem, name = path.suffix.lower(), path.stem, None
-    if ending == ".hdr" and path.read_bytes()[:4] == b"HDR,":
+    stem = path.stem
+    if path.suffix.lower() == ".hdr" and path.read_bytes()[:4] == b"HDR,":
         mibs = (file for file in path.parent.iterdir() if file.suffix.lower() == ".mib")
         name = min((file.name for file in mibs if file.stem.startswith(stem)), default=None)
         advice = (
             f"load {name}" if name else f"copy {stem}.mib to the same folder, and load that one"
         )
         raise ValueError(f"{path.name} is the header of a Merlin acquisition: {advice}.")
-    if ending == ".emi" and not any(path.parent.glob(f"{glob.escape(stem)}_*.ser")):  # TIA
-        name = f"{stem}_1.ser"
-    elif ending == ".xml":  # EMPAD
-        named = re.search(r'<raw_file[^>]*\bfilename="([^"]+)"', path.read_text("utf-8", "replace"))
-        name = named[1] if named else None
-    elif ending == ".rpl":  # Ripple
-        name = f"{stem}.raw"
-    if name is not None and not (path.parent / name).exists():
+    if missing := [file for file in data_files(path) if not file.exists()]:
+        name = missing[0].name
         raise ValueError(
             f"{path.name} only describes the data: they are in {name}, which is not next to it. "
             f"Copy {name} to the same folder."
@@ -331,7 +322,7 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
             f"{path.name} contains spectra ({signal}); patterns or images with two signal axes are "
             "needed."
         )
-    grey = without_colour(signal.data)
+    grey = without_colour(through_palette(path, signal.data))
     return signal if grey is signal.data else signal._deepcopy_with_new_data(grey)
 
 

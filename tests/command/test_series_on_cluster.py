@@ -5,6 +5,7 @@ import pytest
 from distributed import Client, get_task_stream
 
 from hyperspy_stereo import Diffraction4DStereo, StereoPair
+from hyperspy_stereo.cluster import as_finished, worker_number
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.simulation import simulate_scan
 
@@ -43,3 +44,15 @@ def test_a_series_of_scans(client):
     stack = simulate_scan((64, 64), (32, 32), n_lines=4).stack
     series = Diffraction4DStereo(np.stack([stack, stack]))
     assert_same_on_cluster(lambda: series.reconstruct(60, defocus_sign=1), client)
+
+
+def test_a_job_leaves_the_settings_of_its_worker_as_they_were(client):
+    def settings(_):
+        import dask
+
+        return dask.config.get("scheduler", None), worker_number()
+
+    before = client.submit(settings, 0, pure=False).result()
+    ((_, during),) = as_finished(settings, [0], client)
+    assert during[0] == "synchronous" != before[0] and during[1] == 0
+    assert client.submit(settings, 0, pure=False).result() == before

@@ -1,0 +1,76 @@
+"""All files that stand behind a name: those of a wildcard, headers, and further parts."""
+
+from __future__ import annotations
+
+import glob
+import hashlib
+import re
+from contextlib import suppress
+from pathlib import Path
+
+from natsort import natsorted
+
+from hyperspy_stereo.files import arina, merlin
+
+# A fingerprint reads so many evenly spaced blocks: a whole scan would take minutes.
+N_BLOCKS, BLOCK_BYTES = 16, 4096
+
+
+def matching_files(path: Path) -> list[Path]:
+    """Return the files that a name with wildcards stands for, in their order; else the name."""
+    if path.exists() or not any(sign in path.name for sign in "*?["):
+        return [path]
+    return natsorted(path.parent.glob(path.name))
+
+
+def data_files(header: Path) -> list[Path]:
+    """Return the files with the data that a header describes, whether they are there or not."""
+    suffix = header.suffix.lower()
+    if suffix == ".emi":  # TIA
+        series = natsorted(header.parent.glob(f"{glob.escape(header.stem)}_*.ser"))
+        return series or [header.with_name(f"{header.stem}_1.ser")]
+    if suffix == ".xml":  # EMPAD
+        text = header.read_text("utf-8", "replace")
+        named = re.search(r'<raw_file[^>]*\bfilename="([^"]+)"', text)
+        return [header.parent / named[1]] if named else []
+    if suffix == ".rpl":  # Ripple
+        return [header.with_suffix(".raw")]
+    return []
+
+
+def files_behind(name: Path) -> list[Path]:
+    """Return every file that is there and would be read for a name."""
+    files = dict.fromkeys(matching_files(name))
+    for path in list(files):
+        with suppress(OSError, ValueError):  # loading will say what is wrong with it
+            files |= dict.fromkeys(_companions(path))
+    return [path for path in files if path.is_file()]
+
+
+def fingerprint(path: Path) -> str:
+    """Return size, time and a digest of samples of a file; copies often share the first two."""
+    status, digest = path.stat(), hashlib.sha256()
+    with path.open("rb") as file:
+        for start in range(0, status.st_size, max(status.st_size // N_BLOCKS, BLOCK_BYTES)):
+            file.seek(start)
+            digest.update(file.read(BLOCK_BYTES))
+    return f"{status.st_size} {status.st_mtime_ns} {digest.hexdigest()}"
+
+
+def _companions(path: Path) -> list[Path]:
+    suffix, stem = path.suffix.lower(), glob.escape(path.stem)
+    if path.is_dir():  # a .zspy
+        return sorted(path.rglob("*")) if suffix == ".zspy" else []
+    if suffix == ".mib":
+        parts = [part for part, _ in merlin.acquisition(path).parts]
+        return [*parts, *filter(None, map(merlin.header_file, parts))]
+    if arina.is_master_file(path):
+        settings = path.with_stem(path.stem.removesuffix("_master"))
+        return [settings, *arina.linked_files(path)]
+    if suffix == ".tvips":
+        return sorted(path.parent.glob(f"{stem[:-3]}[0-9][0-9][0-9]{path.suffix}"))
+    if suffix == ".ser":
+        return [path.with_name(f"{path.stem.rpartition('_')[0]}.emi")]
+    if suffix == ".safetensors":
+        return [path.with_suffix(".json")]
+    return data_files(path)
