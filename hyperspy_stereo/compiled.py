@@ -16,6 +16,10 @@ _PACKAGE = Path(__file__).parent
 def compiled(**options: Any) -> Callable[[Callable], Callable]:
     """Decorate a function as ``numba.njit(cache=True)`` does, and notice all changes."""
 
+    # Not public, and only for speed: a numba that does not know it would refuse to compile.
+    if not _knows_option("_nrt"):
+        options.pop("_nrt", None)
+
     def decorate(function: Callable) -> Callable:
         try:
             kernel = numba.njit(cache=True, **options)(function)
@@ -29,6 +33,12 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
         return kernel
 
     return decorate
+
+
+@cache
+def _knows_option(name: str) -> bool:
+    known = getattr(getattr(numba.njit(lambda: None), "targetdescr", None), "options", None)
+    return hasattr(known, name)
 
 
 @cache

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import errno
 import os
+import secrets
 import shutil
-import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+# On Windows a file cannot be replaced while a virus scanner or a preview has it open.
+RETRY_SECONDS = (0.05, 0.15, 0.3, 0.5)
 
 
 @contextmanager
@@ -26,13 +30,18 @@ def replacing(path: str | os.PathLike) -> Iterator[Path]:
         )
     if target.exists() and not os.access(target, os.W_OK):  # renaming would not ask
         raise PermissionError(errno.EACCES, "The file is write-protected", str(path))
-    with tempfile.TemporaryDirectory(".part", ".", target.parent) as folder:
-        staging = Path(folder) / "new"
+    # Not by `tempfile`: on Windows its folders are private, and a file that leaves one stays so.
+    folder = target.parent / f".{secrets.token_hex(4)}.part"
+    folder.mkdir()
+    try:
+        staging = folder / "new"
         staging.mkdir()
         yield staging / name
         for written in list(staging.iterdir()):
             destination = target if written.name == name else Path(path).with_name(written.name)
-            _move(written, destination, Path(folder) / f"old_{written.name}")
+            _move(written, destination, folder / f"old_{written.name}")
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 def write_file(path: str | os.PathLike, content: str | bytes) -> Path:
@@ -49,11 +58,21 @@ def _move(written: Path, destination: Path, spare: Path) -> None:
     if destination.exists() and destination.is_dir() == written.is_dir():
         shutil.copymode(destination, written)
     if not (written.is_dir() and destination.is_dir()):
-        written.replace(destination)
+        _rename(written, destination)
         return
-    destination.rename(spare)  # no system replaces a full folder in one step
+    _rename(destination, spare)  # no system replaces a full folder in one step
     try:
-        written.rename(destination)
+        _rename(written, destination)
     except BaseException:
-        spare.rename(destination)
+        _rename(spare, destination)
         raise
+
+
+def _rename(source: Path, destination: Path) -> None:
+    for seconds in RETRY_SECONDS:
+        try:
+            source.replace(destination)
+            return
+        except PermissionError:
+            time.sleep(seconds)
+    source.replace(destination)

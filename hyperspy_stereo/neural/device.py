@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from hyperspy_stereo.cluster import worker_number
+
 if TYPE_CHECKING:
     import torch
 
@@ -19,6 +21,21 @@ def working_precision(device: str = "cpu") -> torch.dtype:
         probe = getattr(torch.cpu, "_is_avx512_bf16_supported", None)
         able = torch.device(device).type == "cpu" and bool(probe and probe())
     return torch.bfloat16 if able else torch.float32
+
+
+def device_for_volumes(device: str | None) -> str:
+    """Return the device of a 3D network: as given, or else a CUDA card if there is one."""
+    import torch
+
+    if str(device).startswith("mps"):
+        raise ValueError(
+            f"device is {device!r}, on which PyTorch has computed 3D convolutions wrongly without "
+            "an error (its issue 141780): leave it out for the CPU."
+        )
+    if device is None and torch.cuda.is_available():
+        number = worker_number()  # workers take the cards in turn
+        return "cuda" if number is None else f"cuda:{number % torch.cuda.device_count()}"
+    return checked_device(device)
 
 
 def checked_device(device: str | None) -> str:

@@ -92,3 +92,32 @@ def test_a_series_of_pairs_is_not_taken_for_a_scan(tmp_path):
     series = StereoPair.from_images(*np.random.default_rng(0).random((2, 3, 16, 16)), 6)
     series.save(tmp_path / "a.hspy")
     assert type(load(tmp_path / "a.hspy", lazy=False)) is StereoPair
+
+
+def test_a_file_is_staged_in_an_ordinary_folder(tmp_path):
+    """On Windows a folder of mode 700 is private, and so is a file that was made in it."""
+    (tmp_path / "ordinary").mkdir()
+    with replacing(tmp_path / "a.txt") as temporary:
+        modes = {folder.stat().st_mode for folder in temporary.parents[:2]}
+        temporary.write_text("new")
+    assert modes == {(tmp_path / "ordinary").stat().st_mode}
+
+
+def test_a_file_that_another_program_has_open_is_waited_for(tmp_path, monkeypatch):
+    path = write_file(tmp_path / "a.txt", "old")
+    replace, n_refusals = Path.replace, 2
+
+    def refuse_at_first(source, target):
+        nonlocal n_refusals
+        n_refusals -= 1
+        if n_refusals >= 0:
+            raise PermissionError("in use")
+        return replace(source, target)
+
+    monkeypatch.setattr(Path, "replace", refuse_at_first)
+    monkeypatch.setattr("time.sleep", lambda seconds: None)
+    assert write_file(path, "new").read_text() == "new"
+    n_refusals = 100
+    with pytest.raises(PermissionError):
+        write_file(path, "newer")
+    assert [file.read_text() for file in tmp_path.iterdir()] == ["new"]

@@ -39,10 +39,8 @@ def detect_cores(
     views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
 ) -> tuple[CoreVolume, dict[str, Any]]:
     """Run the network on the views of a light field; return its volume and what to record."""
-    import torch
-
     from hyperspy_stereo.lines.light_field import volume
-    from hyperspy_stereo.neural.device import checked_device
+    from hyperspy_stereo.neural.device import device_for_volumes
 
     if unknown := sorted(set(settings) - {"weights", "device"}):
         raise TypeError(
@@ -62,7 +60,7 @@ def detect_cores(
             CalibrationWarning,
             stacklevel=5,
         )
-    device = checked_device(settings.get("device", "cuda" if torch.cuda.is_available() else None))
+    device = device_for_volumes(settings.get("device"))
     network, info = volume.load_network(settings.get("weights", volume.DEFAULT_WEIGHTS), device)
     with checks.progress(show_progressbar):
         counts = np.asarray(views._recorded()).reshape(-1, *shape)

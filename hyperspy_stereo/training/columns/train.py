@@ -96,8 +96,9 @@ class Validation:
         hits = dict.fromkeys(WATCHED, 0.0)
         sizes = dict.fromkeys(WATCHED, 0.0)
         exact = total = 0
+        device = next(network.parameters()).device
         for snr, given, centre, atoms in self.samples:
-            found = network(torch.from_numpy(given)[None])[0].float()
+            found = network(torch.from_numpy(given)[None].to(device))[0].float().cpu()
             best, true = peaks(found[0].sigmoid().numpy(), 0.35), peaks(centre, 0.7)
             distance = np.linalg.norm(best[:, None] - true[None], axis=-1)
             near = distance.min(axis=0, initial=99) < 3
