@@ -12,6 +12,7 @@ import numpy as np
 from hyperspy_stereo.geometry.views import check_stereo_angle
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
+    ImageQualityWarning,
 )
 
 
@@ -116,6 +117,17 @@ def finite_image(image: np.ndarray, name: str) -> np.ndarray:
             "example by numpy.nan_to_num(image, nan=numpy.nanmedian(image)) of each image."
         )
     return image
+
+
+def warn_if_constant(image: np.ndarray) -> None:
+    """Warn of an image of one value; it is not refused, as a series may have a blanked frame."""
+    if image.min() == image.max():
+        warnings.warn(
+            f"An image has the value {image.flat[0]:g} in every pixel, and shows nothing: check "
+            "that the right file and frame were loaded.",
+            ImageQualityWarning,
+            stacklevel=2,
+        )
 
 
 def has_contrast(image: np.ndarray, name: str) -> None:

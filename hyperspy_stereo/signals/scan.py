@@ -27,6 +27,7 @@ from hyperspy_stereo.scan.regions import (
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
+from hyperspy_stereo.signals.steps.denoising import denoised_scan
 from hyperspy_stereo.signals.steps.detecting import in_memory
 from hyperspy_stereo.signals.steps.overview import describe_scan
 from hyperspy_stereo.signals.steps.refocusing import refocused
@@ -617,6 +618,44 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         scan_state.check_scan(self)
         return explorer(self, radius, direction, rotation, show_progressbar)
+
+    def denoise(
+        self, gain: float | None = None, show_progressbar: bool | None = None
+    ) -> Diffraction4DStereo:
+        """Estimate each pattern of a low-dose scan from its neighbours and from similar patterns.
+
+        How much to average is learned from the scan itself, by predicting one part of its
+        electrons from the others. A lazy scan gives a lazy one.
+
+        Parameters
+        ----------
+        gain : float, optional
+            Value that one electron adds to a pixel. By default the patterns are counts.
+        show_progressbar : bool, optional
+
+        Returns
+        -------
+        Diffraction4DStereo
+            float32, in the unit of this scan and with its calibration. It serves :meth:`regions`,
+            indexing and profiles; call :meth:`reconstruct` on the recorded scan.
+
+        Raises
+        ------
+        ValueError
+            If the values are not counts and there is no `gain`, or the scan is denoised already.
+
+        Warns
+        -----
+        ImageQualityWarning
+            If the patterns are much noisier than counts, and there is no `gain`.
+
+        Examples
+        --------
+        >>> s = Diffraction4DStereo(np.random.default_rng(0).poisson(2.0, (12, 12, 16, 16)))
+        >>> bool(s.denoise().data.std() < 0.2 * s.data.std())
+        True
+        """
+        return denoised_scan(self, gain, show_progressbar)
 
     def regions(self, number: int, show_progressbar: bool | None = None) -> Regions:
         """Divide the scan into regions whose patterns are alike, such as grains.

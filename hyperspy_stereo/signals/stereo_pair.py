@@ -24,7 +24,7 @@ from hyperspy_stereo.signals.steps.segments import (
 )
 from hyperspy_stereo.signals.steps.stacking import as_list, stacked
 from hyperspy_stereo.signals.time_series import MapSeries, is_series, over_time
-from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
+from hyperspy_stereo.signals.view_stack import AXIS_COLUMN, RECORDED, ViewStack
 from hyperspy_stereo.warning_classes import WarningLog
 
 if TYPE_CHECKING:
@@ -270,6 +270,8 @@ class StereoPair(ViewStack):
         result = StereoPair(images, axes=axes)
         result.metadata.add_dictionary(self.metadata.as_dictionary())
         result.original_metadata.add_dictionary(self.original_metadata.as_dictionary())
+        if result.metadata.has_item(AXIS_COLUMN):  # registration puts the axis in the middle
+            del result.metadata.Stereo.tilt_axis_column
         if self.view_transform is not None:
             to_input = compose_affine(self.view_transform, to_input)
         result._write_view_transform(to_input)
@@ -469,6 +471,7 @@ class StereoPair(ViewStack):
         polarity: str = "auto",
         iterations: int = 30,
         show_progressbar: bool | None = None,
+        window: int | None = None,
     ) -> Signal2D:
         """Reconstruct the volume of a registered tilt series; it is computed in memory.
 
@@ -486,17 +489,27 @@ class StereoPair(ViewStack):
             Number of iterations of SIRT.
         show_progressbar : bool, optional
             By default HyperSpy's preference.
+        window : int, optional
+            For a specimen that changes while interleaved or repeated tilts are recorded: number of
+            consecutive views for each volume. The volumes are fitted together, so that what stays
+            the same is reconstructed from all views; `method` is not used.
 
         Returns
         -------
-        hyperspy.api.signals.Signal2D
-            With the axes z, y, x in the frame of the results of ``reconstruct()``, for their
-            ``plot(volume=...)`` and for ``lines.compare(...)``.
+        Tomogram
+            A signal with the axes z, y, x in the frame of the results of ``reconstruct()``, for
+            their ``plot(volume=...)`` and for ``lines.compare(...)``; with `window`, time comes
+            first.
 
         Raises
         ------
         ValueError
             If the tilts are unknown or not about the vertical, or an argument is out of range.
+
+        Notes
+        -----
+        Blocked views are left out, and blank borders and X-ray hits are filled, with a warning.
+        Another warning says if the views fit no volume.
 
         Examples
         --------
@@ -508,7 +521,7 @@ class StereoPair(ViewStack):
         """
         log = WarningLog(self)
         volume = tomograms.tomogram_of(
-            self, method, thickness, polarity, iterations, show_progressbar
+            self, method, thickness, polarity, iterations, show_progressbar, window
         )
         return log.added_to(volume, "tomogram")
 

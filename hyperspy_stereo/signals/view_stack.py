@@ -79,6 +79,8 @@ RECORDED = "Stereo.Denoising.images"
 SEEN_FROM = "Stereo.Detection.seen_from"
 # In the metadata: (x, y) of the Kikuchi line in the images, (N, 2), the same for all views.
 KIKUCHI = "Stereo.kikuchi_direction"
+# In the metadata of tilted views that were cropped or binned: x of the tilt axis, px.
+AXIS_COLUMN = "Stereo.tilt_axis_column"
 
 
 class ViewStack(SafeSaving, Signal2D):
@@ -313,15 +315,25 @@ class ViewStack(SafeSaving, Signal2D):
         self.metadata.set_item(name, np.asarray(matrix, dtype=float))
         self.metadata.set_item(grid_name, grid_of(self))
 
+    def _axis_column(self) -> float:
+        """Return x of a vertical tilt axis in px: the middle of the images before any crop."""
+        middle = (self.axes_manager.signal_shape[0] - 1) / 2
+        return float(self.metadata.get_item(AXIS_COLUMN, default=middle))
+
     def _carrying_frames(self, change: Callable[[], ViewStack | None], out=None):
         """Let HyperSpy crop or rebin, and note where the pixels went."""
         before = grid_of(self)
         frames = {names: self._frame(*names) for names in self._frames}
+        is_tilted = self.metadata.get_item("Stereo.geometry", default="tilt") == "tilt"
+        axis_column = self._axis_column() if self.axes_manager.signal_dimension == 2 else None
         result = change()
         target = next(each for each in (result, out, self) if each is not None)
         after = grid_of(target)
         if target.axes_manager.signal_dimension != 2 or after == before:
             return result
+        if is_tilted and axis_column is not None:
+            slope, _, shift = pixel_map(before, after)[0]
+            target.metadata.set_item(AXIS_COLUMN, float((axis_column - shift) / slope))
         if frames[self._frames[0]] is None:  # as acquired until now
             frames[self._frames[0]] = np.eye(2, 3)
         for names, matrix in frames.items():
@@ -542,7 +554,8 @@ def _incidence_of_tilts(tilts: np.ndarray, geometry: str) -> np.ndarray:
 
 def _without_directions(signal):
     """Drop incidences and transform, which belong to image axes that were exchanged."""
-    for name in ("incidence", "angle", "kikuchi_direction", "view_transform", "view_grid"):
+    directions = ("incidence", "angle", "kikuchi_direction")
+    for name in (*directions, "view_transform", "view_grid", "tilt_axis_column"):
         if signal.metadata.has_item(f"Stereo.{name}"):
             delattr(signal.metadata.Stereo, name)
     return signal

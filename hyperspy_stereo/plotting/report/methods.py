@@ -160,10 +160,16 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
         shortest = None
     if not _is_traced(stereo):
         short = "" if shortest is None else f", as were pieces shorter than {shortest:.4g} {units}"
-        return [
+        sentences = [
             f"Matches with a confidence below {confidence:g} were discarded{short}; depths were "
             "interpolated across short gaps within a line."
         ]
+        if settings.get("boundaries_removed"):
+            sentences.append(
+                "Lines that ran along a boundary, and long straight lines along the parallax, "
+                "whose depth cannot be measured, were discarded."
+            )
+        return sentences
     limits = [f"a mean probability of at least {confidence:g}"]
     if shortest is not None:
         limits.append(f"a projected length of at least {shortest:.4g} {units}")

@@ -60,6 +60,7 @@ def detected(
 
     def both(image: np.ndarray, other: np.ndarray | None = None) -> np.ndarray:
         _checks.finite_image(image, "a view")
+        _checks.warn_if_constant(image)
         if other is None:
             return np.stack(run(image, valid=inside))
         drawn = burnt_in(image, other, saturated=False)

@@ -14,6 +14,7 @@ from scipy import ndimage as ndi
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.burnt_in import (
     burnt_in,
+    distinct_strips,
     may_bear_drawings,
     painted_over,
     partners,
@@ -114,7 +115,7 @@ def detected_particles(
     seeks_text = bears_text(pair) and (len(views) > 1 or method not in OUTLINED)
     others = [read[k] if seeks_text else None for k in partners(len(views))]
     pictures = [
-        dask.delayed(_prepared)(view, other, inside, window)
+        dask.delayed(_prepared)(view, other, inside, window, bears_text(pair))
         for view, other in zip(read, others, strict=True)
     ]
     if method == "matched":
@@ -195,6 +196,7 @@ def _refocused_map(
     images = np.asarray(views._views_array(), np.float32)
     for image in images:
         _checks.finite_image(image, "a view")
+        _checks.warn_if_constant(image)
     false_alarms = _checks.real_number(
         settings.get("false_alarms", 0.01), "false_alarms", "a share of the particles"
     )
@@ -296,13 +298,16 @@ def _warn_of_shapes(found: Detections) -> None:
         )
 
 
-def _prepared(view, other, inside, window) -> Picture:
+def _prepared(view, other, inside, window, is_exported: bool) -> Picture:
     """One view as float32, with empty background outside the scan and in place of a frame."""
     _checks.image_array(view, "a view")
     _checks.finite_image(view, "a view")
+    _checks.warn_if_constant(view)
     drawn = np.zeros(view.shape, bool)
     if other is not None and may_bear_drawings(view, other):
         drawn = burnt_in(view, other, saturated=False)
+    elif other is None and is_exported:
+        drawn = distinct_strips(view)
     rows, image, outside = picture_rows(drawn), view.astype(np.float32), np.ones(view.shape, bool)
     image[rows] = painted_over(image[rows], drawn[rows])
     # A frame is whole rows and columns of black or white; sparse counts are also locally flat.
