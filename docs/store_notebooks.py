@@ -1,0 +1,82 @@
+"""Store notebooks with their text and small pictures, without embedded pages or widget state.
+
+python docs/store_notebooks.py [--execute] NOTEBOOK ...
+"""
+
+import argparse
+import base64
+import io
+import os
+import tempfile
+from pathlib import Path
+
+import nbformat
+from nbclient import NotebookClient
+from PIL import Image
+
+WIDGET = "application/vnd.jupyter.widget-view+json"
+COPY_OF_A_WIDGET = "stereo-copy"  # the class of the page that stands in for a live view
+MAX_PNG_BYTES = 24_000
+MAX_SIZE_PX = (960, 560)
+JPEG_QUALITY = 68
+CELL_TIMEOUT_S = 600
+
+
+def execute(notebook: nbformat.NotebookNode) -> None:
+    """Run all cells in an empty folder."""
+    os.environ.pop("MPLBACKEND", None)  # the kernel then shows figures inline
+    with tempfile.TemporaryDirectory() as folder:
+        resources = {"metadata": {"path": folder}}
+        NotebookClient(notebook, timeout=CELL_TIMEOUT_S, resources=resources).execute()
+
+
+def compress_picture(output: nbformat.NotebookNode) -> None:
+    """Replace a large PNG of an output by a small JPEG."""
+    png = base64.b64decode(output.data.get("image/png", ""))
+    if len(png) <= MAX_PNG_BYTES:
+        return
+    transparent = Image.open(io.BytesIO(png)).convert("RGBA")
+    white = Image.new("RGBA", transparent.size, "white")
+    picture = Image.alpha_composite(white, transparent).convert("RGB")
+    picture.thumbnail(MAX_SIZE_PX, Image.Resampling.LANCZOS)
+    jpeg = io.BytesIO()
+    picture.save(jpeg, "JPEG", quality=JPEG_QUALITY, optimize=True)
+    del output.data["image/png"]
+    output.metadata.pop("image/png", None)
+    output.data["image/jpeg"] = base64.b64encode(jpeg.getvalue()).decode("ascii")
+
+
+def is_embedded_page(output: nbformat.NotebookNode) -> bool:
+    """Tell whether an output is the copy of a live view; the next output has its picture."""
+    return COPY_OF_A_WIDGET in output.get("data", {}).get("text/html", "")
+
+
+def lighten(notebook: nbformat.NotebookNode) -> None:
+    """Remove embedded pages, widgets and times of execution, and compress the pictures."""
+    notebook.metadata.pop("widgets", None)
+    for cell in notebook.cells:
+        cell.metadata.pop("execution", None)
+        if cell.cell_type != "code":
+            continue
+        cell.outputs = [output for output in cell.outputs if not is_embedded_page(output)]
+        for output in cell.outputs:
+            if "data" in output:
+                output.data.pop(WIDGET, None)
+                compress_picture(output)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("notebooks", nargs="+", type=Path)
+    parser.add_argument("--execute", action="store_true", help="run them first")
+    options = parser.parse_args()
+    for path in options.notebooks:
+        notebook = nbformat.read(path, as_version=4)
+        if options.execute:
+            execute(notebook)
+        lighten(notebook)
+        nbformat.write(notebook, path)
+
+
+if __name__ == "__main__":
+    main()
