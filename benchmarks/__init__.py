@@ -1,1 +1,1 @@
-"""Every figure of the documentation is printed here: ``python -m benchmarks``."""
+"""Every measured result of the documentation is printed here: ``python -m benchmarks``."""

@@ -1,4 +1,4 @@
-"""Print the figures of the documentation.
+"""Print the measured results of the documentation.
 
     python -m benchmarks SUBJECT [STUDY] [options of the study]
 
@@ -15,24 +15,20 @@ from pathlib import Path
 # The studies of each subject are modules in its folder; a subject without any is one module.
 SUBJECTS = {
     "lines": [
-        *("whole-lines", "pile-ups", "joint-fit", "tilt-series", "real-pairs"),
-        *("burgers", "reflections", "junctions", "planes", "tomography", "tomograms"),
+        *("planes", "joint-fit", "real-pairs", "reflections", "junctions"),
+        *("tomography", "tomograms"),
     ],
     "scans": [
         "light-field",
-        "calibration",
-        "detectors",
         "speed",
         "large-scan",
         "denoising",
         "demo-scan",
-        "dislocation-dynamics",
     ],
-    "detection": ["versions", "real-pictures", "adapting"],
-    "particles": ["accuracy", "crowded", "light-field", "outlines", "real-tilts"],
-    "columns": ["accuracy", "real-images", "blurred", "platinum"],
+    "detection": ["real-pictures", "adapting"],
+    "particles": ["accuracy", "light-field", "outlines", "real-tilts"],
+    "columns": ["accuracy", "real-images", "platinum"],
     "topology": [],
-    "simulation": [],
     "sizes": [],
 }
 SMALL_SAMPLE = {

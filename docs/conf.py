@@ -1,5 +1,6 @@
 """Sphinx configuration; everything builds offline, and is read offline."""
 
+import os
 from pathlib import Path
 
 import mathjax
@@ -20,10 +21,16 @@ extensions = [
     "sphinx.ext.viewcode",
 ]
 source_suffix = {".rst": "restructuredtext", ".md": "myst-nb", ".ipynb": "myst-nb"}
-exclude_patterns = ["_build", "jupyter_execute", "tables"]
+exclude_patterns = ["_build", "jupyter_execute"]
 myst_enable_extensions = ["colon_fence", "deflist", "dollarmath"]
 myst_heading_anchors = 3
+# Stored notebooks have pictures only. `make docs` runs them for their live views, by
+# -D nb_execution_mode=force.
 nb_execution_mode = "off"
+nb_execution_in_temp = True
+nb_execution_timeout = 600
+nb_execution_raise_on_error = True
+os.environ.pop("MPLBACKEND", None)  # their kernels then show figures inline
 
 autosummary_generate = True
 autodoc_typehints = "none"
@@ -43,9 +50,15 @@ html_static_path = [
 ]
 mathjax_path = "tex-svg-full.js"
 html_css_files = ["wide.css"]
-# Pages without others below them have no list of these.
-html_sidebars = {
-    page: [] for page in ("changelog", "contributing", "gallery", "getting_started", "index")
-}
-# Widgets need a running kernel: pages show their picture instead.
-nb_mime_priority_overrides = [("html", "image/png", 5)]
+# Widgets need a running kernel: pages show their lasting copy or their picture instead.
+nb_mime_priority_overrides = [("html", "application/vnd.jupyter.widget-view+json", None)]
+
+
+def drop_widget_scripts(app, env):
+    """Leave out the state of widgets, and the scripts that would be fetched to draw them."""
+    for notebook in env.nb_metadata.values():
+        notebook.pop("js_files", None)
+
+
+def setup(app):
+    app.connect("env-updated", drop_widget_scripts)

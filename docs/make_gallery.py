@@ -26,7 +26,7 @@ from hyperspy_stereo.simulation.particles import (
 from hyperspy_stereo.widgets.view3d import View3D
 
 HERE = Path(__file__).parent
-PART = re.compile(r"```python\n(.*?)```|```\{image\} (pictures/gallery/\S+)", re.DOTALL)
+PART = re.compile(r"```python\n(.*?)```|\]\((pictures/gallery/\S+)\)", re.DOTALL)
 DPI = 88
 LARGEST = 145_000  # bytes; above it a palette is used
 

@@ -27,7 +27,6 @@ from hyperspy_stereo.particles import RadialDistribution
 from hyperspy_stereo.particles.distribution.stereo_angle import stereo_angle_effect
 from hyperspy_stereo.plotting import (
     plot_angle_effect,
-    plot_convergence,
     plot_disc,
     plot_particle_image,
     plot_radial_distribution,
@@ -35,8 +34,6 @@ from hyperspy_stereo.plotting import (
     stretch,
 )
 from hyperspy_stereo.plotting.style import OKABE_ITO
-from hyperspy_stereo.simulation import Dislocation
-from hyperspy_stereo.simulation.contrast.columns import convergence_errors
 from hyperspy_stereo.simulation.imaging.microscope import ScanNoise
 from hyperspy_stereo.simulation.particles import (
     Interaction,
@@ -47,7 +44,7 @@ from hyperspy_stereo.simulation.particles import (
 from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.physical import scene_of
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE
-from hyperspy_stereo.widgets import ContrastCase, plot_specimen
+from hyperspy_stereo.widgets import ContrastCase
 
 HERE = Path(__file__).parent / "pictures"
 CASE = ContrastCase(shape=(72, 96))
@@ -61,22 +58,15 @@ def demo_comparison() -> None:
 
 
 def first_steps() -> None:
-    """What the steps on the page "Getting started" show."""
-    pair = stereo_pair()
-    pair.plot()
-    plt.savefig(HERE / "start_views.png", dpi=100)
-    maps = pair.detect_dislocations()
+    """What the first example on the page about pairs shows."""
+    maps = stereo_pair().detect_dislocations()
     maps.plot_overlay().figure.savefig(HERE / "start_detection.png", dpi=75)
     maps.reconstruct().plot(backend="matplotlib").savefig(HERE / "start_lines.png", dpi=100)
 
 
-def specimen_and_truth() -> None:
-    """The example: its specimen next to the views, and its truth."""
+def simulated_truth() -> None:
+    """The views of the example, and its truth."""
     pair, truth = example_stereo_pair()
-    figure = plot_specimen(
-        truth.specimen, pair, "g·b", titles=["left", "right"], backend="matplotlib"
-    )
-    figure.savefig(HERE / "simulated_specimen.png", dpi=110)
     plot_truth(truth, pair).savefig(HERE / "simulated_truth.png", dpi=100)
 
 
@@ -87,17 +77,6 @@ def disc() -> None:
     along = np.array([-across[1], across[0]])
     ax = plot_disc(beam, 200.0, 30.0, [20 * along, -20 * along], semi_axes=(7, 3.5))
     ax.figure.savefig(HERE / "disc.png", dpi=100)
-
-
-def convergence() -> None:
-    """Error against the thickness of the slices."""
-    line = Dislocation([[0, -9, 97.3], [0, 9, 97.3]], burgers=[0.05, 0.25, 0])
-    slices = [0.25, 0.35, 0.5, 0.7, 1.0, 1.4, 2.0, 2.8, 4.0]
-    beam = ContrastCase().beam
-    errors = convergence_errors(line, beam, 200.0, np.arange(-20.5, 21), slices)
-    ax = plot_convergence(errors)
-    ax.set_xticks([0.25, 0.5, 1, 2, 4], ["0.25", "0.5", "1", "2", "4"])
-    ax.figure.savefig(HERE / "convergence.png", dpi=100)
 
 
 def gallery() -> None:
@@ -142,7 +121,7 @@ def detection() -> None:
     rows = {"the scan of make demo": _demo_view()}
     rows |= {title: _pair_view(seed, crystal) for seed, (crystal, title) in PAIRS.items()}
     figure, axes = plt.subplots(len(rows), 4, figsize=(13, 3.25 * len(rows)), layout="constrained")
-    heads = "left view", "ridge filter", "network", "truth"
+    heads = "left view", "ridge filter", "U-Net", "truth"
     for row, (name, (image, found, label, tolerance)) in zip(axes, rows.items(), strict=True):
         for ax in row:
             ax.imshow(stretch(image), cmap="gray", vmin=0, vmax=1)
@@ -396,9 +375,8 @@ if __name__ == "__main__":
     pages = (
         demo_comparison,
         first_steps,
-        specimen_and_truth,
+        simulated_truth,
         disc,
-        convergence,
         gallery,
         detection,
     )

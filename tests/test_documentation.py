@@ -1,5 +1,6 @@
-"""The documentation is read without a network: its pages load nothing from other hosts."""
+"""The manual is short, quotes what was measured, and loads nothing from other hosts."""
 
+import json
 import re
 import shutil
 import subprocess
@@ -10,6 +11,11 @@ import pytest
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 BUILT = DOCS / "_build" / "html"
+README = DOCS.parent / "README.md"
+NOTEBOOKS = sorted((DOCS.parent / "notebooks").glob("*.ipynb"))
+MAX_PAGES = 22
+MAX_WORDS = 19_000
+MAX_NOTEBOOK_BYTES = 3_000_000
 ELSEWHERE = re.compile(r"^\s*(https?:)?//", re.IGNORECASE)
 # Links that a reader may follow are not loaded.
 LOADED = re.compile(r"<(?:script|link|img|iframe|source)\b[^>]*?\b(?:src|href)=\"([^\"]+)\"")
@@ -69,11 +75,79 @@ def test_the_map_for_contributors_names_files_that_exist():
     assert missing == []
 
 
-def test_figures_of_the_accuracy_page_are_those_that_its_commands_printed():
-    pages = [DOCS / "accuracy.md", *(DOCS / "tables").glob("*.md")]
-    text = "".join(page.read_text("utf-8") for page in pages)
-    rows = re.findall(r"^\|[^|]*\|([^|]*)\|.*</(measured/\w+\.txt)>", text, re.MULTILINE)
-    assert len(rows) > 20
-    for result, name in rows:
-        printed = re.findall(r"\d+(?:\.\d+)?", (DOCS / name).read_text("utf-8"))
-        assert set(re.findall(r"\b\d+(?:\.\d+)?", result)) <= set(printed), result
+def words(page: Path) -> int:
+    return len(page.read_text("utf-8").split())
+
+
+def test_the_manual_is_short():
+    lists_of_names = set(DOCS.glob("api*.md"))
+    pages = {README, *DOCS.glob("*.md")} - lists_of_names
+    assert len(pages) <= MAX_PAGES
+    assert sum(words(page) for page in pages) <= MAX_WORDS
+
+
+def test_links_of_the_readme_lead_to_files():
+    links = re.findall(r"\]\((?!http)([^)]+)\)", README.read_text("utf-8"))
+    assert len(links) > 10
+    assert [link for link in links if not (DOCS.parent / link).exists()] == []
+
+
+def numbers(text: str) -> set[str]:
+    return set(re.findall(r"(?<![\w.])\d+(?:\.\d+)?", text))
+
+
+def recorded_outputs() -> dict[str, str]:
+    """What each command printed; the first line of a file is the command."""
+    outputs = {}
+    for path in (DOCS / "measured").glob("*.txt"):
+        command, _, output = path.read_text("utf-8").partition("\n")
+        outputs[command.removeprefix("$ python -m benchmarks ")] = output
+    return outputs
+
+
+def quoted_results() -> list[tuple[str, str]]:
+    """Command and results of each row of the accuracy page; a table may have one command."""
+    rows = []
+    command_of_table = None
+    for block in (DOCS / "accuracy.md").read_text("utf-8").split("\n\n"):
+        if named := re.search(r"Command: `([^`]+)`", block):
+            command_of_table = named[1]
+        if not block.startswith("|"):
+            continue
+        for row in block.splitlines()[2:]:
+            _, *results = (cell.strip() for cell in row.strip("|").split("|"))
+            has_command = results[-1].startswith("`")
+            command = results.pop().strip("`") if has_command else command_of_table
+            rows.append((command, " ".join(results)))
+    return rows
+
+
+def test_results_of_the_accuracy_page_are_those_that_its_commands_printed():
+    outputs, rows = recorded_outputs(), quoted_results()
+    assert {command for command, _ in rows} == set(outputs)
+    for command, results in rows:
+        assert numbers(results) <= numbers(outputs[command]), results
+
+
+def test_results_in_the_readme_are_those_of_the_accuracy_page():
+    section = README.read_text("utf-8").split("## How far it is tested")[1].split("##")[0]
+    measured = numbers(" ".join(results for _, results in quoted_results()))
+    assert set() < numbers(section) <= measured
+
+
+def test_notebooks_are_light():
+    assert sum(path.stat().st_size for path in NOTEBOOKS) <= MAX_NOTEBOOK_BYTES
+
+
+@pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
+def test_a_notebook_keeps_pictures_but_no_pages_or_widgets(path):
+    """`python docs/store_notebooks.py NOTEBOOK` makes it so."""
+    notebook = json.loads(path.read_text("utf-8"))
+    outputs = [output for cell in notebook["cells"] for output in cell.get("outputs", [])]
+    shown = [output["data"] for output in outputs if "data" in output]
+    kinds = {kind for data in shown for kind in data}
+    html = "".join(line for data in shown for line in data.get("text/html", []))
+    assert "widgets" not in notebook["metadata"]
+    assert kinds <= {"text/plain", "text/html", "image/png", "image/jpeg"}
+    assert kinds & {"image/png", "image/jpeg"}
+    assert not re.search("<iframe|<script|base64", html)

@@ -125,14 +125,14 @@ def said(scan):
         "s": s,
         "networks": under_three_reflections(),
         "lines": detected.reconstruct(),
-        "film": Micrograph(segment_images()),
+        "movie": Micrograph(segment_images()),
         "dark_field": example_atoms("HAADF")[0],
         "pair": pair,
         "masks": masks,
         "maps": detected,
         "views": pair,
         "recorded": np.random.default_rng(0).random((256, 256)) < 0.5,
-        "films": list(np.stack([segment_images()] * 2, axis=1)),
+        "movies": list(np.stack([segment_images()] * 2, axis=1)),
         "series": StereoPair(np.random.default_rng(0).random((5, 64, 64))).set_incidence(
             [-10, -5, 0, 5, 10], "tilt"
         ),

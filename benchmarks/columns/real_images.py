@@ -1,6 +1,6 @@
 """Columns and counts of public dark-field images, against the fits that their authors published.
 
-    python -m benchmarks columns real-images FOLDER > docs/measured/columns_real.txt
+    python -m benchmarks columns real-images FOLDER
 
 FOLDER contains .npz files with `image`, `pixel_A`, `xy_A` and, where atoms were counted, `counts`.
 Columns within 3 Angstrom of the border are left out on both sides.

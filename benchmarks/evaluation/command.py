@@ -1,4 +1,4 @@
-"""``python -m hyperspy_stereo.training evaluate``: prints every table that is quoted anywhere."""
+"""``python -m hyperspy_stereo.training evaluate``: scores the weights of detector and matcher."""
 
 from __future__ import annotations
 
@@ -25,8 +25,9 @@ def run(arguments: Sequence[str] | None = None) -> None:
     for given in (options.detector, options.matcher, options.scm):
         if given is not None and Path(given).suffix and not Path(given).is_file():
             raise ValueError(f"there are no weights {given}: give a file of weights, or a name.")
-    names = [name for name in PARTS if name != "curves" or options.runs.is_dir()]
-    chosen = names if "all" in options.parts else list(dict.fromkeys(options.parts))
+    options.pictures = options.pictures or options.out
+    options.pictures.mkdir(parents=True, exist_ok=True)
+    chosen = list(PARTS) if "all" in options.parts else list(dict.fromkeys(options.parts))
     for name in chosen:
         start = time.perf_counter()
         text = PARTS[name](options)
@@ -48,17 +49,14 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "parts", nargs="*", default=["all"], choices=[*PARTS, "all"], help="what to evaluate"
     )
-    parser.add_argument("--out", type=Path, default=Path("docs/measured"), help="for the tables")
     parser.add_argument(
-        "--pictures", type=Path, default=Path("docs/pictures"), help="for the diagrams"
+        "--out", type=Path, default=Path("training_runs/scores"), help="for tables and diagrams"
     )
+    parser.add_argument("--pictures", type=Path, help="another folder for the diagrams")
     parser.add_argument(
         "--data", type=Path, default=Path("../shared/data"), help="with real_pair_annotated"
     )
     parser.add_argument("--folder", type=Path, default=FOLDER, help="for simulated test pairs")
-    parser.add_argument(
-        "--runs", type=Path, default=Path("training_runs"), help="with the logs of trainings"
-    )
     parser.add_argument("--detector", help="weights of the detector: a name or a file")
     parser.add_argument("--matcher", help="weights of the descriptor")
     parser.add_argument("--scm", help="weights of the published stereo network")
@@ -126,24 +124,10 @@ def _robustness(options: argparse.Namespace) -> str:
     )
 
 
-def _tables(options: argparse.Namespace) -> str:
-    from benchmarks.evaluation.published_network import published_network_tables
-
-    return published_network_tables(_weights(options), options.runs, options.workers)
-
-
-def _curves(options: argparse.Namespace) -> str:
-    from benchmarks.evaluation.training_curves import training_curves
-
-    return training_curves(options.runs, options.pictures / "networks_training.png")
-
-
 #: What can be evaluated, in the order of ``all``.
 PARTS: dict[str, Callable[[argparse.Namespace], str]] = {
     "detection": _detection,
     "matching": _matching,
     "reliability": _reliability,
     "robustness": _robustness,
-    "tables": _tables,
-    "curves": _curves,
 }

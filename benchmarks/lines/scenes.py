@@ -33,8 +33,8 @@ N_VIEWS, OUTERMOST, SLIT = 9, 48.0, 5.0
 error is hardly left, and side by side from rim to rim."""
 AZIMUTH_ERROR = 0.2
 """Degrees, standard deviation: what the blind calibration of the Kikuchi line leaves of a two-beam
-scan (``docs/measured/calibration.txt``: median 0.09 to 0.17). Over the disc that is a tenth of the
-rocking curve's width, by which images of lines shift from view to view."""
+scan. Over the disc that is a tenth of the rocking curve's width, by which images of lines shift
+from view to view."""
 
 
 def kept(path: Path | None, make):

@@ -1,9 +1,9 @@
 """Particles against the aims: single views, clouds in space, g(r), and how long it takes.
 
     python -m benchmarks particles accuracy --quick
-    python -m benchmarks particles accuracy --full --parts 1 2 > docs/measured/particles.txt
-    python -m benchmarks particles accuracy --full --parts 3 > docs/measured/particles_fluid.txt
-    python -m benchmarks particles accuracy --full --parts 4 > docs/measured/particles_times.txt
+    python -m benchmarks particles accuracy --full --parts 1 2
+    python -m benchmarks particles accuracy --full --parts 3
+    python -m benchmarks particles accuracy --full --parts 4
 
 1. Single detections at contrast 1 against the noise-limited bound.
 2. Four views 3 degrees apart (opposite segments), 300 to 4400 particles of radius 6 px in a slab of

@@ -1,6 +1,6 @@
 """Particles from the light field and from segments of drawn scans: recall, precision and sigma.
 
-    python -m benchmarks particles light-field > docs/measured/particles_light_field.txt
+    python -m benchmarks particles light-field
 
 Each detector pixel sees absorbing spheres along its own direction, with shot noise; the scan is
 rotated by 25 degrees. Neither diameter nor polarity is given. A particle is found if one is

@@ -1,6 +1,6 @@
 """Particles found without hints in micrographs that people outlined and training never saw.
 
-    python -m benchmarks particles outlines FOLDER [--sam] > docs/measured/particle_outlines.txt
+    python -m benchmarks particles outlines FOLDER [--sam]
 
 FOLDER contains the training part of EMPS as NAME.jpg and NAME_labels.png. Images with three
 particles or more are scored. A particle is found if a reported centre lies in it and the areas

@@ -1,6 +1,6 @@
 """Six gold particles in liquid, from a few real tilts against the tomogram of all 116.
 
-    python -m benchmarks particles real-tilts FILE > docs/measured/particle_tilts.txt
+    python -m benchmarks particles real-tilts FILE
 
 FILE is an .npz with `images`, `tilts` (degrees) and `xyz_px`. No size or polarity is given.
 """

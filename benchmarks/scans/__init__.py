@@ -1,1 +1,1 @@
-"""From one 4D scan: the light field, calibration, detectors."""
+"""From one 4D scan: accuracy, speed and memory."""

@@ -22,6 +22,7 @@ from functools import partial
 from pathlib import Path
 
 import numpy as np
+from scipy import stats
 from scipy.spatial import cKDTree
 
 from benchmarks.lines.truth import resampled
@@ -32,12 +33,21 @@ RADIUS_PX, DEPTH_TOLERANCE = 3.0, 0.12
 DOSES = (60_000, 20_000, 6_000, 2_000)
 HEADER = f"{'':28s} found  depth  right   2sig     nm     px"
 USUAL = {"dose": 20_000, "convergence_angle": 60.0, "pixel_size": 3.0, "focus_depth": -50.0}
-CHANGES = [
-    *({"dose": dose} for dose in (20_000, 2_000, 6_000, 60_000)),
-    *({"convergence_angle": angle} for angle in (25.0, 100.0)),
-    *({"pixel_size": step} for step in (1.5, 6.0)),
-    *({"focus_depth": focus} for focus in (90.0, -400.0)),
-]
+# The rows of the planning table: what each changes of the usual settings.
+PLAN = {
+    "Ni": [
+        {},
+        {"dose": 6_000},
+        {"dose": 60_000},
+        {"convergence_angle": 25.0},
+        {"convergence_angle": 100.0},
+        {"pixel_size": 6.0},
+        {"focus_depth": 90.0},
+        {"focus_depth": -400.0},
+    ],
+    "Al": [{}, {"dose": 60_000}, {"dose": 60_000, "convergence_angle": 25.0}],
+}
+PLANNED_FOILS = 6
 
 
 def score(network, scan: dict) -> list[float]:
@@ -101,7 +111,7 @@ def diffracted(specimen, microscope: Microscope, seed: int, **settings) -> dict:
 
 
 def two_beam_scan(number: int) -> dict:
-    """The scans of `detector_places.py`, with other seeds."""
+    """Any crystal with two beams, at one of four doses."""
     seed = 45_000 + number
     thickness = float(np.random.default_rng(seed).uniform(120, 220))
     kinds = ("line", "threading", "loop")
@@ -212,20 +222,25 @@ def false_lines(scans: list[dict]) -> None:
     print(f"{len(scans)} foils without lines: {sum(counts)} false lines", flush=True)
 
 
-def plan(folder: Path | None, n_scenes: int) -> None:
-    """Print the scores of a light and a heavy metal as one setting at a time is changed."""
-    for crystal in ("Al", "Ni"):
-        for change in CHANGES:
-            ((setting, value),) = change.items()
-            rows = []
-            for number in range(n_scenes):
-                settings = USUAL | change | {"dose": max(DOSES)}
-                name = "_".join(map(str, (crystal, *settings.values(), number)))
-                scan = cached(folder, name, partial(planned_scan, crystal, settings, number))
-                fraction = (USUAL | change)["dose"] / max(DOSES)
-                scan["counts"] = np.random.default_rng(0).binomial(scan["counts"], fraction)
-                rows.append(score(calibrated(scan).reconstruct(), scan))
-            print_row(f"{crystal}, {setting} {value:g}", rows)
+def planned_scores(folder: Path | None, crystal: str, change: dict, number: int) -> list[float]:
+    """Score one foil; lower doses are thinned from the highest, which is simulated once."""
+    settings = USUAL | change | {"dose": max(DOSES)}
+    name = "_".join(map(str, (crystal, *settings.values(), number)))
+    scan = cached(folder, name, partial(planned_scan, crystal, settings, number))
+    fraction = (USUAL | change)["dose"] / max(DOSES)
+    scan["counts"] = np.random.default_rng(0).binomial(scan["counts"], fraction)
+    return score(calibrated(scan).reconstruct(), scan)
+
+
+def plan(folder: Path | None, n_foils: int) -> None:
+    """Print the mean scores of a heavy and a light metal under each setting, with their errors."""
+    for crystal, changes in PLAN.items():
+        for change in changes:
+            rows = [planned_scores(folder, crystal, change, number) for number in range(n_foils)]
+            changed = ", ".join(f"{name} {value:g}" for name, value in change.items())
+            print(f"{crystal}, {changed or 'usual settings'}")
+            print_row(f"  mean of {n_foils} foils", rows)
+            print_row("  its standard error", [stats.sem(rows, nan_policy="omit")])
 
 
 SCANS = {
@@ -254,7 +269,7 @@ def main() -> None:
         return
     for subject in options.subjects:
         if subject == "plan":
-            plan(options.folder, options.scenes or 1)
+            plan(options.folder, options.scenes or PLANNED_FOILS)
         else:
             simulate, n_scenes = SCANS[subject]
             scans = [

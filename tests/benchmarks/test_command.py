@@ -23,7 +23,9 @@ def test_a_study_can_be_imported(subject, study):
 
 
 def test_the_pages_name_studies_that_exist():
-    for page in (Path(__file__).parents[2] / "docs").glob("*.md"):
+    docs = Path(__file__).parents[2] / "docs"
+    for page in [*docs.glob("*.md"), *docs.glob("measured/*.txt")]:
         text = page.read_text(encoding="utf-8")
         for subject, study in re.findall(r"-m benchmarks ([a-z]+) ?([a-z][a-z-]+)?", text):
-            assert not study or study in SUBJECTS[subject], page.name
+            studies = SUBJECTS[subject]  # without any, the next word is an option
+            assert not (study and studies) or study in studies, page.name

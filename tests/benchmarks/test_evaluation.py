@@ -11,7 +11,6 @@ from benchmarks.evaluation.report import in_processes, mean_scores, table
 from benchmarks.evaluation.robustness import SWEEPS, Sweep, altered, robustness
 from benchmarks.evaluation.semiglobal import semiglobal_disparity
 from benchmarks.evaluation.systems import Weights, best_detector, detect, detectors
-from benchmarks.evaluation.training_curves import run_curves, training_curves
 from hyperspy_stereo.lines import CurveMatch
 from hyperspy_stereo.training.config import FROZEN
 from hyperspy_stereo.training.evaluation.frozen import FROZEN_PAIRS, FrozenPair, PairRecipe
@@ -190,25 +189,6 @@ def test_detectors_by_name():
     assert len(detectors(Weights(detector="mine"))) == 3
     with pytest.raises(ValueError, match="no detector"):
         detect("nothing", image, NONE)
-
-
-def write_log(folder, name, scores):
-    (folder / name).mkdir(parents=True)
-    lines = ["step,seconds,loss,crude_f1,physical_f1"]
-    lines += [f"{100 * k},{60 * k},0.5,{c},{p}" for k, (c, p) in enumerate(scores)]
-    (folder / name / "log.csv").write_text("\n".join(lines) + "\n")
-
-
-def test_training_curves(tmp_path):
-    write_log(tmp_path, "short", [(0.5, 0.6), (0.7, 0.8)])
-    write_log(tmp_path, "long", [(0.5, 0.6), (0.8, 0.85), (0.75, 0.9)])
-    curves = run_curves(tmp_path / "long" / "log.csv")
-    assert curves["crude_f1"][:, 1].tolist() == [0, 1, 2]
-    text = training_curves(tmp_path, tmp_path / "c.png")
-    best = next(line for line in text.splitlines() if "long, best" in line).split()
-    assert (float(best[2]), float(best[3]), float(best[4])) == (1, 0.85, 0.8)
-    assert (tmp_path / "c.png").stat().st_size > 5000
-    assert training_curves(tmp_path / "nothing") == ""
 
 
 def test_command_writes_what_it_prints(folder, tmp_path, capsys, monkeypatch):
