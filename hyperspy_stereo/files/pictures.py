@@ -10,11 +10,15 @@ import dask.array as da
 import hyperspy.api as hs
 import numpy as np
 from numpy.typing import NDArray
-from tifffile import TiffFile, imread
+from tifffile import PHOTOMETRIC, TiffFile, imread
 
 TIFF = {".tif", ".tiff"}
 # Files that are read at once where each pattern has its own.
 _TOGETHER = 100
+CHANNELS = (2, 3, 4)  # grey and alpha, RGB, RGBA
+MIN_PICTURE_SIDE_PX = 16
+# Median step between neighbouring entries, of the range, below which a palette is a colour map.
+MAX_COLOUR_MAP_STEP = 0.05
 
 
 def picture(path: Path) -> NDArray | None:
@@ -44,6 +48,54 @@ def without_colour(data: NDArray | da.Array) -> NDArray | da.Array:
     return first.copy() if all(np.array_equal(first, other) for other in others) else data
 
 
+def has_channels(data: object) -> bool:
+    """Return whether an array is a picture (H, W, channels), or a film of such pictures."""
+    shape = getattr(data, "shape", ())
+    return len(shape) > 2 and shape[-1] in CHANNELS and min(shape[-3:-1]) >= MIN_PICTURE_SIDE_PX
+
+
+def without_channels(data: NDArray, name: str) -> NDArray:
+    """Return the grey values of a picture with channels, as imageio and OpenCV give it."""
+    if not has_channels(data):
+        return data
+    grey = data[..., 0]
+    if data.shape[-1] > 2 and not (data[..., 1:3] == grey[..., None]).all():
+        raise ValueError(
+            f"{name} has the shape {data.shape} of a colour image, and its channels differ. Give "
+            "one of them, image[..., 0], or their mean, image[..., :3].mean(axis=-1)."
+        )
+    return grey
+
+
+def through_palette(path: Path, data: NDArray) -> NDArray:
+    """Return the grey levels that the numbers of an indexed TIFF stand for; other data as they are.
+
+    Numbers that are displayed in false colours or from black to white are the measured values.
+    """
+    if path.suffix.lower() not in TIFF or data.dtype.kind != "u":
+        return data
+    with TiffFile(path) as tiff:
+        page = tiff.pages.first
+        palette = page.colormap if page.photometric == PHOTOMETRIC.PALETTE else None
+    if palette is None:
+        return data
+    if palette.max() > 255:  # the standard asks for 16 bits; some programs write 8
+        palette = palette // 256 if data.dtype.itemsize == 1 else palette
+    greys = palette.mean(axis=0).round().astype(data.dtype)
+    colours = palette[:, palette.any(axis=0)].astype(float)  # unused entries are black
+    if colours.shape[1] > 1 and np.median(np.ptp(colours, axis=0)) > 0:
+        steps = np.abs(np.diff(colours, axis=1)).max(axis=0)
+        if np.median(steps) <= MAX_COLOUR_MAP_STEP * colours.max():
+            return data
+    elif (np.diff(greys.astype(int)) >= 0).all():
+        return data
+    return (
+        data.map_blocks(greys.take, dtype=greys.dtype)
+        if isinstance(data, da.Array)
+        else greys[data]
+    )
+
+
 def stack_of_files(paths: Sequence[Path], first: NDArray | da.Array) -> da.Array:
     """Images of many files, one each, as a stack (N, H, W) that is read when it is needed."""
     blocks = []
@@ -66,6 +118,7 @@ def _images(paths: Sequence[Path], shape: tuple[int, ...], dtype: np.dtype) -> N
             read = np.asarray(without_colour(hs.load(path).data))
             while read.ndim > 2 and len(read) == 1:  # a series of one image
                 read = read[0]
+        read = through_palette(path, read)
         if read.shape != shape:
             raise ValueError(
                 f"{path.name} contains {read.shape[::-1]} px, the first file {shape[::-1]}: "

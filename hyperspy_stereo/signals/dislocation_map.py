@@ -12,10 +12,11 @@ from hyperspy.signals import BaseSignal, LazySignal2D
 from hyperspy_stereo.geometry.points import check_thickness
 from hyperspy_stereo.image.burnt_in import data_strips
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.image.margins import blank_margins
 from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.provenance import record_of
 from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.steps.detecting import as_map, in_memory, warn_of_views
+from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.overview import describe_scan
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.warning_classes import (
@@ -147,6 +148,7 @@ class DislocationMap(ViewStack):
                 "StereoPair.from_images(left, right, stereo_angle=...)."
             )
         pair._check_images(1)
+        log = WarningLog()
         array = np.asarray(masks)
         _probabilities(array)
         expected = tuple(pair._views_array().shape)
@@ -163,7 +165,8 @@ class DislocationMap(ViewStack):
                 ImageQualityWarning,
                 stacklevel=2,
             )
-        return as_map(pair, array.astype(np.float32), None, {"method": "masks"})
+        maps = as_map(pair, array.astype(np.float32), None, {"method": "masks"})
+        return log.recorded_in(maps, "from_masks")
 
     def mask(self, threshold: float | None = None) -> np.ndarray:
         """Pixels that show a line, (V, H, W) bool.
@@ -287,7 +290,15 @@ class DislocationMap(ViewStack):
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
         lines = reconstruct_lines(views, disparity_range, min_confidence, min_length, refine, show)
-        return lines, {"disparity_range": disparity_range, "refine": refine}
+        if views.images is not None and bears_text(self):
+            is_blank = np.any([blank_margins(image) for image in views.images], axis=0)
+            lines.foil_fraction = 1 - float(is_blank.mean())
+        return lines, {
+            "disparity_range": disparity_range,
+            "refine": refine,
+            "fitted": lines.fit is not None,
+            "boundaries_removed": "boundary" in set(lines.rejected["reason"]),
+        }
 
     def measure(
         self, thickness: float | None = None, thickness_error: float = 0.0, view: int = 0
@@ -306,7 +317,8 @@ class DislocationMap(ViewStack):
         -------
         ProjectedLines
             With `total_length`, `density` and `density_error`. The density assumes that lines run
-            in all directions alike, and misses those that this reflection does not show.
+            in all directions alike, and misses those that this reflection does not show. Data
+            strips, blank margins and blank corners do not count as area.
 
         Examples
         --------
@@ -325,7 +337,9 @@ class DislocationMap(ViewStack):
         mask, inside, images = self.mask()[view], self._inside_scan(), self.attached("images")
         is_specimen = np.ones(mask.shape, bool) if inside is None else inside.copy()
         if images is not None and inside is None:
-            is_specimen[data_strips(images[view])] = False
+            rows = np.flatnonzero(~data_strips(images[view]))
+            is_specimen[:] = False
+            is_specimen[rows] = ~blank_margins(images[view][rows])
         lines = [pixel_size * line for line in trace_projected_lines(mask)]
         return ProjectedLines(lines, float(is_specimen.sum()) * pixel_size**2, *foil, units)
 

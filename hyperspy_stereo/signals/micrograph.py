@@ -9,7 +9,7 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 
 from hyperspy_stereo.files.axes import restore_pixel_sizes
-from hyperspy_stereo.files.pictures import without_colour
+from hyperspy_stereo.files.pictures import has_channels, without_channels, without_colour
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
@@ -47,6 +47,8 @@ class Micrograph(SafeSaving, Signal2D):
         if args and isinstance(args[0], BaseSignal):  # with its calibration and metadata
             kwds = {**args[0]._to_dictionary(add_learning_results=False), **kwds}
             args = (kwds.pop("data"), *args[1:])
+        elif args and "axes" not in kwds and has_channels(args[0]):
+            args = (without_channels(args[0], "The array"), *args[1:])
         super().__init__(*args, **kwds)
         restore_pixel_sizes(self)
 
@@ -124,6 +126,11 @@ class Micrograph(SafeSaving, Signal2D):
             raise ValueError(
                 "A Micrograph is one image or a film, but this one has "
                 f"{self.axes_manager.navigation_dimension} navigation axes: take one by inav[...]."
+            )
+        if has_channels(self.data):
+            raise ValueError(
+                f"The data have the shape {self.data.shape} of a colour image, and are taken for a "
+                "film of narrow frames: give the array itself, Micrograph(signal.data)."
             )
         axes = list(self.axes_manager.as_dictionary().values())
         if self.axes_manager.navigation_dimension:

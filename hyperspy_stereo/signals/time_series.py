@@ -10,9 +10,11 @@ from hyperspy.signals import BaseSignal
 from tqdm import tqdm
 
 from hyperspy_stereo.cluster import active_client, as_finished
+from hyperspy_stereo.files.pictures import has_channels
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.tracking.series import TimeSeries
+from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -23,7 +25,7 @@ def is_series(images: Sequence[Any]) -> bool:
     return all(
         i.axes_manager.signal_dimension == 2 and i.axes_manager.navigation_size > 1
         if isinstance(i, BaseSignal)
-        else getattr(i, "ndim", 2) == 3 and len(i) > 1
+        else getattr(i, "ndim", 2) == 3 and len(i) > 1 and not has_channels(i)
         for i in images
     )
 
@@ -70,7 +72,7 @@ def for_each_frame(
         results[number] = result
         if client is not None and hasattr(result, "provenance"):  # they were issued on the worker
             for message in result.provenance["Stereo"].get("warnings", []):
-                warnings.warn(f"Frame {number}: {message}", UserWarning, stacklevel=4)
+                warnings.warn(f"Frame {number}: {message}", RecordedWarning, stacklevel=4)
     units = time.units if isinstance(time.units, str) else ""
     return TimeSeries([results[number] for number in range(time.size)], time.axis, units)
 

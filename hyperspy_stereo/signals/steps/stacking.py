@@ -10,8 +10,9 @@ import numpy as np
 from hyperspy.signals import BaseSignal
 
 from hyperspy_stereo.files.axes import pixel_along, restore_pixel_sizes
+from hyperspy_stereo.files.pictures import without_channels
 from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
-from hyperspy_stereo.provenance import source_files
+from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
@@ -65,7 +66,7 @@ def stacked(images: dict, pixel_size: float | None, units: str | None) -> dict[s
             )
         while array.ndim > 2 and len(array) == 1:  # a series of one image, as many files hold
             array = array[0]
-        arrays[name] = checks.image_array(array, name)
+        arrays[name] = checks.image_array(without_channels(array, name), name)
         if not hasattr(array, "dask"):
             checks.finite_image(array, name)
     _same_grid({name: array.shape for name, array in arrays.items()}, signals)
@@ -86,7 +87,7 @@ def stacked(images: dict, pixel_size: float | None, units: str | None) -> dict[s
     metadata = {} if first is None else first.metadata.as_dictionary()
     for own in ("_HyperSpy", "Stereo"):  # of that image alone, such as how it was registered
         metadata.pop(own, None)
-    if sources := [name for signal in signals.values() for name in source_files(signal.metadata)]:
+    if sources := [name for signal in signals.values() for name in sources_of(signal)]:
         metadata["Stereo"] = {"sources": "\n".join(dict.fromkeys(sources))}
     return {
         "data": data,
