@@ -6,61 +6,56 @@ All slices across the tilt axis share one geometry, so one sparse matrix project
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, replace
 from functools import partial
 
 import numpy as np
-from scipy import fft, ndimage, sparse
+from scipy import fft, sparse
 
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.threads import in_threads
 
 SLICES_AT_ONCE = 32
-MIN_TRANSMISSION = 0.01  # below which a pixel is noise, or outside the specimen
 MIN_RAY_FRACTION = 0.3  # of the longest ray; shorter ones graze the volume and hold mostly noise
-CLEAR_SKEW = 0.15  # of the fine detail, from which it tells dark objects from bright ones
 
 
-def ray_matrix(incidence: np.ndarray, geometry: str, width: int, depth: int) -> sparse.csc_array:
-    """Return the matrix from the voxels (z, x) of a slice to the pixels (view, x) of its rows."""
-    matrices, shifts = projection_matrices(incidence, geometry, ((width - 1) / 2, 0.0))
-    z, x = np.indices((depth, width)).reshape(2, -1, 1)
+@dataclass(frozen=True, eq=False)
+class TiltSeries:
+    """Line integrals (V, H, W) with their incidences (V, 2) in mrad, and x of the tilt axis, px."""
+
+    integrals: np.ndarray
+    incidence: np.ndarray
+    geometry: str
+    axis_column: float
+
+    def __getitem__(self, views: np.ndarray) -> TiltSeries:
+        return replace(self, integrals=self.integrals[views], incidence=self.incidence[views])
+
+
+def ray_matrix(series: TiltSeries, depth: int, margin: int = 0) -> sparse.csc_array:
+    """Return the matrix from the voxels (z, x) of a slice to the pixels (view, x) of its rows.
+
+    The slice reaches `margin` px beyond the views on either side.
+    """
+    width = series.integrals.shape[2]
+    matrices, shifts = projection_matrices(
+        series.incidence, series.geometry, (series.axis_column, 0.0)
+    )
+    z, x = np.mgrid[:depth, -margin : width + margin].reshape(2, -1, 1)
     position = matrices[:, 0, 0] * x + matrices[:, 0, 2] * (z - (depth - 1) / 2) + shifts[:, 0]
     left = np.floor(position).astype(np.int32)
     fraction = (position - left).astype(np.float32)
     pixel = np.stack([left, left + 1], axis=-1)
     weight = np.stack([1 - fraction, fraction], axis=-1) * ((pixel >= 0) & (pixel < width))
     column = np.clip(pixel, 0, width - 1) + width * np.arange(len(matrices))[:, None]
-    starts = 2 * len(matrices) * np.arange(depth * width + 1)
-    shape = (depth * width, len(matrices) * width)
+    starts = 2 * len(matrices) * np.arange(len(z) + 1)
+    shape = (len(z), len(matrices) * width)
     back = sparse.csr_array((weight.ravel(), column.ravel(), starts), shape=shape)
     return back.T
 
 
-def object_skew(image: np.ndarray) -> float:
-    """Return the skew of an image's detail: above 0 for bright objects, below for dark ones."""
-    smooth = ndimage.gaussian_filter(np.asarray(image, float), 1.5)
-    detail = smooth - ndimage.uniform_filter(smooth, max(min(image.shape) // 6, 3))
-    return float(np.mean((detail - detail.mean()) ** 3) / max(detail.std() ** 3, 1e-300))
-
-
-def line_integrals(images: np.ndarray, polarity: str) -> np.ndarray:
-    """Return images (V, H, W) in which objects add up and are bright, on a background of 0."""
-    result = np.empty(images.shape, np.float32)
-    for view, image in zip(result, images, strict=True):
-        background = float(np.median(image))
-        if polarity == "bright":
-            view[:] = image - background
-        elif image.min() >= 0 and background > 0:  # transmissions multiply
-            view[:] = -np.log(np.maximum(image / background, MIN_TRANSMISSION))
-        else:
-            view[:] = background - image
-    return result
-
-
 def reconstruct_volume(
-    integrals: np.ndarray,
-    incidence: np.ndarray,
-    geometry: str,
+    series: TiltSeries,
     depth: int,
     iterations: int | None = None,
     advance: Callable[[int], object] = lambda slices: None,
@@ -69,16 +64,16 @@ def reconstruct_volume(
 
     `advance` is called with the number of slices that were finished since the last call.
     """
-    n_views, height, width = integrals.shape
-    rays = ray_matrix(incidence, geometry, width, depth)
+    n_views, height, width = series.integrals.shape
+    rays = ray_matrix(series, depth)
     if iterations is None:
-        solve = partial(_back_projected, rays, _angular_weights(incidence[:, 0] / 1000))
+        solve = partial(_back_projected, rays, _angular_weights(series.incidence[:, 0] / 1000))
     else:
         solve = partial(_sirt, rays, iterations)
     volume = np.empty((depth, height, width), np.float32)
 
     def fill(top: int) -> None:
-        rows = integrals[:, top : top + SLICES_AT_ONCE].transpose(0, 2, 1)
+        rows = series.integrals[:, top : top + SLICES_AT_ONCE].transpose(0, 2, 1)
         slices = solve(rows.reshape(n_views * width, -1)).reshape(depth, width, -1)
         volume[:, top : top + SLICES_AT_ONCE] = slices.transpose(0, 2, 1)
         advance(slices.shape[-1])
@@ -100,7 +95,9 @@ def _back_projected(rays: sparse.csc_array, weights: np.ndarray, rows: np.ndarra
     # A specimen goes on beyond the frame; zeros there would draw a bright rim.
     padded = np.pad(views, ((0, 0), (width // 2, width - width // 2), (0, 0)), mode="edge")
     ramp = (np.sin(np.pi * fft.rfftfreq(2 * width)) / np.pi).astype(np.float32)
-    filtered = fft.irfft(fft.rfft(padded, axis=1) * ramp[:, None], axis=1)
+    spectra = fft.rfft(padded, axis=1, overwrite_x=True)
+    spectra *= ramp[:, None]
+    filtered = fft.irfft(spectra, axis=1, overwrite_x=True)
     weighted = filtered[:, width // 2 : width // 2 + width] * weights[:, None, None]
     return rays.T @ weighted.reshape(rows.shape)
 
@@ -116,18 +113,3 @@ def _sirt(rays: sparse.csc_array, iterations: int, rows: np.ndarray) -> np.ndarr
         slices += per_voxel * (rays.T @ (per_ray * (rows - rays @ slices)))
         np.maximum(slices, 0, out=slices)
     return slices
-
-
-def agreement(
-    volume: np.ndarray, integrals: np.ndarray, incidence: np.ndarray, geometry: str
-) -> float:
-    """Return the correlation between the detail of a volume's projections and that of the views."""
-    depth, height, width = volume.shape
-    rows = slice(None, None, height // SLICES_AT_ONCE + 1)
-    slices = volume[:, rows].transpose(0, 2, 1).reshape(depth * width, -1)
-    projected = ray_matrix(incidence, geometry, width, depth) @ (slices - np.median(slices))
-    both = np.stack(
-        [projected.reshape(len(integrals), width, -1), integrals[:, rows].transpose(0, 2, 1)]
-    )
-    detail = both - ndimage.uniform_filter1d(both, max(width // 8, 3), axis=2)
-    return float(np.corrcoef(detail.reshape(2, -1))[0, 1])
