@@ -33,6 +33,9 @@ class SurfaceLimits:
     steep: float = 0.5
     # Fraction of all points that may lie outside the surfaces: more, and the ends are no surfaces.
     beyond: float = 0.02
+    # Of the depth that the middle 80 % of the points span: how far the foil may go on at either
+    # side. Lines that fill a foil evenly need an eighth.
+    overhang: float = 0.2
 
 
 LIMITS = SurfaceLimits()
@@ -182,3 +185,16 @@ def reliable_surfaces(network: DislocationNetwork) -> FoilSurfaces | None:
     depth, margin = network.points[:, 2], surfaces.sigma + 2 * network.sigma
     is_beyond = (depth < surfaces.lower - margin) | (depth > surfaces.upper + margin)
     return surfaces if surfaces.reliable and is_beyond.mean() <= LIMITS.beyond else None
+
+
+def occupied_thickness(depths: np.ndarray) -> float:
+    """Return the extent of `depths` without those far from the others; NaN if there are none.
+
+    One falsely matched line lies at any depth, and has a few per cent of the points.
+    """
+    if len(depths) == 0:
+        return float("nan")
+    low, high = np.quantile(depths, [0.1, 0.9])
+    margin = LIMITS.overhang * (high - low)
+    in_foil = depths[(depths >= low - margin) & (depths <= high + margin)]
+    return float(np.ptp(np.quantile(in_foil, [0.005, 0.995])))

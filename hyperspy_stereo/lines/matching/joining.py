@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class JoiningLimits:
-    """When two ends belong together; ``benchmarks.lines.whole_lines`` measures the effect."""
+    """When two ends belong together."""
 
     gap: float = 32.0  # px between them, across another line or a faint stretch
     tangent: float = 12.0  # px at an end that give its direction
