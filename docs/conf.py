@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 
 import mathjax
+from docutils import nodes
 
 from hyperspy_stereo import __version__
 
@@ -41,7 +42,8 @@ autodoc_default_options = {"members": True, "show-inheritance": True}
 
 html_theme = "pydata_sphinx_theme"
 html_title = "hyperspy_stereo"
-html_theme_options = {"navbar_end": ["theme-switcher"], "show_toc_level": 2}
+html_theme_options = {"navbar_center": [], "navbar_end": ["theme-switcher"], "show_toc_level": 2}
+html_sidebars = {"**": ["all-pages.html"]}
 templates_path = ["_templates"]
 # Formulas are drawn by one file that lies beside the pages, with its letters in it.
 html_static_path = [
@@ -60,5 +62,15 @@ def drop_widget_scripts(app, env):
         notebook.pop("js_files", None)
 
 
+def caption_pictures(app, doctree):
+    """Show the description of a picture that stands alone as its caption."""
+    for image in list(doctree.findall(nodes.image)):
+        paragraph = image.parent
+        if isinstance(paragraph, nodes.paragraph) and len(paragraph) == 1 and image.get("alt"):
+            caption = nodes.caption(text=f"{image['alt']}.")
+            paragraph.replace_self(nodes.figure("", image, caption))
+
+
 def setup(app):
+    app.connect("doctree-read", caption_pictures)
     app.connect("env-updated", drop_widget_scripts)

@@ -16,13 +16,13 @@ points; reduced chi-square; seconds of one core. All lengths in px.
 from __future__ import annotations
 
 import argparse
-import resource
 import time
 
 import numpy as np
 from scipy.ndimage import gaussian_filter1d
 from scipy.spatial import cKDTree
 
+from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo.geometry import incidence_pair, project
 from hyperspy_stereo.lines.fit import expected_sigma, fit_curves
 from hyperspy_stereo.simulation.geometric.curves import arrangement
@@ -143,13 +143,9 @@ def memory() -> str:
     from hyperspy_stereo.lines.fit import refine_lines
 
     given = band_scene()[:4]
-    before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    before = peak_gigabytes()
     refine_lines(*given)
-    most = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    return (
-        f"memory of the 16 views: {most / 1024:.0f} MiB at most, {before / 1024:.0f} MiB before "
-        "the fit"
-    )
+    return f"memory of the 16 views: {peak_gigabytes():.2f} GB at most, {before:.2f} GB before"
 
 
 def band() -> str:

@@ -7,7 +7,6 @@ exposures of their own. Each step runs in a new process, whose largest memory is
 """
 
 import argparse
-import resource
 import tempfile
 import time
 from collections.abc import Callable
@@ -21,6 +20,7 @@ import numpy as np
 from scipy import ndimage
 from scipy.optimize import linear_sum_assignment
 
+from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import Diffraction4DStereo, stitch
 
 
@@ -86,7 +86,7 @@ def measured(step: Callable[[Path, int], str], folder: Path, side: int) -> str:
     hs.preferences.General.show_progressbar = False
     began = time.perf_counter()
     result = step(folder, side)
-    memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1e6
+    memory = peak_gigabytes()
     return f"{step.__name__:14s} {time.perf_counter() - began:4.0f} s {memory:4.1f} GB   {result}"
 
 
