@@ -27,6 +27,7 @@ from hyperspy_stereo.crystal.structure import (
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, transformed
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
+    RecordedWarning,
 )
 
 if TYPE_CHECKING:
@@ -213,7 +214,7 @@ def crystal_from_phase(phase: Phase) -> Crystal:
         phase.name or "phase", cell, phase.space_group, phase.structure, positions
     )
     if note:
-        warnings.warn(note, UserWarning, stacklevel=3)
+        warnings.warn(note, RecordedWarning, stacklevel=3)
     return made
 
 
@@ -237,7 +238,7 @@ def crystal_from_cif(path: str | Path) -> Crystal:
         raise FileNotFoundError(f"there is no file {str(path)!r} (looked in {Path.cwd()}).")
     made, note = _read_cif(path, path.stat().st_mtime_ns)
     if note:
-        warnings.warn(note, UserWarning, stacklevel=3)
+        warnings.warn(note, RecordedWarning, stacklevel=3)
     return made
 
 

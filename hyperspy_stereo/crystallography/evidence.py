@@ -23,6 +23,7 @@ from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.columns import column_images
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.simulation.specimen import Specimen
+from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines
@@ -407,7 +408,7 @@ def line_evidence(
         warnings.warn(
             f"Other lines lie within {LIMITS.near:g} nm of {100 * share:.0f} % of line {line}; "
             "their contrast is mistaken for its own. Trust the answer for isolated lines only.",
-            UserWarning,
+            RecordedWarning,
             stacklevel=2,
         )
     shown = points[None, :, :2] - np.tan(theta)[:, None] * points[None, :, 2:]

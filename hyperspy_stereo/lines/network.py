@@ -27,8 +27,9 @@ from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
-from hyperspy_stereo.lines.threading_foil import reliable_surfaces
-from hyperspy_stereo.provenance import WithProvenance
+from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
+from hyperspy_stereo.provenance import WithProvenance, note_rescaling
+from hyperspy_stereo.warning_classes import WarningLog
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -285,7 +286,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             thickness, error = self._foil_thickness
             network._foil_thickness = thickness * change.given, error * change.given
         network.fit = None if change.changes_angle else self.fit
-        self._hand_on_origin(network).note_edit(f"rescale({pixel_size}, {stereo_angle}, {units!r})")
+        note_rescaling(self._hand_on_origin(network), change)
         return network
 
     # Lines -----------------------------------------------------------------------------------
@@ -380,12 +381,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Thickness for :attr:`density`, in :attr:`units`.
 
         As set by :meth:`set_foil_thickness`; else between the ends of the lines that thread the
-        foil, if at least four agree; else the extent in depth, often too small.
+        foil, if at least four agree; else the extent in depth without outliers, often too small.
         """
         if self._foil_thickness is not None:
             return self._foil_thickness[0]
         surfaces = reliable_surfaces(self)
-        return self.depth_extent if surfaces is None else surfaces.thickness
+        return occupied_thickness(self.points[:, 2]) if surfaces is None else surfaces.thickness
 
     @property
     def foil_thickness_error(self) -> float | None:
@@ -674,12 +675,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Read what :meth:`save` wrote: `lines.network_files.load_network`."""
         from hyperspy_stereo.lines.network_files import SUFFIXES, load_network
 
+        log = WarningLog()
         path, suffix = path_to_read(path, SUFFIXES + SIMULATION_SUFFIXES)
         if suffix in SIMULATION_SUFFIXES:
             from hyperspy_stereo.crystallography import import_network
 
-            return import_network(cls, path, suffix)
-        return load_network(cls, path)
+            return log.added_to(import_network(cls, path, suffix), "load")
+        return log.added_to(load_network(cls, path), "load")
 
     def plot(self, colour: str = "depth", backend: str = "ipyvolume", **kwargs: Any) -> Any:
         """Show the lines in their foil.

@@ -24,6 +24,7 @@ from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview
+from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
@@ -252,7 +253,7 @@ def _from_state(
     if "burgers" in arrays and arrays["burgers"].size != network.points.size:
         warnings.warn(
             "Points were taken out of the file or added to it: its Burgers vectors are left out.",
-            UserWarning,
+            RecordedWarning,
             stacklevel=4,
         )
     elif "burgers" in arrays:
@@ -270,7 +271,7 @@ def _from_state(
         warnings.warn(
             "points were taken out of the file or added to it: the fit, which belongs to all that "
             "were saved, is left out.",
-            UserWarning,
+            RecordedWarning,
             stacklevel=4,
         )
     elif meta.get("fit") is not None:

@@ -1,7 +1,7 @@
 """Two-beam dynamical contrast of dislocations, and of the perfect crystal.
 
 The frame is that of the specimen: x right, y down, z along the beam from the entrance face (z = 0)
-to the exit face. `docs/physics.md` derives what is computed here.
+to the exit face. `docs/simulation.md` derives what is computed here.
 """
 
 from __future__ import annotations

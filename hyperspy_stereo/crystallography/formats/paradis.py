@@ -24,6 +24,7 @@ from hyperspy_stereo.crystallography.formats.lattice import (
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import periodic_parts
+from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -132,7 +133,7 @@ def _report_movement(network: DislocationNetwork, distances: np.ndarray) -> str:
     )
     if distances.max() > network.pixel_size:
         message = f"{movement} A .ca or .vtp file keeps the lines as they were measured."
-        warnings.warn(message, UserWarning, stacklevel=5)
+        warnings.warn(message, RecordedWarning, stacklevel=5)
     return movement
 
 
@@ -141,7 +142,7 @@ def _warn_of_unknown(network: DislocationNetwork, is_unknown: np.ndarray) -> Non
         warnings.warn(
             f"{count} of {network.n_lines} lines are left out, wholly or in part: their Burgers "
             "vector is unknown, which a .data file cannot say. A .ca or .vtp file keeps them.",
-            UserWarning,
+            RecordedWarning,
             stacklevel=6,
         )
 
