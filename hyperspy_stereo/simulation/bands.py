@@ -38,7 +38,7 @@ def main_band(specimen: Specimen, microscope: Microscope) -> SystematicRow:
         )
         elastic, absorptive = orders**-ELASTIC_DECAY, orders**-ABSORPTIVE_DECAY
     else:
-        elastic, absorptive = _row_potential(material, hkl, microscope.voltage)
+        elastic, absorptive = row_potential(material, hkl, microscope.voltage)
     coupling = coupling_matrix(
         elastic / abs(elastic[0]) / beam.xi_g,
         absorptive / abs(absorptive[0]) / beam.xi_g_abs,
@@ -73,7 +73,7 @@ def crossing_bands(specimen: Specimen, microscope: Microscope) -> list[Systemati
             if is_allowed(material, tuple(hkl.tolist())):
                 g = order * h
                 s = tilt @ g[:2] - g[2] - wavelength * (g @ g) / 2
-                elastic, absorptive = _row_potential(material, hkl, microscope.voltage)
+                elastic, absorptive = row_potential(material, hkl, microscope.voltage)
                 coupling = coupling_matrix(elastic, absorptive, 1 / beam.xi_0_abs)
                 bands.append(SystematicRow(g, float(s), coupling, wavelength))
                 break
@@ -93,10 +93,12 @@ def _crystal_and_reflection(specimen: Specimen) -> tuple[Crystal, np.ndarray] | 
     return material, hkl
 
 
-def _row_potential(material: Crystal, hkl: np.ndarray, voltage: float) -> np.ndarray:
-    """Return 1 / xi and 1 / xi' (2, N_BEAMS - 1) of the multiples of hkl, with their phases."""
-    potential = np.zeros((2, N_BEAMS - 1), complex)
-    for order in range(1, N_BEAMS):
+def row_potential(
+    material: Crystal, hkl: np.ndarray, voltage: float, n_beams: int = N_BEAMS
+) -> np.ndarray:
+    """Return 1 / xi and 1 / xi' (2, n_beams - 1) of the multiples of hkl, with their phases."""
+    potential = np.zeros((2, n_beams - 1), complex)
+    for order in range(1, n_beams):
         indices = tuple((order * hkl).tolist())
         if is_allowed(material, indices):
             lengths = extinction_parameters(material, indices, voltage)

@@ -13,20 +13,19 @@ from scipy.linalg import expm, toeplitz
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.simulation.contrast.columns import fault_triangles, smooth_core_width
-from hyperspy_stereo.simulation.contrast.propagation import (
-    crossings,
-    phases_of_rows,
-    rotations,
-    set_regions,
+from hyperspy_stereo.simulation.contrast.propagation import crossings, phases_of_rows, set_regions
+from hyperspy_stereo.simulation.contrast.row_propagation import (
+    VECTORISED,
+    propagate_beams,
+    slice_tables,
 )
 from hyperspy_stereo.simulation.contrast.smooth_field import smooth_field
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.threads import in_threads
 
 # Beams that are followed at once: -2g to 3g on the side of the band where g is excited, -3g to 2g
-# on the other. The number is fixed, so that the compiler unrolls the product with the matrix.
+# on the other.
 N_BEAMS = 6
-TILE = 32  # columns that cross the foil together: four vector registers
 BAND_ROWS = 8  # rows of the image in each task
 # The strain acts once per slice, like a grating: s times its period must stay well below 1.
 MAX_TURNS_PER_SLICE = 0.6
@@ -84,8 +83,7 @@ class SystematicRow:
     def slice_matrices(self, across: np.ndarray, height: float) -> np.ndarray:
         """Return the matrices (m, N_BEAMS, N_BEAMS) of a perfect slice of `height` nm."""
         orders = self.orders(across)
-        from_centre = (self.centre - across)[:, None]
-        excitation = orders * self.g_length * (from_centre - orders * self.width / 2)
+        excitation = excitation_errors(orders, across - self.centre, self.g_length, self.wavelength)
         structure = self.coupling + 2 * excitation[:, :, None] * np.eye(N_BEAMS)
         if self.two_beam:
             excited = (orders == 0) | (orders == 1)
@@ -93,14 +91,21 @@ class SystematicRow:
         return expm(1j * np.pi * height * structure)
 
 
+def excitation_errors(
+    orders: np.ndarray, from_centre: np.ndarray, g_length: float, wavelength: float
+) -> np.ndarray:
+    """Return s (m, n) in 1/nm of multiples of g, at m incidences in rad from the band's middle."""
+    return -orders * g_length * (from_centre[:, None] + orders * wavelength * g_length / 2)
+
+
 def coupling_matrix(
-    elastic: np.ndarray, absorptive: np.ndarray, mean_absorption: float
+    elastic: np.ndarray, absorptive: np.ndarray, mean_absorption: float, n_beams: int = N_BEAMS
 ) -> np.ndarray:
     """Return the matrix of a row from 1 / xi and 1 / xi' of g, 2g, ..., and 1 / xi_0' (1/nm).
 
     Both sequences carry the phases of the structure factors, and count as 0 beyond their end.
     """
-    potential = np.zeros((2, N_BEAMS), complex)
+    potential = np.zeros((2, n_beams), complex)
     potential[0, 1 : len(elastic) + 1] = elastic
     potential[1, 1 : len(absorptive) + 1] = absorptive
     potential[1, 0] = mean_absorption
@@ -175,14 +180,15 @@ class RowColumns:
         """
         half = self.row.slice_matrices(across, self.height / 2)
         direct = np.argmax(self.row.orders(across) == 0, axis=1)
-        entering = _real_pairs(half[np.arange(len(across)), :, direct])
-        matrices = _real_pairs(half @ half)
+        tables = slice_tables(half, direct)
         exits = (self.thickness / self.height - 0.5).clip(0).astype(np.float32)
+        entries = np.full_like(exits, -0.5)
         images = np.zeros((len(across), N_BEAMS, *self.thickness.shape), np.float32)
 
         def send_band(first: int) -> None:
             rows = slice(first, first + BAND_ROWS)
-            _propagate(self._phases(slope, rows), exits[rows], entering, matrices, images, first)
+            phase = self._phases(slope, rows)
+            images[:, :, rows] = propagate_beams(phase, entries[rows], exits[rows], tables)
 
         in_threads(send_band, range(0, len(self.y), BAND_ROWS))
         return images
@@ -212,15 +218,7 @@ class RowColumns:
         return phase
 
 
-def _real_pairs(values: np.ndarray) -> np.ndarray:
-    """Return complex arrays (m, ...) as rows of real and imaginary parts in turn."""
-    return values.astype(np.complex64).reshape(len(values), -1).view(np.float32)
-
-
-_VECTORISED = {"fastmath": True, "error_model": "numpy"}
-
-
-@compiled(nogil=True, **_VECTORISED)
+@compiled(nogil=True, **VECTORISED)
 def _add_sheared(phase, volume, shifts):
     """Add volume[k, y + shifts[k, 1], x + shifts[k, 0]] to phase[y, k, x], interpolated."""
     n_slices, height, width = volume.shape
@@ -233,91 +231,3 @@ def _add_sheared(phase, volume, shifts):
                 above = upper[x + left] + right * (upper[x + left + 1] - upper[x + left])
                 below = lower[x + left] + right * (lower[x + left + 1] - lower[x + left])
                 out[x] += above + down * (below - above)
-
-
-@compiled(nogil=True, **_VECTORISED)
-def _propagate(phase, exits, entering, matrices, images, first_row):
-    """Send all incidences through some rows of columns and add their intensities to `images`."""
-    n_rows, n_slices, _ = phase.shape
-    nx, n_incidences = exits.shape[1], len(matrices)
-    sine = np.empty(phase.shape[1:], np.float32)
-    waves = np.empty((n_incidences, 2 * N_BEAMS * TILE), np.float32)
-    factors = np.empty(2 * N_BEAMS * TILE, np.float32)
-    shifted = np.empty(2 * N_BEAMS * TILE, np.float32)
-    intensity = np.empty((n_incidences, N_BEAMS * TILE), np.float32)
-    weight = np.zeros(TILE, np.float32)
-    for row in range(n_rows):
-        cosine = phase[row]
-        rotations(cosine, sine)
-        for begin in range(0, nx, TILE):
-            tile_exits = exits[row, begin : begin + TILE]
-            first_exit, last_exit = int(tile_exits.min()), min(int(tile_exits.max()) + 1, n_slices)
-            intensity[:] = 0
-            for m in range(n_incidences):
-                for part in range(2 * N_BEAMS):
-                    waves[m, part * TILE : (part + 1) * TILE] = entering[m, part]
-            for k in range(last_exit + 1):
-                if k >= first_exit:
-                    # Each column ends between two slices: their intensities are interpolated.
-                    for i in range(len(tile_exits)):
-                        weight[i] = max(1 - abs(tile_exits[i] - k), 0)
-                    for m in range(n_incidences):
-                        _add_intensity(waves[m], weight, intensity[m])
-                if k < last_exit:
-                    _set_powers(cosine[k, begin:], sine[k, begin:], factors)
-                    for m in range(n_incidences):
-                        _shift_phases(waves[m], factors, shifted)
-                        _cross_slice(matrices[m], shifted, waves[m])
-            for m in range(n_incidences):
-                for beam in range(N_BEAMS):
-                    for i in range(len(tile_exits)):
-                        images[m, beam, first_row + row, begin + i] = intensity[m, beam * TILE + i]
-
-
-# In a tile, the real parts of beam n begin at 2 n TILE and its imaginary parts TILE later.
-
-
-@compiled(_nrt=False, **_VECTORISED)
-def _set_powers(cosine, sine, factors):
-    """Write the phase factor of each beam relative to the first: the powers of that of g."""
-    for i in range(TILE):
-        real, imaginary = np.float32(1.0), np.float32(0.0)
-        c, s = cosine[i], sine[i]
-        for beam in range(N_BEAMS):
-            factors[2 * beam * TILE + i] = real
-            factors[(2 * beam + 1) * TILE + i] = imaginary
-            real, imaginary = real * c - imaginary * s, real * s + imaginary * c
-
-
-@compiled(_nrt=False, **_VECTORISED)
-def _shift_phases(waves, factors, shifted):
-    for i in range(TILE):
-        for beam in range(N_BEAMS):
-            real, imaginary = 2 * beam * TILE + i, (2 * beam + 1) * TILE + i
-            a, b = waves[real], waves[imaginary]
-            c, s = factors[real], factors[imaginary]
-            shifted[real] = a * c - b * s
-            shifted[imaginary] = a * s + b * c
-
-
-@compiled(_nrt=False, **_VECTORISED)
-def _cross_slice(matrix, incoming, waves):
-    for beam in range(N_BEAMS):
-        row = matrix[2 * N_BEAMS * beam :]
-        out = waves[2 * beam * TILE :]
-        for i in range(TILE):
-            real, imaginary = np.float32(0.0), np.float32(0.0)
-            for source in range(N_BEAMS):
-                a, b = incoming[2 * source * TILE + i], incoming[(2 * source + 1) * TILE + i]
-                real += row[2 * source] * a - row[2 * source + 1] * b
-                imaginary += row[2 * source] * b + row[2 * source + 1] * a
-            out[i] = real
-            out[TILE + i] = imaginary
-
-
-@compiled(_nrt=False, **_VECTORISED)
-def _add_intensity(waves, weight, intensity):
-    for i in range(TILE):
-        for beam in range(N_BEAMS):
-            a, b = waves[2 * beam * TILE + i], waves[(2 * beam + 1) * TILE + i]
-            intensity[beam * TILE + i] += weight[i] * (a * a + b * b)

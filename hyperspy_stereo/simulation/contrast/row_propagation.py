@@ -1,0 +1,182 @@
+"""The compiled core of many-beam contrast: beams of one row through columns of slices.
+
+The simulator and the refinement of lines both call it. Waves are known at levels that are one slice
+apart; at each level the beams take up the phase of the strain around it.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.simulation.contrast.propagation import rotations
+
+TILE = 32  # columns that cross the foil together: four vector registers
+VECTORISED = {"fastmath": True, "error_model": "numpy"}
+
+
+def slice_tables(half_slices: np.ndarray, direct: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Return what `propagate_beams` needs to know of a perfect crystal.
+
+    Parameters
+    ----------
+    half_slices : (m, n_beams, n_beams) complex ndarray
+        Scattering matrices of half a slice, for m incidences.
+    direct : (m,) int ndarray
+        Index of the direct beam at each incidence.
+
+    Returns
+    -------
+    entering : (m, 6 n_beams) float32 ndarray
+        The waves behind a fraction of a slice, as the coefficients of a parabola in that fraction.
+    matrices : (m, 2 n_beams**2) float32 ndarray
+        Scattering matrices of a whole slice. Real and imaginary parts alternate in both.
+    """
+    slices = half_slices @ half_slices
+    incidences = np.arange(len(direct))
+    incident = np.eye(half_slices.shape[1])[direct]
+    behind_half = half_slices[incidences, :, direct]
+    behind_whole = slices[incidences, :, direct]
+    linear = 4 * behind_half - 3 * incident - behind_whole
+    quadratic = behind_whole - incident - linear
+    return _real_pairs(np.stack([incident, linear, quadratic], axis=1)), _real_pairs(slices)
+
+
+def propagate_beams(
+    phase: np.ndarray,
+    entries: np.ndarray,
+    exits: np.ndarray,
+    tables: tuple[np.ndarray, np.ndarray],
+) -> np.ndarray:
+    """Return the intensities (m, n_beams, rows, columns) of all beams behind the foil.
+
+    Parameters
+    ----------
+    phase : (rows, n_levels, width) float32 ndarray
+        g.R in turns that the first reflection of the row gains at each level; it is overwritten.
+        The width is that of the image, padded to a multiple of `TILE`.
+    entries, exits : (rows, columns) float32 ndarray
+        Where each column enters and leaves the foil, in levels; from -1 to `n_levels`.
+    tables : (ndarray, ndarray)
+        The result of `slice_tables` for m incidences, which all feel the same strain.
+    """
+    entering, matrices = tables
+    n_beams = entering.shape[1] // 6
+    images = np.empty((len(matrices), n_beams, *exits.shape), np.float32)
+    # The length of a tuple is part of its type, so that the compiler unrolls loops over beams.
+    _propagate(tuple(range(n_beams)), phase, entries, exits, entering, matrices, images)
+    return images
+
+
+def _real_pairs(values: np.ndarray) -> np.ndarray:
+    """Return complex arrays (m, ...) as rows of real and imaginary parts in turn."""
+    return values.astype(np.complex64).reshape(len(values), -1).view(np.float32)
+
+
+# In a tile, the real parts of beam n begin at 2 n TILE and its imaginary parts TILE later.
+
+
+@compiled(nogil=True, **VECTORISED)
+def _propagate(beams, phase, entries, exits, entering, matrices, images):
+    n_rows, n_levels, _ = phase.shape
+    n_beams, n_incidences = len(beams), len(matrices)
+    sine = np.empty(phase.shape[1:], np.float32)
+    waves = np.zeros((n_incidences, 2 * n_beams * TILE), np.float32)
+    factors = np.empty(2 * n_beams * TILE, np.float32)
+    shifted = np.empty(2 * n_beams * TILE, np.float32)
+    intensity = np.empty((n_incidences, n_beams * TILE), np.float32)
+    weight = np.zeros(TILE, np.float32)
+    for row in range(n_rows):
+        cosine = phase[row]
+        rotations(cosine, sine)
+        for begin in range(0, exits.shape[1], TILE):
+            tile_entries = entries[row, begin : begin + TILE]
+            tile_exits = exits[row, begin : begin + TILE]
+            first_entry = max(int(np.ceil(tile_entries.min())), 0)
+            last_entry = max(int(np.ceil(tile_entries.max())), 0)
+            first_exit = int(tile_exits.min())
+            last_exit = min(int(tile_exits.max()) + 1, n_levels)
+            intensity[:] = 0
+            for level in range(first_entry, last_exit + 1):
+                if level <= last_entry:
+                    for i in range(len(tile_entries)):
+                        weight[i] = level - tile_entries[i]
+                    for m in range(n_incidences):
+                        _enter(beams, entering[m], weight, waves[m])
+                if level >= first_exit:
+                    # Each column ends between two levels: their intensities are interpolated.
+                    for i in range(len(tile_exits)):
+                        weight[i] = max(1 - abs(tile_exits[i] - level), 0)
+                    for m in range(n_incidences):
+                        _add_intensity(beams, waves[m], weight, intensity[m])
+                if level < last_exit:
+                    _set_powers(beams, cosine[level, begin:], sine[level, begin:], factors)
+                    _cross_slice(beams, matrices, factors, shifted, waves)
+            for m in range(n_incidences):
+                for beam in range(n_beams):
+                    image_row = images[m, beam, row, begin:]
+                    for i in range(len(tile_exits)):
+                        image_row[i] = intensity[m, beam * TILE + i]
+
+
+@compiled(_nrt=False, **VECTORISED)
+def _enter(beams, entering, crossed, waves):
+    """Set the waves of the columns that have `crossed` less than one slice of the foil."""
+    n_parts = 2 * len(beams)
+    for part in range(n_parts):
+        constant = entering[part]
+        linear = entering[n_parts + part]
+        quadratic = entering[2 * n_parts + part]
+        out = waves[part * TILE :]
+        for i in range(TILE):
+            fraction = max(crossed[i], np.float32(0.0))
+            fresh = constant + fraction * (linear + fraction * quadratic)
+            out[i] = fresh if fraction < 1 else out[i]
+
+
+@compiled(_nrt=False, **VECTORISED)
+def _set_powers(beams, cosine, sine, factors):
+    """Write the phase factor of each beam relative to the first: the powers of that of g."""
+    for i in range(TILE):
+        real, imaginary = np.float32(1.0), np.float32(0.0)
+        c, s = cosine[i], sine[i]
+        for beam in range(len(beams)):
+            factors[2 * beam * TILE + i] = real
+            factors[(2 * beam + 1) * TILE + i] = imaginary
+            real, imaginary = real * c - imaginary * s, real * s + imaginary * c
+
+
+@compiled(_nrt=False, **VECTORISED)
+def _cross_slice(beams, matrices, factors, shifted, all_waves):
+    """Shift the phases of the beams of every incidence, and scatter them by a perfect slice."""
+    n_beams = len(beams)
+    for m in range(len(matrices)):
+        waves, matrix = all_waves[m], matrices[m]
+        for i in range(TILE):
+            shifted[i] = waves[i]
+            shifted[TILE + i] = waves[TILE + i]
+            for beam in range(1, n_beams):
+                real, imaginary = 2 * beam * TILE + i, (2 * beam + 1) * TILE + i
+                a, b = waves[real], waves[imaginary]
+                c, s = factors[real], factors[imaginary]
+                shifted[real] = a * c - b * s
+                shifted[imaginary] = a * s + b * c
+        for beam in range(n_beams):
+            row = matrix[2 * n_beams * beam :]
+            out = waves[2 * beam * TILE :]
+            for i in range(TILE):
+                real_part, imaginary_part = np.float32(0.0), np.float32(0.0)
+                for source in range(n_beams):
+                    a, b = shifted[2 * source * TILE + i], shifted[(2 * source + 1) * TILE + i]
+                    real_part += row[2 * source] * a - row[2 * source + 1] * b
+                    imaginary_part += row[2 * source] * b + row[2 * source + 1] * a
+                out[i] = real_part
+                out[TILE + i] = imaginary_part
+
+
+@compiled(_nrt=False, **VECTORISED)
+def _add_intensity(beams, waves, weight, intensity):
+    for i in range(TILE):
+        for beam in range(len(beams)):
+            a, b = waves[2 * beam * TILE + i], waves[(2 * beam + 1) * TILE + i]
+            intensity[beam * TILE + i] += weight[i] * (a * a + b * b)
