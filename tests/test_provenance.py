@@ -43,6 +43,22 @@ def test_the_record_survives_changes_and_saving(lines, suffix, tmp_path):
     assert not lines.metadata.has_item("Stereo.edits")
 
 
+def test_warnings_of_later_changes_join_the_record(lines):
+    other = copy.copy(lines)
+    with pytest.warns(UserWarning, match="leaves all coordinates"):
+        other.pixel_size = 3.0
+    assert "leaves all coordinates" in other.metadata.Stereo.warnings[-1]
+
+    views = np.random.default_rng(0).normal(100, 3, (2, 96, 96))
+    views[0, :, 19:22] -= 40
+    views[1, :, 21:24] -= 40
+    editor = StereoPair.from_images(*views, 6, "tiltless").detect_dislocations().edit()
+    with pytest.warns(UserWarning, match="do not both show"):
+        drawn = editor.draw((60, 15), (80, 80)).lines
+    assert "do not both show" in drawn.metadata.Stereo.warnings[-1]
+    assert "do not both show" not in str(editor.undo().lines.metadata.Stereo.warnings)
+
+
 def test_copies_have_a_record_of_their_own(lines):
     for other in (copy.copy(lines), pickle.loads(pickle.dumps(lines))):
         other.metadata.Stereo.version = "other"

@@ -12,7 +12,7 @@ import numpy as np
 from hyperspy_stereo.geometry import views
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 CALIBRATION = ("pixel_size", "units", "incidence", "geometry")
 
@@ -22,12 +22,14 @@ class Calibrated:
 
     def __setattr__(self, name: str, value: Any) -> None:
         if name in CALIBRATION and name in vars(self):
+            log = WarningLog()
             warnings.warn(
                 f"Setting {name} leaves all coordinates as they are. To correct a calibration, use "
                 "result = result.rescale(pixel_size=..., stereo_angle=..., units=...).",
                 CalibrationWarning,
                 stacklevel=2,
             )
+            log.added_to(self, "calibration")
         super().__setattr__(name, value)
 
 

@@ -9,7 +9,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
+from hyperspy.signals import BaseSignal, LazySignal2D
 
 from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.particle_map import ParticleMap
+    from hyperspy_stereo.signals.tomogram import Tomogram
 
 
 class StereoPair(ViewStack):
@@ -472,7 +473,7 @@ class StereoPair(ViewStack):
         iterations: int = 30,
         show_progressbar: bool | None = None,
         window: int | None = None,
-    ) -> Signal2D:
+    ) -> Tomogram:
         """Reconstruct the volume of a registered tilt series; it is computed in memory.
 
         Parameters
@@ -486,7 +487,7 @@ class StereoPair(ViewStack):
         polarity : {"auto", "dark", "bright"}
             Contrast of the objects in the images. In the tomogram they are always bright.
         iterations : int
-            Number of iterations of SIRT.
+            Number of iterations of SIRT, or of the fit with `window`.
         show_progressbar : bool, optional
             By default HyperSpy's preference.
         window : int, optional
@@ -499,7 +500,7 @@ class StereoPair(ViewStack):
         Tomogram
             A signal with the axes z, y, x in the frame of the results of ``reconstruct()``, for
             their ``plot(volume=...)`` and for ``lines.compare(...)``; with `window`, time comes
-            first.
+            first. ``plot_sections()`` shows it with sliders.
 
         Raises
         ------
@@ -525,7 +526,7 @@ class StereoPair(ViewStack):
         )
         return log.added_to(volume, "tomogram")
 
-    def place_tomogram(self, volume: Any, axes: str = "zyx") -> Signal2D:
+    def place_tomogram(self, volume: Any, axes: str = "zyx") -> Tomogram:
         """Give a tomogram that another program made from these views the frame of :meth:`tomogram`.
 
         Parameters

@@ -23,6 +23,7 @@ from hyperspy_stereo.plotting.style import png_of
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
     ImageQualityWarning,
+    WarningLog,
 )
 from hyperspy_stereo.widgets.canvas import Latest
 from hyperspy_stereo.widgets.cell_output import (
@@ -115,6 +116,7 @@ class LineEditor(LastingPanel):
             problems.append(
                 f"include {len(self._unused)} that fit no line now, and stay in the file"
             )
+        log = WarningLog()
         if problems:
             warnings.warn(
                 f"The corrections in {file.path.name} {'; they '.join(problems)}. Check the "
@@ -122,6 +124,7 @@ class LineEditor(LastingPanel):
                 AlignmentWarning,
                 stacklevel=5,
             )
+        log.added_to(self.lines, "edit")
         self._file = file
         if not edits:
             file.write([])  # a folder that cannot be written shows now, and not after the work
@@ -151,8 +154,11 @@ class LineEditor(LastingPanel):
 
     def draw(self, start: ArrayLike, end: ArrayLike) -> LineEditor:
         """Add the line that the image shows between two positions."""
+        log = WarningLog()
         new = with_drawn_line(self.lines, self._views, start, end)
-        return self._changed("draw", new, start, end)
+        self._changed("draw", new, start, end)
+        log.added_to(self.lines, "edit")
+        return self
 
     def join(self, first: ArrayLike, second: ArrayLike) -> LineEditor:
         """Join two lines at the ends nearest to two positions."""

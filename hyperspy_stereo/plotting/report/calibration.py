@@ -14,7 +14,7 @@ def calibration_of(record: dict[str, Any]) -> dict[str, Any]:
         "convergence_angle_mrad": microscope.get("convergence_angle"),
         "disc_centre_px": disc.get("centre"),
         "disc_radius_px": disc.get("radius"),
-        "kikuchi_azimuth_deg": kikuchi_azimuth_of(stereo),
+        "kikuchi_azimuth_deg": _kikuchi_azimuth(stereo),
         "scan_rotation_deg": stereo.get("scan_rotation"),
         "scan_rotation_sigma_deg": stereo.get("scan_rotation_sigma"),
         "scan_flip": stereo.get("scan_flip"),
@@ -23,10 +23,11 @@ def calibration_of(record: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def kikuchi_azimuth_of(stereo: dict[str, Any]) -> float | None:
-    """Return the azimuth of the band that the detectors lay along; None if there was none."""
-    has_band = stereo.get("Detector", {}).get("along_band", True)
-    return stereo.get("kikuchi_azimuth") if has_band else None
+def _kikuchi_azimuth(stereo: dict[str, Any]) -> float | None:
+    """Return the azimuth that the detectors lay along, or else the calibrated one."""
+    if stereo.get("Detector", {}).get("along_band") is False:  # its azimuth is a placeholder
+        return None
+    return stereo.get("kikuchi_azimuth", stereo.get("Disc", {}).get("kikuchi_azimuth"))
 
 
 def calibration_rows(calibration: dict[str, Any], units: str) -> list[tuple[str, str]]:

@@ -10,7 +10,6 @@ import re
 from typing import Any
 
 from hyperspy_stereo.geometry.views import stereo_angle
-from hyperspy_stereo.plotting.report.calibration import kikuchi_azimuth_of
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
@@ -74,6 +73,8 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
         f"{fitted_to}.",
         *(stereo.get("Cleaning", {}).get("notes") or []),
     ]
+    if "gain" in stereo.get("Denoising", {}):
+        sentences.append("Its patterns were denoised by averaging neighbouring and similar ones.")
     rotation, sigma = stereo.get("scan_rotation"), stereo.get("scan_rotation_sigma")
     mirrored = ", with a mirrored detector" if stereo.get("scan_flip") else ""
     if rotation is None:
@@ -95,7 +96,7 @@ def _views(result: Any, stereo: dict[str, Any]) -> list[str]:
         elif "Detector" not in stereo:
             how = "recorded in one exposure, without tilting [tiltless]"
         else:
-            where = "in the disc" if kikuchi_azimuth_of(stereo) is None else "along a Kikuchi band"
+            where = "along a Kikuchi band" if _is_along_band(stereo) else "in the disc"
             how = f"formed by virtual detectors {where}, without tilting [tiltless]"
         sentences.append(
             f"The {len(result.incidence)} views, spanning {stereo_angle(result.incidence):.3g}°, "
@@ -108,6 +109,12 @@ def _views(result: Any, stereo: dict[str, Any]) -> list[str]:
             f"The views were denoised by a neural network trained on them alone, in {steps} steps."
         )
     return sentences
+
+
+def _is_along_band(stereo: dict[str, Any]) -> bool:
+    detector = stereo["Detector"]
+    is_row = "kikuchi_azimuth" in stereo and detector.get("layout") != "disc"
+    return is_row and detector.get("along_band", True)
 
 
 def _is_traced(stereo: dict[str, Any]) -> bool:
@@ -187,10 +194,12 @@ def _burgers_vectors(stereo: dict[str, Any]) -> list[str]:
     if (reflections := stereo.get("Reflections")) is None:
         return []
     return [
+        f"The lines of {len(reflections['g'])} such reconstructions were registered and joined; "
+        "the values above are those of the first.",
         f"Burgers vectors in {reflections['crystal']} were assigned from the contrast under "
         f"g = {', '.join(reflections['g'])} [contrast], from glide planes and from "
         "their conservation at junctions, where one had a probability of 95 % or more. "
-        "Their signs were not determined."
+        "Their signs were not determined.",
     ]
 
 

@@ -276,8 +276,8 @@ def _as_signal(
 
 
 def hand_on_description(signal, result) -> None:
-    """Give an image of a scan its files, microscope and specimen, and the warnings so far."""
-    for name in ("General", "Acquisition_instrument", "Sample", WARNINGS):
+    """Give an image of a scan its files, microscope and specimen, and the record so far."""
+    for name in ("General", "Acquisition_instrument", "Sample", "Stereo.Denoising", WARNINGS):
         if signal.metadata.has_item(name):
             result.metadata.add_node(name)
             entries = signal.metadata.get_item(name).as_dictionary()
