@@ -1,8 +1,10 @@
 # make demo | make check | make test | make notebook-tests | make lab | make docs | make fresh |
-# make lowest: all but the last two set up .venv first.
+# make lowest | make newest: all but the last three set up .venv first.
 PYTHON ?= python3
 VENV := .venv
 PY := $(VENV)/bin/python
+INSTALL := $(PY) -m pip install --quiet --disable-pip-version-check -c constraints.txt
+INSTALLED := $(VENV)/.installed
 READY := $(VENV)/.ready
 # Test processes: one for each processor, each of which takes about 1.5 GB.
 PROCESSES := $(shell n=$$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2); \
@@ -23,27 +25,33 @@ DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
 	$(if $(DEVICE),--device "$(DEVICE)")
 
-.PHONY: setup demo check test style types pages package-tests notebook-tests lab docs lint fresh lowest clean
+.PHONY: setup demo check test style types pages package-tests notebook-tests lab docs lint fresh lowest newest clean
 
 setup: $(READY)
 
-$(READY): pyproject.toml constraints.txt
+# The package and what it requires: enough for the demo.
+$(INSTALLED): pyproject.toml constraints.txt
 	@echo "setting up $(VENV): some minutes, most of them for the download of PyTorch and HyperSpy"
 	test -x $(PY) || $(PYTHON) -m venv $(VENV)
 	@# The pip of older Pythons takes twice as long.
-	$(PY) -m pip install --quiet --disable-pip-version-check -c constraints.txt --upgrade pip
+	$(INSTALL) --upgrade pip
 	@# Most modules are never imported: Python compiles the others when it needs them.
-	$(PY) -m pip install --quiet --no-compile --disable-pip-version-check -c constraints.txt torch
-	$(PY) -m pip install --quiet --no-compile --disable-pip-version-check -c constraints.txt -e ".[tests,docs,lab]"
+	$(INSTALL) --no-compile torch
+	$(INSTALL) --no-compile -e .
+	touch $@
+
+# Also the tools for tests, manual and notebooks.
+$(READY): $(INSTALLED)
+	$(INSTALL) --no-compile -e ".[tests,docs,lab]"
 	@# orix compiles three functions when first used; two processes that do so at once spoil its
 	@# cache, and every later import crashes (numba issue 10128)
 	$(PY) -c "from orix.quaternion import Rotation as R; from orix.vector import Vector3d as V; \
 		~R.identity() * R.identity() * V.xvector()"
 	@# pyxem has more of orix compiled when it is first imported, and Python compiles these libraries.
 	$(PY) -W ignore -c "import pyxem.signals, torch, matplotlib.pyplot, ipywidgets, pandas"
-	touch $(READY)
+	touch $@
 
-demo: $(READY)
+demo: $(INSTALLED)
 	$(PY) -m hyperspy_stereo.demo --out demo $(DEMO)
 
 # In a minute and a half, before each commit: the first test of every file stands for the others.
@@ -83,7 +91,8 @@ lab: $(READY)
 	$(VENV)/bin/jupyter lab --notebook-dir=notebooks $(if $(filter 0,$(shell id -u)),--allow-root)
 
 docs: $(READY)
-	$(PY) -m sphinx -W --keep-going -b html docs docs/_build/html
+	@# The notebooks are run, for their live views; that takes some minutes.
+	$(PY) -m sphinx -E -W --keep-going -D nb_execution_mode=force -b html docs docs/_build/html
 
 lint: $(READY)
 	$(PY) -m ruff check --fix .
@@ -96,6 +105,10 @@ fresh:
 # The same with the lowest versions that are allowed, without a browser.
 lowest:
 	PYTHON=$(PYTHON) .ci/lowest
+
+# The wheel and its demo under the newest Python that the dependencies allow.
+newest:
+	.ci/newest
 
 clean:
 	rm -rf $(VENV) demo docs/_build docs/api build dist *.egg-info

@@ -10,10 +10,12 @@ from PIL import Image
 
 import hyperspy_stereo
 from hyperspy_stereo import DislocationNetwork, ParticleCloud, StereoPair
+from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.simulation import simulate_scan
 from hyperspy_stereo.simulation.files import write_mib
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
+from hyperspy_stereo.topology.weights import save_weights, shipped_weights
 
 matplotlib.use("agg")
 hs.preferences.General.show_progressbar = False
@@ -32,14 +34,17 @@ assert abs(found - truth.scan_rotation) < 10, found
 pair = scan.virtual_stereo()
 pair.compute()
 pair.plot_anaglyph()
-pair.save("pair.hspy")
-assert np.array_equal(hs.load("pair.hspy").data, pair.data)
+for ending in ("hspy", "zspy", "nxs"):
+    pair.save(f"pair.{ending}")
+    assert np.array_equal(hyperspy_stereo.load(f"pair.{ending}", lazy=False).data, pair.data)
 lines = pair.detect_dislocations().reconstruct()  # the weights came along
 assert lines.units == "nm" and len(lines.points) > 50, lines
-assert scan.reconstruct().n_lines >= 3  # and those of the light field
+traced = scan.reconstruct()
+assert traced.n_lines >= 3  # and those of the light field
 for ending in ("csv", "npz", "vtp"):
-    lines.save(f"lines.{ending}")
-assert np.allclose(DislocationNetwork.load("lines.csv").points, lines.points, atol=1e-3)
+    saved = DislocationNetwork.load(traced.save(f"lines.{ending}"))
+    assert np.allclose(saved.points, traced.points, atol=1e-3), ending
+assert "scan.mib" in traced.report("report.html").read_text("utf-8")
 
 # Particles.
 rng = np.random.default_rng(1)
@@ -48,8 +53,10 @@ images = particle_views(places, 2.4, segment_incidence(3.0), (256, 256), noise=0
 segments = StereoPair.from_segments(list(images), 3.0, [45, 135, 225, 315], 0.4, "nm")
 cloud = segments.detect_particles().reconstruct()
 assert abs(len(cloud.points) - 20) <= 2, cloud
-cloud.save("particles.csv")
-assert len(ParticleCloud.load("particles.csv").points) == len(cloud.points)
+for ending in ("csv", "vtp", "xyz"):
+    assert len(ParticleCloud.load(cloud.save(f"particles.{ending}"))) == len(cloud), ending
+assert hyperspy_stereo.load(cloud.radial_distribution().save("g.csv")).r.size
+cloud.report("particles.html")
 
 # Directions in the crystal, and a file that needs a decoder.
 foil = FoilOrientation("TiAl", zone_axis=(1, 1, 0), g=(0, 0, 2), azimuth=90)
@@ -57,9 +64,24 @@ lines.in_crystal(foil).plot_stereogram()
 Image.fromarray(np.zeros((64, 64), "u1")).save("packed.tif", compression="tiff_lzw")
 assert hyperspy_stereo.load("packed.tif", lazy=False).data.shape == (64, 64)
 
+# The files of simulation programs, and the weights of a score.
+nickel = FoilOrientation("Ni", zone_axis=(0, 0, 1), g=(2, 0, 0))
+screw = DislocationNetwork(
+    np.outer(np.arange(40.0), nickel.matrix @ [1, 1, 0]), [0] * 40, units="nm"
+)
+screw.crystal_frame = CrystalFrame.of_foil(nickel)
+screw.burgers = np.tile([0.5, 0.5, 0.0], (40, 1))
+for ending in ("ca", "data"):
+    length = hyperspy_stereo.load(screw.save(f"screw.{ending}")).total_length
+    assert abs(length / screw.total_length - 1) < 0.01, (ending, length)
+hyperspy_stereo.load(save_weights(shipped_weights(), "weights.json"))
+
 # What a notebook shows.
 for view in (lines.plot(), cloud.plot(), scan.interactive_stereo()):
     shown = view._repr_mimebundle_()
     shown = shown[0] if isinstance(shown, tuple) else shown
     assert {"application/vnd.jupyter.widget-view+json", "image/png"} <= set(shown), set(shown)
-lines.plot().save_html("lines.html")
+view = lines.plot()
+view.save_html("lines.html")
+view.save_png("lines.png", "matplotlib")
+view.save_turntable("lines.gif", n_frames=2, size=(200, 150), show_progressbar=False)

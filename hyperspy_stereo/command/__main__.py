@@ -46,6 +46,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         with warnings.catch_warnings():
             warnings.showwarning = lambda text, *_, **__: print_warning(text)
+            # Of libraries that Python 3.12 or later compiles when they are first imported.
+            warnings.simplefilter("ignore", SyntaxWarning)
             return _batch(options) if options.command == "batch" else _single(options)
     except (ValueError, TypeError, OSError, ImportError) as error:
         if options.command != "batch":  # no result will list them, and they may name the cause

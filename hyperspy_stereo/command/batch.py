@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import re
+import sys
 import unicodedata
 from dataclasses import dataclass
 from pathlib import Path
@@ -129,6 +130,8 @@ def _folder_name(record: dict[str, str]) -> str:
     """Return the name of a row in a form that all systems allow for a folder."""
     file = (record.get("scan") or record.get("left") or "").replace("\\", "/")
     name = unicodedata.normalize("NFC", record.get("name") or Path(file).stem)
+    encoding = sys.getfilesystemencoding()  # that of an old server lacks most letters
+    name = name.encode(encoding, "replace").decode(encoding)
     name = re.sub(r"[^\w.+#-]+", "_", name)[:MAX_NAME_LENGTH].strip("._") or "job"
     return f"job_{name}" if WINDOWS_DEVICE.fullmatch(name) else name
 

@@ -106,8 +106,12 @@ class Job:
 
     def _check(self) -> None:
         kind, foreign = ("scan", PAIR_ONLY) if self.scan else ("pair", SCAN_ONLY)
-        if not self.scan and None in (self.left, self.right, self.angle):
-            raise ValueError("A job needs left, right and angle (in degrees), or a scan.")
+        missing = [name for name in ("left", "right", "angle") if getattr(self, name) is None]
+        if not self.scan and missing:
+            raise ValueError(
+                "A job needs left, right and angle (in degrees), or a scan; this one has no "
+                f"{' and no '.join(missing)}."
+            )
         if extra := [name for name in foreign if getattr(self, name) is not None]:
             raise ValueError(f"A {kind} takes no {' and no '.join(extra)}: leave that out.")
 
