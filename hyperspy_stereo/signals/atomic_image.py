@@ -21,6 +21,7 @@ from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstro
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
+    RecordedWarning,
     WarningLog,
 )
 
@@ -220,6 +221,7 @@ class AtomicImage(SafeSaving, Signal2D):
             warnings.warn(
                 f"{add} frames are added at a time, and the last {size % add} of {size} are left "
                 "out: to use all, give an add= that divides their number.",
+                RecordedWarning,
                 stacklevel=3,
             )
         series = self.inav[: size // add * add]

@@ -36,11 +36,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def evaluate(arguments: Sequence[str]) -> None:
-    """Make the tables of the documentation; their code is in the repository, not the package."""
+    """Score weights on held-out scenes; the code is in the repository, not the package."""
     benchmarks = Path(__file__).parents[2] / "benchmarks"
     if not (benchmarks / "evaluation").is_dir():
         raise ValueError(
-            "the tables about the networks are made in a checkout of the sources of "
+            "weights are scored in a checkout of the sources of "
             "hyperspy_stereo, by benchmarks/evaluation: run this command there."
         )
     sys.path.insert(0, str(benchmarks.parent))
@@ -98,7 +98,7 @@ def _parser() -> argparse.ArgumentParser:
                 metavar="FOLDER",
                 help="also log the score on left.png against left_mask.png; chooses nothing",
             )
-    command("evaluate", "", "print the tables quoted in the documentation", add_help=False)
+    command("evaluate", "", "score the weights of detector and matcher", add_help=False)
     to = "folder to write to (default: that of the package's weights)"
     for name, function, what, default in (
         ("export", "export_detector", "a snapshot of the detector", None),

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import asdict, dataclass
 from functools import partial
+from multiprocessing import get_context
 from pathlib import Path
 from typing import Any
 
@@ -223,7 +224,7 @@ def make_pairs(
     kept_one = partial(_kept_pair, folder=Path(folder))
     if workers <= 1:
         return [kept_one(recipe) for recipe in recipes]
-    with ProcessPoolExecutor(workers) as pool:
+    with ProcessPoolExecutor(workers, mp_context=get_context("spawn")) as pool:
         return list(pool.map(kept_one, recipes))
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from functools import partial
+from multiprocessing import get_context
 from pathlib import Path
 
 import numba
@@ -104,8 +105,8 @@ def write_shards(
     if grounds:
         emptied(grounds, Path(folder) / "grounds")  # once, not in each process
     work = partial(render_shard, Path(folder), renderer, side=side, grounds=grounds)
-    with ProcessPoolExecutor(workers) as pool:
-        done = pool.map(work, starts)
+    with ProcessPoolExecutor(workers, mp_context=get_context("spawn")) as pool:
+        done = pool.map(work, starts) if workers > 1 else map(work, starts)
         for _ in tqdm(done, total=len(starts), unit="shard", disable=not show_progressbar):
             pass
     return ShardStore(folder)

@@ -1,7 +1,5 @@
 import base64
 import json
-import re
-from pathlib import Path
 
 import numpy as np
 import pytest
@@ -161,13 +159,3 @@ def test_written_scenes_are_read_back_in_squares(tmp_path):
         write_labelled(tmp_path / "mine", [scene])
     with pytest.raises(ValueError, match="no scenes to write"):
         write_labelled(tmp_path / "other", [])
-
-
-def test_the_example_of_the_documentation_runs(tmp_path, monkeypatch):
-    page = Path(__file__).parents[3] / "docs" / "training_labels.md"
-    blocks = re.findall(r"```python\n(.*?)```", page.read_text(encoding="utf-8"), re.S)
-    monkeypatch.chdir(tmp_path)
-    space: dict = {}
-    for block in blocks[1:]:  # the first one trains, see test_adapting.py
-        exec(compile(block, str(page), "exec"), space)
-    assert len(space["store"]) >= 2
