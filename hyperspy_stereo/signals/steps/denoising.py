@@ -1,14 +1,26 @@
-"""Denoised views, with the recorded ones kept for measuring."""
+"""Denoised views, with the recorded ones kept for measuring, and denoised scans."""
 
 from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.denoising import denoised, image_noise
-from hyperspy_stereo.signals import checks
+from hyperspy_stereo.scan.denoising import MIN_POSITIONS, denoise_patterns, variance_over_mean
+from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.detecting import plain
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
+from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+
+PATTERN_GAIN = "Stereo.Denoising.gain"
+SAMPLE_SIDE = 8  # positions in the middle of a scan, whose values are checked at once
+MAX_EXCESS_NOISE = 5.0  # variance over that of counted electrons
 
 
 def denoised_views(
@@ -68,3 +80,55 @@ def denoised_views(
     result.metadata.set_item(RECORDED, plain(kept, axes))
     result.metadata.set_item("Stereo.Denoising.steps", int(steps))
     return result
+
+
+def denoised_scan(
+    scan: Diffraction4DStereo, gain: float | None, show_progressbar: bool | None
+) -> Diffraction4DStereo:
+    """See `Diffraction4DStereo.denoise`."""
+    log = WarningLog()
+    scan_state.check_scan(scan)
+    if scan.metadata.has_item(PATTERN_GAIN):
+        raise ValueError("this scan was denoised already: call denoise() on the recorded one.")
+    rows, columns = scan.data.shape[:2]
+    if rows * columns < MIN_POSITIONS:
+        raise ValueError(
+            f"denoise() learns from {MIN_POSITIONS} patterns or more; this scan has {columns} x "
+            f"{rows}. Give it a larger part of the scan."
+        )
+    gain = _checked_gain(scan, gain)
+    clean = denoise_patterns(scan.data, gain)
+    if not scan._lazy:
+        tiles, clean = clean, np.empty(clean.shape, clean.dtype)
+        with checks.progress(show_progressbar, minimum=2.0):
+            # Other processes would fill copies of the array.
+            tiles.store(clean, lock=False, scheduler="threads")
+    result = scan._deepcopy_with_new_data(clean)
+    result.metadata.set_item(PATTERN_GAIN, gain)
+    return log.recorded_in(result, "denoise")
+
+
+def _checked_gain(scan: Diffraction4DStereo, gain: float | None) -> float:
+    """Return the value of one electron, after a comparison with the noise of a few patterns."""
+    if gain is not None and checks.real_number(gain, "gain", "value of one electron") <= 0:
+        raise ValueError(f"gain is the value of one electron, and must be above 0; got {gain!r}.")
+    top, left = (max((size - SAMPLE_SIDE) // 2, 0) for size in scan.data.shape[:2])
+    sample = np.asarray(scan.data[top : top + SAMPLE_SIDE, left : left + SAMPLE_SIDE], np.float32)
+    checks.finite_image(sample, "the middle of the scan")
+    apparent_gain = variance_over_mean(sample)
+    advice = (
+        f"Give the value of one electron; the noise suggests denoise(gain={apparent_gain:.2g})."
+    )
+    if gain is None and (sample.min() < 0 or (sample != np.rint(sample)).any()):
+        raise ValueError(
+            "the patterns are not counts of electrons: some values are negative or not whole. "
+            + advice
+        )
+    if gain is None and apparent_gain > MAX_EXCESS_NOISE:
+        warnings.warn(
+            f"Adjacent patterns differ {apparent_gain:.0f} times as much (in variance) as counted "
+            f"electrons would, and this is kept as contrast. {advice}",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+    return 1.0 if gain is None else float(gain)

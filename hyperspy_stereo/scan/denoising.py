@@ -1,0 +1,241 @@
+"""Diffraction patterns of few electrons, estimated from those around them.
+
+Each tile of the scan is estimated in several simple ways: by averages over similar neighbours, by
+its principal components, and by blurs of these. How to mix the estimates is learned from the tile
+itself. Its electrons are split at random into two parts, whose counting noise is independent, and
+the mixture is that with which one part predicts the other best (A. Krull et al., WACV (2024) 1528).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+import numpy as np
+from numpy.typing import NDArray
+from scipy import linalg, ndimage
+from scipy.spatial.distance import cdist
+
+from hyperspy_stereo.compiled import compiled
+
+if TYPE_CHECKING:
+    from dask.array import Array
+
+TILE_SIDES = (12, 24)  # smallest and largest, in positions without the margin
+TILE_MARGIN = 4  # positions
+TILE_VALUES = 2**24  # positions times pixels; larger patterns get smaller tiles
+STRIP_PIXELS = 2048  # of the detector, whose estimates are in memory at once
+MIN_POSITIONS = 16  # of a tile that are not empty; fewer are left as they are
+MIN_ELECTRONS = 10  # of the median pattern, from which on an empty one is no matter of chance
+
+INPUT_FRACTION = 0.8  # of the electrons; the others are to be predicted
+MAX_COMPONENTS = 96
+FINE_BLUR_PX, COARSE_BLUR_PX = 0.8, 2.0
+#: Radius in positions, and tolerated difference of patterns relative to that of adjacent ones.
+NEAR_AVERAGE, WIDE_AVERAGE = (1.5, 4.0), (8.0, 2.0)
+#: Classes of pixels with a mixture of their own: by the electrons expected in them, and by the
+#: variance of that number over the tile, relative to the variance of counting.
+BRIGHTNESS_EDGES = (0.03, 0.1, 0.3, 1.0, 3.0, 10.0)
+VARIATION_EDGES = (0.03, 0.1, 0.5)
+N_CLASSES = (len(BRIGHTNESS_EDGES) + 1) * (len(VARIATION_EDGES) + 1)
+N_ESTIMATES = 10
+RIDGE = 10.0  # inverse of the variance that the weights of a mixture have a priori
+
+
+def denoise_patterns(stack: NDArray | Array, gain: float = 1.0) -> Array:
+    """Return the expected value of every pixel of a scan (Ny, Nx, H, W), as a lazy float32 array.
+
+    `gain` is the value that one electron adds to a pixel.
+    """
+    import dask.array as da
+
+    n_pixels = stack.shape[2] * stack.shape[3]
+    side = int(np.clip(np.sqrt(TILE_VALUES / n_pixels) - 2 * TILE_MARGIN, *TILE_SIDES))
+    chunks = (*(_tile_sides(size, side) for size in stack.shape[:2]), -1, -1)
+    if isinstance(stack, da.Array):
+        tiles = stack.rechunk(chunks)
+    else:
+        tiles = da.from_array(stack, chunks, name=False)
+    margins = {axis: TILE_MARGIN if len(chunks[axis]) > 1 else 0 for axis in (0, 1)}
+    meta = np.empty((0, 0, 0, 0), np.float32)
+    return da.map_overlap(denoise_tile, tiles, depth=margins, boundary="none", meta=meta, gain=gain)
+
+
+def _tile_sides(size: int, side: int) -> tuple[int, ...]:
+    """Divide an axis evenly; its two ends need no margin."""
+    count = max(-(-(size - 2 * TILE_MARGIN) // side), 1)
+    return tuple(len(part) for part in np.array_split(np.arange(size), count))
+
+
+def denoise_tile(tile: NDArray, gain: float) -> NDArray:
+    """Return the expected value of every pixel of some patterns (Ny, Nx, H, W)."""
+    totals = tile.sum(axis=(2, 3), dtype=float) / gain
+    if not np.isfinite(totals).all():
+        raise ValueError(
+            "the scan contains pixels that are NaN or infinite: replace them first, for example "
+            "by s.data = numpy.nan_to_num(s.data)."
+        )
+    is_lit = tile.any(axis=(2, 3))
+    if is_lit.any() and np.median(totals[is_lit]) < MIN_ELECTRONS:
+        is_lit[:] = True
+    if is_lit.sum() < MIN_POSITIONS:
+        return tile.astype(np.float32)
+    patterns = np.divide(tile[is_lit], gain, dtype=np.float32)
+    positions = np.argwhere(is_lit)
+
+    noise_level, weights = _learn_mixtures(patterns, positions)
+    result = np.zeros(tile.shape, np.float32)
+    for rows, estimates, classes in _estimates_by_strip(patterns, positions, noise_level):
+        result[is_lit, rows] = gain * _mix(estimates, classes, weights)
+    return result
+
+
+def _learn_mixtures(patterns: NDArray, positions: NDArray) -> tuple[float, NDArray]:
+    """Return the power of the strongest component of noise, and the weights for each class."""
+    rng = np.random.default_rng(0)
+    part = np.empty_like(patterns)
+    for index, pattern in enumerate(patterns):
+        electrons = np.rint(np.maximum(pattern, 0)).astype(np.int64)
+        part[index] = rng.binomial(electrons, INPUT_FRACTION)
+        part[index] += INPUT_FRACTION * (pattern - electrons)
+
+    # A part differs from its fraction of the whole by counting noise alone.
+    noise = _gram_matrix(part - INPUT_FRACTION * patterns, patterns.mean(axis=0))
+    noise_level = linalg.eigvalsh(noise)[-1] / (INPUT_FRACTION * (1 - INPUT_FRACTION))
+
+    products = np.zeros((N_CLASSES, N_ESTIMATES, N_ESTIMATES))
+    counts = np.zeros(N_CLASSES)
+    strips = _estimates_by_strip(part, positions, noise_level, INPUT_FRACTION)
+    for rows, estimates, classes in strips:
+        target = (patterns[:, rows] - part[:, rows]) * (INPUT_FRACTION / (1 - INPUT_FRACTION))
+        flat = estimates.reshape(N_ESTIMATES, -1)
+        _add_products(flat, target.ravel(), classes.ravel(), products, counts)
+
+    # Least squares for weights that add up to one. A class of few pixels keeps the first estimate.
+    products += np.tril(products, -1).transpose(0, 2, 1)
+    ridge = RIDGE * products[:, 0, 0] / np.maximum(counts, 1) + 1e-9
+    normal = products[:, 1:, 1:] + ridge[:, None, None] * np.eye(N_ESTIMATES - 1)
+    others = np.linalg.solve(normal, products[:, 1:, :1])[..., 0]
+    return noise_level, np.column_stack([1 - others.sum(axis=1), others]).astype(np.float32)
+
+
+def _estimates_by_strip(
+    patterns: NDArray, positions: NDArray, noise_level: float, fraction: float = 1.0
+) -> Iterator[tuple[slice, NDArray, NDArray]]:
+    """Yield h rows of the detector, estimates (E, N, h, W) of them, and the class of each pixel.
+
+    `patterns` (N, H, W) are that `fraction` of the electrons recorded at `positions` (N, 2).
+    """
+    mean = patterns.mean(axis=0)
+    power, maps = linalg.eigh(_gram_matrix(patterns, mean), driver="evd")
+    significant = np.flatnonzero(power > noise_level)[-MAX_COMPONENTS:]
+    power, maps = power[significant], maps[:, significant]
+    signal_fraction = 1 - noise_level / power
+    scores = maps * np.sqrt(power * signal_fraction)
+    near_weights, wide_weights = _weights_of_neighbours(positions, scores)
+
+    near = np.tensordot(near_weights, patterns, 1)
+    wide = np.tensordot(wide_weights, patterns, 1)
+    # The mean pattern is one more component, of equal weight at all positions.
+    maps = np.column_stack([maps, np.full(len(maps), len(maps) ** -0.5)]).astype(np.float32)
+    loadings = np.tensordot(maps.T, patterns, 1)
+    loadings[:-1] *= np.sqrt(signal_fraction)[:, None, None]
+    near_maps = near_weights @ maps
+    for rows in _strips(mean.shape):
+        estimates = np.empty((N_ESTIMATES, *patterns[:, rows].shape), np.float32)
+        estimates[0] = wide[:, rows]
+        estimates[1] = blurred_wide = _blur(wide, FINE_BLUR_PX, rows)
+        estimates[2] = near[:, rows]
+        estimates[3] = blurred_near = _blur(near, FINE_BLUR_PX, rows)
+        estimates[4] = _blur(near, COARSE_BLUR_PX, rows)
+        estimates[5] = np.tensordot(maps, loadings[:, rows], 1)
+        estimates[6] = np.tensordot(near_maps, loadings[:, rows], 1)
+        estimates[7] = np.tensordot(near_maps, _blur(loadings, FINE_BLUR_PX, rows), 1)
+        estimates[8] = mean[rows]
+        estimates[9] = patterns[:, rows]
+
+        brightness = (blurred_near + blurred_wide) / (2 * fraction)
+        variation = brightness.var(axis=0) / (np.abs(brightness.mean(axis=0)) + 1 / len(patterns))
+        classes = np.digitize(brightness, BRIGHTNESS_EDGES) * (len(VARIATION_EDGES) + 1)
+        yield rows, estimates, classes + np.digitize(variation, VARIATION_EDGES)
+
+
+def _weights_of_neighbours(positions: NDArray, scores: NDArray) -> list[NDArray]:
+    """Return the weights (N, N) of a near and a wide average over patterns of similar scores."""
+    distance = cdist(positions, positions, "sqeuclidean")
+    difference = cdist(scores, scores, "sqeuclidean")
+    is_adjacent = distance == distance[distance > 0].min()
+    difference /= np.median(difference[is_adjacent]) + 1e-12
+    averages = []
+    for radius, tolerance in (NEAR_AVERAGE, WIDE_AVERAGE):
+        weights = np.exp(-distance / (2 * radius**2) - difference / tolerance).astype(np.float32)
+        weights[weights < 1e-8] = 0  # denormal numbers would slow the products down
+        averages.append(weights / weights.sum(axis=1, keepdims=True))
+    return averages
+
+
+def _gram_matrix(patterns: NDArray, mean: NDArray) -> NDArray:
+    """Return the products (N, N) of centred patterns, in units of the noise of `mean` electrons."""
+    variance = np.maximum(mean, _blur(mean, FINE_BLUR_PX)).clip(min=0) + 1 / len(patterns)
+    whitened = patterns - patterns.mean(axis=0)
+    whitened /= np.sqrt(variance)
+    gram = np.zeros((len(patterns), len(patterns)), np.float32)
+    for rows in _strips(mean.shape):
+        flat = _blur(whitened, FINE_BLUR_PX, rows).reshape(len(patterns), -1)
+        gram += flat @ flat.T
+    return gram
+
+
+def _strips(shape: tuple[int, ...]) -> list[slice]:
+    """Divide the rows of the detector into strips of about `STRIP_PIXELS`."""
+    count = int(np.clip(round(shape[0] * shape[1] / STRIP_PIXELS), 1, shape[0]))
+    return [slice(rows[0], rows[-1] + 1) for rows in np.array_split(np.arange(shape[0]), count)]
+
+
+def _blur(patterns: NDArray, sigma: float, rows: slice = slice(None)) -> NDArray:
+    """Return some rows of blurred patterns; products of matrices are faster than a filter."""
+    along_y, along_x = (
+        ndimage.gaussian_filter1d(np.eye(size, dtype=np.float32), sigma)
+        for size in patterns.shape[-2:]
+    )
+    return along_y[rows] @ patterns @ along_x
+
+
+@compiled(nogil=True, fastmath=True)
+def _add_products(
+    estimates: NDArray, target: NDArray, classes: NDArray, products: NDArray, counts: NDArray
+) -> None:
+    """Add up, by class, the products of target and later estimates, each less the first estimate.
+
+    Only the lower triangle of `products` is written.
+    """
+    values = np.empty(N_ESTIMATES)
+    for pixel in range(len(target)):
+        values[0] = target[pixel] - estimates[0, pixel]
+        for row in range(1, N_ESTIMATES):
+            values[row] = estimates[row, pixel] - estimates[0, pixel]
+        number = classes[pixel]
+        counts[number] += 1
+        for row in range(N_ESTIMATES):
+            for column in range(row + 1):
+                products[number, row, column] += values[row] * values[column]
+
+
+def _mix(estimates: NDArray, classes: NDArray, weights: NDArray) -> NDArray:
+    """Return the weighted sum of the estimates; no pixel expects fewer than zero electrons."""
+    mixture = np.zeros_like(estimates[0])
+    for estimate, weight in zip(estimates, weights.T, strict=True):
+        mixture += estimate * weight.take(classes)
+    return np.maximum(mixture, 0)
+
+
+def variance_over_mean(patterns: NDArray) -> float:
+    """Return the noise of patterns (Ny, Nx, H, W) as variance over mean: the value of an electron.
+
+    Contrast between adjacent positions raises it, and a detector that blurs lowers it.
+    """
+    patterns = np.asarray(patterns, np.float32)
+    longer_axis = int(patterns.shape[1] > patterns.shape[0])
+    variance = np.mean(np.diff(patterns, axis=longer_axis) ** 2, axis=(0, 1)) / 2
+    mean = patterns.mean(axis=(0, 1))
+    return float(np.median(variance[mean > 0] / mean[mean > 0])) if (mean > 0).any() else 0.0
