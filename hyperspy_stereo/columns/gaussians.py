@@ -181,14 +181,14 @@ def _peaks(image: np.ndarray, separation: float, threshold: float) -> np.ndarray
     return peaks[far_from_earlier(peaks, separation)]
 
 
-def _white_height_noise(width: float, variance: np.ndarray) -> np.ndarray:
+def white_height_noise(width: float, variance: np.ndarray) -> np.ndarray:
     """Return the standard deviation of `residual_heights` if pixels are independent."""
     return np.sqrt(ndi.gaussian_filter(variance, width / np.sqrt(2)) / np.pi) / width
 
 
 def _excess_noise(columns: FittedColumns, variance: np.ndarray, heights: np.ndarray) -> np.ndarray:
     """Return how far the residual around each pixel exceeds white noise, at a column's size."""
-    relative = heights / _white_height_noise(columns.width, variance)
+    relative = heights / white_height_noise(columns.width, variance)
     # Columns that are still missing raise only the upper tail.
     power = ndi.gaussian_filter(2 * np.minimum(relative, 0) ** 2, 7 * columns.width)
     remaining = 0.85  # of white noise at this size, the fit leaves about so much
@@ -197,7 +197,7 @@ def _excess_noise(columns: FittedColumns, variance: np.ndarray, heights: np.ndar
 
 def _height_noise(columns: FittedColumns, variance: np.ndarray, heights: np.ndarray) -> np.ndarray:
     excess = _excess_noise(columns, variance, heights)
-    return excess * _white_height_noise(columns.width, variance)
+    return excess * white_height_noise(columns.width, variance)
 
 
 def _is_inside(columns: FittedColumns) -> np.ndarray:

@@ -50,6 +50,11 @@ class ProjectedCrystal:
         same = (np.linalg.norm(self._nearest(places - places[0]), axis=1) < 0.1).sum()
         return self.repeat / float(same)
 
+    @property
+    def atom_volume(self) -> float:
+        """Volume of the crystal for each atom that is counted, cubic Angstrom."""
+        return float(abs(np.linalg.det(self.cell)) * self.repeat / self.elements.count(self.heavy))
+
     def columns(self, element: str | None = None) -> np.ndarray:
         """(N, 2) positions of the columns with an element, by default the one that is counted."""
         element = element or self.heavy

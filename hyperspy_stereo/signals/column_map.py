@@ -16,7 +16,8 @@ from numpy.typing import ArrayLike
 from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.columns import counting, counts, editing, mixture
+from hyperspy_stereo.columns import counting, counts, editing, mixture, shapes
+from hyperspy_stereo.columns.dark_field.interstitials import find_interstitials
 from hyperspy_stereo.columns.found import FoundColumns
 from hyperspy_stereo.columns.lattice import find_lattice, strain
 from hyperspy_stereo.columns.multislice import Optics
@@ -161,8 +162,7 @@ class ColumnMap(SafeSaving, Signal2D):
                 f"positions must be rows (x, y) from {low.round(3).tolist()} to "
                 f"{high.round(3).tolist()} {axes[0].units}; got {positions.tolist()}."
             )
-        if frame not in range(len(times)):
-            raise ValueError(f"frame is {frame!r}, but there are frames 0 to {len(times) - 1}.")
+        self._check_frame(frame)
         in_angstrom = positions * angstrom(self)
         table = editing.with_columns(self._detected_table(), in_angstrom, frame, times[frame])
         return self._edited(table, [frame])
@@ -189,6 +189,11 @@ class ColumnMap(SafeSaving, Signal2D):
             spacing = self.metadata.get_item(f"{TABLE}.lattice_spacing")
             table = editing.measured_again(table, frames, *images, spacing)
         return self._with_counts(table, {})
+
+    def _check_frame(self, frame: int) -> None:
+        n_frames = len(self._times())
+        if not isinstance(frame, int | np.integer) or not 0 <= frame < n_frames:
+            raise ValueError(f"frame is {frame!r}, but there are frames 0 to {n_frames - 1}.")
 
     def _is_dark_field(self) -> bool:
         return self.metadata.get_item(f"{TABLE}.mode") == "HAADF"
@@ -376,6 +381,9 @@ class ColumnMap(SafeSaving, Signal2D):
         node = result.metadata.get_item(TABLE)
         node.crystal, node.spacing = material.name, projection.spacing
         node.components = components or 0
+        node.atom_volume = projection.atom_volume
+        metric = material.direct @ material.direct.T
+        node.is_cubic = bool(np.allclose(metric / metric[0, 0], np.eye(3), atol=1e-3))
         node.zone_axis = [int(n) for n in zone_axis]
         return log.recorded_in(result, "count_atoms")
 
@@ -456,6 +464,108 @@ class ColumnMap(SafeSaving, Signal2D):
         found = table.loc[rows, ["column", "x", "y"]].reset_index(drop=True)
         return found.assign(missing=missing, chance=chance)
 
+    def interstitials(self, false_alarms: float = 0.01, frame: int = 0) -> pd.DataFrame:
+        """Dark field: significant peaks that remain between the columns when these are subtracted.
+
+        What repeats from cell to cell is not listed. A weak column off the lattice is, although
+        it also stands in :attr:`columns`. An atom on the surface looks like one inside.
+
+        Parameters
+        ----------
+        false_alarms : float
+            Peaks that noise alone may give, on average in one image.
+        frame : int
+            Which frame.
+
+        Returns
+        -------
+        DataFrame
+            x, y, cross_section (as in :attr:`columns`, but too low by what the fit of the
+            neighbours takes up) and significance (standard deviations), the highest first.
+
+        Raises
+        ------
+        ValueError
+            If the image is not a dark-field one, or has fewer than 20 columns.
+
+        Examples
+        --------
+        >>> from hyperspy_stereo.datasets import example_atoms
+        >>> len(example_atoms("HAADF")[0].detect_columns().interstitials())
+        0
+        """
+        import pandas as pd
+
+        self._check_frame(frame)
+        if _checks.real_number(false_alarms, "false_alarms", "peaks in one image") <= 0:
+            raise ValueError(f"false_alarms must be above 0, such as 0.01; got {false_alarms!r}.")
+        table = self._table(frame, with_empty=True)
+        if not self._is_dark_field():
+            raise ValueError(
+                "interstitials() needs a dark-field image: in phase contrast a peak between "
+                "columns need not be an atom. If this is one, call detect_columns('HAADF')."
+            )
+        unit, corner = angstrom(self), self._corner()
+        positions = table[["x", "y"]].to_numpy() * unit - corner
+        spacing = self.metadata.get_item(f"{TABLE}.lattice_spacing")
+        image = frame_of(self, frame)
+        peaks = find_interstitials(image, self._pixel(), spacing, positions, false_alarms)
+        listed = pd.DataFrame((peaks.positions + corner) / unit, columns=["x", "y"])
+        return listed.assign(cross_section=peaks.cross_section, significance=peaks.significance)
+
+    def shape(self, frame: int = 0) -> pd.DataFrame:
+        """Compare the counted columns of a whole particle with five polyhedra.
+
+        Cube, octahedron and truncated octahedron are seen along the zone axis of the count,
+        decahedron and icosahedron along their axes of symmetry. One image gives thickness only:
+        other bodies of the same thickness cannot be excluded.
+
+        Parameters
+        ----------
+        frame : int
+            Which frame.
+
+        Returns
+        -------
+        DataFrame
+            For each shape and "none of these", the most probable first: probability, and misfit
+            (rms, as a fraction of the thickness; for "none of these" that of an ellipsoid).
+
+        Raises
+        ------
+        ValueError
+            If the atoms are not counted, the crystal is not cubic, there are fewer than 15
+            columns, or the image shows several particles.
+
+        Warns
+        -----
+        ImageQualityWarning
+            If the particle reaches the edge of the image.
+
+        Examples
+        --------
+        >>> from hyperspy_stereo.datasets import example_atoms
+        >>> example_atoms("HAADF")[0].detect_columns().count_atoms("Pt").shape().index[0]
+        'none of these'
+        """
+        import pandas as pd
+
+        self._check_frame(frame)
+        table, node = self._counted_table(frame), self.metadata.get_item(TABLE)
+        if not node.has_item("atom_volume"):
+            raise ValueError("these counts are from an older version: call count_atoms() again.")
+        if not node.is_cubic:
+            raise ValueError(f"shape() knows the shapes of cubic crystals; {node.crystal} is none.")
+        positions = table[["x", "y"]].to_numpy() * angstrom(self) - self._corner()
+        shapes.check_particle(positions, self._pixel() * np.array(self.data.shape[:-3:-1]))
+        probability = self._probabilities(frame)
+        numbers = np.arange(probability.shape[1])
+        atoms = probability @ numbers
+        sigma = np.sqrt(np.maximum(probability @ numbers**2 - atoms**2, 0))
+        compared = shapes.compare_shapes(positions, atoms, sigma, node.atom_volume, node.zone_axis)
+        result = pd.DataFrame.from_dict(compared, "index", columns=["probability", "misfit"])
+        return result.rename_axis("shape").sort_values("probability", ascending=False)
+
     def relative_brightness(self, frame: int = 0) -> pd.DataFrame:
         """Dark field: how much brighter each column is than those around it, 1 = as they are.
 
@@ -492,6 +602,7 @@ class ColumnMap(SafeSaving, Signal2D):
         """
         from hyperspy_stereo.particles.cloud import ParticleCloud
 
+        log = WarningLog()
         table = self._counted_table(frame)
         spacing = float(self.metadata.get_item(f"{TABLE}.spacing")) / angstrom(self)
         column, depth = counts.stack_atoms(table["atoms"].to_numpy(), spacing)
@@ -511,7 +622,7 @@ class ColumnMap(SafeSaving, Signal2D):
                 "to_field": [[1, 0, x.offset / x.scale], [0, 1, y.offset / y.scale]],
             },
         )
-        cloud.provenance = record_of(self.metadata, {"frame": frame})
+        cloud.provenance = record_of(self.metadata, {"frame": frame}, log.messages)
         return cloud
 
     # Pictures ----------------------------------------------------------------------------------

@@ -57,14 +57,13 @@ def find_by_fit(
             "calibrated pixels of half an Angstrom or less. Give the distance between columns, "
             "detect_columns(spacing=...), or an average of frames."
         )
-    binning = max(int(spacing_px / MIN_SPACING_PX), 1)
-    image = binned(image, binning, crop=True)
+    image, binning = binned_for_fit(image, spacing_px)
     pixel, spacing_px = pixel * binning, spacing_px / binning
     variance = gaussians.noise_variance(image, spacing_px)
     if positions is None:
         columns = gaussians.fit_columns(image, spacing_px)
     else:
-        columns = _fit_at(image, variance, positions / pixel - 0.5, spacing_px)
+        columns = fit_at(image, variance, positions / pixel - 0.5, spacing_px)
     volume, volume_sigma, uneven_support = _volumes(image, variance, columns, spacing_px)
     if positions is None:
         scatters = volume > volume_sigma
@@ -89,9 +88,16 @@ def find_by_fit(
     )
 
 
-def _fit_at(
+def binned_for_fit(image: np.ndarray, spacing: float) -> tuple[np.ndarray, int]:
+    """Return an image binned as far as a lattice of `spacing` px allows, and the factor."""
+    binning = max(int(spacing / MIN_SPACING_PX), 1)
+    return binned(np.asarray(image, float), binning, crop=True), binning
+
+
+def fit_at(
     image: np.ndarray, variance: np.ndarray, positions: np.ndarray, spacing: float
 ) -> FittedColumns:
+    """Fit columns that are known to be near `positions`; lengths in px."""
     background = np.full(image.shape, np.percentile(image, 5))
     smooth = ndi.gaussian_filter(image - background, 1.0)
     height = ndi.map_coordinates(smooth, positions.T[::-1], order=1, mode="nearest")
