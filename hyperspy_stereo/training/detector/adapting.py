@@ -20,6 +20,11 @@ from hyperspy_stereo.neural.weights import load_weights, save_weights
 from hyperspy_stereo.training.config import EngineSettings, training_seed
 from hyperspy_stereo.training.detector.config import DataSettings, DetectorConfig, ModelSettings
 from hyperspy_stereo.training.detector.losses import LossWeights
+from hyperspy_stereo.training.detector.masking import (
+    hide_patches,
+    model_labelled,
+    unlabelled_images,
+)
 from hyperspy_stereo.training.detector.train import batches_of, inventory, loss_of, started
 from hyperspy_stereo.training.engine import Batch, load_state, train
 from hyperspy_stereo.training.evaluation.scores import line_scores
@@ -32,6 +37,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
 
 SHARE = 0.5  # of the user's pictures; painted ones keep what the network knew
+#: Unlabelled images stay in the training, lest a few labels undo what they taught.
+SHARES_WITH_UNLABELLED = {"mine": 0.35, "unlabelled": 0.35, "painted": 0.3}
 PAINTED = 64  # scenes
 LOSS = LossWeights(line_bce=0.5, line_dice=1.0, boundary_bce=0.5)
 
@@ -69,6 +76,8 @@ def adapt(
     weights: Any = None,
     steps: int = 80,
     show_progressbar: bool = True,
+    *,
+    unlabelled: Any = None,
 ) -> AdaptedDetector:
     """Fine-tune a detector on labelled pictures from one's own microscope.
 
@@ -87,11 +96,16 @@ def adapt(
     steps : int
         Steps of 8 crops, both before and after the test: about two minutes each time on two cores.
     show_progressbar : bool
+    unlabelled : sequence of arrays, signals or paths, optional
+        Further images of the same microscope. The detector is first trained for `steps` more
+        steps to find its own lines in them while a quarter of each image is hidden; then they
+        accompany the labelled ones, with these lines.
 
     Raises
     ------
     ValueError
-        If there are no labels, or a file is not a labelme file.
+        If there are no labels, a file is not a labelme file, or `unlabelled` contains something
+        else than grey images or shows the detector no line.
 
     Examples
     --------
@@ -102,6 +116,7 @@ def adapt(
     if not labels:
         raise ValueError("There are no labels: give maps of editor.maps, or labelme files.")
     scenes = [_scene(label) for label in labels]
+    images = [] if unlabelled is None else unlabelled_images(unlabelled)
     name = weights_name(weights)
     _, info = load_weights(name, "detector")
     same = ("architecture", "calibration", "thresholds")
@@ -124,31 +139,58 @@ def adapt(
     )
     before = after = float("nan")
     rounds = [scenes] if len(scenes) == 1 else [scenes[:-1], scenes]
+    n_steps = steps * (len(rounds) + bool(images))
     with (
         tempfile.TemporaryDirectory() as temporary,
-        tqdm(total=steps * len(rounds), unit="step", disable=not show_progressbar) as bar,
+        tqdm(total=n_steps, unit="step", disable=not show_progressbar) as bar,
     ):
         folder = Path(temporary)
         painted = [painted_scene(training_seed(5_400_000 + n)) for n in range(PAINTED)]
+        guessed: list[Scene] = []
+        if images:
+            shown = tqdm(images, "Unlabelled images", leave=False, disable=not show_progressbar)
+            guessed = [_at_detection_scale(scene) for scene in model_labelled(shown, name)]
+            stores = {"mine": guessed, "painted": painted}
+            state = _trained(config, stores, folder / "masked", len(rounds), bar, masked=True)
+            start = save_weights(folder / "masked.safetensors", state, about)
+            data = replace(config.data, shares=SHARES_WITH_UNLABELLED)
+            config = replace(config, start=str(start), data=data)
         for number, used in enumerate(rounds):
-            data = folder / f"data{number}"
-            write_labelled(data / "mine", [_at_detection_scale(scene) for scene in used])
-            write_shard(data / "painted" / "shard_0", painted)
-            engine = replace(config.engine, seed=number)
-            batches = batches_of(data, config.data, number, inventory(data, config.data))
-
-            def batch(step: int, batches: Any = batches) -> Batch:
-                bar.update()
-                return batches(step)
-
-            run = folder / f"run{number}"
-            train(started(config), batch, loss_of(config), engine, run)
-            state, _ = load_state(run / "best.safetensors")
+            mine = [_at_detection_scale(scene) for scene in used]
+            stores = {"mine": mine, "painted": painted, "unlabelled": guessed}
+            state = _trained(config, stores, folder / f"round{number}", number, bar)
             path = save_weights(to, state, about)
             if len(rounds) == 2 and number == 0:
                 before, after = (_f1(scenes[-1], each) for each in (name, path))
                 config = replace(config, start=str(path))
     return AdaptedDetector(path, before, after)
+
+
+def _trained(
+    config: DetectorConfig,
+    stores: dict[str, list[Scene]],
+    folder: Path,
+    seed: int,
+    bar: tqdm,
+    masked: bool = False,
+) -> dict[str, Any]:
+    """Return the weights after one round of training on the stores that `config` names."""
+    data = folder / "data"
+    for name in config.data.shares:
+        if name == "painted":
+            write_shard(data / name / "shard_0", stores[name])
+        else:
+            write_labelled(data / name, stores[name])
+    batches = batches_of(data, config.data, seed, inventory(data, config.data))
+
+    def batch(step: int) -> Batch:
+        bar.update()
+        arrays = batches(step)
+        return arrays | {"image": hide_patches(arrays["image"], step)} if masked else arrays
+
+    engine = replace(config.engine, seed=seed)
+    train(started(config), batch, loss_of(config), engine, folder / "run")
+    return load_state(folder / "run" / "best.safetensors")[0]
 
 
 def _scene(label: Any) -> Scene:
