@@ -50,7 +50,7 @@ def without_colour(data: NDArray | da.Array) -> NDArray | da.Array:
 
 def has_channels(data: object) -> bool:
     """Return whether an array is a picture (H, W, channels), or a film of such pictures."""
-    shape = getattr(data, "shape", ())
+    shape: tuple[int, ...] = getattr(data, "shape", ())
     return len(shape) > 2 and shape[-1] in CHANNELS and min(shape[-3:-1]) >= MIN_PICTURE_SIDE_PX
 
 

@@ -83,3 +83,11 @@ def test_order_and_direction_of_lines_do_not_matter():
 def test_what_is_no_network_is_refused():
     with pytest.raises(TypeError, match="network of lines"):
         foil_from_threading_lines(np.zeros((2, 3)))
+
+
+@pytest.mark.parametrize("false_depth", [-400.0, 260.0])
+def test_one_false_line_does_not_set_the_thickness(false_depth):
+    depths = np.append(np.linspace(0, 200, 950), np.full(50, false_depth))
+    points = np.column_stack([np.arange(1000.0), np.zeros(1000), depths])
+    network = DislocationNetwork(points, np.arange(1000) // 50)
+    assert network.foil_thickness == pytest.approx(200, rel=0.02)

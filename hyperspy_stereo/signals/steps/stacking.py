@@ -87,7 +87,7 @@ def stacked(images: dict, pixel_size: float | None, units: str | None) -> dict[s
     metadata = {} if first is None else first.metadata.as_dictionary()
     for own in ("_HyperSpy", "Stereo"):  # of that image alone, such as how it was registered
         metadata.pop(own, None)
-    if sources := [name for signal in signals.values() for name in sources_of(signal)]:
+    if sources := [source for name in signals for source in sources_of(images[name])]:
         metadata["Stereo"] = {"sources": "\n".join(dict.fromkeys(sources))}
     return {
         "data": data,
