@@ -11,7 +11,8 @@ MIN_PICTURE_FRACTION = 0.4  # of the image; a square that is rotated by 45 degre
 MAX_EQUAL_FRACTION = 0.5  # pixels of the picture that have the margin's value, over its area
 MIN_CONVEXITY = 0.85  # area of the picture over that between its outermost pixels
 # The edge of a picture is a step, whereas a particle fades into an empty background.
-MIN_EDGE_CONTRAST = 0.5  # of the median contrast between picture and margin
+# Least contrast at the edge over the median one, and the same for what is surrounded on all sides.
+MIN_EDGE_CONTRAST, MIN_ISLAND_EDGE_CONTRAST = 0.5, 0.85
 EDGE_PX = 2  # over which interpolation mixes margin and picture
 
 
@@ -20,7 +21,7 @@ def blank_margins(image: np.ndarray) -> np.ndarray:
 
     The even background of a drawing, and a saturated one with objects in it, are no margins.
     """
-    rim = np.concatenate([image[0], image[-1], image[:, 0], image[:, -1]])
+    rim = _rim(image)
     values, counts = np.unique(rim, return_counts=True)
     fills = values[(counts >= MIN_RIM_FRACTION * len(rim)) | np.isnan(values)]
     is_blank = np.zeros(image.shape, bool)
@@ -42,12 +43,15 @@ def widened(mask: np.ndarray) -> np.ndarray:
     return grown
 
 
+def _rim(image: np.ndarray) -> np.ndarray:
+    return np.concatenate([image[0], image[-1], image[:, 0], image[:, -1]])
+
+
 def _touching_the_rim(mask: np.ndarray) -> np.ndarray:
     """Return the areas of a mask that reach the rim of the image."""
     areas, count = ndimage.label(mask)
-    at_rim = np.concatenate([areas[0], areas[-1], areas[:, 0], areas[:, -1]])
     is_kept = np.zeros(count + 1, bool)
-    is_kept[at_rim] = True
+    is_kept[_rim(areas)] = True
     is_kept &= np.bincount(areas[mask], minlength=count + 1) >= MIN_AREA_PX
     return is_kept[areas]
 
@@ -68,6 +72,7 @@ def _surrounds_a_picture(image: np.ndarray, margin: np.ndarray, fill: float) -> 
     contrast = np.abs(image[::4, ::4][in_picture[::4, ::4]].astype(float) - fill)
     low, median, high = np.nanquantile(contrast, [0.1, 0.5, 0.9])
     is_drawing = low == high
+    min_contrast = MIN_ISLAND_EDGE_CONTRAST if _rim(margin).all() else MIN_EDGE_CONTRAST
     # Half of the edge may be the interpolated pixels.
-    is_step = np.nanquantile(edge_contrast, 0.75) >= MIN_EDGE_CONTRAST * median
+    is_step = np.nanquantile(edge_contrast, 0.75) >= min_contrast * median
     return bool(is_step and not is_drawing)

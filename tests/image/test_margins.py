@@ -30,6 +30,9 @@ def test_a_margin_of_one_row_is_blank():
         pytest.param(np.where(X % 20 < 3, 40, 200), id="drawn lines"),
         pytest.param(np.where((X > 60) & (Y % 20 > 3), 255, PICTURE), id="lines on saturation"),
         pytest.param(np.maximum(44 - np.hypot(X - 60, Y - 45), 0), id="particle in vacuum"),
+        pytest.param(
+            np.sqrt(np.maximum(400 - (X - 24) ** 2 - (Y - 24) ** 2, 0))[:48, :48], id="ball"
+        ),
         pytest.param(np.full(X.shape, 7), id="one value"),
     ],
 )
