@@ -114,6 +114,22 @@ signals:
     dtype: real
     lazy: True
     module: hyperspy_stereo.signals.micrograph
+  Tomogram:
+    signal_type: Tomogram
+    signal_type_aliases:
+      - tomogram
+    signal_dimension: 2
+    dtype: real
+    lazy: False
+    module: hyperspy_stereo.signals.tomogram
+  LazyTomogram:
+    signal_type: Tomogram
+    signal_type_aliases:
+      - tomogram
+    signal_dimension: 2
+    dtype: real
+    lazy: True
+    module: hyperspy_stereo.signals.tomogram
   AtomicImage:
     signal_type: AtomicImage
     signal_type_aliases:

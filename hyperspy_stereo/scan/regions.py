@@ -34,14 +34,15 @@ MIN_PLANARITY = 0.85  # fraction of the variance of that movement which a plane 
 
 @dataclass(frozen=True, eq=False)
 class Regions:
-    """Result of `find_regions`.
+    """Regions of a scan, an image or a tomogram.
 
     Attributes
     ----------
     labels, probability : (Ny, Nx) array
         Number of the region of each position, 0 for the largest region, and how sure that is.
+        Those of a tomogram are (Nz, Ny, Nx).
     patterns : (n, H, W) array
-        Mean pattern of each region.
+        Mean pattern of each region; of images and tomograms, the mean local power spectrum.
     """
 
     labels: NDArray
@@ -56,14 +57,15 @@ class Regions:
         return len(self.patterns)
 
     def plot(self, ax: Axes | None = None) -> Axes:
-        """Show the regions in colours, paler where they are less sure."""
+        """Show the regions in colours, paler where less sure; of a tomogram the middle slice."""
         from matplotlib import colormaps
 
         from hyperspy_stereo.plotting.overlay import image_axes
 
-        ax = image_axes(ax, self.labels.shape)
-        colours = colormaps["tab10"](self.labels % 10)[..., :3]
-        sure = np.clip(2 * self.probability - 1, 0.1, 1)[..., None]
+        shown = len(self.labels) // 2 if self.labels.ndim == 3 else slice(None)
+        ax = image_axes(ax, self.labels.shape[-2:])
+        colours = colormaps["tab10"](self.labels[shown] % 10)[..., :3]
+        sure = np.clip(2 * self.probability[shown] - 1, 0.1, 1)[..., None]
         ax.imshow(1 - sure * (1 - colours), interpolation="nearest")
         return ax
 
@@ -94,9 +96,6 @@ def find_regions(
     >>> find_regions(stack, 2).labels[0]
     array([0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 1, 1])
     """
-    from sklearn.decomposition import PCA
-    from sklearn.mixture import GaussianMixture
-
     if number not in range(2, 21):
         raise ValueError(f"a scan is divided into 2 to 20 regions; got {number!r}.")
     ny, nx = stack.shape[:2]
@@ -105,22 +104,35 @@ def find_regions(
     block_px = max(stack.shape[2:]) / max(grid)
     sums = _without_descan(images, grid, block_px).reshape(-1, ny * nx).T
     even = np.sqrt(np.maximum(sums, 0) + 3 / 8)
-    size = min(number + settings.components, *np.subtract(even.shape, 1))
-    features = PCA(size, random_state=seed).fit_transform(even)
-    kept = features[:, : max(number - 1, 1)]
-    mixture = GaussianMixture(number, covariance_type="tied", n_init=4, random_state=seed)
-    mixture.fit(kept)
-    log = np.log(np.maximum(mixture.predict_proba(kept), 1e-9)).reshape(ny, nx, number)
-    chance = softmax(log, axis=-1)
-    for _ in range(settings.rounds):
-        padded = np.pad(chance, ((1, 1), (1, 1), (0, 0)), mode="edge")
-        around = padded[:-2, 1:-1] + padded[2:, 1:-1] + padded[1:-1, :-2] + padded[1:-1, 2:]
-        chance = softmax(log + settings.smooth * around, axis=-1)
-    labels = chance.argmax(axis=-1)
-    order = np.argsort(-np.bincount(labels.ravel(), minlength=number), kind="stable")
-    labels = np.argsort(order)[labels]
+    probabilities = region_probabilities(even.reshape(ny, nx, -1), number, settings, seed)
+    labels = probabilities.argmax(axis=-1)
     patterns = np.stack([region_mean(stack, labels == k) for k in range(number)])
-    return Regions(labels, chance.max(axis=-1), patterns)
+    return Regions(labels, probabilities.max(axis=-1), patterns)
+
+
+def region_probabilities(
+    features: NDArray, number: int, settings: RegionSettings = SETTINGS, seed: int = 0
+) -> NDArray:
+    """Return the probabilities (*grid, number) of regions, the largest first, from (*grid, M)."""
+    from sklearn.decomposition import PCA
+    from sklearn.mixture import GaussianMixture
+
+    grid = features.shape[:-1]
+    samples = features.reshape(-1, features.shape[-1])
+    size = min(number + settings.components, *np.subtract(samples.shape, 1))
+    components = PCA(size, random_state=seed).fit_transform(samples)[:, : number - 1]
+    mixture = GaussianMixture(number, covariance_type="tied", n_init=4, random_state=seed)
+    mixture.fit(components)
+    log = np.log(np.maximum(mixture.predict_proba(components), 1e-9)).reshape(*grid, number)
+    probabilities = softmax(log, axis=-1)
+    for _ in range(settings.rounds):
+        votes = sum(
+            ndimage.correlate1d(probabilities, [1, 0, 1], axis, mode="nearest")
+            for axis in range(len(grid))
+        )
+        probabilities = softmax(log + settings.smooth * votes, axis=-1)
+    sizes = np.bincount(probabilities.argmax(axis=-1).ravel(), minlength=number)
+    return probabilities[..., np.argsort(-sizes, kind="stable")]
 
 
 def _without_descan(images: NDArray, grid: tuple[int, ...], block_px: float) -> NDArray:

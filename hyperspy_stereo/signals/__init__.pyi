@@ -16,3 +16,5 @@ from .scan import Diffraction4DStereo as Diffraction4DStereo
 from .scan import LazyDiffraction4DStereo as LazyDiffraction4DStereo
 from .stereo_pair import LazyStereoPair as LazyStereoPair
 from .stereo_pair import StereoPair as StereoPair
+from .tomogram import LazyTomogram as LazyTomogram
+from .tomogram import Tomogram as Tomogram

@@ -12,10 +12,12 @@ from hyperspy_stereo.files.axes import restore_pixel_sizes
 from hyperspy_stereo.files.pictures import has_channels, without_channels, without_colour
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
+from hyperspy_stereo.signals.steps.regions import texture_regions
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
 from hyperspy_stereo.signals.view_stack import RECORDED
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.scan.regions import Regions
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.particle_map import ParticleMap
     from hyperspy_stereo.signals.time_series import MapSeries
@@ -119,6 +121,43 @@ class Micrograph(SafeSaving, Signal2D):
         result.metadata.set_item(RECORDED, Signal2D(recorded, axes=axes))
         result.metadata.set_item("Stereo.Denoising.steps", int(steps))
         return result
+
+    def regions(
+        self, number: int, window: float | None = None, ignore_rotation: bool = False
+    ) -> Regions:
+        """Divide the image into regions of equal lattice or texture, by local power spectra.
+
+        Parameters
+        ----------
+        number : int
+            Number of regions, from 2 to 20.
+        window : float, optional
+            Side of the window in which a spectrum is taken, in the unit of the axes; by default
+            five periods of the strongest lattice or texture. A larger one tells finer differences
+            apart, and places interfaces less exactly.
+        ignore_rotation : bool
+            Whether grains that differ only in their rotation are one region. If fewer kinds of
+            lattice are found than were asked for, the last regions are empty, with a warning.
+
+        Returns
+        -------
+        Regions
+            ``regions[0]`` is the mask of the largest, ``regions.probability`` is low along the
+            interfaces, and ``regions.patterns`` are the mean power spectra.
+
+        Raises
+        ------
+        TypeError, ValueError
+            If this is a film, the image is empty or too small, or an argument is out of range.
+
+        Examples
+        --------
+        >>> y, x = np.mgrid[:96, :128]
+        >>> regions = Micrograph(np.cos(np.where(x < 80, x, y))).regions(2)
+        >>> regions.labels[48, [10, 60, 100]].tolist()
+        [0, 0, 1]
+        """
+        return texture_regions(self, 2, number, window, ignore_rotation)
 
     def _as_views(self) -> StereoPair:
         """Return the same data as one view, or as a series of single views."""

@@ -16,6 +16,7 @@ SAMPLED_ROWS = 64  # give the noise of a view
 # A hit is this many times as bright as anything in its rows of the typical view, where an object
 # would stay at every tilt, and so many standard deviations above the noise.
 MIN_HIT_RATIO, MIN_HIT_SIGMAS = 3.0, 8.0
+MIN_PEAK_FRACTION = 0.1  # of the brightest row, for empty ones: faint hits in vacuum do no harm
 HIT_WINDOW_PX = 5  # side of the square whose median replaces a hit
 MIN_HIT_SHARPNESS = 0.7  # fraction of its brightness by which a hit exceeds that median
 MAX_HIT_FRACTION = 0.01  # of a view; more bright pixels are a fault of the whole view
@@ -70,6 +71,7 @@ def _remove_hits(images: np.ndarray, backgrounds: np.ndarray) -> int:
     row_peaks = np.array([np.minimum(view[:, 1:], view[:, :-1]).max(axis=1) for view in images])
     row_peaks = ndimage.maximum_filter1d(row_peaks - backgrounds[:, None], HIT_WINDOW_PX, axis=1)
     typical_peaks = np.median(row_peaks, axis=0)
+    typical_peaks = np.maximum(typical_peaks, MIN_PEAK_FRACTION * typical_peaks.max())
     n_hits = 0
     for image, background in zip(images, backgrounds, strict=True):
         sigma = noise_sigma(image)
@@ -115,16 +117,24 @@ def line_integrals(views: CleanViews, polarity: str) -> np.ndarray:
     return result
 
 
-def blocked_views(views: CleanViews, integrals: np.ndarray, polarity: str) -> np.ndarray:
-    """Return which views (V,) show a shutter, a grid bar or nothing in place of the specimen."""
-    is_blocked = np.ptp(views.images, axis=(1, 2)) == 0
-    if np.count_nonzero(~is_blocked) < MIN_VIEWS_TO_COMPARE:
-        return is_blocked
+def blocked_views(
+    views: CleanViews, integrals: np.ndarray, polarity: str, window: int | None = None
+) -> np.ndarray:
+    """Return which views (V,) show a shutter, a grid bar or nothing in place of the specimen.
+
+    A specimen that changes may begin as nothing: with a `window`, each view is compared only with
+    so many before and after it.
+    """
+    is_constant = np.ptp(views.images, axis=(1, 2)) == 0
+    if np.count_nonzero(~is_constant) < MIN_VIEWS_TO_COMPARE:
+        return is_constant
     contrast = np.array([view.std() for view in integrals])
-    typical = np.median(contrast[~is_blocked])
-    is_blocked |= (contrast < MIN_CONTRAST_RATIO * typical) | (
-        contrast > MAX_CONTRAST_RATIO * typical
-    )
+    if window is None:
+        typical = np.median(contrast[~is_constant])
+    else:
+        typical = ndimage.median_filter(contrast, 2 * window + 1, mode="reflect")
+    is_blocked = contrast < MIN_CONTRAST_RATIO * typical
+    is_blocked |= contrast > MAX_CONTRAST_RATIO * typical
     brightness = np.median(views.backgrounds)
     if polarity == "dark" and brightness > np.median(views.images[:, ::4, ::4].std(axis=(1, 2))):
         is_blocked |= views.backgrounds < MIN_BRIGHTNESS_RATIO * brightness

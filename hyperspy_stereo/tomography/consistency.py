@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import reduce
 
 import numpy as np
 from scipy import fft, ndimage, sparse
@@ -47,10 +48,7 @@ def reprojection_misfit(series: TiltSeries) -> Misfit:
     factor = -(-width // MAX_WIDTH_PX)
     # Rows are hardly binned: a small shift along the axis moves small objects out of a slice.
     row_factor = min(max(factor // 3, 1), height)
-    stack = sum(
-        series.integrals[:, k::row_factor][:, : height // row_factor] for k in range(row_factor)
-    )
-    stack = sum(stack[..., k::factor][..., : width // factor] for k in range(factor))
+    stack = _summed(_summed(series.integrals, row_factor, axis=1), factor, axis=2)
     width = stack.shape[2]
 
     contrast = np.diff(stack, axis=2).var(axis=(0, 2))
@@ -76,13 +74,19 @@ def reprojection_misfit(series: TiltSeries) -> Misfit:
     return Misfit(float(unexplained[~is_outlier].mean()), is_outlier)
 
 
+def _summed(values: np.ndarray, count: int, axis: int) -> np.ndarray:
+    """Return the sums of `count` neighbours along an axis, without an incomplete last group."""
+    values = np.moveaxis(values, axis, 0)
+    end = len(values) - len(values) % count
+    return np.moveaxis(reduce(np.add, (values[k:end:count] for k in range(count))), 0, axis)
+
+
 def _coarse_noise_sigma(view: np.ndarray) -> float:
     """Return the standard deviation of white noise that is as strong over a few pixels.
 
     Cameras and interpolation take noise out of the finest detail, but not out of what is fitted.
     """
-    sums = sum(view[k::NOISE_ROWS][: len(view) // NOISE_ROWS] for k in range(NOISE_ROWS))
-    return noise_sigma(sums.T) / np.sqrt(NOISE_ROWS)
+    return noise_sigma(_summed(view, NOISE_ROWS, axis=0).T) / np.sqrt(NOISE_ROWS)
 
 
 def _mean_powers(rows: np.ndarray) -> tuple[np.ndarray, np.ndarray]:

@@ -29,6 +29,8 @@ class TiltSeries:
     axis_column: float
 
     def __getitem__(self, views: np.ndarray) -> TiltSeries:
+        if np.array_equal(views, np.arange(len(self.integrals))):
+            return self  # without a copy of all views
         return replace(self, integrals=self.integrals[views], incidence=self.incidence[views])
 
 

@@ -23,6 +23,10 @@ class Volume:
         """Return the volume of a signal with the axes z, y, x, converted to `units`."""
         manager = getattr(tomogram, "axes_manager", None)
         axes = [] if manager is None else sorted(manager._axes, key=lambda a: a.index_in_array)
+        if axes and axes[0].name == "time":
+            raise ValueError(
+                f"These are {axes[0].size} volumes over time: take one by tomogram.inav[:, 0]."
+            )
         if sorted(str(axis.name) for axis in axes) != ["x", "y", "z"]:
             raise ValueError(
                 f"A tomogram is a signal with the axes z, y and x; got {tomogram!r:.80}. Make one "

@@ -9,14 +9,16 @@ from dataclasses import replace
 from typing import Any
 
 import numpy as np
-from hyperspy.signals import BaseSignal, Signal2D
+from hyperspy.signals import BaseSignal
 from skimage.transform import resize_local_mean
 from tqdm import tqdm
 
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.tomogram import Tomogram
 from hyperspy_stereo.signals.view_stack import ViewStack
 from hyperspy_stereo.tomography import cleaning, consistency
 from hyperspy_stereo.tomography.reconstruction import TiltSeries, reconstruct_volume
+from hyperspy_stereo.tomography.time_resolved import reconstruct_over_time
 from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
 
 METHODS = ("wbp", "sirt")
@@ -26,6 +28,8 @@ MIN_AGREEMENT = 0.1  # correlation between the views and the projections of thei
 # and views that are displaced by the size of their objects 0.1 or more.
 MAX_MISFIT = 0.08
 MIN_SIDE_PX = 16  # of views whose fit is judged
+MIN_WINDOW_COVERAGE = 0.4  # of the range of tilts, that a window should span
+TIME_UNITS = ("ms", "s", "min", "h")
 POLARITY_VIEWS = 3  # the least tilted ones, of which one may be blocked
 
 
@@ -37,7 +41,7 @@ def tomogram_of(
     iterations: int,
     show_progressbar: bool | None,
     window: int | None = None,
-) -> Signal2D:
+) -> Tomogram:
     """See `StereoPair.tomogram`."""
     if str(method).lower() not in METHODS:
         raise ValueError(f"method must be one of {METHODS}, got {method!r}.")
@@ -53,26 +57,57 @@ def tomogram_of(
             f"thickness is {thickness!r} {units}, or {depth} px; it must be between 2 px and four "
             "times the width of the images. Give it in the unit of their axes."
         )
-    tilts, is_usable, record = _usable_views(series, polarity)
-    if len(np.unique(tilts.incidence[is_usable, 0])) < 2:
-        raise ValueError(
-            f"A tomogram needs two tilts or more, and too few are left without the blank "
-            f"{_named(~is_usable)}: check that the right files were loaded."
-        )
-    is_usable = _fitting_views(tilts, is_usable)
+    series._check_images(2)
+    windows = [np.arange(series.n_views)] if window is None else _windows(series, window)
+    tilts, is_usable, record = _usable_views(series, polarity, window)
+    for views in windows:
+        if len(np.unique(tilts.incidence[views[is_usable[views]], 0])) < 2:
+            raise ValueError(
+                f"A volume needs two tilts or more, but views {views[0]} to {views[-1]} have fewer "
+                "that are not blank: check files and tilts, or give a longer window."
+            )
+    is_usable = _fitting_views(tilts, is_usable, windows)
     if not is_usable.all():
         record["left_out"] = np.flatnonzero(~is_usable)
-        tilts = tilts[is_usable]
-    record["method"] = method.lower()
-    if record["method"] == "sirt":
-        record["iterations"] = int(iterations)
+
     hidden = not checks.wanted(show_progressbar)
     with tqdm(total=height, desc="Slices", delay=2.0, disable=hidden) as bar:
-        values = reconstruct_volume(tilts, depth, record.get("iterations"), bar.update)
+        parts = [tilts[views[is_usable[views]]] for views in windows]
+        if window is not None:
+            record |= {"method": "total variation", "iterations": iterations, "window": window}
+            values = reconstruct_over_time(parts, depth, iterations, bar.update)
+        elif method.lower() == "sirt":
+            record |= {"method": "sirt", "iterations": int(iterations)}
+            values = reconstruct_volume(parts[0], depth, iterations, bar.update)
+        else:
+            record["method"] = "wbp"
+            values = reconstruct_volume(parts[0], depth, None, bar.update)
     return _as_signal(series, values, record)
 
 
-def placed_tomogram(series: ViewStack, volume: Any, axes: str) -> Signal2D:
+def _windows(series: ViewStack, window: int) -> list[np.ndarray]:
+    """Return the numbers of the views of each volume; the last one takes what is left."""
+    n_views = series.n_views
+    if not isinstance(window, int | np.integer) or not 2 <= window <= n_views / 2:
+        raise ValueError(
+            "window is the number of views for each volume, a whole number from 2 to half of the "
+            f"{n_views} views; got {window!r}. Leave it out for one volume from all views."
+        )
+    windows = np.split(np.arange(n_views), window * np.arange(1, round(n_views / window)))
+    tilts_deg = np.degrees(series.incidence[:, 0] / 1000)
+    covered_deg = np.median([np.ptp(tilts_deg[views]) for views in windows])
+    if covered_deg < MIN_WINDOW_COVERAGE * np.ptp(tilts_deg):
+        warnings.warn(
+            f"A window of {window} views covers only {covered_deg:.0f} of {np.ptp(tilts_deg):.0f} "
+            "degrees of tilt, so changes along the beam are not resolved. Keep the views in the "
+            "order of recording, with interleaved or repeated tilts, or give a longer window.",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+    return windows
+
+
+def placed_tomogram(series: ViewStack, volume: Any, axes: str) -> Tomogram:
     """See `StereoPair.place_tomogram`."""
     if isinstance(volume, str | os.PathLike):
         import hyperspy.api as hs
@@ -116,7 +151,7 @@ def placed_tomogram(series: ViewStack, volume: Any, axes: str) -> Signal2D:
 
 
 def _usable_views(
-    series: ViewStack, polarity: str
+    series: ViewStack, polarity: str, window: int | None = None
 ) -> tuple[TiltSeries, np.ndarray, dict[str, Any]]:
     """Return the line integrals of all views, which of them are usable, and a record of it."""
     series._check_images(2)
@@ -139,7 +174,7 @@ def _usable_views(
     if polarity == "auto":
         polarity = _polarity(views.images[np.argsort(np.abs(incidence[:, 0]))[:POLARITY_VIEWS]])
     integrals = cleaning.line_integrals(views, polarity)
-    is_blocked = cleaning.blocked_views(views, integrals, polarity)
+    is_blocked = cleaning.blocked_views(views, integrals, polarity, window)
     _warn_of_cleaning(views, is_blocked)
     record = {
         "polarity": polarity,
@@ -186,35 +221,37 @@ def _warn_of_cleaning(views: cleaning.CleanViews, is_blocked: np.ndarray) -> Non
         warnings.warn(message, ImageQualityWarning, stacklevel=5)
 
 
-def _fitting_views(tilts: TiltSeries, is_usable: np.ndarray) -> np.ndarray:
-    """Return which of the usable views (V,) fit the others; warn if they fit no volume at all."""
-    is_outlier = np.zeros_like(is_usable)
-    usable = tilts if is_usable.all() else tilts[is_usable]
-    if (
-        is_usable.sum() < cleaning.MIN_VIEWS_TO_COMPARE
-        or min(tilts.integrals.shape[1:]) < MIN_SIDE_PX
-    ):
+def _fitting_views(
+    tilts: TiltSeries, is_usable: np.ndarray, windows: list[np.ndarray]
+) -> np.ndarray:
+    """Return which usable views (V,) fit the others of their window; warn if they fit no volume."""
+    groups = [views[is_usable[views]] for views in windows]
+    groups = [views for views in groups if len(views) >= cleaning.MIN_VIEWS_TO_COMPARE]
+    if not groups or min(tilts.integrals.shape[1:]) < MIN_SIDE_PX:
         return is_usable
-    misfit = consistency.reprojection_misfit(usable)
-    if (angle := consistency.other_tilt_axis(usable.integrals)) is not None:
+    angle = consistency.other_tilt_axis(tilts[np.flatnonzero(is_usable)].integrals)
+    misfits = [consistency.reprojection_misfit(tilts[views]) for views in groups]
+    fraction = np.median([misfit.fraction for misfit in misfits])
+    is_outlier = np.zeros_like(is_usable)
+    if angle is not None:
         message = (
             f"The views agree best with a tilt axis {angle:.0f} degrees from the vertical, so they "
             "are rotated or not registered, and the tomogram is smeared. Call align() first."
         )
-    elif misfit.fraction > MAX_MISFIT:
+    elif fraction > MAX_MISFIT:
         message = (
-            f"The views do not fit one volume: its projections miss {misfit.fraction:.0%} of their "
+            f"The views do not fit one volume: its projections miss {fraction:.0%} of their "
             "detail. Call align() if they are not registered, and check that the tilts are in the "
-            "order of the views. A specimen that changes needs a (shorter) window=."
+            "order of the views. If the specimen changes, give a window of few views."
         )
-    elif misfit.is_outlier.any():
-        is_outlier[is_usable] = misfit.is_outlier
+    else:
+        is_outlier[np.concatenate(groups)] = np.concatenate([each.is_outlier for each in misfits])
+        if not is_outlier.any():
+            return is_usable
         message = (
             f"Left out for not fitting the volume that the others show: {_named(is_outlier)}. "
             "Check registration and tilt, or look for a grid bar."
         )
-    else:
-        return is_usable
     warnings.warn(message, AlignmentWarning, stacklevel=4)
     return is_usable & ~is_outlier
 
@@ -224,16 +261,28 @@ def _named(is_chosen: np.ndarray) -> str:
     return ("view " if len(numbers) == 1 else "views ") + ", ".join(map(str, numbers))
 
 
-def _as_signal(series: ViewStack, values: np.ndarray, record: dict[str, Any]) -> Signal2D:
-    """Return a volume (z, y, x) that covers the images as a calibrated signal."""
+def _as_signal(series: ViewStack, values: np.ndarray, record: dict[str, Any]) -> Tomogram:
+    """Return a volume that covers the images, or one for each window, as a calibrated signal."""
     pixel_size, units = series._image_axes()
-    voxel = pixel_size * series.axes_manager.signal_shape[0] / values.shape[2]
-    offsets = (-voxel * (len(values) - 1) / 2, *[(voxel - pixel_size) / 2] * 2)
+    voxel = pixel_size * series.axes_manager.signal_shape[0] / values.shape[-1]
+    offsets = (-voxel * (values.shape[-3] - 1) / 2, *[(voxel - pixel_size) / 2] * 2)
     axes = [
         {"name": name, "size": size, "scale": voxel, "offset": offset, "units": units}
-        for name, size, offset in zip("zyx", values.shape, offsets, strict=True)
+        for name, size, offset in zip("zyx", values.shape[-3:], offsets, strict=True)
     ]
-    tomogram = Signal2D(values, axes=axes)
+    if "window" in record:
+        axes.insert(0, _time_axis(series, record["window"], len(values)))
+    tomogram = Tomogram(values, axes=axes)
     tomogram.metadata.General.title = f"tomogram of {series.metadata.General.title or 'a series'}"
     tomogram.metadata.set_item("Stereo.Tomogram", record)
     return tomogram
+
+
+def _time_axis(series: ViewStack, window: int, size: int) -> dict[str, Any]:
+    """Return the axis of the windows' middles: in views, unless the series' own axis is a time."""
+    axis = series.axes_manager.navigation_axes[0]
+    scale, offset, units = 1.0, 0.0, "views"
+    if axis.is_uniform and axis.units in TIME_UNITS:
+        scale, offset, units = axis.scale, axis.offset, axis.units
+    offset += scale * (window - 1) / 2
+    return {"name": "time", "size": size, "scale": scale * window, "offset": offset, "units": units}
