@@ -30,9 +30,9 @@ def read_job_table(path: Path) -> list[dict[str, str]]:
     for separator in SEPARATORS:
         rows = _rows(text, separator)
         for number, row in enumerate(rows):
-            names = [_column_name(cell) for cell in row]
-            if row[0].startswith("# "):
+            if row[0].startswith("#") and row[0] != "#":  # "#" alone heads a column of numbers
                 continue
+            names = [_column_name(cell) for cell in row]
             if "scan" in names or {"left", "right"} <= set(names):
                 _check_quotes(path, rows[number + 1 :], separator, len(names))
                 return _records(path, names, rows[number + 1 :])
