@@ -79,8 +79,8 @@ def through_palette(path: Path, data: NDArray) -> NDArray:
         palette = page.colormap if page.photometric == PHOTOMETRIC.PALETTE else None
     if palette is None:
         return data
-    if palette.max() > 255:  # the standard asks for 16 bits; some programs write 8
-        palette = palette // 256 if data.dtype.itemsize == 1 else palette
+    if data.dtype.itemsize == 1 and palette.max() > 255:  # some programs write palettes of 8 bits
+        palette = palette // 256
     greys = palette.mean(axis=0).round().astype(data.dtype)
     colours = palette[:, palette.any(axis=0)].astype(float)  # unused entries are black
     if colours.shape[1] > 1 and np.median(np.ptp(colours, axis=0)) > 0:
@@ -89,11 +89,9 @@ def through_palette(path: Path, data: NDArray) -> NDArray:
             return data
     elif (np.diff(greys.astype(int)) >= 0).all():
         return data
-    return (
-        data.map_blocks(greys.take, dtype=greys.dtype)
-        if isinstance(data, da.Array)
-        else greys[data]
-    )
+    if isinstance(data, da.Array):
+        return data.map_blocks(greys.take, dtype=greys.dtype)
+    return greys[data]
 
 
 def stack_of_files(paths: Sequence[Path], first: NDArray | da.Array) -> da.Array:

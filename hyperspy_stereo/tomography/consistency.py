@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, replace
 from functools import reduce
 
@@ -22,7 +23,7 @@ MIN_SIGNAL_FRACTION = 0.5  # of the power of the detail; a misfit of less signal
 # A view does not belong to the others if its residual has so many times their power, and at least
 # this fraction of the power of a view.
 OUTLIER_RATIO, MIN_OUTLIER_FRACTION = 10.0, 0.1
-MAX_AXIS_SIDE_PX = 128  # and to this for the search of the axis
+MAX_AXIS_SIDE_PX = 128  # views are binned to this for the search of the axis
 AXIS_ANGLES_DEG = np.arange(-88, 91, 2)
 AXIS_FREQUENCIES = np.linspace(0.04, 0.25, 28)  # per binned pixel
 MIN_AXIS_ANGLE_DEG = 4.0
@@ -45,7 +46,7 @@ def reprojection_misfit(series: TiltSeries) -> Misfit:
     The slices are wider than the views and as deep, so that an extended specimen fits in.
     """
     n_views, height, width = series.integrals.shape
-    factor = -(-width // MAX_WIDTH_PX)
+    factor = math.ceil(width / MAX_WIDTH_PX)
     # Rows are hardly binned: a small shift along the axis moves small objects out of a slice.
     row_factor = min(max(factor // 3, 1), height)
     stack = _summed(_summed(series.integrals, row_factor, axis=1), factor, axis=2)
@@ -130,7 +131,7 @@ def other_tilt_axis(integrals: np.ndarray) -> float | None:
     But the spectra of all views share the line along the axis (R. A. Crowther, Phil. Trans. R. Soc.
     B 261 (1971) 221).
     """
-    factor = min(-(-max(integrals.shape[1:]) // MAX_AXIS_SIDE_PX), min(integrals.shape[1:]))
+    factor = min(math.ceil(max(integrals.shape[1:]) / MAX_AXIS_SIDE_PX), min(integrals.shape[1:]))
     views = np.stack([binned(view, factor, crop=True) for view in integrals])
     taper = np.outer(*(tukey(side, 0.2) for side in views.shape[1:])).astype(np.float32)
     shape = 2 * np.array(taper.shape)
