@@ -14,10 +14,7 @@ from pathlib import Path
 
 # The studies of each subject are modules in its folder; a subject without any is one module.
 SUBJECTS = {
-    "lines": [
-        *("planes", "joint-fit", "real-pairs", "reflections", "junctions"),
-        *("tomography", "tomograms"),
-    ],
+    "lines": ["planes", "joint-fit", "real-pairs", "reflections", "junctions"],
     "scans": [
         "light-field",
         "speed",
@@ -26,8 +23,8 @@ SUBJECTS = {
         "demo-scan",
     ],
     "detection": ["real-pictures", "adapting"],
-    "particles": ["accuracy", "light-field", "outlines", "real-tilts"],
-    "columns": ["accuracy", "real-images", "platinum"],
+    "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
+    "columns": ["accuracy", "real-images", "regions", "platinum"],
     "topology": [],
     "sizes": [],
 }

@@ -115,6 +115,7 @@ def said(scan):
     masks[0, 20:230, 100:103] = masks[1, 40:230, 104:107] = True
     detected = pair.detect_dislocations(method="ridge")
     left, right = (Signal2D(tilted_images()[0][:, part]) for part in (slice(150), slice(110, 256)))
+    dark_field, _ = example_atoms("HAADF")
     return {
         "a": left.isig[:, :150],
         "b": right.isig[:, :160],
@@ -126,7 +127,9 @@ def said(scan):
         "networks": under_three_reflections(),
         "lines": detected.reconstruct(),
         "movie": Micrograph(segment_images()),
-        "dark_field": example_atoms("HAADF")[0],
+        "dark_field": dark_field,
+        "image": dark_field,
+        "changing": interleaved_tilts(),
         "pair": pair,
         "masks": masks,
         "maps": detected,
@@ -145,6 +148,15 @@ def said(scan):
             LINE + np.array([0, 12, 0]), np.zeros(len(LINE), int), units="nm"
         ),
     }
+
+
+def interleaved_tilts():
+    """A ball that grows while the stage passes twice over its range."""
+    tilts = np.concatenate([np.arange(-60, 60, 12), np.arange(-54, 66, 12)])
+    y, x = np.mgrid[-16:16, -16:16]
+    radii = np.linspace(5, 9, len(tilts))[:, None, None]
+    chords = np.sqrt(np.maximum(radii**2 - x**2 - y**2, 0))
+    return StereoPair(chords).set_incidence(tilts, "tilt")
 
 
 def under_three_reflections():
