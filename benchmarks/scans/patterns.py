@@ -67,7 +67,8 @@ def print_gains(path):
         squared = (estimate - reference) ** 2
         return np.array([squared[area].mean() for area in areas.values()])
 
-    methods = blurs(few), principal_components(few), [Diffraction4DStereo(few).denoise().data]
+    clean = Diffraction4DStereo(few).denoise(show_progressbar=False)
+    methods = blurs(few), principal_components(few), [clean.data]
     lowest = [np.min([errors(each) for each in method], axis=0) for method in methods]
     for area, gains in zip(areas, 10 * np.log10(errors(few) / lowest).T, strict=True):
         title = "{} x {} of {} x {} px, {}".format(*few.shape, area)

@@ -6,7 +6,7 @@ import pytest
 from scipy import ndimage
 
 from hyperspy_stereo import Diffraction4DStereo
-from hyperspy_stereo.scan import denoising
+from hyperspy_stereo.scan.cleaning import denoising
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 SPOT_A, SPOT_B = (3, 4), (12, 10)

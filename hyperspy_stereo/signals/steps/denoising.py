@@ -9,7 +9,11 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.denoising import denoised, image_noise
-from hyperspy_stereo.scan.denoising import MIN_POSITIONS, denoise_patterns, variance_over_mean
+from hyperspy_stereo.scan.cleaning.denoising import (
+    MIN_POSITIONS,
+    denoise_patterns,
+    variance_over_mean,
+)
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.detecting import plain
 from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
@@ -97,9 +101,9 @@ def denoised_scan(
             f"{rows}. Give it a larger part of the scan."
         )
     gain = _checked_gain(scan, gain)
-    clean = denoise_patterns(scan.data, gain)
+    tiles = denoise_patterns(scan.data, gain)
+    clean = tiles if scan._lazy else np.empty(tiles.shape, tiles.dtype)
     if not scan._lazy:
-        tiles, clean = clean, np.empty(clean.shape, clean.dtype)
         with checks.progress(show_progressbar, minimum=2.0):
             # Other processes would fill copies of the array.
             tiles.store(clean, lock=False, scheduler="threads")

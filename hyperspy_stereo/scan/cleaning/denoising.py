@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 
 TILE_SIDES = (12, 24)  # smallest and largest, in positions without the margin
 TILE_MARGIN = 4  # positions
-TILE_VALUES = 2**24  # positions times pixels; larger patterns get smaller tiles
-STRIP_PIXELS = 2048  # of the detector, whose estimates are in memory at once
+TILE_VALUES = 12e6  # positions times pixels; larger patterns get smaller tiles
+STRIP_PIXELS = 1024  # of the detector, whose estimates are in memory at once
 MIN_POSITIONS = 16  # of a tile that are not empty; fewer are left as they are
-MIN_ELECTRONS = 10  # of the median pattern, from which on an empty one is no matter of chance
+MIN_ELECTRONS = 10  # of the median pattern, above which an empty one is no matter of chance
 
 INPUT_FRACTION = 0.8  # of the electrons; the others are to be predicted
 MAX_COMPONENTS = 96
@@ -51,31 +51,32 @@ def denoise_patterns(stack: NDArray | Array, gain: float = 1.0) -> Array:
 
     n_pixels = stack.shape[2] * stack.shape[3]
     side = int(np.clip(np.sqrt(TILE_VALUES / n_pixels) - 2 * TILE_MARGIN, *TILE_SIDES))
-    chunks = (*(_tile_sides(size, side) for size in stack.shape[:2]), -1, -1)
-    if isinstance(stack, da.Array):
-        tiles = stack.rechunk(chunks)
+    sides = [_tile_sides(size, side) for size in stack.shape[:2]]
+    chunks = (*sides, -1, -1)
+    if isinstance(stack, np.ndarray):
+        tiles = da.from_array(stack, chunks, name=False)  # a name would hash all the data
     else:
-        tiles = da.from_array(stack, chunks, name=False)
-    margins = {axis: TILE_MARGIN if len(chunks[axis]) > 1 else 0 for axis in (0, 1)}
+        tiles = da.rechunk(stack, chunks)
+    margins = {axis: TILE_MARGIN if len(sides[axis]) > 1 else 0 for axis in (0, 1)}
     meta = np.empty((0, 0, 0, 0), np.float32)
     return da.map_overlap(denoise_tile, tiles, depth=margins, boundary="none", meta=meta, gain=gain)
 
 
 def _tile_sides(size: int, side: int) -> tuple[int, ...]:
     """Divide an axis evenly; its two ends need no margin."""
-    count = max(-(-(size - 2 * TILE_MARGIN) // side), 1)
+    count = max(int(np.ceil((size - 2 * TILE_MARGIN) / side)), 1)
     return tuple(len(part) for part in np.array_split(np.arange(size), count))
 
 
 def denoise_tile(tile: NDArray, gain: float) -> NDArray:
     """Return the expected value of every pixel of some patterns (Ny, Nx, H, W)."""
-    totals = tile.sum(axis=(2, 3), dtype=float) / gain
+    totals = np.asarray(tile.sum(axis=(2, 3), dtype=float)) / gain
     if not np.isfinite(totals).all():
         raise ValueError(
             "the scan contains pixels that are NaN or infinite: replace them first, for example "
             "by s.data = numpy.nan_to_num(s.data)."
         )
-    is_lit = tile.any(axis=(2, 3))
+    is_lit = np.asarray(tile.any(axis=(2, 3)))
     if is_lit.any() and np.median(totals[is_lit]) < MIN_ELECTRONS:
         is_lit[:] = True
     if is_lit.sum() < MIN_POSITIONS:
