@@ -16,9 +16,11 @@ from hyperspy_stereo.columns.image_kind import finite_window, kind_of_image
 from hyperspy_stereo.columns.neural_finder import find_by_network
 from hyperspy_stereo.columns.neural_input import CLEAREST
 from hyperspy_stereo.image.limits import check_size
+from hyperspy_stereo.scan.regions import Regions
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.column_map import ColumnMap, LazyColumnMap, angstrom, frame_of
 from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.signals.steps.regions import texture_regions
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
     RecordedWarning,
@@ -141,6 +143,29 @@ class AtomicImage(SafeSaving, Signal2D):
         result.metadata.set_item("Stereo.version", __version__)
         _warn(result, found, mode, pixel)
         return log.recorded_in(result, "detect_columns")
+
+    def regions(
+        self, number: int, window: float | None = None, ignore_rotation: bool = False
+    ) -> Regions:
+        """Divide the image into grains or phases, by local power spectra.
+
+        Parameters
+        ----------
+        number, window, ignore_rotation
+            As in :meth:`Micrograph.regions <hyperspy_stereo.Micrograph.regions>`.
+
+        Returns
+        -------
+        Regions
+            ``regions[0]`` is the mask of the largest, and ``regions.plot()`` shows them.
+
+        Examples
+        --------
+        >>> y, x = np.mgrid[:96, :128]
+        >>> len(AtomicImage(np.cos(np.where(x < 80, x, y))).regions(2))
+        2
+        """
+        return texture_regions(self, 2, number, window, ignore_rotation)
 
     def _checked_pixel(self) -> float:
         """The size of a pixel in Angstrom, of images in which columns can be sought."""
