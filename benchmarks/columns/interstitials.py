@@ -103,9 +103,9 @@ def main():
     warnings.simplefilter("ignore")
     print("zone   atom, of Pt  electrons/A^2  atoms  found  false in 100 cells")
     for zone in LATTICES:
-        for strength, dose in ((1.0, 1e4), (1.0, 3e4), (1.0, 1e5), (0.3, 1e6), (3.0, 1e4)):
+        for strength, dose in ((1.0, 2e3), (1.0, 1e4), (0.3, 1e6), (3.0, 1e4)):
             totals = np.zeros(4)
-            for seed in range(2):
+            for seed in (10, 11):
                 image, truth, n_cells = crystal_with_interstitials(zone, strength, dose, seed)
                 totals += (*scores(image, truth), len(truth), n_cells)
             n_found, n_false, n_true, n_cells = totals

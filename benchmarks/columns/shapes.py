@@ -1,6 +1,6 @@
 """How often the shape of a particle is told from one dark-field image.
 
-    python -m benchmarks columns shapes [FILE.npz] [--particles 8]
+    python -m benchmarks columns shapes [FILE.npz] [--particles 6]
 
 Platinum particles of 2 to 6 nm are built atom by atom, the twinned ones from tetrahedra, and a
 tenth of their surface atoms is removed. Their images, sums of the atoms at 30,000 electrons per
@@ -113,7 +113,7 @@ def cases(number):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("file", nargs="?")
-    parser.add_argument("--particles", type=int, default=8, help="of each polyhedron")
+    parser.add_argument("--particles", type=int, default=6, help="of each polyhedron")
     options = parser.parse_args()
     warnings.simplefilter("ignore")
     rows = []

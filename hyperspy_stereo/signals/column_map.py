@@ -545,7 +545,8 @@ class ColumnMap(SafeSaving, Signal2D):
         Examples
         --------
         >>> from hyperspy_stereo.datasets import example_atoms
-        >>> example_atoms("HAADF")[0].detect_columns().count_atoms("Pt").shape().index[0]
+        >>> columns = example_atoms("HAADF")[0].detect_columns()
+        >>> columns.count_atoms("Pt", detector_angles=(60, 160)).shape().index[0]
         'none of these'
         """
         import pandas as pd

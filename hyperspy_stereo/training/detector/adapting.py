@@ -104,8 +104,8 @@ def adapt(
     Raises
     ------
     ValueError
-        If there are no labels, a file is not a labelme file, or `unlabelled` contains something
-        else than grey images or shows the detector no line.
+        If there are no labels, a file is not a labelme file, or `unlabelled` contains anything
+        but grey images or shows the detector no line.
 
     Examples
     --------

@@ -32,7 +32,7 @@ LINE_EDGE_PX = 2  # around a line, where a low probability is no doubt of it
 def unlabelled_images(given: Any) -> list[np.ndarray]:
     """Return the single images in arrays, signals or files, or in one of these."""
     is_several = isinstance(given, Iterable) and not isinstance(given, str | np.ndarray)
-    images = []
+    images: list[np.ndarray] = []
     for item in given if is_several and not hasattr(given, "axes_manager") else [given]:
         source = load(os.fspath(item), lazy=False) if isinstance(item, str | os.PathLike) else item
         data = np.asarray(source.data if hasattr(source, "axes_manager") else source)
