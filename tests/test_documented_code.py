@@ -83,7 +83,7 @@ def small(monkeypatch):
     from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
     from hyperspy_stereo.training.detector import adapting
 
-    monkeypatch.setattr(adapting, "adapt", lambda labels, to, weights: DetectorWeights.DEFAULT)
+    monkeypatch.setattr(adapting, "adapt", lambda *_, **__: DetectorWeights.DEFAULT)
 
     clean = StereoPair.denoise
     monkeypatch.setattr(StereoPair, "denoise", lambda pair, mask=None: clean(pair, mask, steps=10))
