@@ -7,6 +7,7 @@ import argparse
 import base64
 import io
 import os
+import re
 import tempfile
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from PIL import Image
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
 COPY_OF_A_WIDGET = "stereo-copy"  # the class of the page that stands in for a live view
+SOURCE_OF_A_WARNING = re.compile(r"^\S+\.py:\d+: (?=\w*Warning: )", re.MULTILINE)
 MAX_PNG_BYTES = 24_000
 MAX_SIZE_PX = (960, 560)
 JPEG_QUALITY = 68
@@ -52,7 +54,7 @@ def is_embedded_page(output: nbformat.NotebookNode) -> bool:
 
 
 def lighten(notebook: nbformat.NotebookNode) -> None:
-    """Remove embedded pages, widgets and times of execution, and compress the pictures."""
+    """Remove embedded pages, widgets, times and paths of this run, and compress the pictures."""
     notebook.metadata.pop("widgets", None)
     for cell in notebook.cells:
         cell.metadata.pop("execution", None)
@@ -60,6 +62,8 @@ def lighten(notebook: nbformat.NotebookNode) -> None:
             continue
         cell.outputs = [output for output in cell.outputs if not is_embedded_page(output)]
         for output in cell.outputs:
+            if output.get("name") == "stderr":
+                output.text = SOURCE_OF_A_WARNING.sub("", output.text)
             if "data" in output:
                 output.data.pop(WIDGET, None)
                 compress_picture(output)
