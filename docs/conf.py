@@ -68,7 +68,9 @@ def caption_pictures(app, doctree):
         paragraph = image.parent
         if isinstance(paragraph, nodes.paragraph) and len(paragraph) == 1 and image.get("alt"):
             caption = nodes.caption(text=f"{image['alt']}.")
-            paragraph.replace_self(nodes.figure("", image, caption))
+            figure = nodes.figure("", image, caption)
+            doctree.set_id(figure)
+            paragraph.replace_self(figure)
 
 
 def setup(app):
