@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
+from hyperspy_stereo.command.job import FOR_REFINING, PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.outputs import (
     Result,
     print_result,
@@ -35,7 +35,8 @@ def run_demo(options: Mapping[str, str], out: Path) -> None:
     elif "scan" in options:
         result = reconstruct(Job.of_texts(_without(options, PAIR_ONLY), Path()))
     else:
-        _run_simulated(_without(options, (*PAIR_ONLY, *SCAN_ONLY, "pixel")), out)
+        unused = {*PAIR_ONLY, *SCAN_ONLY, "pixel"} - set(FOR_REFINING)
+        _run_simulated(_without(options, sorted(unused)), out)
         return
     print_result(result)
     _write_with_pictures(result, out)
@@ -77,6 +78,14 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
     sys.stdout.write(
         f"\nLook at {out / 'comparison.png'}, and open {out / 'network.html'} in a browser.\n"
     )
+    if result.network.match is None:
+        foil = demo_scan.ORIENTATION
+        zone_axis, g = (",".join(map(str, indices)) for indices in (foil.zone_axis, foil.g))
+        sys.stdout.write(
+            "To prove the lines by their contrast and get Burgers vectors, in a few minutes:\n"
+            f"hyperspy-stereo demo --crystal {foil.crystal.name} --zone-axis {zone_axis} --g {g} "
+            f"--azimuth {foil.azimuth:g}\n"
+        )
 
 
 def _write_with_pictures(result: Result, out: Path) -> None:

@@ -11,7 +11,7 @@ import sys
 
 import numpy as np
 
-from hyperspy_stereo.simulation import Microscope, random_specimen
+from hyperspy_stereo.simulation import Microscope, Specimen, random_specimen
 from hyperspy_stereo.simulation.imaging.scan_stack import ScanStack, scan_stack
 
 SEED = 9  # of a foil whose lines are spread over the field
@@ -21,14 +21,18 @@ N_COMPONENTS = 160
 LOADING_STEP = 0.1  # in the square root of the counts, whose counting noise is 0.5
 
 
-def simulate() -> ScanStack:
-    """Return the scan without counting noise. The focus is above the foil."""
+def demo_specimen() -> Specimen:
+    """Return the foil; its dislocations are in the order of the lines in the file."""
     kinds = ("line", "loop", "threading", "junction")
     size = (FIELD_NM, FIELD_NM)
-    specimen = random_specimen(SEED, "Ni", size, THICKNESS_NM, 20, kinds, n_boundaries=0)
+    return random_specimen(SEED, "Ni", size, THICKNESS_NM, 20, kinds, n_boundaries=0)
+
+
+def simulate() -> ScanStack:
+    """Return the scan without counting noise. The focus is above the foil."""
     microscope = Microscope(dose=np.inf, pixel_size=3.0, focus_depth=-80.0)
     return scan_stack(
-        specimen,
+        demo_specimen(),
         microscope,
         detector_shape=(32, 32),
         descan=np.zeros((2, 2)),

@@ -24,7 +24,7 @@ SUMMARY = "summary.csv"
 SUMMARY_COLUMNS = (
     *("job", "name", "status", "error", "left", "right", "scan"),
     *("lines", "total_length", "median_sigma", "thickness", "units"),
-    *("density", "density_error", "density_units", "warnings"),
+    *("density", "density_error", "density_units", "explained", "warnings"),
 )
 MAX_NAME_LENGTH = 80
 WINDOWS_DEVICE = re.compile(r"(con|prn|aux|nul|com\d|lpt\d)(\..*)?", re.IGNORECASE)

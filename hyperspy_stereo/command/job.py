@@ -14,11 +14,17 @@ from typing import TYPE_CHECKING, Any
 from hyperspy_stereo.command.outputs import Result
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
 PAIR_ONLY = ("left", "right", "angle", "tilt_axis", "geometry", "align")
-SCAN_ONLY = ("scan", "vacuum", "alpha", "defocus_sign", "shape", "rotation", "flip", "kikuchi")
+FOR_REFINING = ("crystal", "zone_axis", "g", "azimuth")
+SCAN_ONLY = (
+    *("scan", "vacuum", "alpha", "defocus_sign", "shape", "rotation", "flip", "kikuchi"),
+    *FOR_REFINING,
+    "beam_energy",
+)
 YES, NO = ("yes", "true", "1"), ("no", "false", "0")
 STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
 
@@ -47,6 +53,17 @@ def _method(text: str) -> str:
 def _shape(text: str) -> tuple[int, int]:
     columns, rows = re.split(r"\s*[,;x×]\s*", text.lower())
     return int(columns), int(rows)
+
+
+def _indices(text: str) -> tuple[int, ...]:
+    """Read indices such as 1,-1,0 or [1 -1 0]; single digits need nothing between them: 1-10."""
+    text = unicodedata.normalize("NFKC", text).replace("−", "-").strip("()[]{}<> ")
+    parts = re.split(r"[\s,;]+", text)
+    if len(parts) == 1 and re.fullmatch(r"(-?\d)+", text):
+        parts = re.findall(r"-?\d", text)
+    if len(parts) not in (3, 4):
+        raise ValueError
+    return tuple(map(int, parts))
 
 
 def _yes_or_no(text: str) -> bool:
@@ -78,6 +95,11 @@ class Job:
     rotation: float | None = _option(_number, "scan rotation in degrees, if it is calibrated")
     flip: bool | None = _option(_yes_or_no, '"yes" if the detector is mirrored against the scan')
     kikuchi: float | None = _option(_number, "azimuth of the Kikuchi band, in degrees")
+    crystal: str | None = _option(str, 'name of the crystal, such as "Ni", to refine the lines')
+    zone_axis: tuple[int, ...] | None = _option(_indices, "direction to the source, such as 0,3,2")
+    g: tuple[int, ...] | None = _option(_indices, "reflection of the Kikuchi band, such as 2,0,0")
+    azimuth: float | None = _option(_number, "direction of g in the scan, in degrees from x to y")
+    beam_energy: float | None = _option(_number, "in keV, if the file lacks it")
     pixel: float | None = _option(_number, "pixel size or scan step in nm, if the file lacks it")
     thickness: float | None = _option(_number, "foil thickness for the density, in nm")
     weights: Path | None = _option(Path, "your own .safetensors file for the U-Net")
@@ -114,6 +136,14 @@ class Job:
             )
         if extra := [name for name in foreign if getattr(self, name) is not None]:
             raise ValueError(f"A {kind} takes no {' and no '.join(extra)}: leave that out.")
+        missing = [name for name in FOR_REFINING if getattr(self, name) is None]
+        if 0 < len(missing) < len(FOR_REFINING):
+            raise ValueError(
+                "Lines are refined with crystal, zone_axis, g and azimuth; this job has no "
+                f"{' and no '.join(missing)}. The azimuth tells g from -g, and so the sign of b."
+            )
+        if not missing and self.method == "ridge":
+            raise ValueError('Only lines of the U-Net are refined: leave out method "ridge".')
 
 
 def _located(name: str, folder: Path) -> Path:
@@ -212,8 +242,12 @@ def _set_step(scan: Diffraction4DStereo, step: float, file_name: str) -> None:
 
 def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
     from hyperspy_stereo.signals.loading import load
+    from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 
     # What the job knows is entered here; `reconstruct` calibrates the rest.
+    if job.beam_energy is not None:
+        scan.metadata.set_item(BEAM_ENERGY, job.beam_energy)
+    foil = _foil(job, scan)
     matches_views = job.method == "ridge"  # in two views, in place of the light field
     sets_rotation = matches_views or job.rotation is not None or job.flip is not None
     if job.vacuum or sets_rotation:
@@ -237,10 +271,26 @@ def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
     else:
         options = _line_limits(job, scan.axes_manager.navigation_axes[0].units)
         options |= {"device": job.device, "weights": job.weights, "show_progressbar": False}
-        result = Result(scan.reconstruct(job.alpha, job.defocus_sign, **options))
+        lines = scan.reconstruct(job.alpha, job.defocus_sign, **options)
+        result = Result(scan.refine(lines, foil, False) if foil and lines.n_lines else lines)
     is_calibrated = scan.metadata.has_item("Stereo.scan_rotation")
     refocused = scan.refocus(show_progressbar=False) if is_calibrated else None
     return replace(result, scan=scan, refocused=refocused)
+
+
+def _foil(job: Job, scan: Diffraction4DStereo) -> FoilOrientation | None:
+    """Return the orientation to refine with, if the job has one; fail before the long work."""
+    from hyperspy_stereo.crystal.orientation import FoilOrientation
+    from hyperspy_stereo.geometry.pixel_size import METRES
+    from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+
+    if job.crystal is None or job.zone_axis is None or job.g is None or job.azimuth is None:
+        return None
+    if not scan.metadata.has_item(BEAM_ENERGY):
+        raise ValueError("The scan lacks the energy of the electrons: give beam_energy, in keV.")
+    if scan.axes_manager.navigation_axes[0].units not in METRES:
+        raise ValueError("Lines are refined in nm, and the scan lacks its step: give pixel.")
+    return FoilOrientation(job.crystal, job.zone_axis, job.g, job.azimuth)
 
 
 def _line_limits(job: Job, units: object) -> dict[str, Any]:

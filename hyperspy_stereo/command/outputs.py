@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
     from matplotlib.figure import Figure
 
+    from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 NETWORK_FILES = ("network.npz", "network.vtp", "network.csv")
 RESULT_FILES = (*NETWORK_FILES, "report.html")
-SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png")
+SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png")
 PAGE = "network.html"
 RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
 DPI = 150
@@ -69,6 +70,7 @@ class Result:
             "density": network.density,
             "density_error": network.density_error,
             "density_units": network.density_units,
+            "explained": math.nan if network.match is None else network.match.explained,
             "warnings": self.warnings,
         }
 
@@ -89,6 +91,8 @@ def write_result(result: Result, out: Path, interactive_page: bool = False) -> N
         result.network.report(out / "report.html")
         if result.refocused is not None:
             save_figure(refocused_figure(result), out / "refocused.png")
+        if result.network.match is not None:
+            save_figure(_match_figure(result.network.match), out / "match.png")
         if interactive_page:
             result.network.plot(show=False).save_html(out / PAGE)
 
@@ -114,6 +118,13 @@ def refocused_figure(result: Result) -> Figure:
     show_image(ax, image)
     scale_bar(ax, image.shape, result.network.pixel_size, result.network.units)
     return ax.figure  # type: ignore[return-value]  # it is no subfigure
+
+
+def _match_figure(match: Match) -> Figure:
+    from hyperspy_stereo.plotting.report.match import plot_match
+    from hyperspy_stereo.plotting.style import new_figure
+
+    return plot_match(match, 5, new_figure(6, 6, layout="constrained"))
 
 
 def save_figure(figure: Any, path: Path) -> None:
@@ -142,6 +153,12 @@ def print_result(result: Result) -> None:
     if network.n_lines:
         text += f", median sigma of depth {result.summary()['median_sigma']:.1f} {network.units}"
     print_row("found", text)
+    if network.match is not None:
+        table = network.line_table()
+        print_row("match", f"{network.match.explained:.0%} of the contrast is explained")
+        print_row("vectors", f"signed g·b of {table.g_dot_b.notna().sum()} lines")
+        for label, count in table.burgers[table.burgers != ""].value_counts().items():
+            print_row("", f"{label}: {count}")
 
 
 def print_warning(message: object) -> None:

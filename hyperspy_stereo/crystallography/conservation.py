@@ -47,13 +47,19 @@ def conservation_likelihood(
     return likelihood
 
 
-def signed_vectors(vectors: np.ndarray, certainty: np.ndarray, skeleton: Skeleton) -> np.ndarray:
+def signed_vectors(
+    vectors: np.ndarray,
+    certainty: np.ndarray,
+    skeleton: Skeleton,
+    has_sign: np.ndarray | None = None,
+) -> np.ndarray:
     """Give vectors (S, 3) the signs that conserve them at every node whose arms are all known.
 
     Where no signs do, the least certain arm becomes unknown (NaN), unless the junction itself is
-    less certain still.
+    less certain still. Vectors that already `has_sign` (S,) keep it.
     """
-    vectors, is_fixed = vectors.copy(), np.zeros(len(vectors), bool)
+    vectors = vectors.copy()
+    is_fixed = np.zeros(len(vectors), bool) if has_sign is None else has_sign.copy()
     graph = nx.Graph((segment.start, segment.end) for segment in skeleton.segments)
     arms_of = skeleton.arms()
     # In the order of a search, a node has as few fixed arms as possible.

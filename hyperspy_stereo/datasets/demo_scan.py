@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.geometry.polyline import evenly
 
 if TYPE_CHECKING:
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 FILE = Path(__file__).with_suffix(".npz")
+ORIENTATION = FoilOrientation("Ni", zone_axis=(1, 2, 0), g=(0, 0, 2), azimuth=93)
 MAX_DISTANCE_PX = 3.0  # in the image, between a point and the line that it belongs to
 DEPTH_TOLERANCE = 0.12  # fraction of the foil's thickness
 

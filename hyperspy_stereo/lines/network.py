@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
+    from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
@@ -126,6 +127,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.fit: RefinedLines | None = None  # of a joint fit
         #: (N, 3): Burgers vector [uvw] of the step from each point to the next; NaN where unknown.
         self.burgers: np.ndarray | None = None
+        #: How well the lines explain their scan; None unless they were refined against it.
+        self.match: Match | None = None
         #: The axes of the crystal in the frame of the points; None until the crystal is known.
         self.crystal_frame: CrystalFrame | None = None
         #: The two views in which contrast and planes are measured; of files, ``.npz`` keeps them.
@@ -236,7 +239,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         new.provenance, new.crystal_frame = self.provenance, self.crystal_frame
         new.foil_fraction, new.scan_overview = self.foil_fraction, self.scan_overview
         if np.array_equal(new.line_index, self.line_index):
-            new.burgers = self.burgers
+            new.burgers, new.match = self.burgers, self.match
         if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:
             new.source_images = self.source_images
         return new
@@ -445,6 +448,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         right, 90 down), `inclination` and `direction_error` of a straight line through it; median
         `sigma` and mean `confidence`. With a `foil`, or after ``combine_reflections``, also
         `direction` [uvw], `plane` (hkl), `plane_error`, `burgers` and `character` (0 for a screw).
+        After ``s.refine()`` also `support`, the fraction of a line's simulated contrast that the
+        scan confirms; the signed `g_dot_b`; and `loop`, "interstitial" or "vacancy" for a closed
+        line whose vector leaves its plane.
         """
         from hyperspy_stereo.crystallography import line_table
 

@@ -20,6 +20,7 @@ from hyperspy_stereo.files.tables import table_text
 from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
 from hyperspy_stereo.files.writing import replacing, write_file
+from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
 from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text
@@ -148,8 +149,9 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
 
 SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
-# 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan.
-VERSION = 4
+# 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan,
+# 4 no match.
+VERSION = 5
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 
@@ -158,6 +160,8 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
     """Write a network to a file."""
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
     arrays, meta = network_state(network)
+    if network.match is not None:
+        arrays |= match_arrays(network.match, with_images=suffix == ".npz")
     if suffix == ".npz":
         if network.source_images is not None:
             arrays |= {
@@ -259,6 +263,14 @@ def _from_state(
     elif "burgers" in arrays:
         vectors = arrays["burgers"].reshape(-1, 3)
         network.burgers = np.where(vectors.any(axis=1, keepdims=True), vectors, np.nan)
+    if "match_support" in arrays and len(arrays["match_support"]) != len(network.points):
+        warnings.warn(
+            "Points were taken out of the file or added to it: its match is left out.",
+            RecordedWarning,
+            stacklevel=4,
+        )
+    elif "match_support" in arrays:
+        network.match = match_from_arrays(arrays)
     if "source_images" in arrays:
         stored = [name for name in ARRAY_NAMES if f"source_{name}" in arrays]
         network.source_images = SourceImages(**{name: arrays[f"source_{name}"] for name in stored})
@@ -314,7 +326,8 @@ def _to_csv(arrays: dict[str, np.ndarray], meta: dict[str, Any]) -> str:
     """Rows of points; what has no row (matches of the views) as text lines at the end."""
     columns = (arrays["line"], *arrays["points"].T, arrays["sigma"], arrays["confidence"])
     blob = ""
-    rest = {name: a for name, a in arrays.items() if name.startswith(("view", "fit_", "burgers"))}
+    without_column = ("view", "fit_", "burgers", "match_")
+    rest = {name: a for name, a in arrays.items() if name.startswith(without_column)}
     if rest:
         buffer = io.BytesIO()
         np.savez_compressed(buffer, **rest)  # type: ignore[arg-type]  # none is "allow_pickle"

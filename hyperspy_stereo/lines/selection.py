@@ -10,6 +10,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.points import as_choice
 from hyperspy_stereo.geometry.polyline import runs
 from hyperspy_stereo.lazy import elsewhere
+from hyperspy_stereo.lines.contrast_match import match_of_points
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
 if TYPE_CHECKING:
@@ -82,6 +83,7 @@ def selected_part(
         rejected=tally,
     )
     part_of_network.burgers = None if network.burgers is None else network.burgers[kept]
+    part_of_network.match = None if network.match is None else match_of_points(network.match, kept)
     return part_of_network
 
 

@@ -41,6 +41,7 @@ from hyperspy_stereo.warning_classes import (
 )
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
@@ -454,6 +455,56 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         settings = light_field.selection(views, cores, confidence, min_length)
         lines.provenance = record_of(views.metadata, settings, log.messages)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
+
+    def refine(
+        self, lines: DislocationNetwork, foil: FoilOrientation, show_progressbar: bool | None = None
+    ) -> DislocationNetwork:
+        """Fit the dynamical contrast of lines to the scan: their proof, and their Burgers vectors.
+
+        Depths, positions, joins and ends are fitted together with the faces and the bending of the
+        foil. Where the fit is not clearly better, the lines stay as they are. The beam energy in
+        keV is read from ``metadata.Acquisition_instrument.TEM.beam_energy``.
+
+        Parameters
+        ----------
+        lines : DislocationNetwork
+            Lines of this scan, as :meth:`reconstruct` returns them.
+        foil : FoilOrientation
+            Crystal, direction of the beam (within about 2 degrees), and the reflection g of the
+            Kikuchi band. Its azimuth is that of g in the scan, and decides the sign of b.
+        show_progressbar : bool, optional
+
+        Returns
+        -------
+        DislocationNetwork
+            In the frame of `lines`. Its ``match`` has the measured and the simulated images and the
+            fraction `explained`. ``burgers`` and ``line_table()`` give the signed vectors and g·b,
+            FS/RH along the points, and NaN where they are unsure.
+
+        Raises
+        ------
+        ValueError
+            If the beam energy or the scan step is not known, there is no Kikuchi band, or g is far
+            from the normal of the band.
+
+        Warns
+        -----
+        UserWarning
+            If the match is poor, the depths are mirrored, or the band does not suit g.
+
+        Examples
+        --------
+        >>> lines = s.reconstruct(60, defocus_sign=1)  # doctest: +SKIP
+        >>> foil = FoilOrientation("Ni", (0, 3, 2), g=(2, 0, 0), azimuth=30)  # doctest: +SKIP
+        >>> s.refine(lines, foil).match.plot()  # doctest: +SKIP
+        """
+        from hyperspy_stereo.signals.steps.refining import refined_network
+
+        log = WarningLog(self)
+        scan_state.check_scan(self)
+        if not self.metadata.has_item(scan_state.DISC):
+            self.calibrate_disc(show_progressbar=show_progressbar)
+        return log.added_to(refined_network(self, lines, foil, show_progressbar), "refine")
 
     def _calibrate_missing_angles(
         self, defocus_sign: int | None, show_progressbar: bool | None

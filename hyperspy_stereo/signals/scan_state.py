@@ -25,6 +25,7 @@ from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.warning_classes import withdraw_warnings
 
+BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
 DISC, CLEANING = "Stereo.Disc", "Stereo.Cleaning"
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
 SERPENTINE_CUT = (

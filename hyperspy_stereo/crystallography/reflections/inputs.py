@@ -104,6 +104,8 @@ def _in_views(
     foils: list[FoilOrientation], networks: list[DislocationNetwork]
 ) -> list[FoilOrientation]:
     """Return the orientations in the views of scans, which are rotated until g is vertical."""
+    if all(network.match is not None for network in networks):  # these know how their crystal lies
+        return [_as_fitted(*each) for each in zip(foils, networks, strict=True)]
     rotated, off_as_given, off_from_scan = list(foils), [0.0], [0.0]
     for number, network in enumerate(networks):
         if network.scan_shape is not None and network.geometry == "tiltless":
@@ -123,6 +125,19 @@ def _in_views(
         stacklevel=4,
     )
     return rotated
+
+
+def _as_fitted(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientation:
+    """Return an orientation as a refined network has it; it must be the one it was refined with."""
+    fit = network.provenance["Stereo"]["Refinement"]
+    if (foil.crystal.name, reflection_label(foil)) != (fit["crystal"], fit["g"]):
+        raise ValueError(
+            f"A network that was refined as {fit['crystal']} {fit['g']} is given the foil "
+            f"{foil.crystal.name} {reflection_label(foil)}: give the foils of s.refine(), in the "
+            "order of their networks."
+        )
+    assert network.crystal_frame is not None
+    return rotated_foil(foil, network.crystal_frame.axes.T @ foil.matrix.T)
 
 
 def _off_vertical(foil: FoilOrientation) -> float:

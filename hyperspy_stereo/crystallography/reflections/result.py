@@ -24,6 +24,7 @@ from hyperspy_stereo.crystallography.likelihood import (
     visibility_likelihood,
 )
 from hyperspy_stereo.crystallography.reflections.contrast import ContrastGauge, compare_sightings
+from hyperspy_stereo.crystallography.reflections.fitted import FittedContrast
 from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
 from hyperspy_stereo.crystallography.reflections.inputs import (
     checked_inputs,
@@ -57,14 +58,16 @@ class CombinedReflections:
     ----------
     network : DislocationNetwork
         All lines, in the frame of the first network. It knows its crystal and its ``burgers``
-        vectors, whose signs agree at junctions but are not otherwise determined.
+        vectors. Their signs are measured where a refined scan shows the line; else they only agree
+        at junctions.
     foils : list of FoilOrientation
         The orientations, refined by the registration.
     probabilities : pandas.DataFrame
         A row for each line, and a column for each Burgers vector.
     evidence : pandas.DataFrame
         The likelihoods behind them, relative to the best of each row. Rows are indexed by `line`,
-        `segment` (between two nodes) and `source`: energy, visibility, glide plane, conservation.
+        `segment` (between two nodes) and `source`: energy, visibility, glide plane, conservation,
+        and the contrast of refined scans.
     """
 
     network: DislocationNetwork
@@ -146,7 +149,7 @@ def combine_reflections(
 
     The networks are registered in 3D, and each line is looked for in the images of every
     reflection. Its contrast there, its glide plane and its junctions give a probability for each
-    Burgers vector of the crystal.
+    Burgers vector of the crystal. Networks from ``s.refine()`` add their fitted contrast.
 
     Parameters
     ----------
@@ -195,10 +198,14 @@ def combine_reflections(
     lateral = reflections[0].curves.lateral
     rows = [_evidence(network, s, candidates, gauges, g, lateral) for s in skeleton.segments]
     evidence = {source: np.array([row[source] for row in rows]) for source in rows[0]}
+    fitted = FittedContrast(reflections, candidates)
+    by_sign = np.array([fitted.likelihood(network.points[s.points]) for s in skeleton.segments])
+    if fitted:
+        evidence["contrast"] = by_sign.sum(axis=1)
     uvw = np.array([candidate.uvw for candidate in candidates])
     evidence["conservation"] = conservation_likelihood(decide(evidence).probability, uvw, skeleton)
     of_segments = decide(evidence).probability
-    of_lines, labels = _write_vectors(network, skeleton, of_segments, candidates, foils[0])
+    of_lines, labels = _write_vectors(network, skeleton, of_segments, by_sign, candidates, foils[0])
 
     contrast = [[gauge.sighting(line).contrast for gauge in gauges] for line in network.lines]
     _record(network, reflections, kind, log.messages)
@@ -276,13 +283,20 @@ def _write_vectors(
     network: DislocationNetwork,
     skeleton: Skeleton,
     of_segments: np.ndarray,
+    by_sign: np.ndarray,
     candidates: list[Candidate],
     foil: FoilOrientation,
 ) -> tuple[np.ndarray, list[str]]:
-    """Give the network its vectors; return the probabilities and the label of each line."""
-    vectors = np.array([candidates[best].uvw for best in of_segments.argmax(axis=1)])
+    """Give the network its vectors; return the probabilities and the label of each line.
+
+    `by_sign` (segments, 2, candidates) are the likelihoods of each vector and of its opposite.
+    """
+    best = of_segments.argmax(axis=1)
+    vectors = np.array([candidates[number].uvw for number in best])
+    signs = decide({"contrast": by_sign[np.arange(len(best)), :, best]})
+    vectors *= np.where(signs.probability.argmax(axis=1) == 0, 1, -1)[:, None]
     vectors[~Decision(of_segments).is_determined] = np.nan
-    vectors = signed_vectors(vectors, of_segments.max(axis=1), skeleton)
+    vectors = signed_vectors(vectors, of_segments.max(axis=1), skeleton, signs.is_determined)
 
     burgers = np.full(network.points.shape, np.nan)
     is_assigned = np.zeros(len(burgers), bool)
@@ -300,6 +314,7 @@ def _write_vectors(
         if len(assigned := line[is_assigned[line]]):
             following = np.searchsorted(assigned, line).clip(max=len(assigned) - 1)
             burgers[line] = burgers[assigned[following]]
+    network.match = None  # it was that of the first scan alone
     network.burgers, network.crystal_frame = burgers, CrystalFrame.of_foil(foil)
 
     of_lines /= of_lines.sum(axis=1, keepdims=True)
@@ -321,6 +336,7 @@ def _record(
         Reflections={
             "crystal": reflections[0].foil.crystal.name,
             "kind": kind,
+            "signed": any(each.network.match is not None for each in reflections),
             "g": [reflection_label(each.foil) for each in reflections],
             "azimuth": [each.foil.azimuth for each in reflections],
             "tilt": [each.foil.tilt for each in reflections],

@@ -25,6 +25,8 @@ TABLE_COLUMNS = (
     *("azimuth", "inclination", "direction_error", "sigma", "confidence"),
 )
 CRYSTAL_COLUMNS = ("direction", "plane", "plane_error", "burgers", "character")
+MATCH_COLUMNS = ("g_dot_b", "support", "loop")
+MIN_PRISMATIC_DEG = 25.0  # between the Burgers vector of a loop and its plane; less is glide
 
 
 def describe_path(
@@ -94,10 +96,27 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
         )
         if frame is not None:
             row["direction"] = frame.nearest_direction(row["direction"], row["direction_error"])
+        if (match := network.match) is not None:
+            row.update(support=match.support[path].mean(), g_dot_b=match.g_dot_b[path[0]])
+            row["loop"] = (
+                "" if frame is None else loop_type(points, row["burgers_uvw"] @ frame.cell)
+            )
         rows.append(row)
-    table = pd.DataFrame(rows, columns=[*TABLE_COLUMNS, *(CRYSTAL_COLUMNS if frame else ())])
+    columns = [*TABLE_COLUMNS, *(CRYSTAL_COLUMNS if frame else ())]
+    table = pd.DataFrame(rows, columns=[*columns, *(MATCH_COLUMNS if network.match else ())])
     table.attrs["units"] = network.units
     return table
+
+
+def loop_type(points: np.ndarray, burgers: np.ndarray) -> str:
+    """Return "interstitial" or "vacancy" for a closed line with its vector (FS/RH), else ""."""
+    if len(points) < 4 or not np.allclose(points[0], points[-1]):
+        return ""
+    area = np.cross(points[:-1], points[1:]).sum(axis=0) / 2  # right-handed about the line's sense
+    sine = area @ burgers / (np.linalg.norm(area) * np.linalg.norm(burgers) + 1e-300)
+    if not abs(sine) > np.sin(np.radians(MIN_PRISMATIC_DEG)):
+        return ""
+    return "interstitial" if sine < 0 else "vacancy"
 
 
 def _largest_error(covariance: np.ndarray) -> float:

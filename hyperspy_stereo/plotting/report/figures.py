@@ -18,14 +18,17 @@ from hyperspy_stereo.plotting.overlay import (
     show_refocused,
     show_tint,
 )
+from hyperspy_stereo.plotting.report.match import plot_match
 from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, literal, new_figure, plain_style
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 
 DPI = 150
 MIN_DOSE_RANGE = 0.05  # relative, either way: an even dose is not stretched into a pattern
 WIDTH_INCH = 7.0
+N_MATCH_ROWS = 4
 
 
 @plain_style
@@ -54,6 +57,23 @@ def figures_html(result: Any) -> str:
         f"<figcaption><b>Figure {number}.</b> {escape(caption)}</figcaption></figure>"
         for number, (figure, caption) in enumerate(figures, start=1)
     )
+
+
+@plain_style
+def match_html(match: Match | None) -> str:
+    """Return the figure of a refined network's match, as HTML that contains it."""
+    if match is None:
+        return ""
+    caption = (
+        f"Dynamical contrast of the lines explains {match.explained:.0%} of what the scan shows "
+        "above its noise."
+    )
+    if len(match.angles) == 0:
+        return f"<p>{escape(caption)}</p>"
+    caption += " Each column is one incidence across the Kikuchi band."
+    figure = plot_match(match, N_MATCH_ROWS, new_figure(WIDTH_INCH, 5, layout="constrained"))
+    image = f'<img alt="{escape(caption)}" src="{_data_address(figure)}">'
+    return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
 
 
 @plain_style

@@ -50,6 +50,7 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
         *_detection(stereo, things),
         *_depths(result, stereo),
         *_selection(stereo, result.units),
+        *_refinement(stereo),
         *_burgers_vectors(stereo),
         *_edits(stereo),
     ]
@@ -190,6 +191,27 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
     ]
 
 
+def _refinement(stereo: dict[str, Any]) -> list[str]:
+    """Return sentences on the fit of dynamical contrast to the scan."""
+    if (fit := stereo.get("Refinement")) is None:
+        return []
+    model = (
+        f"Many-beam contrast of the lines in {fit['crystal']} (systematic row of g = {fit['g']}, "
+        f"{fit['beam_energy']:g} keV, isotropic elasticity, column approximation [contrast])"
+    )
+    explained = f"explained {fit['explained']:.0%} of the contrast above the noise"
+    if not fit["applied"]:
+        return [f"{model} {explained}; the lines were therefore left as they were."]
+    split = f", dissociated by {width:g} nm," if (width := fit["split_width_nm"]) else ""
+    return [
+        f"{model} was then fitted to the views along the Kikuchi band, and {explained}.",
+        f"The fit moved, joined and prolonged the lines{split} with a preference for slip planes, "
+        "and placed both faces of the foil; stretches that it did not confirm were kept as traced.",
+        "Signed Burgers vectors (FS/RH) were assigned from that contrast and from glide planes, "
+        f"where one had a probability of {fit['min_probability']:.0%} or more.",
+    ]
+
+
 def _burgers_vectors(stereo: dict[str, Any]) -> list[str]:
     if (reflections := stereo.get("Reflections")) is None:
         return []
@@ -199,7 +221,11 @@ def _burgers_vectors(stereo: dict[str, Any]) -> list[str]:
         f"Burgers vectors in {reflections['crystal']} were assigned from the contrast under "
         f"g = {', '.join(reflections['g'])} [contrast], from glide planes and from "
         "their conservation at junctions, where one had a probability of 95 % or more. "
-        "Their signs were not determined.",
+        + (
+            "The fits to the single scans entered as further evidence, and gave the signs."
+            if reflections.get("signed")
+            else "Their signs were not determined."
+        ),
     ]
 
 

@@ -12,7 +12,7 @@ from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
-from hyperspy_stereo.plotting.report.figures import figures_html, overview_html
+from hyperspy_stereo.plotting.report.figures import figures_html, match_html, overview_html
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.summaries import html_table
 
@@ -47,6 +47,7 @@ def write_report(result: Any, path: str | Path) -> Path:
     paragraph, references = methods_of(result, things)
     warnings = [f'<p class="warning">{escape(text)}</p>' for text in stereo.get("warnings", [])]
     sections = {
+        "Match with the scan": match_html(result.match) if is_network else "",
         "Summary": html_table("", (summary_figures if is_network else cloud_figures)(result)),
         "Warnings": "".join(warnings) or "<p>None were recorded.</p>",
         "Calibration and cleaning of the scan": _scan_section(result, record),

@@ -1,0 +1,92 @@
+"""The proof of refined lines: the contrast that they would give, next to that of the scan."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+PER_POINT = ("support", "g_dot_b", "likelihood")
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Match:
+    """How well dynamical contrast of some lines explains their scan; see ``s.refine()``.
+
+    Attributes
+    ----------
+    explained : float
+        Fraction of the scan's contrast above the noise that the lines account for, 0 to 1.
+    measured, simulated : (rows, Ny, Nx) ndarray
+        Relative contrast, without slow changes of brightness, in rows along the Kikuchi band.
+    angles : (rows,) ndarray
+        Incidence of each row along g, from the middle of the band, in mrad.
+    step : float
+        Distance of the pixels of these images in nm.
+    support : (N,) ndarray
+        For each point of the lines, the fraction of its simulated contrast that the scan confirms:
+        about 1 for a line that is there, and 0 or less for one that is not.
+    g_dot_b : (N,) ndarray
+        For each point, FS/RH along the points; NaN where it is unsure.
+    likelihood : (N, K) ndarray
+        For each point, the likelihood of each of `candidates` by the contrast alone.
+    candidates : (K, 3) ndarray
+        All perfect Burgers vectors [uvw] of the crystal, with both signs.
+    """
+
+    explained: float
+    measured: np.ndarray
+    simulated: np.ndarray
+    angles: np.ndarray
+    step: float
+    support: np.ndarray
+    g_dot_b: np.ndarray
+    likelihood: np.ndarray
+    candidates: np.ndarray
+
+    @property
+    def difference(self) -> np.ndarray:
+        """What the lines leave unexplained: `measured` minus `simulated`."""
+        return self.measured - self.simulated
+
+    def plot(self, n_rows: int = 5) -> Figure:
+        """Show measured and simulated images and their difference, at `n_rows` incidences."""
+        from hyperspy_stereo.plotting.report.match import plot_match
+
+        return plot_match(self, n_rows)
+
+    def __repr__(self) -> str:
+        return f"<Match, {self.explained:.0%} of the contrast above the noise explained>"
+
+
+def match_of_points(match: Match, chosen: np.ndarray) -> Match:
+    """Return a match for some of its points; the images remain those of all."""
+    return replace(match, **{name: getattr(match, name)[chosen] for name in PER_POINT})
+
+
+def match_arrays(match: Match, with_images: bool) -> dict[str, np.ndarray]:
+    """Return a match as arrays for a file."""
+    arrays = {each.name: np.atleast_1d(getattr(match, each.name)) for each in fields(match)}
+    arrays["g_dot_b"] = np.nan_to_num(match.g_dot_b)  # a line with g.b = 0 is never fitted
+    arrays["shape"] = np.array(match.measured.shape)
+    if not with_images:
+        arrays["shape"][0] = 0
+        arrays |= dict.fromkeys(("measured", "simulated", "angles"), np.zeros(0, np.float32))
+    return {f"match_{name}": values.ravel() for name, values in arrays.items()}
+
+
+def match_from_arrays(arrays: dict[str, np.ndarray]) -> Match:
+    """Return the match that `match_arrays` has written."""
+    values: dict[str, Any] = {each.name: arrays[f"match_{each.name}"] for each in fields(Match)}
+    for name in ("explained", "step"):
+        values[name] = float(values[name][0])
+    for name in ("measured", "simulated"):
+        values[name] = values[name].reshape(arrays["match_shape"].astype(int))
+    values["candidates"] = values["candidates"].reshape(-1, 3)
+    values["likelihood"] = values["likelihood"].reshape(-1, len(values["candidates"]))
+    values["g_dot_b"] = np.where(values["g_dot_b"] == 0, np.nan, values["g_dot_b"])
+    return Match(**values)

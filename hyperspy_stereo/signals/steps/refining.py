@@ -1,0 +1,299 @@
+"""Refines lines against a scan: reads its views along the band, hands them down, and warns."""
+
+from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING
+
+import numpy as np
+from scipy.spatial.transform import Rotation
+
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.indices import direction_label, plane_label
+from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystallography.decision import MIN_PROBABILITY
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.refinement.assembly import Line
+from hyperspy_stereo.refinement.beams import Row
+from hyperspy_stereo.refinement.result import Refinement, refine_lines
+from hyperspy_stereo.refinement.views import BandViews, band_masks, merge_views, row_pitch
+from hyperspy_stereo.scan.detectors import incidence_of
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.steps import calibrating, projecting
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+ENERGY_LIMITS_KEV = (20.0, 3000.0)
+STEP_LIMITS_NM = (0.5, 10.0)
+MIN_SCAN_PX = 16
+MIN_ROWS = 3
+DETECTOR_VARIANCE_PX = 0.25  # of the width of a pixel, and of its point spread
+AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
+MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
+MAX_WIDTH_ERROR = 0.08  # relative, of the Kikuchi band
+POOR_MATCH = 0.4  # fraction explained
+THICKNESS_ERROR = 0.08  # relative
+
+
+def refined_network(
+    scan: Signal2D, lines: DislocationNetwork, foil: FoilOrientation, show_progressbar: bool | None
+) -> DislocationNetwork:
+    """See `Diffraction4DStereo.refine`."""
+    _check_inputs(scan, lines, foil)
+    step, energy = _step_nm(scan), _beam_energy(scan)
+    nm_per_px = (
+        step if lines.scan_shape or lines.units not in METRES else _nm(lines.pixel_size, lines)
+    )
+    points = lines.points_in_scan * nm_per_px
+    nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
+    defocus = float(np.quantile(points[:, 2], [0.02, 0.98]).mean()) if len(points) else 0.0
+    per_point = points - (0, 0, defocus), lines.sigma * nm_per_unit, lines.confidence
+    start = [
+        Line(*values, support=np.zeros(len(values[0])))
+        for values in zip(*map(lines.split_by_line, per_point), strict=True)
+        if len(values[0]) > 1
+    ]
+
+    views = read_band_views(scan, foil, energy, step, defocus, show_progressbar)
+    foil = _along_band(foil, views, scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0)
+    row = Row.of_foil(foil, energy)
+    result = refine_lines(views, start, foil, row, checks.wanted(show_progressbar))
+    _warn_of_poor_match(result, bool(start))
+    _warn_of_other_width(result, foil)
+
+    network = _in_frame_of(lines, result, defocus, nm_per_px)
+    angle = np.arctan2(lines.to_scan[1, 0], lines.to_scan[0, 0])
+    in_views = rotated_foil(foil, Rotation.from_euler("z", -angle).as_matrix())
+    network.crystal_frame = CrystalFrame.of_foil(in_views)
+    thickness = result.fit.model.foil.thickness
+    was_fitted = "Refinement" in lines.provenance.get("Stereo", {})
+    if result.applied and (lines.foil_thickness_error is None or was_fitted):
+        network.set_foil_thickness(
+            thickness / nm_per_unit, THICKNESS_ERROR * thickness / nm_per_unit
+        )
+    hexagonal = foil.crystal.hexagonal
+    network.note(
+        Refinement={
+            "crystal": foil.crystal.name,
+            "zone_axis": direction_label(foil.zone_axis, hexagonal),
+            "g": plane_label(foil.g, hexagonal),
+            "azimuth": foil.azimuth,
+            "beam_energy": energy,
+            "explained": result.match.explained,
+            "applied": result.applied,
+            "thickness_nm": thickness,
+            "split_width_nm": result.split_width,
+            "extinction_nm": row.extinction / result.fit.model.foil.elastic,
+            "min_probability": MIN_PROBABILITY,
+        }
+    )
+    return network
+
+
+def read_band_views(
+    scan: Signal2D,
+    foil: FoilOrientation,
+    energy: float,
+    step: float,
+    defocus: float,
+    show_progressbar: bool | None,
+) -> BandViews:
+    """Read the scan once; `energy` is in keV, and lengths are in nm."""
+    frames = scan_state.disc_frames(scan)
+    line = calibrating.line_of_detectors(scan, "auto", show_progressbar)
+    band = calibrating.band_of_line(scan, frames, line)
+    centre = float(np.mean(band.get("edges", band["w0"])))
+    mrad_per_px = scan_state.read(scan).mrad_per_px * frames.reader.binning
+    band_width = 1e3 * Row.of_foil(foil, energy).band_width
+    usable = np.ones(frames.reader.shape, bool) if frames.dead is None else ~frames.dead
+    masks = band_masks(frames.disc, usable, line[0], centre, band_width, mrad_per_px)
+    if masks.shape[1] < MIN_ROWS:
+        raise ValueError(
+            f"The disc has room for only {masks.shape[1]} rows of views along the Kikuchi band, "
+            f"and {MIN_ROWS} are needed. Tilt the band into the middle of the disc, or record "
+            "with a longer camera length."
+        )
+
+    is_used = masks.any(axis=(2, 3))
+    with checks.progress(show_progressbar):
+        sums = np.asarray(frames.views(masks[is_used]))
+    counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
+    counts[is_used] = projecting.cleaned_views(sums, scan_state.cleaning(scan))
+
+    rotation, flip = _scan_rotation(scan, foil, line[0])
+    on_detector = incidence_of(masks[is_used], frames.disc, None, mrad_per_px)
+    incidence = np.zeros((*is_used.shape, 2))
+    incidence[is_used] = 1e-3 * rotate_incidence(on_detector, rotation, flip=flip)
+    across = np.array([[-np.sin(np.radians(line[0])), np.cos(np.radians(line[0]))]])
+    normal = rotate_incidence(across, rotation, flip=flip)[0]
+    sense = np.copysign(1.0, normal @ foil.g_vector()[:2])
+    rad_per_px = 1e-3 * mrad_per_px
+    resolution = rad_per_px * np.sqrt(row_pitch(mrad_per_px) ** 2 / 6 + DETECTOR_VARIANCE_PX)
+    return merge_views(
+        counts, incidence, sense * normal, sense * centre * rad_per_px, resolution, step, defocus
+    )
+
+
+def _check_inputs(scan: Signal2D, lines: DislocationNetwork, foil: FoilOrientation) -> None:
+    if not isinstance(lines, DislocationNetwork):
+        raise TypeError(f"lines is a {type(lines).__name__}: give what s.reconstruct() returns.")
+    CrystalFrame.of_foil(foil)  # refuses what is no orientation
+    if lines.geometry != "tiltless":
+        raise ValueError(
+            "These lines come from a tilted specimen, and not from one scan: give what "
+            "s.reconstruct() returns."
+        )
+    if min(scan.data.shape[:2]) < MIN_SCAN_PX:
+        raise ValueError(
+            f"Lines are refined in scans of at least {MIN_SCAN_PX} x {MIN_SCAN_PX} positions; this "
+            "one is smaller. Scan a larger field."
+        )
+    if lines.scan_shape is not None and tuple(lines.scan_shape) != scan.data.shape[:2]:
+        warnings.warn(
+            f"The lines were found in a scan of {tuple(lines.scan_shape)} positions, and this one "
+            f"has {scan.data.shape[:2]}. Call reconstruct() on this scan, after any cropping.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+
+
+def _nm(length: float, lines: DislocationNetwork) -> float:
+    return length * METRES[lines.units] / METRES["nm"]
+
+
+def _step_nm(scan: Signal2D) -> float:
+    axis = projecting.image_axes(scan)[0]
+    if axis["units"] not in METRES:
+        raise ValueError(
+            "Contrast is simulated in nm, and the scan step has no unit of length. Set scale and "
+            "units of both of s.axes_manager.navigation_axes, and reconstruct again."
+        )
+    step = axis["scale"] * METRES[axis["units"]] / METRES["nm"]
+    if not STEP_LIMITS_NM[0] <= step <= STEP_LIMITS_NM[1]:
+        raise ValueError(
+            f"The scan step is {step:.3g} nm, and contrast is fitted at {STEP_LIMITS_NM[0]:g} to "
+            f"{STEP_LIMITS_NM[1]:g} nm. Check the units, or bin a finer scan with s.rebin()."
+        )
+    return float(step)
+
+
+def _beam_energy(scan: Signal2D) -> float:
+    energy = scan.metadata.get_item(scan_state.BEAM_ENERGY)
+    is_number = isinstance(energy, int | float | np.number)
+    if not is_number or not ENERGY_LIMITS_KEV[0] <= energy <= ENERGY_LIMITS_KEV[1]:
+        raise ValueError(
+            f"The contrast depends on the energy of the electrons in keV, which is {energy!r} in "
+            f'the metadata. Set it: s.metadata.set_item("{scan_state.BEAM_ENERGY}", 200).'
+        )
+    return float(energy)
+
+
+def _scan_rotation(
+    scan: Signal2D, foil: FoilOrientation, band_azimuth: float
+) -> tuple[float, bool]:
+    """Return the calibrated rotation; without one, that which lays g across the band."""
+    if scan.metadata.has_item("Stereo.scan_rotation"):
+        return projecting.scan_rotation(scan, None)
+    warnings.warn(
+        "The scan rotation is not calibrated, and is taken from the azimuth of g, up to 180°. "
+        "Call s.reconstruct() or s.calibrate_rotation() first.",
+        CalibrationWarning,
+        stacklevel=5,
+    )
+    sense = -1 if scan.metadata.get_item("Stereo.scan_flip") else 1
+    return projecting.scan_rotation(scan, foil.azimuth - sense * (band_azimuth + 90))
+
+
+def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
+    """Warn if the Kikuchi band is not as wide as g makes it."""
+    model = result.fit.model
+    if result.applied and abs(np.log(model.foil.angular_scale)) > MAX_WIDTH_ERROR:
+        expected = 1e3 * model.row.band_width
+        label = plane_label(foil.g, foil.crystal.hexagonal)
+        warnings.warn(
+            f"The contrast fits a Kikuchi band of {expected / model.foil.angular_scale:.1f} mrad, "
+            f"and that of {foil.crystal.name} {label} is {expected:.1f} mrad wide. With a wrong g "
+            "all Burgers vectors are wrong: check it, the beam energy and the convergence angle.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+
+
+def _along_band(foil: FoilOrientation, views: BandViews, rotation_sigma: float) -> FoilOrientation:
+    """Return the orientation with the azimuth and the tilt of g that the Kikuchi band measures."""
+    g = foil.g_vector()
+    across = views.normal[1] * g[0] - views.normal[0] * g[1]
+    error = float(np.degrees(np.arctan2(across, views.normal @ g[:2])))
+    fact = (
+        f"The azimuth of g is given as {foil.azimuth:.0f}°, and the Kikuchi band has it at "
+        f"{foil.azimuth + error:.0f}° or {(foil.azimuth + error + 180) % 360:.0f}°."
+    )
+    if abs(error) > MAX_USABLE_ERROR_DEG:
+        raise ValueError(
+            f"{fact} Give the direction of g in the scan, from x (right) towards y (down): it "
+            "decides the sign of every Burgers vector."
+        )
+    trust = AZIMUTH_SIGMA_DEG**2 / (AZIMUTH_SIGMA_DEG**2 + rotation_sigma**2)
+    if abs(error) > MAX_AZIMUTH_ERROR_DEG:
+        message = f"{fact} The first of these is used; check it, and the scan rotation."
+        warnings.warn(message, CalibrationWarning, stacklevel=4)
+        trust = 1.0
+    foil = rotated_foil(foil, Rotation.from_euler("z", trust * error, degrees=True).as_matrix())
+    # The middle of the band lies in the lattice planes.
+    g = foil.g_vector() / np.linalg.norm(g)
+    excess = g[2] + float(views.slopes.mean(axis=0) @ views.normal)
+    return rotated_foil(foil, Rotation.from_rotvec(excess * np.cross([0, 0, 1], g)).as_matrix())
+
+
+def _warn_of_poor_match(result: Refinement, has_lines: bool) -> None:
+    fact = f"The lines explain {result.match.explained:.0%} of the contrast above the noise"
+    to_try = (
+        "Look at match.plot(), and check that the lines are of this scan, and crystal, g and the "
+        "beam energy."
+    )
+    if not has_lines:
+        message = "There are no lines to refine. match.plot() shows what contrast the scan has."
+    elif result.mirrored_explained is not None:
+        message = (
+            f"{fact}, and with mirrored depths {result.mirrored_explained:.0%}: they are left as "
+            "they were. Reconstruct with the other defocus_sign, and refine again."
+        )
+    elif not result.applied:
+        message = (
+            f"{fact}: the scan does not confirm them, and they are left as they were. {to_try}"
+        )
+    elif result.match.explained < POOR_MATCH:
+        message = (
+            f"{fact}, which is a poor match: depths and Burgers vectors may be wrong. {to_try} "
+            "Boundaries, dirt and other strong reflections are not simulated."
+        )
+    else:
+        return
+    warnings.warn(message, ImageQualityWarning, stacklevel=4)
+
+
+def _in_frame_of(
+    lines: DislocationNetwork, result: Refinement, defocus: float, nm_per_px: float
+) -> DislocationNetwork:
+    """Return the refined lines as a network in the frame and the unit of `lines`."""
+
+    def joined(name: str) -> np.ndarray:
+        return np.concatenate([getattr(line, name) for line in result.lines] or [np.zeros(0)])
+
+    nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
+    points = joined("points").reshape(-1, 3)
+    xy = apply_affine(invert_affine(lines.to_scan), points[:, :2] / nm_per_px) * lines.pixel_size
+    sizes = [len(line.points) for line in result.lines]
+    network = lines.replaced(
+        points=np.column_stack([xy, (points[:, 2] + defocus) / nm_per_unit]),
+        line_index=np.repeat(np.arange(len(sizes)), sizes),
+        sigma=joined("sigma") / nm_per_unit,
+        confidence=joined("confidence"),
+    )
+    network.match, network.burgers = result.match, result.burgers
+    return network

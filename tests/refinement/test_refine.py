@@ -1,0 +1,171 @@
+"""``s.refine()`` on a part of the demo's scan, whose simulator has far more than the model."""
+
+import warnings
+
+import numpy as np
+import pytest
+
+from benchmarks.scans.demo_scan import demo_specimen
+from benchmarks.scans.refinement import geometry_scores, vector_counts
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.command.job import Job
+from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystallography.structure.shapes import loop_type
+from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
+from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
+from hyperspy_stereo.simulation.dislocation import Dislocation
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+
+LEFT, TOP, SIDE = 16, 60, 52
+
+
+def test_only_a_closed_line_whose_vector_leaves_its_plane_has_a_type():
+    angles = np.linspace(0, 2 * np.pi, 41)
+    ring = 20 * np.column_stack([np.cos(angles), np.sin(angles), 0 * angles])
+    ring[-1] = ring[0]
+    assert loop_type(ring, np.array([0, 0, 0.25])) != loop_type(ring[::-1], np.array([0, 0, 0.25]))
+    assert loop_type(ring, np.array([0.25, 0, 0])) == ""
+    assert loop_type(ring[:-5], np.array([0, 0, 0.25])) == ""
+    assert loop_type(ring, np.full(3, np.nan)) == ""
+
+
+@pytest.mark.parametrize("sign", [1, -1])
+def test_the_lattice_is_compressed_across_an_interstitial_loop(sign):
+    angles = np.linspace(0, 2 * np.pi, 41)
+    ring = 20 * np.column_stack([np.cos(angles), np.sin(angles), 0 * angles])
+    ring[-1] = ring[0]
+    burgers = np.array([0, 0, 0.25 * sign])
+    axis = np.column_stack([np.full((9, 2), 0.1), np.linspace(-30, 30, 9)])
+    segments = segments_of([Dislocation(ring, burgers, False)])
+    stretch = phase_steps(axis, segments, np.array([0, 0, 1.0]), 0.3).sum()
+    assert loop_type(ring, burgers) == ("interstitial" if stretch < 0 else "vacancy")
+
+
+@pytest.fixture(scope="module")
+def part():
+    """The scan, its truth as the benchmarks take it, and its traced lines."""
+    whole, foil = load_demo_scan()
+    scan = whole.inav[LEFT : LEFT + SIDE, TOP : TOP + SIDE]
+    scan.calibrate_disc().calibrate_rotation(rotation=foil.scan_rotation)
+    cell = CrystalFrame.of_foil(ORIENTATION).cell
+    vectors = [line.burgers @ np.linalg.inv(cell) for line in demo_specimen().dislocations]
+    truth = {
+        "counts": scan.data,
+        "lines": [line - foil.step * np.array([LEFT, TOP, 0]) for line in foil.lines],
+        "burgers": np.rint(6 * np.array(vectors)) / 6,
+        "g": np.array(ORIENTATION.g),
+        "step": foil.step,
+        "thickness": foil.thickness,
+    }
+    return scan, truth, scan.reconstruct()
+
+
+@pytest.fixture(scope="module")
+def refined(part):
+    scan, _, lines = part
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        return scan.refine(lines, ORIENTATION)
+
+
+def test_depths_gain_and_the_match_confirms_the_lines(part, refined):
+    _, truth, lines = part
+    found, right, error, within_two_sigma = geometry_scores(refined, truth)
+    found_before, _, error_before, _ = geometry_scores(lines, truth)
+    assert refined.match.explained > 0.5
+    assert found > found_before - 0.03
+    assert error < error_before
+    assert right > 0.85 and within_two_sigma > 0.8
+    assert refined.foil_thickness == pytest.approx(truth["thickness"], rel=0.2)
+    assert lines.match is None and lines.burgers is None
+    assert "contrast explained" in repr(refined) and "fitted to the contrast" in repr(refined)
+
+
+def test_signed_vectors_are_those_of_the_truth(part, refined):
+    truth, table = part[1], refined.line_table()
+    for _, _, n_given, n_right in vector_counts(refined, truth):
+        assert n_right >= max(n_given - 1, 2)
+    first_points = np.searchsorted(refined.line_index, table.line)
+    g_dot_b = refined.burgers[first_points] @ ORIENTATION.g
+    named = np.isfinite(g_dot_b)
+    np.testing.assert_allclose(g_dot_b[named], table.g_dot_b[named])
+    assert table.support[named].between(0.5, 1.3).all()
+
+
+@pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
+def test_the_match_survives_saving(refined, tmp_path, suffix):
+    again = DislocationNetwork.load(refined.save(tmp_path / f"lines{suffix}"))
+    assert again.match.explained == refined.match.explained
+    assert again.line_table().equals(refined.line_table())
+    np.testing.assert_array_equal(again.match.likelihood, refined.match.likelihood)
+    if suffix == ".npz":
+        np.testing.assert_array_equal(again.match.difference, refined.match.difference)
+    else:
+        with pytest.raises(ValueError, match="npz"):
+            again.match.plot()
+
+
+def test_the_match_follows_a_selection_and_leads_the_report(refined, tmp_path):
+    last = refined.keep(refined.line_index == refined.n_lines - 1).rescale(units="µm")
+    assert last.line_table().support[0] == pytest.approx(refined.line_table().support.iloc[-1])
+    page = refined.report(tmp_path / "report.html").read_text("utf-8")
+    assert page.index("Match with the scan") < page.index("Summary")
+    assert f"explained {refined.match.explained:.0%} of the contrast" in page
+    assert len(refined.match.plot(3).axes) == 9
+
+
+def test_lines_from_elsewhere_are_told_and_left_as_they_are(part):
+    scan, _, lines = part
+    middle = lines.pixel_size * np.array(lines.image_centre)
+    elsewhere = lines.replaced(points=(*(2 * middle), 0) + lines.points * (-1, -1, 1))
+    with pytest.warns(ImageQualityWarning, match="does not confirm"):
+        result = scan.refine(elsewhere, ORIENTATION)
+    assert result.match.explained < 0.15
+    np.testing.assert_allclose(result.points, elsewhere.points, atol=1e-6)
+    assert np.isnan(result.burgers).all() and result.line_table().g_dot_b.isna().all()
+    assert any("does not confirm" in text for text in result.provenance["Stereo"]["warnings"])
+
+
+def test_the_wrong_sign_of_the_defocus_is_told(part):
+    scan = part[0].deepcopy()
+    scan.calibrate_rotation(rotation=scan.metadata.Stereo.scan_rotation + 180)
+    with pytest.warns(ImageQualityWarning, match="other defocus_sign"):
+        result = scan.refine(scan.reconstruct(), ORIENTATION)
+    assert np.isnan(result.burgers).all()
+
+
+def test_no_lines_give_an_empty_result_with_the_images(part, tmp_path):
+    scan, _, lines = part
+    with pytest.warns(ImageQualityWarning, match="no lines"):
+        result = scan.refine(lines.keep(np.zeros(len(lines.points), bool)), ORIENTATION)
+    again = DislocationNetwork.load(result.save(tmp_path / "none.npz"))
+    assert again.n_lines == 0 and again.match.explained == 0
+    assert again.match.measured.shape[1:] == (SIDE, SIDE)
+
+
+def test_bad_input_says_what_is_needed(part):
+    scan, _, lines = part
+    with pytest.raises(TypeError, match="reconstruct"):
+        scan.refine(lines.points, ORIENTATION)
+    with pytest.raises(TypeError, match="FoilOrientation"):
+        scan.refine(lines, "Ni")
+    with pytest.raises(ValueError, match="sign of every Burgers vector"):
+        scan.refine(lines, FoilOrientation("Ni", (1, 2, 0), (0, 0, 2), azimuth=0))
+    other = scan.deepcopy()
+    other.metadata.Acquisition_instrument.TEM.beam_energy = 200_000
+    with pytest.raises(ValueError, match="keV"):
+        other.refine(lines, ORIENTATION)
+    for axis in other.axes_manager.navigation_axes:
+        axis.units = "px"
+    with pytest.raises(ValueError, match="no unit of length"):
+        other.refine(lines, ORIENTATION)
+
+
+@pytest.mark.parametrize("text", ["1,-1,0", "[1 -1 0]", "1-10", "(1; −1; 0)"])
+def test_a_job_reads_indices_as_people_write_them(tmp_path, text):
+    texts = {"scan": "s.mib", "crystal": "Ni", "zone_axis": text, "g": "002", "azimuth": "30"}
+    job = Job.of_texts(texts, tmp_path)
+    assert (job.zone_axis, job.g) == ((1, -1, 0), (0, 0, 2))
+    with pytest.raises(ValueError, match="no azimuth"):
+        Job.of_texts(texts | {"azimuth": ""}, tmp_path)
