@@ -18,12 +18,14 @@ unexport PYTHONDONTWRITEBYTECODE
 
 # The user's own files: make demo LEFT=a.dm4 RIGHT=b.dm4 ANGLE=8
 #                   or: make demo SCAN=scan.mib VACUUM=vacuum.mib ALPHA=60
+# With the match and the Burgers vectors of the simulated scan: make demo REFINE=1
 DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(ANGLE),--angle "$(ANGLE)") $(if $(SCAN),--scan "$(SCAN)") \
 	$(if $(VACUUM),--vacuum "$(VACUUM)") $(if $(ALPHA),--alpha "$(ALPHA)") \
 	$(if $(SHAPE),--shape "$(SHAPE)") $(if $(PIXEL),--pixel "$(PIXEL)") \
 	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
-	$(if $(DEVICE),--device "$(DEVICE)")
+	$(if $(DEVICE),--device "$(DEVICE)") \
+	$(if $(REFINE),--crystal Ni --zone-axis 120 --g 002 --azimuth 93)
 
 .PHONY: setup demo check test style types pages package-tests notebook-tests lab docs lint fresh lowest newest clean
 
