@@ -147,12 +147,13 @@ def strips_along(
     hidden = OtherLines(none, none, 0.0) if others is None else others
     along = np.zeros((0, 2)) if towards is None else towards
     frame = (seen.plane, seen.parallax, seen.offset)
+    # numba would compile the kernel again for each combination of memory layouts.
+    geometry = [np.ascontiguousarray(array) for array in (*line, *frame)]
     out = _read(
         coefficients,
         there,
-        *line,
-        *frame,
-        along.astype(np.float32),
+        *geometry,
+        np.ascontiguousarray(along, np.float32),
         hidden.nearest,
         hidden.farthest,
         hidden.tolerance,

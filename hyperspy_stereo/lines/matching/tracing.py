@@ -45,7 +45,7 @@ def grow_mask(
 ) -> np.ndarray:
     """Add the ridges of the image that continue the lines of a mask, up to `reach` px from it."""
     fewest = 30  # px
-    distance = squared_distance(mask)
+    distance = squared_distance(np.ascontiguousarray(mask))  # compiled for one layout only
     background = distance > 6**2
     if mask.sum() < fewest or background.sum() < fewest:
         return mask.copy()
