@@ -1,5 +1,6 @@
 """Fixtures shared by all tests."""
 
+import gc
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,6 +23,17 @@ ORDER = (
 
 def pytest_addoption(parser):
     parser.addoption("--quick", action="store_true", help="run the first test of each file only")
+
+
+def pytest_configure():
+    # Imports and numba's compiler make millions of objects that stay, and Python would search them
+    # for garbage after every 700 new ones.
+    gc.set_threshold(20_000)
+
+
+def pytest_collection_finish():
+    gc.collect()
+    gc.freeze()  # the libraries and the tests themselves never become garbage
 
 
 def pytest_collection_modifyitems(config, items):
