@@ -21,6 +21,7 @@ from tifffile import imwrite
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets import example_atoms
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.simulation import simulate_scan
 from hyperspy_stereo.simulation.files import write_dm4, write_mib
@@ -28,6 +29,7 @@ from hyperspy_stereo.simulation.files import write_dm4, write_mib
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
+PART_OF_THE_DEMO = np.s_[16:56, 66:106]  # few lines, so that they are refined quickly
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
 
 
@@ -47,6 +49,8 @@ def written(scan, tmp_path_factory):
     write_mib(folder / "scan.mib", scan.stack, scan=(96, 96), counter_depth=12)
     vacuum = scan.vacuum.reshape(-1, *scan.vacuum.shape[-2:])
     write_mib(folder / "vacuum.mib", vacuum[None], scan=(len(vacuum), 1), counter_depth=12)
+    nickel, _ = load_demo_scan()
+    nickel.inav[PART_OF_THE_DEMO].save(folder / "nickel.hspy")
     for name, image in zip("ab", tilted_images(), strict=True):
         write_dm4(folder / f"{name}.dm4", image, 1.0)
     write_dm4(folder / "image.dm4", segment_images()[0], 1.0)
