@@ -76,7 +76,7 @@ def reconstruct_particles(
         If there are fewer than two views, all have one direction, or the arrays do not fit.
     """
     ground.check_false_alarms(false_alarms)
-    stack = np.asarray(images, dtype=np.float32)
+    stack = np.asarray(images, dtype=np.float32, order="C")  # or the kernels are compiled again
     if stack.ndim != 3 or len(detections) != len(stack):
         raise ValueError(
             f"images are (views, H, W) with one Detections for each view; shape {stack.shape} "

@@ -71,7 +71,7 @@ def detect_particles(
     [[50.0, 40.0]]
     """
     ground.check_false_alarms(false_alarms)
-    view = np.asarray(image, dtype=np.float32)
+    view = np.asarray(image, dtype=np.float32, order="C")  # or the kernels are compiled again
     if view.ndim != 2:
         raise ValueError(
             f"detect_particles takes one view, (H, W), and was given {view.shape}. "

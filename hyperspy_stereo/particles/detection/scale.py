@@ -93,7 +93,7 @@ def find_shape(
     diameter = check_diameter(diameter, image.shape)
     # 1024 x 1024 px hold enough particles.
     first = [max((n - 1024) // 2, 0) for n in image.shape]
-    middle = np.asarray(image[tuple(slice(n, n + 1024) for n in first)], dtype=np.float32)
+    middle = np.ascontiguousarray(image[tuple(slice(n, n + 1024) for n in first)], np.float32)
     if np.ptp(middle) == 0:
         return None
     middle = middle / np.float32(ground.unit_of(middle))
