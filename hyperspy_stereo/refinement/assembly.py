@@ -15,13 +15,15 @@ from hyperspy_stereo.refinement.glide import slope_of_planes
 from hyperspy_stereo.refinement.judging import StartDepths
 from hyperspy_stereo.refinement.misfit import Fit
 from hyperspy_stereo.refinement.vectors import Vectors
-from hyperspy_stereo.refinement.verdict import Verdict
+from hyperspy_stereo.refinement.verdict import POOR_MATCH, Verdict, evidence_of
 
 AGREEMENT_NM = 15.0  # in depth, within which fit and start confirm each other
 # A curve may leave the start if it repays this fraction of its energy, and this much in all.
-MIN_SUPPORT, MAX_SUPPORT, MIN_WORTH = 0.55, 1.25, 60.0
+MIN_SUPPORT, MAX_SUPPORT, MIN_WORTH = 0.55, 1.3, 45.0
 MIN_AGREEING, MIN_WORTH_ALONE = 0.3, 250.0  # a curve that shares less with the start needs more
+MIN_AGREEING_SUPPORT, MIN_AGREEING_WORTH = 0.45, 30.0  # below them it does not replace the start
 MIN_NODE_SUPPORT = 0.7  # for a node that leaves both the start and its slip plane
+MAX_PATCH_NM, MIN_PATCH_OVERLAP = 90.0, 0.7
 MIN_POINTS = 6
 COVERED_PX = 2.0  # in the image, within which a reported curve replaces the start
 # Standard deviations of the common tilt of all depths, as a depth at the border of the scan.
@@ -77,8 +79,10 @@ def assemble(
         return replace(line, points=line.points - np.outer(lowered, (0, 0, 1)))
 
     lines = []
-    for verdict in verdicts:
-        for line in _confirmed(verdict, fit, depths):
+    typical_worth = max(np.quantile([0.0, *(verdict.worth for verdict in verdicts)], 0.75), 1.0)
+    for verdict in _without_patches(verdicts, step):
+        evidence = evidence_of(verdict, vectors, fit.explained, typical_worth)
+        for line in _confirmed(verdict, evidence, fit, depths):
             lever = foil.basis(line.points)[:, 1:3]
             variance = line.sigma**2 + ((lever @ tilt_covariance) * lever).sum(axis=1)
             # The fit measures no common depth: that stays the start's.
@@ -94,8 +98,26 @@ def assemble(
     return lines
 
 
-def _confirmed(verdict: Verdict, fit: Fit, depths: StartDepths) -> list[Line]:
+def _without_patches(verdicts: Sequence[Verdict], step: float) -> list[Verdict]:
+    """Leave out short curves that run along a longer one: they patch its errors."""
+    points = [verdict.curve.sampled(step)[:, :2] for verdict in verdicts]
+    kept = []
+    for verdict, own in zip(verdicts, points, strict=True):
+        longer = [other for other in points if len(other) > 2 * len(own)]
+        if longer and verdict.length < MAX_PATCH_NM:
+            distances, _ = cKDTree(np.vstack(longer)).query(own)
+            if np.mean(distances < COVERED_PX * step) > MIN_PATCH_OVERLAP:
+                continue
+        kept.append(verdict)
+    return kept
+
+
+def _confirmed(
+    verdict: Verdict, evidence: dict[str, np.ndarray], fit: Fit, depths: StartDepths
+) -> list[Line]:
     """Return the stretches of a curve that agree with the start, or are clearly better."""
+    if verdict.support < MIN_AGREEING_SUPPORT or verdict.worth < MIN_AGREEING_WORTH:
+        return []
     curve = verdict.curve
     points = evenly(curve.points, fit.model.views.step)
     node_arc = arc_length(curve.points)
@@ -109,6 +131,7 @@ def _confirmed(verdict: Verdict, fit: Fit, depths: StartDepths) -> list[Line]:
     support, is_planar = along(verdict.node_support), along(verdict.off_plane) < 0.4
     min_worth = MIN_WORTH if agrees.mean() > MIN_AGREEING else MIN_WORTH_ALONE
     is_sure = MIN_SUPPORT < verdict.support < MAX_SUPPORT and verdict.worth > min_worth
+    is_sure &= fit.explained > POOR_MATCH
     is_better = is_sure & (is_planar | (support > MIN_NODE_SUPPORT))
     is_kept = (
         ndimage.median_filter(1 * (agrees | is_better), 2 * MIN_POINTS + 1, mode="nearest") > 0
@@ -120,13 +143,12 @@ def _confirmed(verdict: Verdict, fit: Fit, depths: StartDepths) -> list[Line]:
     doubt = ndimage.uniform_filter1d(doubt, MIN_POINTS)
     of_model = MODEL_SIGMA_NM * np.sqrt(max(1 - fit.explained, MIN_UNEXPLAINED))
     sigma = np.hypot(np.hypot(along(verdict.sigma), of_model), DOUBTFUL_SIGMA_NM * doubt)
-    evidence = {source: values[None] for source, values in verdict.evidence.items()}
     line = Line(
         points,
         sigma,
         confidence=1 - 0.4 * doubt,
         support=np.full(len(points), verdict.support),
-        likelihood=verdict.evidence["contrast"],
+        likelihood=evidence["contrast"][0],
         probability=decide(evidence).probability[0],
     )
     return _runs(line, is_kept & fit.model.foil.contains(points, 1.0))

@@ -8,6 +8,8 @@ import numpy as np
 
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
 
+FINE_STEP_NM = 2.0  # at which curves are cut and compared
+END_NM = 24.0  # of a curve that give the direction of its end
 TAIL_NM = 200.0  # straight continuation of a line that leaves the foil or the scan
 # A turn of this angle at a node is usual; the cost of larger ones grows only in proportion.
 USUAL_TURN_RAD, TURN_COST = 0.12, 10.0
@@ -101,6 +103,12 @@ def path_tangents(points: np.ndarray, closed: bool) -> np.ndarray:
     if closed:
         return unit(np.roll(points, -1, axis=0) - np.roll(points, 1, axis=0))
     return unit(np.gradient(points, axis=0))
+
+
+def end_direction(points: np.ndarray) -> np.ndarray:
+    """Return the unit vector in which a polyline (n, 3) ends."""
+    fine = evenly(points[-16:], FINE_STEP_NM)
+    return unit(fine[-1] - fine[max(len(fine) - 1 - int(END_NM / FINE_STEP_NM), 0)])
 
 
 def normals_of(tangents: np.ndarray) -> tuple[np.ndarray, np.ndarray]:

@@ -7,12 +7,11 @@ from dataclasses import dataclass, field, replace
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.refinement.curves import Curve, unit
+from hyperspy_stereo.refinement.curves import FINE_STEP_NM, Curve, unit
 from hyperspy_stereo.refinement.views import N_COLUMNS
 
 NM_PER_DEGREE, MAX_DEGREE = 250.0, 4  # of the polynomials that describe a field of some size
 NODE_SPACING_NM = 14.0
-FINE_STEP_NM = 2.0
 OVERHANG_NM = 6.0  # by which a curve is kept beyond a face or the border of the scan
 MIN_CURVE_NM = 10.0
 MIN_LOOP_NODES = 7
@@ -95,9 +94,19 @@ class Foil:
         return in_scan & (points[:, 2] > top - margin) & (points[:, 2] < bottom + margin)
 
     def tidy(self, curves: list[Curve]) -> list[Curve]:
-        """Space the nodes evenly, cut off what lies outside, and give such ends their tails."""
+        """Space the nodes evenly, cut off what lies outside, and give such ends their tails.
+
+        A tail that has come to lie inside the foil becomes a part of its curve.
+        """
         tidied = (self._tidy(curve) for curve in curves)
         return [curve for curve in tidied if curve is not None]
+
+    def without_deep_tails(self, curve: Curve) -> Curve:
+        """Return a moved curve with open ends where its tails would run far through the foil."""
+        ends = curve.nodes[[0, -1]]
+        is_deep = self.contains(ends + NODE_SPACING_NM * unit(ends - curve.nodes[[1, -2]]))
+        first, last = np.array(curve.tails) & ~is_deep
+        return replace(curve, tails=(bool(first), bool(last)))
 
     def _tidy(self, curve: Curve) -> Curve | None:
         if curve.closed:

@@ -17,6 +17,7 @@ TOLERANCE_NM = np.array([2.0, 2.0, 5.0])  # along x, y and z, within which a nod
 OFF_PLANE_COST = 45.0  # chi squared of a node far from the plane of its line
 MAX_SLOPE_ERROR, SLOPE_STEP, SLOPE_SIGMA = 0.15, 0.01, 0.06
 MIN_NODES = 5
+FAR_NM = 1e3
 
 
 @dataclass(frozen=True, eq=False)
@@ -29,6 +30,8 @@ class GlidePlane:
     @classmethod
     def of(cls, nodes: np.ndarray, normals: np.ndarray) -> GlidePlane:
         """Return the best plane with one of some `normals` (K, 3) through one of the nodes."""
+        if len(normals) == 0:  # a crystal without slip planes holds no node
+            return cls(np.array([0.0, 0.0, 1.0]), np.full(len(nodes), FAR_NM))
         heights = normals @ nodes.T
         offsets = heights[:, None] - heights[:, :, None]
         costs = _outside(offsets / _tolerance(normals)[:, None, None]).sum(axis=2)
@@ -65,7 +68,7 @@ def slope_of_planes(curves: Sequence[Curve], normals: np.ndarray) -> tuple[np.nd
     planes = sheared(normals, slopes)
     costs = (slopes**2).sum(axis=1) / SLOPE_SIGMA**2
     for curve in curves:
-        if len(curve.nodes) >= MIN_NODES:
+        if len(curve.nodes) >= MIN_NODES and len(normals):
             heights = planes @ curve.nodes.T / _tolerance(planes)[..., None]
             offsets = heights - np.median(heights, axis=2, keepdims=True)
             costs += _outside(offsets).sum(axis=2).min(axis=1)

@@ -11,7 +11,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.foil import NODE_SPACING_NM
 from hyperspy_stereo.refinement.misfit import Fit, Trial, Window
-from hyperspy_stereo.refinement.relaxation import shape_cost
+from hyperspy_stereo.refinement.moves.relaxation import shape_cost
 
 # The prices are fractions of the energy of a typical node, plus multiples of this chi squared.
 NOISE_PRICE = 20.0

@@ -7,15 +7,16 @@ from dataclasses import replace
 
 import numpy as np
 
-from hyperspy_stereo.refinement import foil_fit
 from hyperspy_stereo.refinement.curves import Curve
-from hyperspy_stereo.refinement.depth_search import hop, search_depths
-from hyperspy_stereo.refinement.ends import complete_ends, cut_at_corners, grow_ends, join_ends
 from hyperspy_stereo.refinement.glide import sheared, slope_of_planes
 from hyperspy_stereo.refinement.judging import Judge
 from hyperspy_stereo.refinement.misfit import Fit, Measurement
 from hyperspy_stereo.refinement.model import Model
-from hyperspy_stereo.refinement.relaxation import relax_all
+from hyperspy_stereo.refinement.moves import foil_fit
+from hyperspy_stereo.refinement.moves.depth_search import hop, search_depths
+from hyperspy_stereo.refinement.moves.ends import complete_ends, grow_ends
+from hyperspy_stereo.refinement.moves.joins import cut_at_corners, join_ends
+from hyperspy_stereo.refinement.moves.relaxation import relax_all
 from hyperspy_stereo.refinement.start import signed, stretches_of, thinnest_foil, uncovered
 from hyperspy_stereo.refinement.vectors import (
     Vectors,
@@ -26,12 +27,13 @@ from hyperspy_stereo.refinement.vectors import (
 from hyperspy_stereo.refinement.verdict import Verdict, judge_curve
 from hyperspy_stereo.refinement.views import BandViews
 
+# Steps of the rocking curve: in the search, for the verdicts, and to find the entrance face.
 INCIDENCE_STEP_RAD, FINAL_INCIDENCE_STEP_RAD, FINE_INCIDENCE_STEP_RAD = 2.1e-3, 1.55e-3, 1.1e-3
-# Spans are in extinction distances.
-FIRST_FACE_SPAN, MIN_FIRST_SPAN_NM, FACE_SPAN, DEPTH_SPAN = 1.5, 55.0, 1.1, 1.2
-ENTRANCE_SPAN = 0.8
+# How far the exit face, the entrance face and the lines are searched, in extinction distances.
+FIRST_FACE_SPAN, FACE_SPAN, ENTRANCE_SPAN, DEPTH_SPAN = 1.5, 1.1, 0.8, 1.2
+MIN_FIRST_SPAN_NM = 55.0
 FIRST_TILT, LATER_TILT = 0.18, 0.06  # slopes by which the exit face is searched
-ENTRANCE_SPREAD = 0.27
+ENTRANCE_SPREAD = 0.27  # extinction distances: a third of the period of that face's fringes
 THICKNESS_PER_EXTENT = 1.07  # traced lines fade before they reach the entrance face
 N_ROUNDS = 3
 
@@ -44,9 +46,8 @@ class Search:
         self.split_width = 0.0
         foil = thinnest_foil(np.vstack(lines or [np.zeros((1, 3))]), views.size)
         self._thickness = THICKNESS_PER_EXTENT * foil.thickness
-        foil = replace(
-            foil, top=foil.top - (self._thickness - foil.thickness) * (foil.degrees == 0)
-        )
+        raised = (self._thickness - foil.thickness) * (foil.degrees == 0)
+        foil = replace(foil, top=foil.top - raised)
         poisson_ratio = vectors.foil.crystal.poisson_ratio
         normals = vectors.glide_normals
         model = Model(views, vectors.row, foil, poisson_ratio, normals, INCIDENCE_STEP_RAD)
@@ -77,7 +78,7 @@ class Search:
         """Run one of `N_ROUNDS` rounds of larger changes."""
         self._search_depths(with_proposals=number > 0)
         self._mend_ends()
-        self._relax(with_settings=number == 1)
+        self._relax(with_settings=number == 1, drop_harmful=number > 0)
         if number == 0:
             self.split_width = choose_width(self.fit, self.vectors)
         if number < N_ROUNDS - 1:
@@ -93,7 +94,7 @@ class Search:
         """Relax once more with finer incidences, and judge every curve."""
         model = replace(self.fit.model, incidence_step=FINAL_INCIDENCE_STEP_RAD)
         self.fit = self.fit.of(model=model)
-        self._relax(with_settings=False)
+        self._relax(with_settings=False, drop_harmful=True)
         fit, judge = self.fit, Judge(self.fit, self.lines)
         judged = (judge_curve(fit, c, judge, self.vectors, self.split_width) for c in fit.curves)
         return [verdict for verdicts in judged for verdict in verdicts]
@@ -102,14 +103,16 @@ class Search:
     def _extinction(self) -> float:
         return self.vectors.row.extinction
 
-    def _relax(self, with_settings: bool) -> None:
-        fit, normals = self.fit, self.vectors.glide_normals
-        slope, _ = slope_of_planes(fit.curves, normals)
-        fit.model = replace(fit.model, glide_normals=sheared(normals, slope))
-        fit = foil_fit.step_foil(relax_all(fit), with_settings)
-        slope, _ = slope_of_planes(fit.curves, normals)
-        fit.model = replace(fit.model, glide_normals=sheared(normals, slope))
-        self.fit = fit
+    def _relax(self, with_settings: bool, drop_harmful: bool = False) -> None:
+        self._follow_tilt()
+        self.fit = foil_fit.step_foil(relax_all(self.fit, drop_harmful), with_settings)
+        self._follow_tilt()
+
+    def _follow_tilt(self) -> None:
+        """Tilt the slip planes as the curves are: neither tilt is known well."""
+        normals = self.vectors.glide_normals
+        slope, _ = slope_of_planes(self.fit.curves, normals)
+        self.fit.model = replace(self.fit.model, glide_normals=sheared(normals, slope))
 
     def _search_depths(self, with_proposals: bool) -> None:
         fit, judge = self.fit, Judge(self.fit, self.lines)

@@ -16,7 +16,7 @@ from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.curves import Curve, Splitting, unit
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.misfit import Fit, Trial, Window
-from hyperspy_stereo.refinement.relaxation import Linearised
+from hyperspy_stereo.refinement.moves.relaxation import Linearised
 
 VECTOR_WINDOW_NM = 27.0  # the edge components show beside a line
 SPLIT_WIDTHS_NM = (3.0, 5.5, 8.5)
@@ -110,7 +110,7 @@ def compare_vectors(
 
 def choose_vectors(fit: Fit, vectors: Vectors, width: float) -> None:
     """Give every curve the vector that fits best; all at once, so that none sways another."""
-    chosen = []
+    chosen: list[Curve] = []
     for curve in fit.curves:
         if (window := fit.window_of(curve, VECTOR_WINDOW_NM)) is not None:
             linear = Linearised(window, window.current)

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
-from scipy.special import softmax
+from scipy.special import expit, softmax
 
 from hyperspy_stereo.crystallography.likelihood import energy_likelihood, glide_likelihood
 from hyperspy_stereo.refinement.curves import Curve, turns_of
-from hyperspy_stereo.refinement.depth_search import sign_rival
 from hyperspy_stereo.refinement.glide import GlidePlane
 from hyperspy_stereo.refinement.judging import Judge, node_support
 from hyperspy_stereo.refinement.misfit import Fit, Window
-from hyperspy_stereo.refinement.relaxation import Linearised
+from hyperspy_stereo.refinement.moves.depth_search import sign_rival
+from hyperspy_stereo.refinement.moves.relaxation import Linearised
 from hyperspy_stereo.refinement.vectors import (
     SPLIT_WIDTHS_NM,
     VECTOR_WINDOW_NM,
@@ -21,43 +21,56 @@ from hyperspy_stereo.refinement.vectors import (
     compare_vectors,
 )
 
-# Errors of the model grow with a line's contrast. These fractions of its energy, plus that of the
-# noise, are the differences of chi squared that change a likelihood by a factor of e.
-VECTOR_SCALE, SIGN_SCALE, NOISE_SCALE = 0.012, 0.04, 1.0
-# The probability that a curve is none, or mixes two lines, at some values of its support.
-DOUBT_BY_SUPPORT = (0.4, 0.6, 0.75, 1.15, 1.3), (0.9, 0.1, 0.01, 0.01, 0.2)
+# Errors of the model grow with a line's contrast, and with what the model leaves unexplained. A
+# difference of chi squared changes a likelihood by a factor of e if it is that of the noise, plus
+# these fractions of the line's energy: if the model explains all, and if it explains nothing.
+VECTOR_SCALES, SIGN_SCALES = (0.002, 0.026), (0.01, 0.13)
+# The probability that a curve is none, or mixes two lines.
+DOUBT_BY_SUPPORT = (0.4, 0.55, 0.7, 1.3, 1.6), (0.9, 0.05, 0.01, 0.01, 0.1)
+POOR_MATCH = 0.45  # fraction explained
+DOUBT_BY_MATCH = (0.25, POOR_MATCH + 0.03), (0.5, 0.0)
 DOUBT_BY_LENGTH = (25.0, 55.0), (0.5, 0.0)  # nm
+DOUBT_BY_WORTH = (0.1, 0.2), (0.2, 0.0)  # relative to that of a typical curve
 GLIDE_SIGMA_NM = 3.0
 MIN_PART_NODES = 4
-CHANGE_OF_VECTOR = 2.0  # scales that two vectors along a curve must gain over one
+CHANGE_OF_VECTOR = 0.025  # fraction of its energy that two vectors along a curve must gain over one
 
 
 @dataclass(frozen=True, eq=False)
 class Verdict:
-    """A curve, or a part of one with its own Burgers vector.
+    """A curve, or a part of one with its own Burgers vector. Chi squared is in units of noise.
 
     Attributes
     ----------
     curve : Curve
         Its nodes, in the order of a positive g.b.
-    support : float
-        Fraction of its energy that it repays.
-    worth : float
-        Fall of chi squared by it, in units of the judge's noise.
+    length : float
+        Its length within the foil and the scan, nm.
+    energy, worth : float
+        Chi squared of its contrast, and by how much it lowers the misfit.
+    sign_margin : float
+        How much worse the best curve with another g.b fits.
+    vector_costs : (widths, vectors) ndarray
+        Misfit of each vector with its g.b, at one or two widths of dissociation.
     node_support, sigma, off_plane : (n,) ndarray
         For each node: its support, the statistical error of its depth in nm, and how far it is out
         of the slip plane from 0 to 1.
-    evidence : dict of (2 K,) ndarray
-        Likelihoods of the K `Vectors.candidates` and then of their opposites, by source.
     """
 
     curve: Curve
-    support: float
+    length: float
+    energy: float
     worth: float
+    sign_margin: float
+    vector_costs: np.ndarray
     node_support: np.ndarray
     sigma: np.ndarray
     off_plane: np.ndarray
-    evidence: dict[str, np.ndarray]
+
+    @property
+    def support(self) -> float:
+        """Fraction of its energy that the curve repays."""
+        return self.worth / max(self.energy, 1e-9)
 
 
 def judge_curve(
@@ -68,51 +81,68 @@ def judge_curve(
     if narrow is None or window is None:
         return []
     sign_margin = sign_rival(narrow, judge, vectors.means).cost - narrow.current.cost
-    sign_scale = SIGN_SCALE * narrow.current.energy + NOISE_SCALE * judge.noise
 
     # Partials move the contrast much as another vector does: each vector gets its better width.
     widths = [split_width]
     if vectors.foil.crystal.face_centred:
-        widths.append(
-            min({0.0, *SPLIT_WIDTHS_NM} - {split_width}, key=lambda w: abs(w - widths[0]))
-        )
+        others = {0.0, *SPLIT_WIDTHS_NM} - {split_width}
+        widths.append(min(others, key=lambda width: abs(width - split_width)))
     linear = Linearised(window, window.current)
     comparisons = compare_vectors(window, linear, vectors, widths)
-    costs = np.array([comparison.costs for comparison in comparisons])
-    numbers, best = comparisons[0].numbers, comparisons[0].best
+    costs, best = np.array([each.costs for each in comparisons]), comparisons[0].best
     owner = window.nearest(curve.nodes)
     energies = np.bincount(owner, best.energies, len(curve.nodes))
     worths = -np.bincount(owner, best.costs, len(curve.nodes))
     supports, sigma = node_support(window, best), _depth_errors(window, linear)
 
     verdicts = []
-    for part in _parts(curve, costs[0], _scale(energies.sum(), judge)):
+    for part in _parts(curve, costs[0], CHANGE_OF_VECTOR * best.energy + 2 * judge.noise):
         piece, energy = curve.part(part), energies[part].sum()
-        by_width = costs[:, :, part].sum(axis=2) / _scale(energy, judge)
-        contrast = np.zeros(2 * len(vectors.candidates))
-        contrast[numbers] = softmax(-by_width).sum(axis=0)
-        support = float(worths[part].sum() / max(energy, 1.0))
-        length = fit.model.foil.contains(piece.sampled(1.0)).sum()
-        doubt = np.interp(support, *DOUBT_BY_SUPPORT) + np.interp(length, *DOUBT_BY_LENGTH)
-        doubt = min(doubt + softmax([0.0, sign_margin / sign_scale])[0], 1.0)
-        evidence = {
-            "contrast": (1 - doubt) * contrast + doubt / len(contrast),
-            "energy": np.tile(energy_likelihood(vectors.candidates), 2),
-            "glide plane": np.tile(_glide_evidence(piece, sigma[part], vectors), 2),
-        }
-        off_plane = GlidePlane.of(piece.nodes, fit.model.glide_normals).outside
-        worth = float(worths[part].sum() / judge.noise)
-        verdicts.append(
-            Verdict(piece, support, worth, supports[part], sigma[part], off_plane, evidence)
+        verdict = Verdict(
+            curve=piece,
+            length=float(fit.model.foil.contains(piece.sampled(1.0)).sum()),
+            energy=energy / judge.noise,
+            worth=worths[part].sum() / judge.noise,
+            sign_margin=sign_margin * energy / max(best.energy, 1.0) / judge.noise,
+            vector_costs=costs[:, :, part].sum(axis=2) / judge.noise,
+            node_support=supports[part],
+            sigma=sigma[part],
+            off_plane=GlidePlane.of(piece.nodes, fit.model.glide_normals).outside,
         )
+        verdicts.append(verdict)
     return verdicts
 
 
-def _scale(energy: float, judge: Judge) -> float:
-    return VECTOR_SCALE * energy + NOISE_SCALE * judge.noise
+def evidence_of(
+    verdict: Verdict, vectors: Vectors, explained: float, typical_worth: float
+) -> dict[str, np.ndarray]:
+    """Return by source the likelihoods (1, 2 K) of the K candidates and of their opposites."""
+    vector_scale, sign_scale = (
+        1 + verdict.energy * np.interp(1 - explained, (0, 1), fractions)
+        for fractions in (VECTOR_SCALES, SIGN_SCALES)
+    )
+    contrast = np.zeros(2 * len(vectors.candidates))
+    contrast[vectors.like(verdict.curve)] = softmax(-verdict.vector_costs / vector_scale).sum(
+        axis=0
+    )
+    doubts = (
+        np.interp(verdict.support, *DOUBT_BY_SUPPORT),
+        np.interp(explained, *DOUBT_BY_MATCH),
+        np.interp(verdict.length, *DOUBT_BY_LENGTH),
+        np.interp(verdict.worth / typical_worth, *DOUBT_BY_WORTH),
+        expit(-verdict.sign_margin / sign_scale),
+    )
+    trust = np.prod(1 - np.array(doubts))
+    curve, errors = verdict.curve, np.hypot(verdict.sigma, GLIDE_SIGMA_NM)
+    glide = glide_likelihood(vectors.candidates, curve.nodes, errors, GLIDE_SIGMA_NM, curve.closed)
+    return {
+        "contrast": (trust * contrast + (1 - trust) / len(contrast))[None],
+        "energy": np.tile(energy_likelihood(vectors.candidates), (1, 2)),
+        "glide plane": np.tile(glide, (1, 2)),
+    }
 
 
-def _parts(curve: Curve, costs: np.ndarray, scale: float) -> list[np.ndarray]:
+def _parts(curve: Curve, costs: np.ndarray, min_gain: float) -> list[np.ndarray]:
     """Return the nodes of one or two parts, from the costs (candidates, nodes) of each vector."""
     nodes = np.arange(len(curve.nodes))
     if curve.closed or len(nodes) < 2 * MIN_PART_NODES:
@@ -120,7 +150,7 @@ def _parts(curve: Curve, costs: np.ndarray, scale: float) -> list[np.ndarray]:
     before = costs.cumsum(axis=1)
     in_two = before.min(axis=0) + (before[:, -1:] - before).min(axis=0)
     cut = MIN_PART_NODES - 1 + int(in_two[MIN_PART_NODES - 1 : -MIN_PART_NODES].argmin())
-    if in_two[cut] > in_two[-1] - CHANGE_OF_VECTOR * scale:
+    if in_two[cut] > in_two[-1] - min_gain:
         return [nodes]
     turns = np.linalg.norm(turns_of(curve), axis=1)
     cut += int(turns[cut - 1 : cut + 3].argmax()) - 1  # a junction is at the corner
@@ -132,8 +162,3 @@ def _depth_errors(window: Window, linear: Linearised) -> np.ndarray:
     variances = window.fit.temperature * np.diag(np.linalg.inv(stiffness))[1::2]
     # Beside the true line, a steep one is further off in depth than across its direction.
     return np.sqrt(variances) / np.maximum(np.abs(linear.directions[:, 1, 2]), 0.3)
-
-
-def _glide_evidence(curve: Curve, sigma: np.ndarray, vectors: Vectors) -> np.ndarray:
-    errors = np.hypot(sigma, GLIDE_SIGMA_NM)
-    return glide_likelihood(vectors.candidates, curve.nodes, errors, GLIDE_SIGMA_NM, curve.closed)

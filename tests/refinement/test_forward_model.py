@@ -12,7 +12,7 @@ from hyperspy_stereo.refinement.displacement import add_line_phases, segment_tab
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.misfit import Fit, Measurement
 from hyperspy_stereo.refinement.model import Model, Rays
-from hyperspy_stereo.refinement.relaxation import relax_all
+from hyperspy_stereo.refinement.moves.relaxation import relax_all
 from hyperspy_stereo.refinement.vectors import Vectors
 from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, propagate_beams

@@ -52,7 +52,7 @@ def plot_match(match: Match, n_rows: int, figure: Figure | None = None) -> Figur
             ax.imshow(image, cmap="gray", vmin=-limit, vmax=limit, interpolation="bilinear")
             ax.set(xticks=[], yticks=[])
             ax.spines[:].set_visible(False)
-        column[0].set_title(f"{round(match.angles[row]):+d} mrad".replace("-", "−"), fontsize=10)
+        column[0].set_title(f"{round(match.angles[row])} mrad".replace("-", "−"), fontsize=10)
     for ax, name in zip(axes[:, 0], stacks, strict=True):
         ax.set_ylabel(name, fontsize=12)
     scale_bar(axes[-1, -1], (height, width), match.step, "nm")

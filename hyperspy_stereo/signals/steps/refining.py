@@ -19,6 +19,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.refinement.assembly import Line
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.result import Refinement, refine_lines
+from hyperspy_stereo.refinement.verdict import POOR_MATCH
 from hyperspy_stereo.refinement.views import BandViews, band_masks, merge_views, row_pitch
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.signals import checks, scan_state
@@ -35,8 +36,8 @@ MIN_ROWS = 3
 DETECTOR_VARIANCE_PX = 0.25  # of the width of a pixel, and of its point spread
 AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
 MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
-MAX_WIDTH_ERROR = 0.08  # relative, of the Kikuchi band
-POOR_MATCH = 0.4  # fraction explained
+# Of the fitted scale of the angles; with the right g it comes out at 0.9 to 1.
+ANGULAR_SCALE_LIMITS = (0.86, 1.03)
 THICKNESS_ERROR = 0.08  # relative
 
 
@@ -212,7 +213,8 @@ def _scan_rotation(
 def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
     """Warn if the Kikuchi band is not as wide as g makes it."""
     model = result.fit.model
-    if result.applied and abs(np.log(model.foil.angular_scale)) > MAX_WIDTH_ERROR:
+    lowest, highest = ANGULAR_SCALE_LIMITS
+    if result.applied and not lowest < model.foil.angular_scale < highest:
         expected = 1e3 * model.row.band_width
         label = plane_label(foil.g, foil.crystal.hexagonal)
         warnings.warn(

@@ -22,6 +22,7 @@ from hyperspy_stereo.refinement.misfit import Fit, Trial, Window
 PROBE_NM = np.array([0.6, 1.5])  # of finite differences
 MAX_MOVE_NM = np.array([2.5, 9.0])
 DAMPING = 0.04  # fraction of the stiffness of a node that holds it where it is
+N_STEPS = 2
 STEP_FRACTIONS = (1.0, 0.4)
 MIN_GAIN = 10.0  # chi squared; a step that gains less is the last
 
@@ -100,7 +101,7 @@ def shape_cost(curves: Sequence[Curve], fit: Fit) -> float:
     return fit.temperature * (sum(map(bending_cost, curves)) + sum(plane.cost for plane in planes))
 
 
-def relaxed(window: Window, trial: Trial, n_steps: int = 2) -> Trial:
+def relaxed(window: Window, trial: Trial) -> Trial:
     """Return a trial after some steps, which all use the same derivatives."""
     if not trial.curves:
         return trial
@@ -110,7 +111,7 @@ def relaxed(window: Window, trial: Trial, n_steps: int = 2) -> Trial:
     def cost(each: Trial) -> float:
         return each.cost + shape_cost(each.curves, window.fit)
 
-    for _ in range(n_steps):
+    for _ in range(N_STEPS):
         stiffness, shape_forces = linear.with_shape(trial.curves, window.fit)
         forces = linear.forces(window.residual - trial.contrast) + shape_forces
         moves = np.linalg.solve(stiffness, forces)
@@ -128,11 +129,12 @@ def relaxed(window: Window, trial: Trial, n_steps: int = 2) -> Trial:
     return trial
 
 
-def relax_all(fit: Fit, n_steps: int = 2) -> Fit:
-    """Relax one curve after the other."""
+def relax_all(fit: Fit, drop_harmful: bool = False) -> Fit:
+    """Relax one curve after the other; on request, drop those that then still raise the misfit."""
     for curve in list(fit.curves):
         if (window := fit.window_of(curve)) is not None:
-            window.accept(relaxed(window, window.current, n_steps))
+            trial = relaxed(window, window.current)
+            window.accept(window.trial([]) if drop_harmful and trial.cost > 0 else trial)
     return fit.of()
 
 

@@ -15,9 +15,9 @@ from scipy.ndimage import binary_dilation, gaussian_filter1d
 
 from hyperspy_stereo.refinement.curves import Curve, turn_cost
 from hyperspy_stereo.refinement.glide import MIN_NODES, GlidePlane
-from hyperspy_stereo.refinement.judging import Judge, node_support
+from hyperspy_stereo.refinement.judging import START_SIGMA_NM, Judge, node_support
 from hyperspy_stereo.refinement.misfit import Fit, Trial, Window
-from hyperspy_stereo.refinement.relaxation import relaxed
+from hyperspy_stereo.refinement.moves.relaxation import relaxed
 
 DEPTHS_PER_EXTINCTION, MAX_DEPTH_STEP_NM = 4.5, 16.0
 MIN_SUPPORT = 0.65  # below it a node is searched for
@@ -28,6 +28,7 @@ MIN_NORMAL_Z = 0.15  # a steeper plane says nothing of depths
 MAX_PLANE_DISTANCE_NM = 14.0  # mean, in depth, from which a curve is laid into a slip plane
 SURE_SUPPORT = 1.0  # above it a line in its slip plane is not tried at other depths
 SIGN_SPAN = 0.45  # extinction distances, within which a line of the other sign is tried
+MIN_AGREEING = 0.7  # fraction of nodes at the depth of the start; below it other planes are tried
 MIN_HOP = 0.3  # extinction distances; nearer depths are found by relaxing
 HOP_ALLOWANCES = (0.4, 0.08)  # fractions of its energy that a relaxation may still gain a rival
 ABSENT = -1
@@ -53,6 +54,8 @@ def search_depths(
     if not is_doubtful.any():
         return
     is_free = binary_dilation(is_doubtful, iterations=2)
+    if not is_free[window.nearest(curve.nodes)].any():  # others hide these nodes of a steep line
+        return
 
     variants = [curve]
     if support[is_doubtful].min() < MIN_SUPPORT_FOR_SIGN:
@@ -74,7 +77,7 @@ def search_depths(
         piece = variants[variant].part(indices).moved(shifts[:, None] * (0, 0, 1))
         if piece.burgers @ fit.model.row.g < 0:
             piece = replace(piece.opposite(), burgers=-piece.burgers)
-        pieces.append(piece)
+        pieces.append(fit.model.foil.without_deep_tails(piece))
     is_same = len(pieces) == 1 and np.array_equal(pieces[0].nodes, curve.nodes)
     if is_same and not is_new and pieces[0].burgers is curve.burgers:
         return
@@ -100,6 +103,17 @@ def hop(fit: Fit, curve: Curve, judge: Judge, span: float, vectors: Sequence[np.
     moves = laid.nodes[:, 2] - curve.nodes[:, 2] + offsets[:, None]
     offsets = offsets[np.abs(moves).max(axis=1) > MIN_HOP * fit.model.row.extinction]
     rivals = [_best_rival(window, [laid], offsets, judge), sign_rival(window, judge, vectors)]
+    agreeing = np.mean(np.abs(judge.start.offsets(curve.nodes)) < START_SIGMA_NM)
+    if agreeing < MIN_AGREEING:  # a straight line lies in other planes as well
+        others = [
+            each
+            for other in _in_each_plane(curve, fit.model.glide_normals)
+            if np.abs(other.nodes - laid.nodes)[:, 2].mean() > MAX_PLANE_DISTANCE_NM / 2
+            if np.ptp(other.nodes[:, 2]) < fit.model.foil.thickness
+            for each in (other, other.opposite())
+        ]
+        near = _offsets(fit, SIGN_SPAN * fit.model.row.extinction)
+        rivals.append(_best_rival(window, others, near, judge))
     best = min(window.current, *rivals, key=judge.cost)
     window.accept(best)
 
@@ -117,9 +131,13 @@ def sign_rival(window: Window, judge: Judge, vectors: Sequence[np.ndarray]) -> T
 
 def _best_rival(window: Window, curves: list[Curve], offsets: np.ndarray, judge: Judge) -> Trial:
     """Return the best of some curves at some `offsets` in depth; relaxed, if it stands a chance."""
-    tidy = window.fit.model.foil.tidy
-    rivals = [tidy([curve.moved(np.array([0, 0, z]))]) for curve in curves for z in offsets]
-    trial = min(window.trials(rivals), key=judge.cost, default=window.current)
+    foil = window.fit.model.foil
+    # A tail would run out of the window, where it costs nothing.
+    moved = (curve.moved(np.array([0, 0, z])) for curve in curves for z in offsets)
+    rivals = [foil.tidy([foil.without_deep_tails(curve)]) for curve in moved]
+    if not rivals:
+        return window.current
+    trial = min(window.trials(rivals), key=judge.cost)
     for allowance in HOP_ALLOWANCES:
         if judge.cost(trial) < judge.cost(window.current) + allowance * window.current.energy:
             trial = relaxed(window, trial)
@@ -133,13 +151,18 @@ def _laid_into_plane(curve: Curve, normals: np.ndarray) -> Curve:
         if abs(plane.normal[2]) < MIN_NORMAL_Z:
             return curve
         return curve.moved(np.outer(plane.offsets / -plane.normal[2], (0, 0, 1)))
+    options = _in_each_plane(curve, normals)
+    distances = [np.abs(each.nodes - curve.nodes)[:, 2].mean() for each in options]
+    if min(distances, default=np.inf) > MAX_PLANE_DISTANCE_NM:
+        return curve
+    return options[int(np.argmin(distances))]
+
+
+def _in_each_plane(curve: Curve, normals: np.ndarray) -> list[Curve]:
+    """Return a curve with the depths that each slip plane gives it, but for the steep ones."""
     normals = normals[np.abs(normals[:, 2]) > MIN_NORMAL_Z]
     heights = normals @ curve.nodes.T / normals[:, 2:]
-    rises = np.median(heights, axis=1, keepdims=True) - heights
-    distances = np.abs(rises).mean(axis=1)
-    if len(normals) == 0 or distances.min() > MAX_PLANE_DISTANCE_NM:
-        return curve
-    return curve.moved(np.outer(rises[distances.argmin()], (0, 0, 1)))
+    return [curve.moved(np.outer(np.median(row) - row, (0, 0, 1))) for row in heights]
 
 
 def _offsets(fit: Fit, span: float) -> np.ndarray:
