@@ -354,6 +354,9 @@ def frame_waits(info: MibInfo, frames: Iterable[int]) -> NDArray[np.int64] | Non
                 at = fields.index(b"MQ1A") + 1 if b"MQ1A" in fields else 9
                 stamp = fields[at] if at < len(fields) else b"damaged"
                 stamps.append(stamp.rstrip(b"Z").decode("ascii", errors="replace"))
+    # NumPy would take the rest of a damaged stamp for a time zone, and warn of that.
+    if not all(re.fullmatch(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?", s) for s in stamps):
+        return None
     try:
         times = np.array(stamps, "datetime64[ns]").astype(np.int64)
     except ValueError:

@@ -106,6 +106,15 @@ def test_a_corrupt_file_is_equal_or_named(folder, name, fraction, byte):
         np.testing.assert_equal(back, loaded_or_told(folder / name, raw))
 
 
+def test_a_damaged_time_stamp_changes_no_frame(folder):
+    path = folder / "scan.mib"
+    raw = path.read_bytes()
+    whole = loaded_or_told(path, raw)
+    assert whole is not None and b":00." in raw
+    series = loaded_or_told(path, raw.replace(b":00.", b":00\0"))  # the stamps told the rows
+    np.testing.assert_array_equal(series["data"], whole["data"].reshape(-1, 8, 8))
+
+
 def test_a_table_that_ends_with_a_row_warns_and_one_that_ends_within_is_refused(tmp_path):
     path = NETWORK.save(tmp_path / "a.csv")
     lines = path.read_text().splitlines(keepends=True)
