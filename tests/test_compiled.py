@@ -32,6 +32,7 @@ print(twice(0), sum(twice.stats.cache_hits.values()))
 def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     package = tmp_path / "hyperspy_stereo"
     (package / "part").mkdir(parents=True)
+    (package / "__init__.py").touch()  # or the real package on PYTHONPATH would be preferred
     shutil.copy(Path(hyperspy_stereo.__file__).with_name("compiled.py"), package)
     (package / "part" / "outer.py").write_text(OUTER)
 
