@@ -98,7 +98,7 @@ def test_wheel_registers_every_class_and_its_lazy_twin(first_session):
     assert str(ROOT) not in first_session["where"]
     eager = {
         *("Diffraction4DStereo", "StereoPair", "DislocationMap", "ParticleMap"),
-        *("AtomicImage", "ColumnMap", "Micrograph", "LightField", "LightFieldMap"),
+        *("AtomicImage", "ColumnMap", "Micrograph", "LightField", "LightFieldMap", "Tomogram"),
     }
     assert set(found) == eager | {f"Lazy{name}" for name in eager}
     for name in eager:
