@@ -157,14 +157,18 @@ def controls(scans: list[dict], empty_scans: list[dict]) -> None:
         cases["no lines"].append((signal, found[number % len(found)], scan))
 
     for name, triples in cases.items():
-        n_told, explained = 0, []
+        n_told, n_refused, explained = 0, 0, []
         for signal, lines, scan in triples:
             with warnings.catch_warnings(record=True) as caught:
                 warnings.simplefilter("always")
-                explained.append(signal.refine(lines, nominal_foil(scan)).match.explained)
+                try:
+                    explained.append(signal.refine(lines, nominal_foil(scan)).match.explained)
+                except ValueError:  # no Kikuchi band is found
+                    n_refused += 1
             n_told += any(each.category is ImageQualityWarning for each in caught)
         listed = " ".join(f"{value:.2f}" for value in explained)
-        print(f"{name}: told {n_told} of {len(triples)}; explained {listed}", flush=True)
+        refused = f", refused {n_refused}" if n_refused else ""
+        print(f"{name}: told {n_told} of {len(triples)}{refused}; explained {listed}", flush=True)
 
 
 def speed(folder: Path | None, sides: list[int]) -> None:

@@ -29,6 +29,8 @@ from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarn
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
+
 ENERGY_LIMITS_KEV = (20.0, 3000.0)
 STEP_LIMITS_NM = (0.5, 10.0)
 MIN_SCAN_PX = 16
@@ -47,9 +49,7 @@ def refined_network(
     """See `Diffraction4DStereo.refine`."""
     _check_inputs(scan, lines, foil)
     step, energy = _step_nm(scan), _beam_energy(scan)
-    nm_per_px = (
-        step if lines.scan_shape or lines.units not in METRES else _nm(lines.pixel_size, lines)
-    )
+    nm_per_px = _nm_per_px(lines, step)
     points = lines.points_in_scan * nm_per_px
     nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
     defocus = float(np.quantile(points[:, 2], [0.02, 0.98]).mean()) if len(points) else 0.0
@@ -107,6 +107,8 @@ def read_band_views(
     """Read the scan once; `energy` is in keV, and lengths are in nm."""
     frames = scan_state.disc_frames(scan)
     line = calibrating.line_of_detectors(scan, "auto", show_progressbar)
+    rotation, flip = _scan_rotation(scan, foil, line[0])
+    line = _line_of_g(scan, frames, line, (-1 if flip else 1) * (foil.azimuth - rotation) - 90)
     band = calibrating.band_of_line(scan, frames, line)
     centre = float(np.mean(band.get("edges", band["w0"])))
     mrad_per_px = scan_state.read(scan).mrad_per_px * frames.reader.binning
@@ -126,7 +128,6 @@ def read_band_views(
     counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
     counts[is_used] = projecting.cleaned_views(sums, scan_state.cleaning(scan))
 
-    rotation, flip = _scan_rotation(scan, foil, line[0])
     on_detector = incidence_of(masks[is_used], frames.disc, None, mrad_per_px)
     incidence = np.zeros((*is_used.shape, 2))
     incidence[is_used] = 1e-3 * rotate_incidence(on_detector, rotation, flip=flip)
@@ -163,8 +164,11 @@ def _check_inputs(scan: Signal2D, lines: DislocationNetwork, foil: FoilOrientati
         )
 
 
-def _nm(length: float, lines: DislocationNetwork) -> float:
-    return length * METRES[lines.units] / METRES["nm"]
+def _nm_per_px(lines: DislocationNetwork, step: float) -> float:
+    """Return the unit of ``points_in_scan``: the scan step, unless the lines know of no scan."""
+    if lines.scan_shape or lines.units not in METRES:
+        return step
+    return lines.pixel_size * METRES[lines.units] / METRES["nm"]
 
 
 def _step_nm(scan: Signal2D) -> float:
@@ -208,6 +212,24 @@ def _scan_rotation(
     )
     sense = -1 if scan.metadata.get_item("Stereo.scan_flip") else 1
     return projecting.scan_rotation(scan, foil.azimuth - sense * (band_azimuth + 90))
+
+
+def _line_of_g(
+    scan: Signal2D, frames: DiscFrames, calibrated: calibrating.Line, azimuth: float
+) -> calibrating.Line:
+    """Return the calibrated line, unless it crosses a band at the `azimuth` that g asks for."""
+    is_crossing = abs((azimuth - calibrated[0] + 90) % 180 - 90) > MAX_USABLE_ERROR_DEG
+    of_g = azimuth % 180, 0.0
+    if not is_crossing or "edges" not in calibrating.band_of_line(scan, frames, of_g):
+        return calibrated
+    warnings.warn(
+        f"The calibrated Kikuchi band runs at {calibrated[0]:.0f}° on the detector, and that of g "
+        f"at {of_g[0]:.0f}°, which is used. Check the azimuth of g, or call "
+        f"calibrate_kikuchi({of_g[0]:.0f}) and reconstruct again.",
+        CalibrationWarning,
+        stacklevel=5,
+    )
+    return of_g
 
 
 def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
