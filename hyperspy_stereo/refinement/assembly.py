@@ -140,7 +140,7 @@ def _confirmed(
     # A doubtful point may be an extinction distance from where it belongs.
     doubt = np.clip(1 - np.minimum(support, verdict.support) / MIN_NODE_SUPPORT, 0, 1)
     doubt = np.maximum(doubt, 0.5 * ~agrees + 0.5 * ~is_planar)
-    doubt = ndimage.uniform_filter1d(doubt, MIN_POINTS)
+    doubt = ndimage.uniform_filter1d(doubt, MIN_POINTS).clip(0, 1)  # its running sum leaves -1e-17
     of_model = MODEL_SIGMA_NM * np.sqrt(max(1 - fit.explained, MIN_UNEXPLAINED))
     sigma = np.hypot(np.hypot(along(verdict.sigma), of_model), DOUBTFUL_SIGMA_NM * doubt)
     line = Line(
