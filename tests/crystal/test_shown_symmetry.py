@@ -45,7 +45,7 @@ def read(tmp_path):
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", UserWarning)
             made = crystal(path)
-        return made, [str(w.message) for w in caught if w.category is UserWarning]
+        return made, [str(w.message) for w in caught if issubclass(w.category, UserWarning)]
 
     return write_and_read
 
