@@ -55,9 +55,9 @@ def refined_network(
     defocus = float(np.quantile(points[:, 2], [0.02, 0.98]).mean()) if len(points) else 0.0
     per_point = points - (0, 0, defocus), lines.sigma * nm_per_unit, lines.confidence
     start = [
-        Line(*values, support=np.zeros(len(values[0])))
-        for values in zip(*map(lines.split_by_line, per_point), strict=True)
-        if len(values[0]) > 1
+        Line(path, sigma, confidence, support=np.zeros(len(path)))
+        for path, sigma, confidence in zip(*map(lines.split_by_line, per_point), strict=True)
+        if len(path) > 1
     ]
 
     views = read_band_views(scan, foil, energy, step, defocus, show_progressbar)
