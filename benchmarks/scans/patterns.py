@@ -10,7 +10,6 @@ in practice. `--time` denoises a lazy scan of so many positions and pixels a sid
 """
 
 import argparse
-import resource
 import time
 
 import dask.array as da
@@ -18,6 +17,7 @@ import numpy as np
 from scipy import ndimage
 from sklearn.utils.extmath import randomized_svd
 
+from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.signals.scan import LazyDiffraction4DStereo
 
@@ -82,7 +82,7 @@ def print_time(side):
     LazyDiffraction4DStereo(counts).denoise().mean_pattern(show_progressbar=False)
     print(
         f"{time.perf_counter() - start:.0f} s, {time.process_time() - processor_start:.0f} s of "
-        f"processor time, {resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1e6:.1f} GB"
+        f"processor time, {peak_gigabytes():.1f} GB"
     )
 
 

@@ -8,6 +8,7 @@ accuracy  Before and after: the fraction of the visible true length that is foun
           in nm; one constant of depth is removed. Then the points within two sigma, and the
           fraction explained. For g.b and b: the fraction of the visible true lines of 30 nm or more
           that get the right signed value, and the fraction of the given values that are right.
+          Last, the relative error of the thickness (root mean square).
 controls  How often a warning tells lines that do not belong to a scan.
 speed     Seconds and peak memory, by the size of the scan.
 
@@ -111,14 +112,16 @@ def vector_counts(network: DislocationNetwork, scan: dict) -> np.ndarray:
 
 
 def print_accuracy(name: str, rows: list[tuple]) -> None:
-    before, after, explained, counts = (np.array(column) for column in zip(*rows, strict=True))
+    before, after, explained, counts, thickness = (
+        np.array(column) for column in zip(*rows, strict=True)
+    )
     before, after, total = np.nanmean(before, axis=0), np.nanmean(after, axis=0), counts.sum(axis=0)
     found, right = total[:, 1] / total[:, 0], total[:, 3] / np.maximum(total[:, 2], 1)
     print(
         f"{name:16s} depth {before[0]:.2f} to {after[0]:.2f}  right {before[1]:.2f} to "
         f"{after[1]:.2f}  nm {before[2]:.1f} to {after[2]:.1f}  2sig {after[3]:.2f}  explained "
         f"{explained.mean():.2f}  g.b {found[0]:.2f} ({right[0]:.2f})  b {found[1]:.2f} "
-        f"({right[1]:.2f})",
+        f"({right[1]:.2f})  thickness {100 * np.sqrt(np.mean(thickness**2)):.0f} %",
         flush=True,
     )
 
@@ -134,7 +137,9 @@ def accuracy(scans: dict[str, dict]) -> None:
             continue
         refined = signal.refine(lines, nominal_foil(scan))
         scores = geometry_scores(lines, scan), geometry_scores(refined, scan)
-        rows.append((*scores, refined.match.explained, vector_counts(refined, scan)))
+        thickness_error = refined.foil_thickness / scan["thickness"] - 1
+        counts = vector_counts(refined, scan)
+        rows.append((*scores, refined.match.explained, counts, thickness_error))
         print_accuracy(name, rows[-1:])
     print_accuracy(f"mean of {len(rows)}", rows)
 
@@ -142,19 +147,19 @@ def accuracy(scans: dict[str, dict]) -> None:
 def controls(scans: list[dict], empty_scans: list[dict]) -> None:
     """Print how often lines that do not belong to a scan are told, and what they explain."""
     signals = [as_signal(scan) for scan in scans]
-    own = [s.reconstruct(defocus_sign=1) for s in signals]
+    traced = [s.reconstruct(defocus_sign=1) for s in signals]
     cases: dict[str, list] = {"lines of another scan": [], "mirrored depths": [], "no lines": []}
     for number, (scan, signal) in enumerate(zip(scans, signals, strict=True)):
-        if own[number].n_lines:
-            others = next(lines for lines in own[number + 1 :] + own if lines.n_lines)
+        if traced[number].n_lines:
+            others = next(lines for lines in traced[number + 1 :] + traced if lines.n_lines)
             cases["lines of another scan"].append((signal, others, scan))
             mirrored = as_signal(scan)
             cases["mirrored depths"].append((mirrored, mirrored.reconstruct(defocus_sign=-1), scan))
-    found = [lines for lines in own if lines.n_lines]
+    with_lines = [lines for lines in traced if lines.n_lines]
     for number, scan in enumerate(empty_scans):
         signal = light_field.calibrated(scan)
         signal.metadata.set_item("Acquisition_instrument.TEM.beam_energy", scan["beam_energy"])
-        cases["no lines"].append((signal, found[number % len(found)], scan))
+        cases["no lines"].append((signal, with_lines[number % len(with_lines)], scan))
 
     for name, triples in cases.items():
         n_told, n_refused, explained = 0, 0, []

@@ -73,6 +73,15 @@ def _lengths_in_field(network: DislocationNetwork) -> np.ndarray:
     )
 
 
+def has_fitted_thickness(network: DislocationNetwork) -> bool:
+    """Return whether the thickness of a network is that of ``s.refine()``, and not a user's."""
+    fitted_nm = network.provenance.get("Stereo", {}).get("Refinement", {}).get("thickness_nm")
+    if fitted_nm is None or network.units not in METRES:
+        return False
+    thickness_nm = network.foil_thickness * METRES[network.units] / METRES["nm"]
+    return bool(np.isclose(thickness_nm, fitted_nm))
+
+
 def shows_thickness(network: DislocationNetwork) -> bool:
     """Whether the thickness was set, or the lines spread in depth by more than their errors."""
     if network.foil_thickness_error is not None:

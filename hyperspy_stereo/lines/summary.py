@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.density import shows_thickness
+from hyperspy_stereo.lines.density import has_fitted_thickness, shows_thickness
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.summaries import format_length, format_with_error, html_table
 
@@ -45,9 +44,7 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     if np.isfinite(density):
         source = "ends of threading lines" if reliable_surfaces(network) else "extent of the points"
         source = "set" if network.foil_thickness_error is not None else source
-        fitted = network.provenance.get("Stereo", {}).get("Refinement", {}).get("thickness_nm")
-        if fitted and np.isclose(1e-9 * fitted / METRES.get(units, np.nan), network.foil_thickness):
-            source = "fitted to the contrast"
+        source = "fitted to the contrast" if has_fitted_thickness(network) else source
         figures += [
             ("density of found lines", format_with_error(density, error, network.density_units)),
             ("foil thickness", f"{network.foil_thickness:.4g} {units} ({source})"),

@@ -23,6 +23,7 @@ MIN_SUPPORT, MAX_SUPPORT, MIN_WORTH = 0.55, 1.3, 45.0
 MIN_AGREEING, MIN_WORTH_ALONE = 0.3, 250.0  # a curve that shares less with the start needs more
 MIN_AGREEING_SUPPORT, MIN_AGREEING_WORTH = 0.45, 30.0  # below them it does not replace the start
 MIN_NODE_SUPPORT = 0.7  # for a node that leaves both the start and its slip plane
+MAX_OFF_PLANE = 0.4  # see `GlidePlane.outside`
 MAX_PATCH_NM, MIN_PATCH_OVERLAP = 90.0, 0.7
 MIN_POINTS = 6
 COVERED_PX = 2.0  # in the image, within which a reported curve replaces the start
@@ -32,7 +33,7 @@ PARALLAX_TILT_NM, START_TILT_NM = 5.0, 5.5
 CRYSTAL_TILT_RAD = np.radians([0.6, 2.0])
 # What the model leaves unexplained biases depths: by this much, if it were all.
 MODEL_SIGMA_NM, MIN_UNEXPLAINED = 6.0, 0.1
-DOUBTFUL_SIGMA_NM = 12.0
+DOUBTFUL_SIGMA_NM, DOUBTFUL_CONFIDENCE = 12.0, 0.6
 UNCONFIRMED_CONFIDENCE = 0.7  # factor on that of the start
 
 
@@ -86,9 +87,8 @@ def assemble(
             lever = foil.basis(line.points)[:, 1:3]
             variance = line.sigma**2 + ((lever @ tilt_covariance) * lever).sum(axis=1)
             # The fit measures no common depth: that stays the start's.
-            lines.append(
-                level(replace(line, sigma=np.sqrt(variance)), np.r_[depths.plane[0], tilt])
-            )
+            excess = np.r_[depths.plane[0], tilt]
+            lines.append(level(replace(line, sigma=np.sqrt(variance)), excess))
 
     covered = cKDTree(np.vstack([np.zeros((0, 3)), *(line.points for line in lines)])[:, :2])
     for line in start:
@@ -102,10 +102,10 @@ def _without_patches(verdicts: Sequence[Verdict], step: float) -> list[Verdict]:
     """Leave out short curves that run along a longer one: they patch its errors."""
     points = [verdict.curve.sampled(step)[:, :2] for verdict in verdicts]
     kept = []
-    for verdict, own in zip(verdicts, points, strict=True):
-        longer = [other for other in points if len(other) > 2 * len(own)]
+    for verdict, path in zip(verdicts, points, strict=True):
+        longer = [other for other in points if len(other) > 2 * len(path)]
         if longer and verdict.length < MAX_PATCH_NM:
-            distances, _ = cKDTree(np.vstack(longer)).query(own)
+            distances, _ = cKDTree(np.vstack(longer)).query(path)
             if np.mean(distances < COVERED_PX * step) > MIN_PATCH_OVERLAP:
                 continue
         kept.append(verdict)
@@ -128,14 +128,14 @@ def _confirmed(
 
     offsets = np.abs(depths.offsets(points))
     agrees = offsets < AGREEMENT_NM
-    support, is_planar = along(verdict.node_support), along(verdict.off_plane) < 0.4
+    support = along(verdict.node_support)
+    is_planar = along(verdict.off_plane) < MAX_OFF_PLANE
     min_worth = MIN_WORTH if agrees.mean() > MIN_AGREEING else MIN_WORTH_ALONE
     is_sure = MIN_SUPPORT < verdict.support < MAX_SUPPORT and verdict.worth > min_worth
     is_sure &= fit.explained > POOR_MATCH
     is_better = is_sure & (is_planar | (support > MIN_NODE_SUPPORT))
-    is_kept = (
-        ndimage.median_filter(1 * (agrees | is_better), 2 * MIN_POINTS + 1, mode="nearest") > 0
-    )
+    votes = (agrees | is_better).astype(int)
+    is_kept = ndimage.median_filter(votes, 2 * MIN_POINTS + 1, mode="nearest") > 0
 
     # A doubtful point may be an extinction distance from where it belongs.
     doubt = np.clip(1 - np.minimum(support, verdict.support) / MIN_NODE_SUPPORT, 0, 1)
@@ -146,7 +146,7 @@ def _confirmed(
     line = Line(
         points,
         sigma,
-        confidence=1 - 0.4 * doubt,
+        confidence=1 - (1 - DOUBTFUL_CONFIDENCE) * doubt,
         support=np.full(len(points), verdict.support),
         likelihood=evidence["contrast"][0],
         probability=decide(evidence).probability[0],

@@ -19,6 +19,7 @@ N_STRONG_BEAMS = 4  # followed through the foil; superlattice beams between them
 MAX_ORDER = 7  # of the weak beams, which only correct the potential of the strong ones
 SUPERLATTICE_RATIO = 0.6  # a first reflection this much weaker than the second is one of order
 BETHE_DAMPING = 0.04  # 1/nm; keeps the correction by a beam near its Bragg angle finite
+DEPTHS_PER_EXTINCTION = 4.5  # at which a line or a face is tried, so that no fringe is missed
 SLICES_PER_EXTINCTION, SLICE_LIMITS_NM = 8.5, (2.5, 5.0)
 
 

@@ -78,10 +78,12 @@ class Judge:
 
     def cost(self, trial: Trial) -> float:
         """Return all that a trial costs."""
-        shape = shape_cost(trial.curves, self._fit) + sum(map(self._place_cost, trial.curves))
+        shape = shape_cost(trial.curves, self._fit) + sum(
+            map(self._cost_of_ends_and_depths, trial.curves)
+        )
         return trial.cost + shape
 
-    def _place_cost(self, curve: Curve) -> float:
+    def _cost_of_ends_and_depths(self, curve: Curve) -> float:
         n_open_ends = 0 if curve.closed else 2 - sum(curve.tails)
         points = curve.sampled(NODE_SPACING_NM / 2)
         middles = (points[1:] + points[:-1]) / 2

@@ -238,8 +238,8 @@ class Window:
         model = self.fit.model
         phase = model.phase(self.rays, curves, self._phase)
         change = (model.render(self.rays, phase, self._columns) - self._image) * self.fit.scale
-        spread, gather = self._background
-        return change * self._weights, (change - spread @ (gather @ change)) * self._weights
+        hats, to_knots = self._background
+        return change * self._weights, (change - hats @ (to_knots @ change)) * self._weights
 
     def _judged(self, curves: Sequence[Curve], whole: np.ndarray, contrast: np.ndarray) -> Trial:
         # Removing the background is a projection: once is enough in a scalar product, and leaves

@@ -12,7 +12,7 @@ from hyperspy_stereo.refinement.glide import sheared, slope_of_planes
 from hyperspy_stereo.refinement.judging import Judge
 from hyperspy_stereo.refinement.misfit import Fit, Measurement
 from hyperspy_stereo.refinement.model import Model
-from hyperspy_stereo.refinement.moves import foil_fit
+from hyperspy_stereo.refinement.moves import foil_fit, foil_search
 from hyperspy_stereo.refinement.moves.depth_search import hop, search_depths
 from hyperspy_stereo.refinement.moves.ends import complete_ends, grow_ends
 from hyperspy_stereo.refinement.moves.joins import cut_at_corners, join_ends
@@ -62,8 +62,8 @@ class Search:
             return
         fit = self.fit.of(signed(self.fit, curves, means))
         span = max(FIRST_FACE_SPAN * self._extinction, MIN_FIRST_SPAN_NM)
-        fit = foil_fit.search_face(fit, "bottom", span, FIRST_TILT, self._thickness)
-        self.fit = foil_fit.search_band_centre(fit)
+        fit = foil_search.search_exit_face(fit, span, FIRST_TILT)
+        self.fit = foil_search.search_band_centre(fit)
 
     def settle(self) -> None:
         """Move the lines and the foil to the nearest minimum."""
@@ -71,7 +71,7 @@ class Search:
             return
         self._relax(with_settings=True)
         span = FACE_SPAN * self._extinction
-        self.fit = foil_fit.search_face(self.fit, "bottom", span, LATER_TILT, self._thickness)
+        self.fit = foil_search.search_exit_face(self.fit, span, LATER_TILT)
         self._relax(with_settings=True)
 
     def improve(self, number: int) -> None:
@@ -138,7 +138,6 @@ class Search:
         # Coarse incidences leave false fringes of thickness, which are as strong as this face's.
         model = replace(self.fit.model, entrance_spread=0.0, incidence_step=FINE_INCIDENCE_STEP_RAD)
         span = ENTRANCE_SPAN * self._extinction
-        fit = foil_fit.search_face(
-            self.fit.of(model=model), "top", span, LATER_TILT, self._thickness
-        )
+        fit = self.fit.of(model=model)
+        fit = foil_search.search_entrance_face(fit, span, LATER_TILT, self._thickness)
         self.fit = fit.of(model=replace(fit.model, incidence_step=INCIDENCE_STEP_RAD))

@@ -13,6 +13,7 @@ from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.structure.shapes import loop_type
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
+from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -80,6 +81,11 @@ def test_depths_gain_and_the_match_confirms_the_lines(part, refined):
     assert refined.foil_thickness == pytest.approx(truth["thickness"], rel=0.2)
     assert lines.match is None and lines.burgers is None
     assert "contrast explained" in repr(refined) and "fitted to the contrast" in repr(refined)
+
+
+def test_a_thickness_that_the_user_sets_is_not_taken_for_the_fitted_one(refined):
+    assert has_fitted_thickness(refined) and has_fitted_thickness(refined.rescale(units="µm"))
+    assert not has_fitted_thickness(refined.replaced().set_foil_thickness(222.0))
 
 
 def test_signed_vectors_are_those_of_the_truth(part, refined):

@@ -12,6 +12,7 @@ from hyperspy_stereo.columns import gaussians
 from hyperspy_stereo.columns.dark_field.finder import binned_for_fit, fit_at
 from hyperspy_stereo.columns.dark_field.gaussian_fit import FittedColumns, painted
 from hyperspy_stereo.image.peaks import find_peaks
+from hyperspy_stereo.image.ridges import MAD
 
 MIN_COLUMNS = 20
 SIMILAR_COLUMNS = (10, 40)  # fewest and most, whose surroundings say what is normal for a column
@@ -23,7 +24,6 @@ BORDER_VARIANCE = 1e3  # by which the pixels there count less in the fit
 MAX_GAP = 1.7  # side of a triangle of columns, over the median longest side, within the crystal
 MIN_NOISE_FRACTION = 0.7  # of the noise of the pixels, which the fit leaves between columns
 MIN_HEIGHT_FRACTION = 0.01  # of the median column; the model is not better than this at any dose
-MAD_TO_SIGMA = 1.4826
 
 
 @dataclass(frozen=True, eq=False)
@@ -138,7 +138,7 @@ def _between_columns(columns: FittedColumns) -> np.ndarray:
 def _around_similar_columns(
     heights: np.ndarray, columns: FittedColumns, spacing: float
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Return for each pixel the median and scatter of `heights` at like places in the crystal."""
+    """Return for each pixel the median and scatter of `heights` at equivalent positions."""
 
     def sample(image: np.ndarray, points: np.ndarray) -> np.ndarray:
         return ndi.map_coordinates(image, points.T[::-1], order=1, mode="nearest").T
@@ -157,7 +157,7 @@ def _around_similar_columns(
         offsets = pixels[index] - columns.places[column]
         values = sample(heights, columns.places[similar[column], None] + offsets)
         median[index] = np.median(values, axis=0)
-        scatter[index] = MAD_TO_SIGMA * np.median(np.abs(values - median[index]), axis=0)
+        scatter[index] = MAD * np.median(np.abs(values - median[index]), axis=0)
     scatter *= np.sqrt(1 + np.pi / 2 / n_similar)  # the median has an error of its own
     return median.reshape(heights.shape), scatter.reshape(heights.shape)
 

@@ -57,8 +57,8 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
     paragraph = " ".join(sentences)
     cited = list(dict.fromkeys(CITATION.findall(paragraph)))
     paragraph = CITATION.sub(lambda key: f"[{cited.index(key[1]) + 2}]", paragraph)
-    own = f"The hyperspy_stereo developers, hyperspy_stereo, version {version}."
-    return paragraph, [own, *(WORKS[key] for key in cited)]
+    package = f"The hyperspy_stereo developers, hyperspy_stereo, version {version}."
+    return paragraph, [package, *(WORKS[key] for key in cited)]
 
 
 def _scan(stereo: dict[str, Any]) -> list[str]:

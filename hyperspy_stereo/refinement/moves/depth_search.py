@@ -13,13 +13,14 @@ import numpy as np
 from scipy.interpolate import CubicSpline
 from scipy.ndimage import binary_dilation, gaussian_filter1d
 
+from hyperspy_stereo.refinement.beams import DEPTHS_PER_EXTINCTION
 from hyperspy_stereo.refinement.curves import Curve, turn_cost
 from hyperspy_stereo.refinement.glide import MIN_NODES, GlidePlane
 from hyperspy_stereo.refinement.judging import START_SIGMA_NM, Judge, node_support
 from hyperspy_stereo.refinement.misfit import Fit, Trial, Window
 from hyperspy_stereo.refinement.moves.relaxation import relaxed
 
-DEPTHS_PER_EXTINCTION, MAX_DEPTH_STEP_NM = 4.5, 16.0
+MAX_DEPTH_STEP_NM = 16.0
 MIN_SUPPORT = 0.65  # below it a node is searched for
 MIN_SUPPORT_FOR_SIGN = 0.45  # below it other signs are tried too
 SMOOTH_TURN_RAD = 0.25  # what the curve's own turns count for at most
@@ -63,7 +64,7 @@ def search_depths(
         others = [b for b in vectors if round(b @ fit.model.row.g) != order]
         variants += [replace(curve, burgers=b, splitting=None) for b in others]
         variants += [replace(each, burgers=-each.burgers, splitting=None) for each in variants]
-    offsets, costs = _cost_table(window, variants, is_free, judge, span)
+    offsets, costs = _cost_table(window, variants, is_free, span)
     present = np.bincount(window.nearest(curve.nodes), as_it_is.costs, len(is_free))
     costs[~is_free] = np.inf
     costs[~is_free, 0, len(offsets) // 2] = present[~is_free]
@@ -172,7 +173,7 @@ def _offsets(fit: Fit, span: float) -> np.ndarray:
 
 
 def _cost_table(
-    window: Window, variants: list[Curve], is_free: np.ndarray, judge: Judge, span: float
+    window: Window, variants: list[Curve], is_free: np.ndarray, span: float
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return offsets (K,) in depth, and the cost (nodes, variants, K) of the free nodes at each."""
     nodes = variants[0].nodes
@@ -212,13 +213,12 @@ def _cheapest_way(
     origins = np.full((n_nodes, *totals.shape), ABSENT)
     for node in range(1, n_nodes):
         turns = np.abs(inclinations[node - 1] - inclinations[max(node - 2, 0)][:, :, None])
-        own_turn = abs(inclinations[node - 1, 0, 0] - inclinations[max(node - 2, 0), 0, 0])
-        turns = np.minimum(turns, np.abs(turns - own_turn) + SMOOTH_TURN_RAD)
+        present_turn = abs(inclinations[node - 1, 0, 0] - inclinations[max(node - 2, 0), 0, 0])
+        turns = np.minimum(turns, np.abs(turns - present_turn) + SMOOTH_TURN_RAD)
         continued = totals[..., None] + weight * turn_cost(np.maximum(turns - rounding, 0))
         begun = (finished[node - 1] + end_price(node - 1) + costs[node - 1])[:, :, None]
-        begun = begun + 0.5 * weight * turn_cost(
-            inclinations[node - 1] - inclinations[node - 1, 0, 0]
-        )
+        first_turn = inclinations[node - 1] - inclinations[node - 1, 0, 0]
+        begun = begun + 0.5 * weight * turn_cost(first_turn)
         best = continued.min(axis=1)
         origins[node] = np.where(best < begun, continued.argmin(axis=1), ABSENT)
         totals = np.minimum(best, begun) + costs[node][:, None]

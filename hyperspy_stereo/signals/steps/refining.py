@@ -15,6 +15,7 @@ from hyperspy_stereo.crystallography.decision import MIN_PROBABILITY
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.refinement.assembly import Line
 from hyperspy_stereo.refinement.beams import Row
@@ -38,7 +39,7 @@ MIN_ROWS = 3
 DETECTOR_VARIANCE_PX = 0.25  # of the width of a pixel, and of its point spread
 AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
 MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
-# Of the fitted scale of the angles; with the right g it comes out at 0.9 to 1.
+# Of the fitted scale of the angles; errors of the model lower it even with the right g.
 ANGULAR_SCALE_LIMITS = (0.86, 1.03)
 THICKNESS_ERROR = 0.08  # relative
 
@@ -72,11 +73,9 @@ def refined_network(
     in_views = rotated_foil(foil, Rotation.from_euler("z", -angle).as_matrix())
     network.crystal_frame = CrystalFrame.of_foil(in_views)
     thickness = result.fit.model.foil.thickness
-    was_fitted = "Refinement" in lines.provenance.get("Stereo", {})
-    if result.applied and (lines.foil_thickness_error is None or was_fitted):
-        network.set_foil_thickness(
-            thickness / nm_per_unit, THICKNESS_ERROR * thickness / nm_per_unit
-        )
+    if result.applied and (lines.foil_thickness_error is None or has_fitted_thickness(lines)):
+        in_units = thickness / nm_per_unit
+        network.set_foil_thickness(in_units, THICKNESS_ERROR * in_units)
     hexagonal = foil.crystal.hexagonal
     network.note(
         Refinement={
