@@ -104,9 +104,10 @@ def live_image(image: np.ndarray, valid: np.ndarray | None = None) -> tuple[np.n
                 image[r : height - 2 + r : step, c : width - 2 + c : step]
                 for r in range(3)
                 for c in range(3)
-            ]
+            ],
+            axis=-1,
         )
-        return np.abs(around[4] - np.median(around, axis=0))
+        return np.abs(around[..., 4] - np.sort(around)[..., 4])  # faster than np.median
 
     # Scores are in units of the picture's own noise, and a dead area differs from background in
     # having none: without noise, as in a drawing, all flat background is dead and nothing is found.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 
 import numpy as np
 from scipy import ndimage
@@ -213,6 +214,21 @@ def _rim_around_patch(
     return (x, y, outer_radius) if np.median(inside) > 4 * np.median(outside) else None
 
 
+@lru_cache(maxsize=1)  # the parts of a scan are searched one after the other
+def _ring_spectra(height: int, width: int) -> list[tuple[float, np.ndarray]]:
+    """Return radii, each with the conjugate spectra of x and y of its ring's outward normals."""
+    size = 2 * height, 2 * width
+    x = np.fft.fftfreq(size[1], 1 / size[1])
+    y = np.fft.fftfreq(size[0], 1 / size[0])[:, None]
+    distance = np.hypot(x, y) + 1e-9
+    normals = np.stack([x / distance, y / distance])
+    rings = []
+    for radius in np.geomspace(2.5, 0.6 * max(height, width), 44):
+        ring = np.clip(1.2 - np.abs(distance - radius), 0, None)
+        rings.append((radius, np.fft.rfft2(normals * ring / ring.sum()).conj()))
+    return rings
+
+
 def _strongest_ring(image: np.ndarray) -> tuple[float, float, float, float]:
     """The circle along which a pattern grows brighter inwards: score, centre, radius."""
     # A Hough transform by correlation. Unlike an outline at one brightness, the circle may cross a
@@ -232,20 +248,13 @@ def _strongest_ring(image: np.ndarray) -> tuple[float, float, float, float]:
     # a weak part of the rim counts less than a strong one, by the root of its strength
     weight = 1 / np.sqrt(np.maximum(slope, 1e-3 * top) * top)
     size = 2 * height, 2 * width
-    spectra = [np.fft.rfft2(part * weight, size) for part in (right, down)]
-    y, x = np.fft.fftfreq(size[0], 1 / size[0])[:, None], np.fft.fftfreq(size[1], 1 / size[1])
-    distance = np.hypot(x, y) + 1e-9
+    spectra = np.fft.rfft2(np.stack([right, down]) * weight, size)
     rows, columns = np.indices(small.shape)
     middle = (height - 1) / 2, (width - 1) / 2
     away = np.hypot(rows - middle[0], columns - middle[1]) / np.hypot(*middle)
     best, found = -np.inf, (0.0, 0.0, 0.0, 0.0)
-    for radius in np.geomspace(2.5, 0.6 * max(height, width), 44):
-        ring = np.clip(1.2 - np.abs(distance - radius), 0, None)
-        ring /= ring.sum()
-        product = sum(
-            spectrum * np.conj(np.fft.rfft2(ring * part / distance))
-            for spectrum, part in zip(spectra, (x, y), strict=True)
-        )
+    for radius, ring_spectra in _ring_spectra(height, width):
+        product = (spectra * ring_spectra).sum(axis=0)
         score = -np.fft.irfft2(product, size)[:height, :width]
         # a ring of noise scores two over the root of its length
         rank = score - 0.2 * away - 2 / np.sqrt(2 * np.pi * radius)

@@ -131,9 +131,9 @@ def _noise_per_count(field: LightField) -> float:
     return max(float(usable.median()), least) if len(usable) else least
 
 
-def _survey_windows(field: LightField, margin: int) -> list[LightField]:
+def _survey_windows(field: LightField, margin: int, size: int = SURVEY_PX) -> list[LightField]:
     """Return the middle of a light field, and of a large one four windows around it."""
-    side = SURVEY_PX + 2 * margin
+    side = size + 2 * margin
     centres = [(0.5, 0.5)]
     if max(field.shape) > 2 * SURVEY_PX:
         centres += [(0.2, 0.5), (0.8, 0.5), (0.5, 0.2), (0.5, 0.8)]
@@ -157,15 +157,21 @@ def _sharpest_depth(field: LightField) -> float:
     pairs = pairs / field.weight.sum(dim=1).clamp(min=1e-12)[:, None, None]
     frequencies = torch.fft.rfftfreq(SURVEY_PX + 32)
     rate = -2 * math.pi * (along[:, first] - along[:, second])[..., None] * frequencies
-    agreement = [float((pairs * torch.exp(1j * rate * depth)).real.sum()) for depth in depths]
-    return float(depths[np.argmax(agreement)])
+    real, imaginary = pairs.real.contiguous(), pairs.imag.contiguous()
+
+    def agreement(depth: Tensor) -> float:
+        phase = rate * depth  # PyTorch's complex exponential would take ten times as long
+        return float((real * phase.cos() - imaginary * phase.sin()).sum())
+
+    return float(max(depths, key=agreement))
 
 
 def _depth_range(field: LightField, network: CoreNet) -> tuple[float, float]:
     """Return the depths between which the network finds lines in some windows."""
     depths, margin = plane_depths(MAX_PLANES), STRIDE
     counts = torch.zeros(MAX_PLANES * BINS_PER_PLANE)
-    windows = _survey_windows(field, margin)
+    size = min(SURVEY_PX, STRIDE * math.ceil(max(field.shape) / STRIDE))
+    windows = _survey_windows(field, margin, size)
     if len(windows) == 1:
         readings = [(windows[0], mirror) for mirror in MIRRORS[:2]]
     else:  # those around the middle, each in another mirror
