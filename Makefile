@@ -80,7 +80,7 @@ pages: $(READY)
 package-tests: $(READY)
 	@# tests/conftest.py sets the order.
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
-		--doctest-modules --ignore=tests/browser --ignore=tests/test_documentation.py \
+		-p no:nbmake --doctest-modules --ignore=tests/browser --ignore=tests/test_documentation.py \
 		tests hyperspy_stereo
 
 # What needs Jupyter: the widgets in a browser, and the tutorials. The first is run by make fresh.

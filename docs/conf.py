@@ -5,6 +5,7 @@ from pathlib import Path
 
 import mathjax
 from docutils import nodes
+from sphinx import addnodes
 
 from hyperspy_stereo import __version__
 
@@ -73,6 +74,16 @@ def caption_pictures(app, doctree):
             paragraph.replace_self(figure)
 
 
+def list_pages(app, pagename, templatename, context, doctree):
+    """Give the sidebar its pages; Sphinx would walk the entries of the whole API for each page."""
+    parts = app.env.tocs[app.config.root_doc].findall(addnodes.toctree)
+    context["parts_of_manual"] = [
+        (part["caption"], [(page, app.env.titles[page].astext()) for page in part["includefiles"]])
+        for part in parts
+    ]
+
+
 def setup(app):
+    app.connect("html-page-context", list_pages, priority=400)  # before the theme's own
     app.connect("doctree-read", caption_pictures)
     app.connect("env-updated", drop_widget_scripts)

@@ -73,7 +73,7 @@ def _add_path(cost, total, down, across, small, large):
                     best = min(best, came[k + 1] + small)
                 here[k] = cost[row, column, k] + best - least
                 total[row, column, k] += here[k]
-        before[:] = now
+        before, now = now, before
 
 
 def _lowest(total: np.ndarray) -> np.ndarray:
