@@ -72,6 +72,13 @@ def use_threads(monkeypatch):
     return lambda number: monkeypatch.setattr("numba.get_num_threads", lambda: number)
 
 
+@pytest.fixture
+def reports_without_figures(monkeypatch):
+    """For tests that read only the text of reports: the figures take seconds."""
+    for name in ("figures_html", "overview_html"):
+        monkeypatch.setattr(f"hyperspy_stereo.plotting.report.page.{name}", lambda _: "")
+
+
 @pytest.fixture(scope="session")
 def shared_data() -> Path:
     """Folder of real files beside the checkout; tests that need it skip where it is absent."""

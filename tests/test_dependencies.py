@@ -83,14 +83,21 @@ def requirements(project):
     return project["dependencies"]
 
 
+def statements(node: ast.AST):
+    """Yield all statements below a node, but for those that only a type checker reads."""
+    for child in ast.iter_child_nodes(node):
+        for_types = isinstance(child, ast.If) and "TYPE_CHECKING" in ast.dump(child.test)
+        if not isinstance(child, ast.expr) and not for_types:
+            yield child
+            yield from statements(child)
+
+
 @cache
 def imported(folder: str) -> set[str]:
     """What a folder's code imports, without the standard library and what is for types alone."""
     found = set()
     for path in (ROOT / folder).rglob("*.py"):
-        nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
-        checks = [n for n in nodes if isinstance(n, ast.If) and "TYPE_CHECKING" in ast.dump(n.test)]
-        for node in set(nodes) - {part for check in checks for part in ast.walk(check)}:
+        for node in statements(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Import):
                 found |= {alias.name.partition(".")[0] for alias in node.names}
             elif isinstance(node, ast.ImportFrom) and not node.level:

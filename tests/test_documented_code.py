@@ -29,7 +29,7 @@ from hyperspy_stereo.simulation.files import write_dm4, write_mib
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
-PART_OF_THE_DEMO = np.s_[16:56, 66:106]  # few lines, so that they are refined quickly
+PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
 
 
@@ -39,14 +39,14 @@ def blocks(page: Path, language: str) -> list[str]:
 
 @pytest.fixture(scope="module")
 def scan():
-    return simulate_scan((96, 96), (48, 48), seed=31, n_lines=5, line_width=2.0, scan_rotation=0.0)
+    return simulate_scan((48, 64), (48, 48), seed=31, n_lines=3, line_width=2.0, scan_rotation=0.0)
 
 
 @pytest.fixture(scope="module")
 def written(scan, tmp_path_factory):
     """The files that the pages open, small ones."""
     folder = tmp_path_factory.mktemp("files")
-    write_mib(folder / "scan.mib", scan.stack, scan=(96, 96), counter_depth=12)
+    write_mib(folder / "scan.mib", scan.stack, scan=(48, 64), counter_depth=12)
     vacuum = scan.vacuum.reshape(-1, *scan.vacuum.shape[-2:])
     write_mib(folder / "vacuum.mib", vacuum[None], scan=(len(vacuum), 1), counter_depth=12)
     nickel, _ = load_demo_scan()
@@ -90,7 +90,7 @@ def small(monkeypatch):
     monkeypatch.setattr(adapting, "adapt", lambda *_, **__: DetectorWeights.DEFAULT)
 
     clean = StereoPair.denoise
-    monkeypatch.setattr(StereoPair, "denoise", lambda pair, mask=None: clean(pair, mask, steps=10))
+    monkeypatch.setattr(StereoPair, "denoise", lambda pair, mask=None: clean(pair, mask, steps=2))
 
     quick = wave_fit.WaveFitSettings(slabs=(5,), foci=(0.0,), rounds=0, soft_rounds=0)
     monkeypatch.setattr(wave_fit, "count_by_wave", partial(wave_fit.count_by_wave, settings=quick))
@@ -98,6 +98,8 @@ def small(monkeypatch):
     full = simulation.random_specimen
     size = {"size": (112, 112)}
     monkeypatch.setattr(simulation, "random_specimen", lambda *a, **k: full(*a, **{**k, **size}))
+    scan = partial(simulation.simulate_4dstem, scan_shape=(32, 32), detector_shape=(16, 16))
+    monkeypatch.setattr(simulation, "simulate_4dstem", scan)
     around = topology.volume_around
     monkeypatch.setattr(
         topology, "volume_around", lambda lines, voxel_size: around(lines, 3 * voxel_size)

@@ -44,26 +44,36 @@ def test_the_demo_compares_with_the_truth_and_warns_of_nothing(tmp_path, capsys)
     assert {path.stem for path in tmp_path.glob("*.png")} == pictures
 
 
-def test_the_methods_of_a_scan_say_how_its_lines_were_chosen(tmp_path):
-    lines = load_demo_scan()[0].inav[30:94, 40:104].reconstruct(defocus_sign=1, min_length=30)
-    page = lines.report(tmp_path / "report.html").read_text("utf-8")
-    assert "Points with a confidence below" not in page
-    assert "mean probability of at least 0.5 and a projected length of at least 30 nm" in page
-    assert "halves of the electrons" in page
+@pytest.fixture(scope="module")
+def part():
+    return load_demo_scan()[0].inav[30:78, 48:96].deepcopy()
 
 
-def test_the_report_shows_what_was_cleaned_also_after_saving(tmp_path):
-    scan = load_demo_scan()[0].inav[30:94, 40:104].deepcopy()
+@pytest.fixture(scope="module")
+def report(part, tmp_path_factory):
+    """The report of saved lines, from a scan with four hot pixels."""
+    folder = tmp_path_factory.mktemp("report")
+    scan = part.deepcopy()
     scan.data[:, :, 12:14, 20:22] = 65535
-    lines = DislocationNetwork.load(scan.reconstruct(defocus_sign=1).save(tmp_path / "lines.npz"))
-    page = lines.report(tmp_path / "report.html").read_text("utf-8")
-    assert "the mean pattern with the disc" in page
-    assert re.search(r"<li>[^<]*not used: 4\.</li>", page)
+    path = scan.reconstruct(defocus_sign=1, min_length=30).save(folder / "lines.npz")
+    return DislocationNetwork.load(path).report(folder / "report.html").read_text("utf-8")
 
 
-def test_the_panel_of_a_light_field_finds_the_lines_of_its_scan():
-    scan = load_demo_scan()[0].inav[30:94, 40:104]
+def test_the_methods_of_a_scan_say_how_its_lines_were_chosen(report):
+    assert "Points with a confidence below" not in report
+    assert "mean probability of at least 0.5 and a projected length of at least 30 nm" in report
+    assert "halves of the electrons" in report
+
+
+def test_the_report_shows_what_was_cleaned_also_after_saving(report):
+    assert "the mean pattern with the disc" in report
+    assert re.search(r"<li>[^<]*not used: 4\.</li>", report)
+
+
+def test_the_panel_of_a_light_field_finds_the_lines_of_its_scan(part):
+    scan = part.deepcopy()
     lines = scan.reconstruct(defocus_sign=1)
+    assert lines.n_lines > 0
     panel = scan.virtual_stereo("light field").gui(display=False, augment=True)["ipywidgets"][
         "panel"
     ]

@@ -38,7 +38,7 @@ def wheel_python(tmp_path_factory) -> Path:
     # A line in a .pth adds the dependencies without running the .pth files next to them, so the
     # checkout's editable install stays unseen.
     (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    _run([*pip, "--python", python, "install", "--no-deps", wheel])
+    _run([*pip, "--python", python, "install", "--no-deps", "--no-compile", wheel])
     return python
 
 

@@ -19,9 +19,10 @@ from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import stereo_angle
-from hyperspy_stereo.plotting.report import page
 from hyperspy_stereo.simulation.files import write_mib
 from hyperspy_stereo.warning_classes import WarningLog, warnings_of
+
+pytestmark = pytest.mark.usefixtures("reports_without_figures")
 
 SIDE, STEP_NM, SEMI_ANGLE_MRAD = 40, 3.0, 60.0
 NUMBER = r"(-?\d+(?:\.\d+)?)"
@@ -51,14 +52,6 @@ def folder(tmp_path_factory):
     imwrite(folder / "left.tif", left[20:180, :160])
     imwrite(folder / "right.tif", right[26:186, :160])
     return folder
-
-
-@pytest.fixture(scope="module", autouse=True)
-def reports_without_figures():
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(page, "figures_html", lambda _: "")
-        patch.setattr(page, "overview_html", lambda _: "")
-        yield
 
 
 @contextmanager

@@ -14,7 +14,6 @@ from hyperspy_stereo.command.job import Job
 from hyperspy_stereo.command.job_table import read_job_table
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.simulation import simulate_scan
 from hyperspy_stereo.simulation.files import write_mib
 
 TABLE = """name,left,right,angle,pixel,align
@@ -23,6 +22,11 @@ broken,a.tif,broken.tif,6,2,no
 typo,a.tif,b.tif,six,2,no
 two,a.tif,b.tif,3,2,no
 """
+
+
+@pytest.fixture(scope="module")
+def counts():
+    return load_demo_scan()[0].data[50:90, 40:80]
 
 
 @pytest.fixture
@@ -40,6 +44,7 @@ def batch(folder, *options, out="out"):
         return status, {row["name"]: row for row in csv.DictReader(file)}
 
 
+@pytest.mark.usefixtures("reports_without_figures")
 def test_a_batch_goes_on_after_failures_and_does_only_what_is_missing(folder, capsys):
     status, rows = batch(folder)
     assert status == 1
@@ -56,6 +61,7 @@ def test_a_batch_goes_on_after_failures_and_does_only_what_is_missing(folder, ca
     assert (folder / "out/one/report.html").stat().st_mtime_ns == written
 
 
+@pytest.mark.usefixtures("reports_without_figures")
 def test_a_cluster_gives_the_same_results(folder):
     from distributed import Client
 
@@ -83,27 +89,26 @@ def test_tables_are_read_as_spreadsheets_save_them(text, encoding, tmp_path):
     assert Job.of_texts(record, tmp_path) == expected
 
 
-def test_a_pair_and_a_scan_with_the_sign_of_its_defocus(folder, monkeypatch):
+def test_a_pair_names_its_sources(folder, monkeypatch):
     monkeypatch.chdir(folder)
     assert main(["pair", "a.tif", "b.tif", "--angle", "6", "--geometry", "tiltless"]) == 0
     assert load("results/network.npz").metadata.Stereo.sources == ["a.tif", "b.tif"]
-    write_mib(
-        folder / "scan.mib", simulate_scan((64, 64), (32, 32), n_lines=4).stack, scan=(64, 64)
-    )
+
+
+@pytest.mark.usefixtures("reports_without_figures")
+def test_a_scan_follows_the_sign_of_its_defocus(folder, counts, monkeypatch):
+    monkeypatch.chdir(folder)
+    write_mib(folder / "scan.mib", counts, scan=counts.shape[:2])
     depths = []
     for sign in ("1", "-1"):
         assert (
-            main(["scan", "scan.mib", "--alpha", "60", "--pixel", "2", "--defocus-sign", sign]) == 0
+            main(["scan", "scan.mib", "--alpha", "60", "--pixel", "3", "--defocus-sign", sign]) == 0
         )
         depths.append(np.median(load("results/network.vtp").points[:, 2]))
     assert depths[0] > 0 > depths[1]
 
 
-@pytest.fixture(scope="module")
-def counts():
-    return load_demo_scan()[0].data[40:104, 30:94]
-
-
+@pytest.mark.usefixtures("reports_without_figures")
 def test_a_scan_gives_what_python_gives_and_its_image_and_calibration(counts, tmp_path):
     np.savez(tmp_path / "scan.npz", counts=counts)
     options = ["--alpha", "60", "--defocus-sign", "1", "--pixel", "3", "--device", "cpu"]
@@ -151,8 +156,9 @@ def test_a_measured_scan_without_a_band_is_refocused_and_calibrated(shared_data,
     assert load(tmp_path / "refocused.hspy").data.shape == (127, 127)
 
 
+@pytest.mark.usefixtures("reports_without_figures")
 def test_steps_of_the_file_that_pixel_replaces_are_named(counts, tmp_path, capsys):
-    scan = Diffraction4DStereo(counts[:48:2, :24])
+    scan = Diffraction4DStereo(counts[:32, :24])
     for axis, step in zip(scan.axes_manager.navigation_axes, (30, 60), strict=True):
         axis.scale, axis.units = step, "Å"
     scan.save(tmp_path / "scan.hspy")

@@ -41,7 +41,7 @@ def test_a_lazy_series_of_pairs(client):
 
 
 def test_a_series_of_scans(client):
-    stack = simulate_scan((64, 64), (32, 32), n_lines=4).stack
+    stack = simulate_scan((40, 40), (24, 24), n_lines=3).stack
     series = Diffraction4DStereo(np.stack([stack, stack]))
     assert_same_on_cluster(lambda: series.reconstruct(60, defocus_sign=1), client)
 

@@ -23,7 +23,7 @@ def difference(a, b):
 
 @pytest.fixture(scope="module")
 def scan():
-    return simulate_scan((96, 96), (32, 32), seed=1)
+    return simulate_scan((80, 80), (24, 24), seed=1)
 
 
 @pytest.fixture(scope="module")
@@ -89,7 +89,7 @@ def test_any_rotation_and_a_flip(rotation, flip, azimuth):
 
 
 def test_shift_of_contrast_does_not_pull_it():
-    shifting = simulate_scan((96, 96), (32, 32), seed=1, contrast_shift=3.0)
+    shifting = simulate_scan((80, 80), (24, 24), seed=1, contrast_shift=3.0)
     assert abs(difference(measure(shifting).angle, shifting.scan_rotation)) < 2
 
 
@@ -106,14 +106,14 @@ def test_rotating_the_patterns_rotates_the_result(scan, fit):
 
 
 def test_large_defocus():
-    far = simulate_scan((96, 96), (32, 32), seed=1, focus_depth=-600.0)
+    far = simulate_scan((80, 80), (24, 24), seed=1, focus_depth=-600.0)
     fit = measure(far)
     assert abs(difference(fit.angle, far.scan_rotation)) < 3
     assert fit.defocus == pytest.approx(600, abs=40)
 
 
 def test_dask_agrees(scan, fit):
-    lazy = da.from_array(scan.stack, chunks=(30, 96, 32, 32))
+    lazy = da.from_array(scan.stack, chunks=(30, 80, 24, 24))
     assert measure(scan, lazy).angle == pytest.approx(fit.angle, abs=1e-6)
 
 
@@ -124,7 +124,7 @@ def test_no_lines_no_answer():
 
 
 def test_evenly_defocused_scans_warn_about_the_sign():
-    even = simulate_scan((96, 96), (32, 32), seed=1, focus_depth=0.0)
+    even = simulate_scan((80, 80), (24, 24), seed=1, focus_depth=0.0)
     with pytest.warns(UserWarning, match="sign of"):
         measure(even)
 

@@ -1,10 +1,13 @@
 """Views of few electrons, cleaned by a network that learns from them alone."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 from scipy import ndimage as ndi
 
 from hyperspy_stereo import StereoPair
+from hyperspy_stereo.image import denoising
 from hyperspy_stereo.image.denoising import image_noise
 from hyperspy_stereo.scan.rectified import inside_scan, rectify
 
@@ -19,6 +22,11 @@ def clean_views(side=96):
 @pytest.fixture(scope="module")
 def noisy():
     return np.random.default_rng(0).poisson(20 * clean_views()) / 20.0
+
+
+@pytest.fixture(autouse=True)
+def small_batches(monkeypatch):
+    monkeypatch.setattr(denoising, "SETTINGS", replace(denoising.SETTINGS, batch=6))
 
 
 def error(views):

@@ -135,14 +135,14 @@ def test_a_fine_scan_far_from_the_focus_is_binned():
 
 
 def test_noise_alone_gives_no_lines_and_a_low_dose_warns():
-    empty = simulate_scan((48, 48), (32, 32), n_lines=0, dose=400)
+    empty = simulate_scan((32, 32), (32, 32), n_lines=0, dose=400)
     signal = as_signal(empty.stack).calibrate_disc(60).calibrate_kikuchi(37.0)
     with pytest.warns(UserWarning, match="dose is low"):
         assert signal.calibrate_rotation(0.0).reconstruct().n_lines == 0
 
 
 def test_a_foil_without_lines_needs_no_calibration():
-    empty = as_signal(simulate_scan((48, 48), (32, 32), n_lines=0).stack)
+    empty = as_signal(simulate_scan((32, 32), (32, 32), n_lines=0).stack)
     with pytest.warns(UserWarning, match="shows no lines"):
         assert empty.reconstruct(60, defocus_sign=1).n_lines == 0
     assert not empty.metadata.has_item("Stereo.scan_rotation")

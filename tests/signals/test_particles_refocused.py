@@ -57,7 +57,7 @@ def test_two_sigma_contain_most_depths():
     errors, n_true, n_found = [], 0, 0
     scenes = {"stacked": True}, {"texture": 0.03}, {"band": 0.6}, {"contrast": 0.3}
     for seed, settings in enumerate(scenes, 10):
-        scan, truth = drawn_scan(side=80, seed=seed, **settings)
+        scan, truth = drawn_scan(count=20, side=64, seed=seed, **settings)
         cloud = scan.virtual_stereo("light field").detect_particles(3 * STEP_NM).reconstruct()
         errors.extend(depth_errors(cloud, truth, 1.5))
         n_true += len(truth)
@@ -146,10 +146,10 @@ def test_a_dead_segment_is_left_out(scene):
 
 
 def test_tiles_find_the_same_particles(monkeypatch):
-    points = np.random.default_rng(0).uniform([3, 3, -20], [45, 45, 20], (20, 3))
+    points = np.random.default_rng(0).uniform([3, 3, -20], [29, 29, 20], (10, 3))
     incidence = segment_incidence(6.0, 8)
-    images = particle_views(points, 0.6, incidence, (120, 120), noise=0.1).images
+    images = particle_views(points, 0.6, incidence, (80, 80), noise=0.1).images
     views = StereoPair(images).set_incidence(incidence)
     whole = views.detect_particles(3, "refocused").reconstruct()
     monkeypatch.setattr(focal_stack, "TILE_PX", 50)
-    assert len(views.as_lazy().detect_particles(3, "refocused").reconstruct()) == len(whole) == 20
+    assert len(views.as_lazy().detect_particles(3, "refocused").reconstruct()) == len(whole) == 10

@@ -3,6 +3,7 @@
 import numpy as np
 import pytest
 from scipy.ndimage import map_coordinates
+from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry import incidence_pair, project
 from hyperspy_stereo.lines.fit import refine_lines, residual_maps
@@ -35,12 +36,10 @@ def dotted(curves, incidence, geometry="tiltless"):
         tangent = np.gradient(dense[:, :2], axis=0)
         tangent /= np.hypot(*tangent.T)[:, None]
         for v, shown in enumerate(project(dense, incidence, geometry, centre)):
-            dx, dy = x[..., None] - shown[:, 0], y[..., None] - shown[:, 1]
-            near = (dx**2 + dy**2).argmin(axis=-1)
+            near = cKDTree(shown).query(np.stack([x, y], axis=-1))[1]
             along = dense[near, 2]
             t = tangent[near]
-            d = -t[..., 1] * np.take_along_axis(dx, near[..., None], -1)[..., 0]
-            d += t[..., 0] * np.take_along_axis(dy, near[..., None], -1)[..., 0]
+            d = t[..., 0] * (y - shown[near, 1]) - t[..., 1] * (x - shown[near, 0])
             beside = 1.5 * np.sin(2 * np.pi * along / 22)
             dip = (0.25 + 0.15 * np.cos(2 * np.pi * along / 11)) * (1 - (d - beside) / 3)
             out[v] *= 1 - dip * np.exp(-0.5 * (d / 2) ** 2)

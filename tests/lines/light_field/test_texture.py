@@ -30,6 +30,6 @@ def test_texture_is_told_by_its_zones(by_zone, expected):
 
 @pytest.mark.parametrize("angle", [20.0, 60.0])
 def test_lines_that_every_part_of_the_disc_shows_alike_are_not_reported(angle):
-    drawn = simulate_scan((56, 56), (32, 32), n_lines=4, band_width=30.0, convergence_angle=angle)
+    drawn = simulate_scan((44, 44), (32, 32), n_lines=3, band_width=30.0, convergence_angle=angle)
     scan = Diffraction4DStereo(drawn.stack).calibrate_disc(angle).calibrate_kikuchi(0.0)
     assert scan.calibrate_rotation(drawn.scan_rotation).reconstruct().n_lines == 0

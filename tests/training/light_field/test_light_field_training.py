@@ -19,7 +19,9 @@ def test_updates_are_orthogonal():
     )
 
 
-def test_a_run_is_exported_and_does_worse_than_the_shipped_weights(tmp_path):
+def test_a_run_is_exported_and_does_worse_than_the_shipped_weights(tmp_path, monkeypatch):
+    # This specimen has synthetic lines, which are quick; that for training has many beams.
+    monkeypatch.setattr("hyperspy_stereo.training.light_field.train.VALIDATION_SEED", 90_005)
     config = {
         "engine": {"steps": 2, "bf16": False},
         "widths": [8, 8, 8],
