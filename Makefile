@@ -81,13 +81,15 @@ package-tests: $(READY)
 	@# tests/conftest.py sets the order.
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
 		-p no:nbmake --doctest-modules --ignore=tests/browser --ignore=tests/test_documentation.py \
+		--ignore=tests/test_documented_commands.py \
 		tests hyperspy_stereo
 
-# What needs Jupyter: the widgets in a browser, and the tutorials. The first is run by make fresh.
+# The widgets in a browser, the manual's commands, and the tutorials but for the first, which
+# make fresh runs.
 notebook-tests: $(READY)
 	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=5 --no-loadscope-reorder --nbmake \
 		--nbmake-timeout=600 --ignore=tests/browser/test_tutorial.py \
-		--ignore-glob='notebooks/01_*' tests/browser notebooks
+		--ignore-glob='notebooks/01_*' tests/browser tests/test_documented_commands.py notebooks
 
 lab: $(READY)
 	$(VENV)/bin/jupyter lab --notebook-dir=notebooks $(if $(filter 0,$(shell id -u)),--allow-root)

@@ -17,7 +17,7 @@ SHARED_DATA = Path(__file__).resolve().parents[2] / "shared" / "data"
 # First what has most to compile, then what is long, so that no process waits at the end.
 ORDER = (
     *("tests/simulation", "tests/lines", "tests/scan", "tests/particles"),
-    *("tests/signals", "tests/browser", "tests/test_documented_code", "notebooks", "tests", ""),
+    *("tests/signals", "tests/browser", "tests/test_documented_co", "notebooks", "tests", ""),
 )
 
 

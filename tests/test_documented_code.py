@@ -1,14 +1,10 @@
-"""Every code block of the README and of the pages in docs/ runs, in order, page by page."""
+"""All Python of the README and of the pages in docs/ runs, in order, page by page."""
 
 import ast
 import copy
 import doctest
-import json
 import re
-import shlex
 import shutil
-import subprocess
-import sys
 from functools import partial
 from pathlib import Path
 
@@ -231,35 +227,3 @@ def test_pictures_in_3d_end_their_block(page):
             before = [ast.unparse(step) for step in ast.parse(text).body[:-1]]
             lost = [step for step in before if re.match(r"(lines|cloud|crystal)\.plot\(", step)]
             assert lost == []
-
-
-@pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "json")], ids=lambda p: p.name)
-def test_settings_are_known(page, tmp_path):
-    """Blocks of JSON change the committed configuration of the detector."""
-    from hyperspy_stereo.training.config import CONFIGS, load_config
-    from hyperspy_stereo.training.detector.config import DetectorConfig
-
-    committed = json.loads((CONFIGS / "detector.json").read_text("utf-8"))
-    for text in blocks(page, "json"):
-        changed = json.loads(text)
-        (tmp_path / "mine.json").write_text(json.dumps(committed | changed))
-        config = load_config(tmp_path / "mine.json", DetectorConfig)
-        assert config.start == changed["start"]
-
-
-@pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "bash")], ids=lambda p: p.name)
-def test_commands_exist(page):
-    """Targets of make are there; programs know their arguments: what they do has its own tests."""
-    for line in "".join(blocks(page, "bash")).splitlines():
-        words = shlex.split(line, comments=True)
-        if not words:
-            continue
-        if words[0] == "make":
-            command = ["make", "--dry-run", *words[1:]]
-        elif words[0] == "hyperspy-stereo":
-            command = [sys.executable, "-m", "hyperspy_stereo.command", *words[1:], "--help"]
-        else:
-            assert words[:2] == ["python", "-m"]
-            command = [sys.executable, *words[1:4], "--help"]
-        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, f"{line}\n{done.stderr}"

@@ -1,0 +1,116 @@
+"""Every command in the README and the pages runs, in order, on small files and with small numbers.
+
+That takes minutes, so `make notebook-tests` runs this file, and `make test` does not.
+"""
+
+import json
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from functools import partial
+from pathlib import Path
+
+import pytest
+from distributed import Client
+from tifffile import imwrite
+
+from hyperspy_stereo import load
+from hyperspy_stereo.command.__main__ import main as run_command
+from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.simulation.files import write_dm4, write_mib
+from hyperspy_stereo.training import export
+from hyperspy_stereo.training.__main__ import main as run_training
+from hyperspy_stereo.training.config import CONFIGS
+from hyperspy_stereo.training.recipe.labels import labelled_pair, write_labelled
+
+ROOT = Path(__file__).resolve().parents[1]
+DOCS = ROOT / "docs"
+SMALLER = {"--count": "2", "--workers": "1"}
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+
+def blocks(page: Path, language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", page.read_text("utf-8"), re.DOTALL | re.M)
+
+
+def commands(page: Path) -> list[list[str]]:
+    lines = "".join(blocks(page, "bash")).splitlines()
+    return [words for line in lines if (words := shlex.split(line, comments=True))]
+
+
+def smaller(words: list[str]) -> list[str]:
+    return [SMALLER.get(before, word) for before, word in zip(["", *words], words, strict=False)]
+
+
+def test_all_pages_with_commands_are_tested_here():
+    pages = {page.name for page in DOCS.glob("*.md") if commands(page)}
+    assert pages == {"index.md", "command_line.md", "training.md", "contributing.md"}
+    assert [page.name for page in DOCS.glob("*.md") if blocks(page, "json")] == ["training.md"]
+
+
+@pytest.mark.parametrize(
+    "page", [ROOT / "README.md", DOCS / "contributing.md"], ids=lambda p: p.name
+)
+def test_targets_of_make_exist(page):
+    for program, *targets in commands(page):
+        assert program == "make"
+        subprocess.run(["make", "--dry-run", *targets], cwd=ROOT, capture_output=True, check=True)
+
+
+def test_the_installation_finds_all_it_needs():
+    """`make fresh` installs in earnest, and runs the demo."""
+    install, demo = commands(DOCS / "index.md")
+    assert install[:4] == ["python", "-m", "pip", "install"]
+    assert demo == ["hyperspy-stereo", "demo"]
+    trial = [sys.executable, *install[1:], "--dry-run", "--no-index", "--no-build-isolation"]
+    done = subprocess.run(trial, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    assert "does not provide the extra" not in done.stderr
+
+
+def test_jobs_and_batches(tmp_path, monkeypatch):
+    page = DOCS / "command_line.md"
+    monkeypatch.chdir(tmp_path)
+    counts = load_demo_scan()[0].data[50:90, 40:80]
+    write_mib("scan.mib", counts, counts.shape[:2])
+    for name, image in zip("ab", stereo_pair().data, strict=True):
+        write_dm4(f"{name}.dm4", image, 1.0)
+        imwrite(f"{name}.tif", image)
+    table = re.findall(r"^\| ((?:name|grain_\d) .*)\|$", page.read_text("utf-8"), re.MULTILINE)
+    Path("jobs.csv").write_text("\n".join(row.replace("|", ",") for row in table))
+
+    settings = {"processes": False, "n_workers": 1, "threads_per_worker": 1}
+    with Client(**settings, dashboard_address=None, set_as_default=False) as client:
+        client.write_scheduler_file("scheduler.json")
+        for program, *arguments in commands(page):
+            assert program == "hyperspy-stereo"
+            assert run_command(smaller(arguments)) == 0, arguments
+            out = Path(arguments[arguments.index("--out") + 1])
+            networks = [load(path) for path in out.rglob("network.npz")]
+            assert len(networks) == (2 if arguments[0] == "batch" else 1)
+            assert all(network.n_lines > 0 for network in networks)
+            shutil.rmtree(out)
+
+
+def test_longer_training(tmp_path, monkeypatch):
+    page = DOCS / "training.md"
+    monkeypatch.chdir(tmp_path)
+    pair = stereo_pair()
+    masks = pair.detect_dislocations().mask()
+    write_labelled("training_data/mine", [labelled_pair(*pair.data, *masks)])
+    (changes,) = blocks(page, "json")
+    config = json.loads((CONFIGS / "detector.json").read_text("utf-8")) | json.loads(changes)
+    config["engine"] |= {"steps": 2, "warmup": 1, "learning_rate": 0.001, "workers": 0}
+    config["validation"] |= {"physical": 2, "crude": 2, "side": 192}
+    Path("mine.json").write_text(json.dumps(config))
+    monkeypatch.setattr(export, "export_detector", partial(export.export_detector, scenes=4))
+
+    more = {"shards": ["--workers", "1"], "evaluate": ["--pairs", "1", "--workers", "1"]}
+    for words in commands(page):
+        assert words[:3] == ["python", "-m", "hyperspy_stereo.training"]
+        arguments = smaller(words[3:]) + more.get(words[3], [])
+        assert run_training(arguments) == 0, arguments
+    assert pair.detect_dislocations(weights="weights/mine.safetensors").mask().any()
