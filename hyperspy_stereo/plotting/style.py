@@ -42,6 +42,10 @@ def plain_style(draw: Callable[P, T]) -> Callable[P, T]:
         saved_on = plt.rcParams["savefig.facecolor"]
         with plt.style.context("default"):
             result = draw(*args, **kwargs)
+            is_interactive = plt.isinteractive()
+        # A notebook turns this on at its first figure. The style's end would turn it off again,
+        # and no later figure would be shown.
+        plt.rcParams["interactive"] = is_interactive
         if isinstance(result, Figure) and saved_on != "auto":
             # The user's style saves all figures on a colour of its own: paint over it.
             background = Rectangle((0, 0), 1, 1, fc=result.get_facecolor(), lw=0, zorder=-1)
