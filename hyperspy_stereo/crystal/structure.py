@@ -279,7 +279,7 @@ def face_centred_cubic(
     debye_waller_source: str = "",
     poisson_ratio: float = 0.3,
 ) -> Crystal:
-    """Make an f.c.c. element or random alloy, with perfect, Shockley and Frank Burgers vectors.
+    """Make a face-centred cubic element or alloy, with perfect, Shockley and Frank vectors.
 
     Parameters
     ----------

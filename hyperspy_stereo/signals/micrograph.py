@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class Micrograph(SafeSaving, Signal2D):
-    """One TEM, STEM or SEM image, or a film of them (navigation axis = time).
+    """One TEM, STEM or SEM image, or a series of them (navigation axis = time).
 
     Its methods are those of :class:`~hyperspy_stereo.StereoPair`. One view gives no depth, so call
     ``measure()`` on their maps where a pair's would be reconstructed, and ``link()`` on a film's.
