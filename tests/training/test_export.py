@@ -129,6 +129,19 @@ def test_recalibrating_leaves_the_network_as_it_is(exported, tmp_path):
     assert after["sha256"] in again.with_suffix(".md").read_text()
 
 
+def test_scenes_without_boundaries_calibrate_the_lines_alone(run, tmp_path, monkeypatch):
+    def scene_of_lines(seed, side):
+        scene = plain_scene(seed, side)
+        return dataclasses.replace(scene, label=scene.label & LINE)
+
+    monkeypatch.setattr(calibration, "physical_scene", scene_of_lines)
+    path = export.export_detector(run, "lines-3", tmp_path, data=tmp_path, scenes=2)
+    _, info = load_weights(path, "detector")
+    assert list(info["calibration"]) == list(info["calibration_error"]) == ["line"]
+    _, boundary = unet_probability(plain_scene(0, 64).clean[0], path)
+    assert np.isfinite(boundary).all()
+
+
 def test_weights_without_a_record_of_their_training_are_not_calibrated(tmp_path):
     network = build(CONFIG)
     info = {"name": "mine", "version": "1", "kind": "detector"}

@@ -128,6 +128,8 @@ def calibration_of(
         fitted, (stated, truth) = (
             scored_pixels([(view[number], view[2]) for view in half], bit) for half in halves
         )
+        if bit == BOUNDARY and not fitted[1].any():
+            continue  # few scenes have boundaries: their probability then stays as trained
         tables[kind] = fit_calibration(*fitted)
         before = reliability_of(stated, truth)
         after = reliability_of(calibrated(stated, tables[kind]), truth)
@@ -141,7 +143,7 @@ def calibration_of(
     # a little F1 is given up for fewer false lines, which become wrong depths
     best = levels[np.flatnonzero(f1 >= f1.max() - 0.007)[-1]]
     return {
-        # few scenes have boundaries: what does not hold on others is left out
+        # a table that does not hold on the other scenes is left out
         "calibration": {k: table for k, table in tables.items() if errors[k][1] <= errors[k][0]},
         "thresholds": (best, round(0.4 * best, 3)),
         "threshold_scores": {"levels": levels, "f1": f1.tolist()},
