@@ -30,7 +30,7 @@ def film(
 
     path = Path(path)
     if path.suffix.lower() != ".gif":
-        raise ValueError(f"a film is written as a .gif file; got {path.name!r}.")
+        raise ValueError(f"an animation is written as a .gif file; got {path.name!r}.")
     if not seconds > 0:
         raise ValueError(f"seconds={seconds!r}: give a time above 0 for each frame.")
     pictures = []

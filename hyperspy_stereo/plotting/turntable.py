@@ -110,7 +110,7 @@ def save_turntable(
         As in :func:`turntable_frames`.
     path : str or Path
         A ``.gif`` file, which loops for ever; or a folder, created if needed, that receives
-        ``frame_000.png``, ``frame_001.png``, ... for a film made by another program.
+        ``frame_000.png``, ``frame_001.png``, ... for an animation made by another program.
     seconds : float
         Duration of all frames together.
     show_progressbar : bool

@@ -1,4 +1,4 @@
-"""One image of a specimen, or a film of it: particles and dislocations in the plane."""
+"""One image of a specimen, or a series of it: particles and dislocations in the plane."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Micrograph(SafeSaving, Signal2D):
     """One TEM, STEM or SEM image, or a series of them (navigation axis = time).
 
     Its methods are those of :class:`~hyperspy_stereo.StereoPair`. One view gives no depth, so call
-    ``measure()`` on their maps where a pair's would be reconstructed, and ``link()`` on a film's.
+    ``measure()`` on their maps where a pair's would be reconstructed, or ``link()`` for a series.
 
     Examples
     --------
@@ -75,8 +75,8 @@ class Micrograph(SafeSaving, Signal2D):
 
         Returns
         -------
-        ParticleMap, or MapSeries of a film
-            ``.measure()`` gives sizes, classes and spectra, and ``.link()`` a film's tracks.
+        ParticleMap, or MapSeries for several frames
+            ``.measure()`` gives sizes, classes and spectra, and ``.link()`` the tracks of a series.
         """
         return self._as_views().detect_particles(diameter, method, show_progressbar, **settings)
 
@@ -97,7 +97,7 @@ class Micrograph(SafeSaving, Signal2D):
 
         Returns
         -------
-        DislocationMap, or MapSeries of a film
+        DislocationMap, or MapSeries for several frames
             ``.measure(thickness=...)`` gives the projected length and the density.
         """
         return self._as_views().detect_dislocations(method, weights, show_progressbar, **settings)
@@ -105,7 +105,7 @@ class Micrograph(SafeSaving, Signal2D):
     def denoise(
         self, mask: np.ndarray | None = None, steps: int = 600, show_progressbar: bool | None = None
     ) -> Micrograph:
-        """Denoise a low-dose image or film by a network that learns from it alone.
+        """Denoise a low-dose image or series by a network that learns from it alone.
 
         Parameters
         ----------
@@ -148,7 +148,7 @@ class Micrograph(SafeSaving, Signal2D):
         Raises
         ------
         TypeError, ValueError
-            If this is a film, the image is empty or too small, or an argument is out of range.
+            If this is a series, the image is empty or too small, or an argument is out of range.
 
         Examples
         --------
@@ -163,13 +163,13 @@ class Micrograph(SafeSaving, Signal2D):
         """Return the same data as one view, or as a series of single views."""
         if self.axes_manager.navigation_dimension > 1:
             raise ValueError(
-                "A Micrograph is one image or a film, but this one has "
+                "A Micrograph is one image or a series, but this one has "
                 f"{self.axes_manager.navigation_dimension} navigation axes: take one by inav[...]."
             )
         if has_channels(self.data):
             raise ValueError(
                 f"The data have the shape {self.data.shape} of a colour image, and are taken for a "
-                "film of narrow frames: give the array itself, Micrograph(signal.data)."
+                "series of narrow frames: give the array itself, Micrograph(signal.data)."
             )
         axes = list(self.axes_manager.as_dictionary().values())
         if self.axes_manager.navigation_dimension:
@@ -188,4 +188,4 @@ class Micrograph(SafeSaving, Signal2D):
 
 
 class LazyMicrograph(LazySignal2D, Micrograph):
-    """Lazy twin of :class:`Micrograph`: a film is read frame by frame."""
+    """Lazy twin of :class:`Micrograph`: a series is read frame by frame."""

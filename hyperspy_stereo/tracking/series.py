@@ -91,8 +91,8 @@ class TimeSeries(Sequence[Any]):
         particles = hasattr(self.results[0], "radius")
         if not particles and not hasattr(self.results[0], "points"):
             raise ValueError(
-                "Lines are linked in space, which takes two views of each frame. Of a film of one "
-                "view, measure() gives length and density frame by frame."
+                "Lines are linked in space, which takes two views of each frame. Of a series of "
+                "one view, measure() gives length and density frame by frame."
             )
         columns = (self._particles if particles else self._lines)(reach, gap)
         name = "particle" if particles else "line"
