@@ -25,7 +25,7 @@ def _profile(table, radius, line):
     at = min(max((radius - grid[0]) / grid[1], 0.0), values.shape[1] - 1.001)
     k = int(at)
     share = np.float32(at - k)
-    reach = radius + grid[3]
+    reach = min(radius, grid[4]) + grid[3]  # the table ends there, and no index is checked
     for q in range(len(line)):
         for j in range(min(int(reach * reach / grid[2]) + 3, line.shape[1])):
             line[q, j] = (1 - share) * values[q, k, j] + share * values[q, k + 1, j]

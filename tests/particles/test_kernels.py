@@ -28,6 +28,17 @@ def crowded_views(seed=0):
     return images, params, cameras, shape
 
 
+def test_a_radius_beyond_the_table_counts_as_its_largest():
+    table, camera = profile_table(ParticleShape(6.0)), one_view(1.0)
+    images, information = np.zeros((2, 1, 100, 100), np.float32), []
+    for image, radius in zip(images, (table.grid[4], 40.0), strict=True):
+        particle = np.array([[50, 50, 0, 1, radius]])
+        add_to(image, particle, camera, table, 1.0)
+        information.append(normal_equations(image, particle, camera, table)[0])
+    np.testing.assert_array_equal(*images)
+    np.testing.assert_array_equal(*information)
+
+
 @pytest.mark.parametrize(
     "shape", [ParticleShape(6.0), ParticleShape(6.0, exponent=0.0, blur=0.5), ParticleShape(20.0)]
 )
