@@ -35,14 +35,19 @@ def views_of(points, radius, noise=0.15):
     return StereoPair.from_segments(made.images, 3.0, AZIMUTHS, PIXEL, "nm")
 
 
-def test_large_ones_may_be_no_brighter():
+@pytest.mark.parametrize("seed", range(4))
+def test_large_ones_may_be_no_brighter(seed):
     """Discs of even brightness, as where a detector saturates."""
     points, radius = scene(60, 8)
     y, x = np.mgrid[:SIDE, :SIDE] * PIXEL
     beyond = [r - np.hypot(x - px, y - py) for (px, py, _), r in zip(points, radius, strict=True)]
     discs = np.clip(np.max(beyond, axis=0) / PIXEL + 0.5, 0, 1)
-    found = detect_particles(discs + np.random.default_rng(0).normal(0, 0.2, discs.shape))
-    assert len(found) == 68 and (found.radius * PIXEL > 0.9 * LARGE).sum() == 8
+    found = detect_particles(discs + np.random.default_rng(seed).normal(0, 0.2, discs.shape))
+    distance, nearest = cKDTree(found.positions * PIXEL).query(points[:, :2])
+    assert distance.max() < 0.5
+    np.testing.assert_allclose(found.radius[nearest] * PIXEL, radius, rtol=0.1)
+    # Two large discs overlap without adding up, and the misfit there can pass for a small one.
+    assert len(found) <= len(points) + 1
 
 
 @pytest.mark.parametrize(("small", "large"), [(60, 1), (30, 15)])

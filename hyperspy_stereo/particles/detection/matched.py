@@ -30,6 +30,9 @@ from hyperspy_stereo.particles.profile import (
 )
 
 MAX_FRACTION_AT_LIMIT = 0.15  # of the radii, at the largest that the profile is tabulated for
+# Radius of the largest filter in each search for large particles, over that of those found so far.
+# Their own size is tried before the next, whose filter takes two that touch for one.
+RADIUS_RATIOS = (np.inf, SETTINGS.step**0.5, SETTINGS.step)
 
 
 def detect_particles(
@@ -88,19 +91,21 @@ def detect_particles(
     found = _of_one_size(bright, shape, false_alarms)
     # A large particle is first detected as a cluster of small ones: try to replace them.
     known, larger, rest = np.zeros((0, 5)), None, bright
-    for _ in range(2):
+    for ratio in RADIUS_RATIOS:
         if found.shape is None or len(found) == 0:
             break
-        more = _find_larger(rest, found.shape, found.height, larger)
-        if more is None:
+        max_radius = np.inf if larger is None else ratio * larger.radius
+        more = _find_larger(rest, found.shape, found.height, max_radius)
+        if more is not None:
+            remainder = subtracted(rest, *more)
+            again = _of_one_size(remainder, found.shape, false_alarms)
+            # A real large particle reduces the total count; anything else adds detections.
+            if len(again) + len(more[0]) < len(found):
+                # The clusters also biased the typical height, so others may be found now.
+                known, larger = np.vstack([known, more[0]]), larger or more[1]
+                rest, found = remainder, again
+        if larger is None:
             break
-        rest = subtracted(rest, *more)
-        again = _of_one_size(rest, found.shape, false_alarms)
-        # A real large particle reduces the total count; anything else adds detections.
-        if len(again) + len(more[0]) >= len(found):
-            break
-        # The clusters also biased the typical height, so other particles may be found now.
-        known, larger, found = np.vstack([known, more[0]]), larger or more[1], again
     if larger is not None:
         factor = ground.pixels_to_bin(larger.radius)
         search = Search(
@@ -156,7 +161,7 @@ def _find_larger(
     view: NDArray[np.float32],
     shape: ParticleShape,
     heights: NDArray,
-    known: ParticleShape | None = None,
+    max_radius: float,
 ) -> tuple[NDArray, ParticleShape] | None:
     """Find single particles about twice the typical size or larger, and their shape."""
     # Bin until the bumps of a cluster are just resolved.
@@ -169,11 +174,10 @@ def _find_larger(
     image = flattened(image, int(SETTINGS.tile * largest), steps=False)
     if not _has_plateau(image, 0.75 * smallest, 0.45 * typical):
         return None
-    if known is not None:
-        largest = min(largest, SETTINGS.step * known.radius / factor)
+    largest_filter = min(largest, max_radius / factor)
     noise = max(ground.noise_level(image), 1e-3 * typical)
     rows = [np.zeros((0, 4))]
-    for k in range(int(np.log(largest / smallest) / np.log(SETTINGS.step)) + 1):
+    for k in range(int(np.log(largest_filter / smallest) / np.log(SETTINGS.step)) + 1):
         radius = smallest * SETTINGS.step**k
         coarser = max(1, int(radius / 2))
         size = replace(own, radius=radius, spread=0.0).binned(coarser)
@@ -184,7 +188,8 @@ def _find_larger(
         position = coarser * where + (coarser - 1) / 2
         rows.append(np.column_stack([position, significance, np.full(len(where), radius)]))
     x, y, _, radius = strongest(np.vstack(rows)).T
-    height = image[np.rint(y).astype(int), np.rint(x).astype(int)]
+    smooth = ndimage.uniform_filter(image, 3)  # a single pixel is too noisy for the test below
+    height = smooth[np.rint(y).astype(int), np.rint(x).astype(int)]
     # A larger particle is about as high as a typical one or higher; background is lower.
     spots = np.column_stack([x, y, 0 * x, height, radius])[height > 0.9 * typical]
     if len(spots) == 0:
