@@ -24,7 +24,7 @@ from hyperspy_stereo.lines.detection.detector_weights import (
     weights_name,
 )
 from hyperspy_stereo.lines.detection.line_width import line_width
-from hyperspy_stereo.neural.device import checked_device, working_precision
+from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 
 if TYPE_CHECKING:
@@ -354,8 +354,8 @@ class _Network:
     def __init__(self, module: ResidualUNet, device: str) -> None:
         import torch
 
-        self._number = working_precision(device)
-        module = module.eval().to(device, self._number)
+        # Not bfloat16: its rounding can tip the choice of scale, and with it which lines are found.
+        module = module.eval().to(device, torch.float32)
         # torch declares no call with memory_format alone
         self._module = module.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
         self._device = device
@@ -366,9 +366,9 @@ class _Network:
 
         with torch.inference_mode():
             given = torch.from_numpy(channels)[None].to(
-                self._device, self._number, memory_format=torch.channels_last
+                self._device, torch.float32, memory_format=torch.channels_last
             )
-            return torch.sigmoid(self._module(given)[0].float()).cpu().numpy()
+            return torch.sigmoid(self._module(given)[0]).cpu().numpy()
 
 
 def _detector(

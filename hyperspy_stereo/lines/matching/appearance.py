@@ -260,8 +260,6 @@ def _built(path: Path, stamp: tuple[int, ...]) -> torch.nn.Module:
 def _with_state(state: Mapping[str, Any], architecture: Mapping[str, Any]) -> torch.nn.Module:
     import torch
 
-    from hyperspy_stereo.neural.device import working_precision
-
     model = descriptor_network(
         tuple(architecture.get("widths", WIDTHS)), int(architecture.get("channels", CHANNELS))
     )
@@ -269,7 +267,7 @@ def _with_state(state: Mapping[str, Any], architecture: Mapping[str, Any]) -> to
     for layer in model:
         if isinstance(layer, torch.nn.ReLU):
             layer.inplace = True
-    model.eval().to(working_precision())
+    model.eval()
     return model.to(memory_format=torch.channels_last)  # type: ignore[call-overload]  # torch lacks it
 
 
@@ -353,8 +351,8 @@ def _descriptors(
             rows = min(_TILE, height - top)
             # The rows about a tile are given; what the network repeats beyond them is cut off.
             part = torch.from_numpy(padded[top : top + rows + 2 * _PAD[0]])[None, None]
-            found = model(part.to(bias.dtype, memory_format=torch.channels_last))
-            found = torch.nn.functional.normalize(found.float(), dim=1)[0]
+            found = model(part.to(torch.float32, memory_format=torch.channels_last))
+            found = torch.nn.functional.normalize(found, dim=1)[0]
             found = found[:, _PAD[0] : _PAD[0] + rows]
             found = (127 * found).round() if as_bytes else found
             out[top : top + rows] = found.permute((1, 0, 2) if along_rows else (1, 2, 0)).numpy()

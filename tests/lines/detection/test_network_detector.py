@@ -338,14 +338,12 @@ def test_folding_changes_nothing():
         assert torch.equal(net(x), expected)
 
 
-def test_short_numbers_change_little(monkeypatch):
-    # On either kind of processor: here both are made to compute in either.
+def test_a_processor_with_bfloat16_finds_the_same(monkeypatch):
     image = drawn((128, 160), [40, 110], noise=0.05)
     found = []
-    for number in (torch.float32, torch.bfloat16):
+    for is_supported in (lambda: False, lambda: True):
         module._built.cache_clear()
-        monkeypatch.setattr(module, "working_precision", lambda device, n=number: n)
+        monkeypatch.setattr(torch.cpu, "_is_avx512_bf16_supported", is_supported, raising=False)
         found.append(unet_probability(image)[0])
-    module._built.cache_clear()
-    assert 0 < np.abs(found[0] - found[1]).max() < 0.05
+    np.testing.assert_array_equal(*found)
     assert (found[0] > 0.5).any()
