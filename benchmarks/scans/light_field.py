@@ -222,13 +222,23 @@ def false_lines(scans: list[dict]) -> None:
     print(f"{len(scans)} foils without lines: {sum(counts)} false lines", flush=True)
 
 
+def thinned(counts: np.ndarray, fraction: float) -> np.ndarray:
+    """Keep a fraction of the electrons of a scan, at random."""
+    # Processors simulate a few counts differently. With one generator for the whole scan, the
+    # first of them would change the noise of all later patterns.
+    kept = np.empty_like(counts)
+    for position in np.ndindex(counts.shape[:2]):
+        kept[position] = np.random.default_rng(position).binomial(counts[position], fraction)
+    return kept
+
+
 def planned_scores(folder: Path | None, crystal: str, change: dict, number: int) -> list[float]:
     """Score one foil; lower doses are thinned from the highest, which is simulated once."""
     settings = USUAL | change | {"dose": max(DOSES)}
     name = "_".join(map(str, (crystal, *settings.values(), number)))
     scan = cached(folder, name, partial(planned_scan, crystal, settings, number))
     fraction = (USUAL | change)["dose"] / max(DOSES)
-    scan["counts"] = np.random.default_rng(0).binomial(scan["counts"], fraction)
+    scan["counts"] = thinned(scan["counts"], fraction)
     return score(calibrated(scan).reconstruct(), scan)
 
 
