@@ -222,7 +222,7 @@ def false_lines(scans: list[dict]) -> None:
     print(f"{len(scans)} foils without lines: {sum(counts)} false lines", flush=True)
 
 
-def thinned(counts: np.ndarray, fraction: float) -> np.ndarray:
+def thin_counts(counts: np.ndarray, fraction: float) -> np.ndarray:
     """Keep a fraction of the electrons of a scan, at random."""
     # Processors simulate a few counts differently. With one generator for the whole scan, the
     # first of them would change the noise of all later patterns.
@@ -238,7 +238,7 @@ def planned_scores(folder: Path | None, crystal: str, change: dict, number: int)
     name = "_".join(map(str, (crystal, *settings.values(), number)))
     scan = cached(folder, name, partial(planned_scan, crystal, settings, number))
     fraction = (USUAL | change)["dose"] / max(DOSES)
-    scan["counts"] = thinned(scan["counts"], fraction)
+    scan["counts"] = thin_counts(scan["counts"], fraction)
     return score(calibrated(scan).reconstruct(), scan)
 
 

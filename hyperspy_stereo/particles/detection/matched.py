@@ -89,23 +89,7 @@ def detect_particles(
     unit = ground.unit_of(view)
     bright = view * np.float32(shape.sign / unit)
     found = _of_one_size(bright, shape, false_alarms)
-    # A large particle is first detected as a cluster of small ones: try to replace them.
-    known, larger, rest = np.zeros((0, 5)), None, bright
-    for ratio in RADIUS_RATIOS:
-        if found.shape is None or len(found) == 0:
-            break
-        max_radius = np.inf if larger is None else ratio * larger.radius
-        more = _find_larger(rest, found.shape, found.height, max_radius)
-        if more is not None:
-            remainder = subtracted(rest, *more)
-            again = _of_one_size(remainder, found.shape, false_alarms)
-            # A real large particle reduces the total count; anything else adds detections.
-            if len(again) + len(more[0]) < len(found):
-                # The clusters also biased the typical height, so others may be found now.
-                known, larger = np.vstack([known, more[0]]), larger or more[1]
-                rest, found = remainder, again
-        if larger is None:
-            break
+    found, known, larger = _separate_large_particles(bright, found, false_alarms)
     if larger is not None:
         factor = ground.pixels_to_bin(larger.radius)
         search = Search(
@@ -118,6 +102,36 @@ def detect_particles(
     else:
         found = _with_wider_range(bright, found, false_alarms)
     return found.scaled(unit)
+
+
+def _separate_large_particles(
+    image: NDArray[np.float32], small: Detections, false_alarms: float
+) -> tuple[Detections, NDArray, ParticleShape | None]:
+    """Replace clusters of small detections by the large particles that they really are.
+
+    Returns the remaining small particles, the large ones (n, 5), and the shape of those, if any.
+    """
+    large = np.zeros((0, 5))
+    large_shape: ParticleShape | None = None
+    for ratio in RADIUS_RATIOS:
+        if small.shape is None or len(small) == 0:
+            break
+        max_radius = np.inf if large_shape is None else ratio * large_shape.radius
+        proposal = _find_larger(image, small.shape, small.height, max_radius)
+        if proposal is not None:
+            candidates, candidate_shape = proposal
+            residual = subtracted(image, candidates, candidate_shape)
+            # The clusters biased the typical height, so the small particles are detected anew.
+            remaining = _of_one_size(residual, small.shape, false_alarms)
+            # A real large particle reduces the total count; anything else adds detections.
+            if len(remaining) + len(candidates) < len(small):
+                image = residual
+                small = remaining
+                large = np.vstack([large, candidates])
+                large_shape = large_shape or candidate_shape
+        if large_shape is None:
+            break
+    return small, large, large_shape
 
 
 def _with_wider_range(

@@ -41,7 +41,7 @@ AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
 MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
 # Of the fitted scale of the angles; errors of the model lower it even with the right g.
 ANGULAR_SCALE_LIMITS = (0.86, 1.03)
-THICKNESS_ERROR = 0.16  # relative; holds for three in four scans of the benchmarks
+THICKNESS_ERROR = 0.16  # relative; covers the error in three of four scans of the benchmarks
 
 
 def refined_network(

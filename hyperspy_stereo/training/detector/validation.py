@@ -128,7 +128,8 @@ def calibration_of(
         fitted, (stated, truth) = (
             scored_pixels([(view[number], view[2]) for view in half], bit) for half in halves
         )
-        if bit == BOUNDARY and not fitted[1].any():
+        _, fitted_truth = fitted
+        if bit == BOUNDARY and not fitted_truth.any():
             continue  # few scenes have boundaries: their probability then stays as trained
         tables[kind] = fit_calibration(*fitted)
         before = reliability_of(stated, truth)
