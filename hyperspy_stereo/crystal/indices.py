@@ -8,6 +8,8 @@ from math import isfinite, lcm
 
 # fractions of lattice vectors in Burgers vectors have small denominators: 2, 3, 6, 12, ...
 LARGEST_DENOMINATOR = 48
+ROUNDING = 0.002  # of the largest index, by which a decimal may miss a fraction, as 0.333 does
+DECIMAL_DIGITS = 4
 
 
 def direction_label(indices: Sequence[Fraction | int], four: bool = False) -> str:
@@ -17,7 +19,7 @@ def direction_label(indices: Sequence[Fraction | int], four: bool = False) -> st
         first, second = (2 * u - v) / 3, (2 * v - u) / 3
         indices = (first, second, -first - second, w)
     below = lcm(*(index.denominator for index in indices))
-    whole = "".join(str(int(index * below)) for index in indices)
+    whole = _joined([int(index * below) for index in indices])
     return f"[{whole}]" if below == 1 else f"1/{below}[{whole}]"
 
 
@@ -25,7 +27,12 @@ def plane_label(hkl: Sequence[int], four: bool = False) -> str:
     """Write the indices of a plane, such as (1-11); with `four`, as Miller-Bravais."""
     h, k, last = hkl
     whole = (h, k, -h - k, last) if four else (h, k, last)
-    return "(" + "".join(str(int(i)) for i in whole) + ")"
+    return f"({_joined([int(index) for index in whole])})"
+
+
+def _joined(indices: list[int]) -> str:
+    """Write indices side by side; with spaces if one has several digits."""
+    return (" " if max(map(abs, indices)) > 9 else "").join(map(str, indices))
 
 
 def is_positive(indices: Sequence) -> bool:
@@ -43,6 +50,14 @@ def as_fractions(indices: Sequence[float | Fraction], name: str, hexagonal: bool
     if len(values) not in (3, 4) or not all(map(isfinite, values)):
         raise ValueError(f"{name} must be three or four finite numbers; got {given}.")
     exact = [Fraction(i).limit_denominator(LARGEST_DENOMINATOR) for i in values]
+    tolerance = ROUNDING * max(abs(float(value)) for value in values)
+    errors = [float(value - near) for value, near in zip(values, exact, strict=True)]
+    if max(map(abs, errors)) > tolerance:
+        # Decimals of an indexing program, which stand for no small fractions.
+        exact = [Fraction(f"{float(value):.{DECIMAL_DIGITS}g}") for value in values]
+    is_rounded = not all(i == int(i) for i in values)
+    if len(exact) == 4 and is_rounded and abs(float(sum(exact[:3]))) <= 3 * tolerance:
+        exact[2] = -exact[0] - exact[1]
     if not any(exact):
         raise ValueError(f"{name} must not be all zero.")
     if len(exact) == 4 and not hexagonal:

@@ -41,12 +41,15 @@ class CellLimits:
 
     # Angstrom: above the rounding of coordinates, below what atoms move in a phase
     tolerance: float = 0.01
+    # Of the cell: images of an atom that differ by less are one atom, typed with two decimals
+    rounding: float = 0.015
     l1_0_ratio: float = 1.2
     assumed_b: float = 0.005  # nm^2, between those of most metals at room temperature
     likely_angstrom: float = 1.5  # nm; nearly every cell has a shorter edge
 
 
 LIMITS = CellLimits()
+N_HALL_SYMBOLS = 530  # the settings of all space groups
 
 
 #: L1_0 crystals are indexed as f.c.c. ones, in a cell twice as large as that of their space group;
@@ -151,6 +154,7 @@ def _has_axes(bare: Crystal, rotations: np.ndarray) -> bool:
         return False
 
 
+GLIDE_PLANES: dict[str | None, tuple] = {"rock salt": (1, 1, 0), "fluorite": (1, 0, 0)}
 #: Where a, c and a + c glide in hexagonal metals: basal, prism and pyramidal planes.
 HEXAGONAL_PLANES = {
     (1, 1, 0): ((0, 0, 1), (1, 0, 0), (1, 0, 1)),
@@ -325,6 +329,8 @@ def _read_cif(path: Path, _changed: int) -> tuple[Crystal, str]:
     group = copy(parser.spacegroup)
     if len(listed) == len(group.symop_list):
         group.symop_list = [getSymOp(str(operation)) for operation in listed]
+    elif choice := _origin_choice(block):
+        group = _with_origin(group, choice)
     made, note = _crystal(path.stem, cell, group, atoms, positions)
 
     keys = ["_space_group_IT_number", "_symmetry_Int_Tables_number"]
@@ -338,6 +344,15 @@ def _read_cif(path: Path, _changed: int) -> tuple[Crystal, str]:
     return made, note
 
 
+def _origin_choice(block: Any) -> str | None:
+    """Return the origin choice that a .cif block names, as in "F d -3 m :2"."""
+    keys = ["_space_group_name_H-M_alt", "_symmetry_space_group_name_H-M"]
+    symbols = [str(block[key]).partition(":")[2] for key in keys if key in block]
+    key = "_space_group_IT_coordinate_system_code"
+    choices = [text.strip() for text in symbols + ([str(block[key])] if key in block else [])]
+    return next((choice for choice in choices if choice in ("1", "2")), None)
+
+
 def _crystal(
     name: str, cell: Sequence[float], group: SpaceGroup, atoms: Iterable[Any], positions: list
 ) -> tuple[Crystal, str]:
@@ -349,7 +364,8 @@ def _crystal(
     for atom, position in zip(atoms, positions, strict=True):
         element = "".join(c for c in atom.element if c.isalpha())  # "Ti4+" is Ti
         factors.setdefault(element, []).append(float(atom.Bisoequiv) / 100)
-        sites += _images(Site(element, tuple(position), float(atom.occupancy)), group, sites)
+        site = Site(element, tuple(_on_its_symmetry(position, group)), float(atom.occupancy))
+        sites += _images(site, group, sites)
     mean = {element: float(np.mean(values)) for element, values in factors.items()}
     debye_waller = {element: b if b > 0 else LIMITS.assumed_b for element, b in mean.items()}
     source = (
@@ -365,6 +381,28 @@ def _crystal(
 def _bare(name: str, lattice: Sequence[float], group: SpaceGroup) -> Crystal:
     """A crystal without atoms; diffpy counts other settings of a space group by thousands."""
     return Crystal(name, lattice, (), group.number % 1000, {})
+
+
+def _on_its_symmetry(position: Sequence[float], group: SpaceGroup) -> np.ndarray:
+    """Move an atom onto the axes and planes that it misses by rounding, as 0.333 does a third."""
+    images = np.array([each.R @ position + each.t for each in group.iter_symops()])
+    offsets = (images - position + 0.5) % 1 - 0.5
+    return position + offsets[np.abs(offsets).max(axis=1) < LIMITS.rounding].mean(axis=0)
+
+
+def _with_origin(group: SpaceGroup, choice: str) -> SpaceGroup:
+    """Return a space group with the operations of its origin choice "1" or "2", if it has two."""
+    import spglib
+    from diffpy.structure.spacegroupmod import SymOp
+
+    wanted = group.number % 1000, choice
+    for hall_number in range(1, N_HALL_SYMBOLS + 1):
+        setting = spglib.get_spacegroup_type(hall_number)
+        if setting is not None and (setting.number, setting.choice) == wanted:
+            operations = spglib.get_symmetry_from_database(hall_number) or {}
+            group = copy(group)
+            group.symop_list = list(map(SymOp, operations["rotations"], operations["translations"]))
+    return group
 
 
 def _images(site: Site, group: SpaceGroup, known: list[Site]) -> list[Site]:
@@ -392,7 +430,7 @@ def _with_burgers(crystal: Crystal, centres: list[np.ndarray]) -> Crystal:
         # The partials and planes of f.c.c. metals need their stacking.
         if not crystal.sites or crystal.face_centred:
             return replace(crystal, burgers=face_centred_families())
-        plane = (1, 1, 0) if crystal.packing == "rock salt" else (1, 1, 1)
+        plane = GLIDE_PLANES.get(crystal.packing, (1, 1, 1))
         return replace(crystal, burgers=(BurgersFamily("perfect", (0.5, 0.5, 0), (plane,)),))
     if len(centres) == 2 and len(operations) == 16 and crystal.packing == "f.c.c.":  # L1_0
         return replace(crystal, burgers=PRESETS["tial"].burgers)

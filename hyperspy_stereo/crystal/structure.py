@@ -187,7 +187,7 @@ class Crystal:
 
     @cached_property
     def packing(self) -> str | None:
-        """Face-centred packing of the atoms: "f.c.c.", "diamond", "rock salt", "other" or None."""
+        """Face-centred packing: "f.c.c.", "diamond", "rock salt", "fluorite", "other" or None."""
         if self.hexagonal or not self.sites:
             return None
         positions = np.array([site.position for site in self.sites], float)
@@ -201,8 +201,10 @@ class Crystal:
             return "f.c.c." if len(positions) else None
         quarters = 4 * (positions - positions[0])
         whole = np.round(quarters)
-        if len(positions) != 8 or np.abs(quarters - whole).max() > 4 * SAME:
+        if len(positions) not in (8, 12) or np.abs(quarters - whole).max() > 4 * SAME:
             return "other"
+        if len(positions) == 12:  # in half-Heusler alloys, three elements take these sites
+            return "fluorite" if len(self.elements) == 2 else "other"
         return "diamond" if (whole % 2).any() else "rock salt"
 
     @property
@@ -624,7 +626,7 @@ _PRESETS = (
         space_group=225,
         debye_waller={"Ce": 0.0035, "O": 0.0045},
         debye_waller_source="rounded from neutron diffraction near 300 K, 0.3 to 0.5 A^2",
-        burgers=face_centred_families(),
+        burgers=(BurgersFamily("perfect", (1 / 2, 1 / 2, 0), ((1, 0, 0),)),),
     ),
 )
 PRESETS = {preset.name.casefold(): preset for preset in _PRESETS + _STRUCTURAL_MATERIALS}

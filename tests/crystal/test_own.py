@@ -169,7 +169,7 @@ def test_lines_of_ones_own_crystal_glide_on_its_densest_planes(name, group, posi
         (225, [("Cu", (0, 0, 0))], 3, "(111)"),
         (216, [("Zn", (0, 0, 0)), ("S", (0.25, 0.25, 0.25))], 3, "(111)"),
         (225, [("Mg", (0, 0, 0)), ("O", (0.5, 0.5, 0.5))], 1, "(110)"),
-        (225, [("Ca", (0, 0, 0)), ("F", (0.25, 0.25, 0.25))], 1, "(111)"),
+        (225, [("Ca", (0, 0, 0)), ("F", (0.25, 0.25, 0.25))], 1, "(100)"),
     ],
 )
 def test_face_centred_crystals_have_partials_only_where_their_atoms_are_stacked_so(
