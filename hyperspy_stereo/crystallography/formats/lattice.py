@@ -17,7 +17,14 @@ if TYPE_CHECKING:
 MARK = "hyperspy_stereo:"
 LINE_LENGTH = 100  # ParaDiS reads lines into a short buffer
 BOX_MARGIN = 0.05  # of the longest side: periodic boxes fold back what touches them
-SIGN_NOTE = "Signs of b are consistent at junctions; their common sign was not measured."
+
+
+def sign_note(network: DislocationNetwork) -> str:
+    """Return a sentence on what is known about the signs of the Burgers vectors."""
+    stereo = network.provenance.get("Stereo", {})
+    if stereo.get("Refinement", {}).get("applied") and "Reflections" not in stereo:
+        return "Signs of b (FS/RH) were measured from the contrast of the lines."
+    return "Signs of b are consistent at junctions; their common sign was not measured."
 
 
 def nanometres_per_unit(network: DislocationNetwork, suffix: str) -> float:

@@ -9,13 +9,13 @@ import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.formats.lattice import (
-    SIGN_NOTE,
     description_lines,
     enclosing_box,
     nanometres_per_unit,
     network_of,
     numbers,
     read_description,
+    sign_note,
 )
 from hyperspy_stereo.geometry.pixel_size import METRES
 
@@ -41,7 +41,11 @@ def ca_text(network: DislocationNetwork) -> str:
     frame = network.crystal_frame or CrystalFrame("unknown", np.eye(3) / ANGSTROM_PER_NM)
     low, high = enclosing_box(points)
     line_numbers = [int(network.line_index[piece[0]]) for piece in pieces]
-    rows = ["CA_FILE_VERSION 6", "CA_LIB_VERSION 0.0.0", f"METADATA In Angstrom. {SIGN_NOTE}"]
+    rows = [
+        "CA_FILE_VERSION 6",
+        "CA_LIB_VERSION 0.0.0",
+        f"METADATA In Angstrom. {sign_note(network)}",
+    ]
     rows += description_lines(network, "METADATA", lines=line_numbers)
     rows += _structure(frame, vectors)
     rows += [f"SIMULATION_CELL_ORIGIN {numbers(low)}", "SIMULATION_CELL_MATRIX"]

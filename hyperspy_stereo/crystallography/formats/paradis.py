@@ -13,13 +13,13 @@ import numpy as np
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.formats.gliding import choose_planes, project_nodes, thinned
 from hyperspy_stereo.crystallography.formats.lattice import (
-    SIGN_NOTE,
     description_lines,
     enclosing_box,
     nanometres_per_unit,
     network_of,
     numbers,
     read_description,
+    sign_note,
 )
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.pixel_size import METRES
@@ -82,7 +82,11 @@ def data_text(network: DislocationNetwork) -> str:
     positions = points @ axes.T * nanometres / magnitude
     low, high = enclosing_box(positions[nodes])
     lines = [_as_ranges([tag[node] for node in path]) for path in paths]
-    rows = [f"# burgMag = {magnitude * METRES['nm']:.12g}", f"# {SIGN_NOTE}", f"# {movement}"]
+    rows = [
+        f"# burgMag = {magnitude * METRES['nm']:.12g}",
+        f"# {sign_note(network)}",
+        f"# {movement}",
+    ]
     rows += ["# The axes are those of the crystal: useLabFrame is not needed."]
     for name, axis in zip("XYZ", np.eye(3), strict=True):
         rows.append(f"# labFrame{name}Dir = [ {numbers(axis)} ]")
@@ -178,7 +182,7 @@ def read_data(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     Its box is taken as periodic: a line that leaves it is cut, and goes on at the opposite face.
     """
     head, found, body = text.partition("nodalData")
-    if not found or not text.endswith(("\n", "\r")):
+    if not found:
         raise ValueError("it has no nodalData, or was cut short")
     description, frame = read_description(head.splitlines())
     rows = [row.partition("#")[0] for row in body.splitlines()[1:]]
@@ -191,7 +195,11 @@ def read_data(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     records = {}
     for _ in range(count):
         domain, index, *position, n_arms, _ = take(7)
+        if (domain, index) in records:
+            raise ValueError(f"two nodes have the tag {domain:g},{index:g}; give each its own")
         records[domain, index] = position, take(8 * int(n_arms)).reshape(-1, 8)
+    if next(words, None) is not None:
+        raise ValueError(f"it has more nodes than its nodeCount of {count}; correct that number")
     node_of = {name: number for number, name in enumerate(records)}
     positions = np.array([position for position, _ in records.values()])
     arms = {
