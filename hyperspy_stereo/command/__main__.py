@@ -6,6 +6,7 @@ import argparse
 import atexit
 import gc
 import os
+import re
 import sys
 import warnings
 from collections.abc import Iterator, Sequence
@@ -41,7 +42,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
         return train(arguments[1:])
     parser = _parser()
-    options = parser.parse_args(arguments)
+    options = parser.parse_args(_with_negative_values_attached(arguments))
     log = WarningLog()
     try:
         with warnings.catch_warnings():
@@ -58,6 +59,18 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except KeyboardInterrupt:
         sys.stderr.write("Interrupted. Finished results are kept.\n")
         return INTERRUPTED
+
+
+def _with_negative_values_attached(arguments: list[str]) -> list[str]:
+    """Turn ``--g -2,0,0`` into ``--g=-2,0,0``; argparse would take the value for an option."""
+    attached: list[str] = []
+    for word in arguments:
+        follows_option = bool(attached) and re.fullmatch(r"--[a-z-]+", attached[-1])
+        if follows_option and re.match(r"-\d", word):
+            attached[-1] += f"={word}"
+        else:
+            attached.append(word)
+    return attached
 
 
 def _single(options: argparse.Namespace) -> int:

@@ -15,7 +15,12 @@ from hyperspy_stereo.cluster import as_finished
 from hyperspy_stereo.command.job import Job, reconstruct
 from hyperspy_stereo.command.job_table import SURPLUS, read_job_table
 from hyperspy_stereo.command.outputs import RECEIPT, print_line, remove_results, write_result
-from hyperspy_stereo.command.receipt import earlier_summary, signature_of, write_receipt
+from hyperspy_stereo.command.receipt import (
+    earlier_summary,
+    missing_files,
+    signature_of,
+    write_receipt,
+)
 from hyperspy_stereo.command.workers import client_of
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.warning_classes import WarningLog
@@ -68,9 +73,14 @@ def run_batch(table: Path, out: Path, scheduler: str | None, workers: int | None
         folder = out.absolute() / name
         try:
             job = _job_of(record, table.parent)
-            signature = signature_of(job, folder)
-            if (summary := earlier_summary(folder, signature)) is not None:
+            signature, missing = signature_of(job, folder), missing_files(job)
+            if (summary := earlier_summary(folder, signature, missing)) is not None:
                 row.update(summary, status="done")
+                if missing:
+                    files = ", ".join(getattr(job, setting).name for setting in missing)
+                    message = f"The result is kept, but could not be checked: {files} is missing."
+                    row["warnings"] = [*summary["warnings"], message]
+                    print_line(f"{name}: {message}")
                 continue
             remove_results(folder)  # now: the batch may be interrupted before this job's turn
             waiting.append((row, Task(job, folder, signature)))

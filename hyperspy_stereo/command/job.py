@@ -15,6 +15,7 @@ from hyperspy_stereo.command.outputs import Result
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
+    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.stereo_pair import StereoPair
 
@@ -25,6 +26,7 @@ SCAN_ONLY = (
     *FOR_REFINING,
     "beam_energy",
 )
+ENERGY_LIMITS_KEV = (10.0, 3000.0)
 YES, NO = ("yes", "true", "1"), ("no", "false", "0")
 STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
 
@@ -42,6 +44,12 @@ def _sign(text: str) -> int:
     if _number(text) not in (1, -1):
         raise ValueError
     return int(_number(text))
+
+
+def _energy(text: str) -> float:
+    if not ENERGY_LIMITS_KEV[0] <= _number(text) <= ENERGY_LIMITS_KEV[1]:
+        raise ValueError
+    return _number(text)
 
 
 def _method(text: str) -> str:
@@ -95,11 +103,11 @@ class Job:
     rotation: float | None = _option(_number, "scan rotation in degrees, if it is calibrated")
     flip: bool | None = _option(_yes_or_no, '"yes" if the detector is mirrored against the scan')
     kikuchi: float | None = _option(_number, "azimuth of the Kikuchi band, in degrees")
-    crystal: str | None = _option(str, 'name of the crystal, such as "Ni", to refine the lines')
+    crystal: str | Path | None = _option(str, '"Ni", ..., or a .cif file, to refine the lines')
     zone_axis: tuple[int, ...] | None = _option(_indices, "direction to the source, such as 0,3,2")
     g: tuple[int, ...] | None = _option(_indices, "reflection of the Kikuchi band, such as 2,0,0")
     azimuth: float | None = _option(_number, "direction of g in the scan, in degrees from x to y")
-    beam_energy: float | None = _option(_number, "in keV, if the file lacks it")
+    beam_energy: float | None = _option(_energy, "in keV, such as 200, if the file lacks it")
     pixel: float | None = _option(_number, "pixel size or scan step in nm, if the file lacks it")
     thickness: float | None = _option(_number, "foil thickness for the density, in nm")
     weights: Path | None = _option(Path, "your own .safetensors file for the U-Net")
@@ -120,7 +128,8 @@ class Job:
                 raise ValueError(
                     f"{option.name} is {text!r}; it must be: {option.metadata['help']}."
                 ) from None
-            if option.metadata["read"] is Path:
+            is_cif = option.name == "crystal" and text.lower().endswith(".cif")
+            if option.metadata["read"] is Path or is_cif:
                 values[option.name] = _located(text, folder)
         job = cls(**values)
         job._check()
@@ -272,10 +281,24 @@ def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
         options = _line_limits(job, scan.axes_manager.navigation_axes[0].units)
         options |= {"device": job.device, "weights": job.weights, "show_progressbar": False}
         lines = scan.reconstruct(job.alpha, job.defocus_sign, **options)
-        result = Result(scan.refine(lines, foil, False) if foil and lines.n_lines else lines)
+        result = Result(_refined(scan, lines, foil) if foil and lines.n_lines else lines)
     is_calibrated = scan.metadata.has_item("Stereo.scan_rotation")
     refocused = scan.refocus(show_progressbar=False) if is_calibrated else None
     return replace(result, scan=scan, refocused=refocused)
+
+
+def _refined(
+    scan: Diffraction4DStereo, lines: DislocationNetwork, foil: FoilOrientation
+) -> DislocationNetwork:
+    """Return the refined lines; if that is refused, those that were traced, with a warning."""
+    from hyperspy_stereo.warning_classes import CalibrationWarning
+
+    try:
+        return scan.refine(lines, foil, False)
+    except ValueError as refusal:
+        message = f"The lines are saved as traced, because they could not be refined. {refusal}"
+        warnings.warn(message, CalibrationWarning, stacklevel=2)
+        return lines
 
 
 def _foil(job: Job, scan: Diffraction4DStereo) -> FoilOrientation | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -30,13 +31,33 @@ def write_receipt(folder: Path, signature: dict[str, str], summary: dict[str, An
     write_file(folder / RECEIPT, json.dumps({"job": signature, "summary": summary}, indent=1))
 
 
-def earlier_summary(folder: Path, signature: dict[str, str]) -> dict[str, Any] | None:
-    """Return the key figures in a folder, if it has all results of a job with this signature."""
+def missing_files(job: Job) -> list[str]:
+    """Return the names of the settings of a job whose files are not there."""
+    from hyperspy_stereo.files.companions import files_behind
+
+    paths = {name: value for name, value in vars(job).items() if isinstance(value, Path)}
+    return [name for name, path in paths.items() if not path.exists() and not files_behind(path)]
+
+
+def earlier_summary(
+    folder: Path, signature: dict[str, str], missing: Sequence[str] = ()
+) -> dict[str, Any] | None:
+    """Return the key figures in a folder, if it has all results of a job with this signature.
+
+    Of `missing` files only the names are compared, and then any version will do: the job could not
+    be run again.
+    """
+
+    def comparable(job: dict[str, str]) -> dict[str, str]:
+        names = {name: job.get(name, "").rpartition(", ")[0] for name in missing}
+        return job | names | ({"version": ""} if missing else {})
+
     try:
         receipt = json.loads((folder / RECEIPT).read_text(encoding="utf-8"))
         is_whole = all((folder / name).is_file() for name in RESULT_FILES)
-        return receipt["summary"] if is_whole and receipt["job"] == signature else None
-    except (OSError, ValueError, KeyError, TypeError):
+        is_same = comparable(receipt["job"]) == comparable(signature)
+        return receipt["summary"] if is_whole and is_same else None
+    except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return None
 
 

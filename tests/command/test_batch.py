@@ -13,6 +13,7 @@ import pytest
 from hyperspy_stereo import CalibrationWarning, DislocationNetwork, load
 from hyperspy_stereo.command import batch, receipt, workers
 from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.command.job import Job
 from hyperspy_stereo.command.job_table import read_job_table
 from hyperspy_stereo.command.outputs import RESULT_FILES, Result, write_result
 from hyperspy_stereo.files.companions import files_behind
@@ -165,3 +166,37 @@ def test_a_scheduler_file_that_is_not_there_is_no_address(monkeypatch):
         workers.client_of("scheduler.json", None),
     ):
         pass
+
+
+def test_a_result_outlives_its_archived_scan():
+    write_scan("a.dat", 3)
+    write_scan("b.dat", 2)
+    run("scan", "a.dat")
+    Path("a.dat").unlink()
+    kept, added = run("scan", "a.dat", "b.dat")
+    assert (kept["status"], kept["lines"], added["lines"]) == ("done", "3", "2")
+    assert "could not be checked: a.dat is missing" in kept["warnings"]
+    assert load("out/a/network.npz").n_lines == 3
+
+
+def test_the_file_of_a_crystal_lies_beside_the_table_and_counts_by_its_content():
+    write_scan("day/a.dat", 1)
+    write_scan("day/alloy.cif", "iron")
+    texts = {
+        "scan": "a.dat",
+        "crystal": "alloy.cif",
+        "zone_axis": "011",
+        "g": "200",
+        "azimuth": "0",
+    }
+    job = Job.of_texts(texts, Path("day"))
+    before = receipt.signature_of(job, Path("out").absolute())
+    write_scan("day/alloy.cif", "aluminium")
+    assert job.crystal.is_file()
+    assert receipt.signature_of(job, Path("out").absolute()) != before
+
+
+def test_indices_may_begin_with_a_minus_and_volts_are_refused_at_once(capsys):
+    options = ["--crystal", "Ni", "--zone-axis", "-1,1,0", "--g", "-2,-2,0", "--azimuth", "-42"]
+    assert main(["scan", "missing.mib", *options, "--beam-energy", "300000"]) == 2
+    assert "keV" in capsys.readouterr().err
