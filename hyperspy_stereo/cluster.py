@@ -108,7 +108,9 @@ def _settings_of_a_job() -> Iterator[None]:
     import dask
     import numba
 
-    job, n_threads = object(), numba.get_num_threads()
+    from hyperspy_stereo.threads import thread_count
+
+    job, n_threads = object(), thread_count()
     with _lock:
         if not _running_jobs:
             # A job reads its own data: tasks sent back to the cluster could wait for its thread.

@@ -19,10 +19,20 @@ _lock = Lock()
 _before: list[int] = []
 
 
+def thread_count() -> int:
+    """Return how many threads numba may use, and leave those of PyTorch as the user set them."""
+    torch = sys.modules.get("torch")
+    before = None if torch is None else torch.get_num_threads()
+    count = numba.get_num_threads()  # its first call resets those of OpenMP (numba issue 9387)
+    if torch is not None and torch.get_num_threads() != before:
+        torch.set_num_threads(before)
+    return count
+
+
 def in_threads(function: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
     """Apply a function to items, as many at once as numba may use threads."""
     items = list(items)
-    number = min(numba.get_num_threads(), len(items))
+    number = min(thread_count(), len(items))
     if number < 2:
         return [function(item) for item in items]
     with shared_threads(number), ThreadPoolExecutor(number) as pool:

@@ -1,5 +1,8 @@
 """Views matched at once give what they give one after the other."""
 
+import os
+import subprocess
+import sys
 from threading import Thread
 
 import numpy as np
@@ -46,3 +49,12 @@ def test_torch_gets_its_threads_back_from_those_that_overlap():
         assert torch.get_num_threads() == in_a_new_thread(torch.get_num_threads) == 8
     finally:
         torch.set_num_threads(before)
+
+
+def test_the_first_use_leaves_the_users_threads_of_torch_alone():
+    code = (
+        "import torch; from hyperspy_stereo.threads import in_threads; torch.set_num_threads(1); "
+        "in_threads(abs, [1]); print(torch.get_num_threads())"
+    )
+    environment = os.environ | {"NUMBA_NUM_THREADS": "2", "OMP_NUM_THREADS": "2"}
+    assert subprocess.check_output([sys.executable, "-c", code], env=environment).strip() == b"1"

@@ -93,7 +93,8 @@ def detected_particles(
     """Detect particles in each view, or take those of `labels`, and return a ParticleMap."""
     import dask
     import dask.array as da
-    import numba
+
+    from hyperspy_stereo.threads import thread_count
 
     check_size(pair.data.shape, "detect_particles")
     if labels is None:
@@ -144,7 +145,7 @@ def detected_particles(
     wanted = (tasks, rows) if pair._lazy else (tasks, rows, images, responses)
     with progress(show_progressbar, SHORT):
         # Compiled kernels release the GIL, and numba's setting limits them; torch has its own.
-        threads = 1 if method in ("outlines", "sam") else numba.get_num_threads()
+        threads = 1 if method in ("outlines", "sam") else thread_count()
         found, rows, *shown = dask.compute(*wanted, scheduler="threads", num_workers=threads)
     if method == "matched" and _needs_refocusing(pair, found, diameter):
         return _refocused_map(pair, diameter, settings, show_progressbar)
