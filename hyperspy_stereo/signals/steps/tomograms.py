@@ -95,7 +95,7 @@ def _windows(series: ViewStack, window: int) -> list[np.ndarray]:
         )
     windows = np.split(np.arange(n_views), window * np.arange(1, round(n_views / window)))
     tilts_deg = np.degrees(series.incidence[:, 0] / 1000)
-    covered_deg = np.median([np.ptp(tilts_deg[views]) for views in windows])
+    covered_deg = min(np.ptp(tilts_deg[views]) for views in windows[:-1])
     if covered_deg < MIN_WINDOW_COVERAGE * np.ptp(tilts_deg):
         warnings.warn(
             f"A window of {window} views covers only {covered_deg:.0f} of {np.ptp(tilts_deg):.0f} "
