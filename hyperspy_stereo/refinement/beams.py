@@ -10,9 +10,12 @@ from scipy.linalg import expm
 
 from hyperspy_stereo.crystal.extinction import extinction_parameters, is_allowed
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.simulation.bands import row_potential
 from hyperspy_stereo.simulation.contrast.row_propagation import slice_tables
-from hyperspy_stereo.simulation.contrast.systematic_row import coupling_matrix, excitation_errors
+from hyperspy_stereo.simulation.contrast.systematic_row import (
+    coupling_matrix,
+    excitation_errors,
+    row_potential,
+)
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 
 N_STRONG_BEAMS = 4  # followed through the foil; superlattice beams between them come on top

@@ -14,7 +14,7 @@ from hyperspy_stereo.simulation.checks import finite, poissons_ratio, require
 from hyperspy_stereo.simulation.contrast.polyline import REACH
 from hyperspy_stereo.simulation.contrast.propagation import phases_of_rows, send_rows
 from hyperspy_stereo.simulation.contrast.smooth_field import smooth_field
-from hyperspy_stereo.simulation.dislocation import Dislocation
+from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.two_beam import bright_dark_field, displacement_change, slice_matrix
 from hyperspy_stereo.threads import in_threads
@@ -195,7 +195,7 @@ def iterate_images(
     points = np.array([plane.point for plane in specimen.boundaries]).reshape(-1, 3)
     normals = np.array([plane.normal for plane in specimen.boundaries]).reshape(-1, 3)
     boundaries = points, normals, np.array(specimen.grain_deviations)
-    faults = fault_triangles(specimen, beam.g)
+    faults = fault_triangles(specimen.faults, beam.g)
     inverse = tuple(np.float32(1 / xi) for xi in (beam.xi_g, beam.xi_g_abs, beam.xi_0_abs))
     nodes = _chebyshev_nodes(x), _chebyshev_nodes(y)
 
@@ -302,10 +302,12 @@ def smooth_core_width(lines: Sequence[Dislocation], box: np.ndarray, n_voxels: f
     return float(np.clip(min(cheapest, wanted), 10.0, 24.0))
 
 
-def fault_triangles(specimen: Specimen, g: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+def fault_triangles(
+    faults: Sequence[StackingFault], g: np.ndarray
+) -> tuple[np.ndarray, np.ndarray]:
     """Triangles of all strips with (c - a) x (b - a) along the strip's positive normal."""
     corners, turns = [np.zeros((0, 3, 3))], [np.zeros(0)]
-    for fault in specimen.faults:
+    for fault in faults:
         a, b = fault.edge_a, fault.edge_b
         corners.append(np.stack([a[:-1], a[1:], b[:-1]], axis=1))
         corners.append(np.stack([a[1:], b[1:], b[:-1]], axis=1))

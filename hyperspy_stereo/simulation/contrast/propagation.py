@@ -251,20 +251,25 @@ def rotations(phase, sine):
     for k in range(len(phase)):
         row, out = phase[k], sine[k]
         for i in range(len(row)):
-            t = row[i] - np.floor(row[i] + np.float32(0.5))
-            q = t * t
-            s = np.float32(-12.371288) * q + np.float32(41.269208)
-            s = s * q + np.float32(-76.594774)
-            s = s * q + np.float32(81.597644)
-            s = s * q + np.float32(-41.341480)
-            s = s * q + np.float32(6.283183)
-            c = np.float32(6.588696) * q + np.float32(-26.010810)
-            c = c * q + np.float32(60.179327)
-            c = c * q + np.float32(-85.451611)
-            c = c * q + np.float32(64.939203)
-            c = c * q + np.float32(-19.739206)
-            out[i] = s * t
-            row[i] = c * q + np.float32(1.0)
+            row[i], out[i] = cosine_and_sine(row[i])
+
+
+@compiled(inline="always", **FAST)
+def cosine_and_sine(turns):
+    """Cosine and sine of a phase in turns, in a form that the compiler turns into vector code."""
+    t = turns - np.floor(turns + np.float32(0.5))
+    q = t * t
+    s = np.float32(-12.371288) * q + np.float32(41.269208)
+    s = s * q + np.float32(-76.594774)
+    s = s * q + np.float32(81.597644)
+    s = s * q + np.float32(-41.341480)
+    s = s * q + np.float32(6.283183)
+    c = np.float32(6.588696) * q + np.float32(-26.010810)
+    c = c * q + np.float32(60.179327)
+    c = c * q + np.float32(-85.451611)
+    c = c * q + np.float32(64.939203)
+    c = c * q + np.float32(-19.739206)
+    return c * q + np.float32(1.0), s * t
 
 
 @compiled(**FAST)

@@ -102,16 +102,16 @@ def _propagate(beams, phase, entries, exits, entering, matrices, images):
                     for i in range(len(tile_entries)):
                         weight[i] = level - tile_entries[i]
                     for m in range(n_incidences):
-                        _enter(beams, entering[m], weight, waves[m])
+                        enter_foil(beams, entering[m], weight, waves[m])
                 if level >= first_exit:
                     # Each column ends between two levels: their intensities are interpolated.
                     for i in range(len(tile_exits)):
                         weight[i] = max(1 - abs(tile_exits[i] - level), 0)
                     for m in range(n_incidences):
-                        _add_intensity(beams, waves[m], weight, intensity[m])
+                        add_intensity(beams, waves[m], weight, intensity[m])
                 if level < last_exit:
                     _set_powers(beams, cosine[level, begin:], sine[level, begin:], factors)
-                    _cross_slice(beams, matrices, factors, shifted, waves)
+                    cross_slice(beams, matrices, factors, shifted, waves)
             for m in range(n_incidences):
                 for beam in range(n_beams):
                     image_row = images[m, beam, row, begin:]
@@ -120,7 +120,7 @@ def _propagate(beams, phase, entries, exits, entering, matrices, images):
 
 
 @compiled(_nrt=False, **VECTORISED)
-def _enter(beams, entering, crossed, waves):
+def enter_foil(beams, entering, crossed, waves):
     """Set the waves of the columns that have `crossed` less than one slice of the foil."""
     n_parts = 2 * len(beams)
     for part in range(n_parts):
@@ -147,7 +147,7 @@ def _set_powers(beams, cosine, sine, factors):
 
 
 @compiled(_nrt=False, **VECTORISED)
-def _cross_slice(beams, matrices, factors, shifted, all_waves):
+def cross_slice(beams, matrices, factors, shifted, all_waves):
     """Shift the phases of the beams of every incidence, and scatter them by a perfect slice."""
     n_beams = len(beams)
     for m in range(len(matrices)):
@@ -175,7 +175,8 @@ def _cross_slice(beams, matrices, factors, shifted, all_waves):
 
 
 @compiled(_nrt=False, **VECTORISED)
-def _add_intensity(beams, waves, weight, intensity):
+def add_intensity(beams, waves, weight, intensity):
+    """Add the intensity of every beam of a tile, with a weight for each column."""
     for i in range(TILE):
         for beam in range(len(beams)):
             a, b = waves[2 * beam * TILE + i], waves[(2 * beam + 1) * TILE + i]

@@ -105,6 +105,35 @@ def smooth_field(
     return sampled, SmoothField(origins, spacings, all_counts, start, values)
 
 
+def strain_on_grid(
+    segments: np.ndarray,
+    g: np.ndarray,
+    poisson_ratio: float,
+    axes: Sequence[np.ndarray],
+    core_width: float,
+) -> np.ndarray:
+    """Return the gradient (nz, ny, 3, nx) of g.R in turns per nm, with cores spread over some nm.
+
+    `segments` (n, 3, 3) are start, end and Burgers vector; `axes` are x, y and z of a cubic grid.
+    """
+    x, y, z = axes
+    start, end, burgers = segments.transpose(1, 0, 2)
+    length = np.linalg.norm(end - start, axis=1)
+    tangent = (end - start) / length[:, None]
+    # Counted from the point of each axis that is nearest to the grid, for single precision.
+    start = start - (x[0], y[0], z[0])
+    begin = (start * tangent).sum(axis=1)
+    anchor = start - begin[:, None] * tangent
+    m = np.cross(tangent, burgers)
+    square = np.full(len(m), core_width**2)
+    columns = [anchor, tangent, begin, begin + length, burgers @ g, tangent @ g, m, m @ g, square]
+    table = np.column_stack(columns).astype(np.float32)
+    gradient = np.zeros((len(z), len(y), 3, len(x)), np.float32)
+    constants = g.astype(np.float32), np.float32(poisson_ratio), float(x[1] - x[0])
+    in_threads(partial(_sum_segments, table, *constants, gradient), range(len(z)))
+    return gradient
+
+
 def _tight_pieces(sampled: SampledLines, box: np.ndarray, spread: float) -> list[_Piece]:
     """Lay grids around tight curves, for one halving of the core's width after the other."""
     pieces = []

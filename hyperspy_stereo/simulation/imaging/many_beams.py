@@ -1,35 +1,23 @@
-"""The patterns of a scan with many beams: overlapping discs, crossing bands, and backgrounds.
-
-Each band is followed through the foil by itself, and what they change is added up. That is right
-where one band is strong at a time, and wrong at a zone axis.
-"""
+"""The patterns of a scan with many beams: overlapping discs, crossing bands, and backgrounds."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import dataclass
 
 import numpy as np
 from scipy import fft, sparse
 from scipy.special import erfc
-from tqdm import tqdm
 
-from hyperspy_stereo.simulation.bands import crossing_bands, main_band
-from hyperspy_stereo.simulation.contrast.systematic_row import RowColumns, SystematicRow
+from hyperspy_stereo.simulation.contrast.strain_volume import Rays, strain_volume
 from hyperspy_stereo.simulation.imaging.aberrations import Aberrations, ray_displacement
-from hyperspy_stereo.simulation.imaging.band_images import (
-    add_band,
-    band_nodes,
-    incidence_lattice,
-    plain_transmission,
-)
+from hyperspy_stereo.simulation.imaging.dirt import shade_dirt
+from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, detector_signals
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
-from hyperspy_stereo.simulation.specimen import Specimen
+from hyperspy_stereo.simulation.reflections import excited_reflections
+from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 
-BANDS_WITH_DEFECTS = 1  # of the crossing ones; the weaker bands are those of a perfect, flat foil
-CROSSING_MARGIN = 8e-3  # rad beyond its edges up to which a crossing band is computed
+STEP_ALONG_BAND_PX = 0.8  # of the incidences
 TRIANGLE_VARIANCE_PX = 1 / 6  # of the weights by which a direction is shared among pixels
 # Thermal diffuse scattering: a Gaussian of this standard deviation in reciprocal space.
 THERMAL_SIGMA = 13.0  # 1/nm
@@ -79,75 +67,41 @@ class Camera:
 
 
 def many_beam_planes(
-    specimen: Specimen,
+    foil: PreparedFoil,
     microscope: Microscope,
     camera: Camera,
     scan_shape: tuple[int, int],
-    slicing: tuple[float, float],
+    slice_thickness: float,
     supersampling: int,
     aberrations: Aberrations,
     show_progressbar: bool = False,
 ) -> np.ndarray:
     """Return the mean signal (H W, Ny, Nx) of each pixel of the detector; vacuum is 1.
 
-    `slicing` is the largest height of a slice in nm and Poisson's ratio; `supersampling` the
-    number of incidences per pixel along g.
+    `slice_thickness` is in nm; `supersampling` is the number of incidences per pixel along g.
     """
-    step = microscope.pixel_size
+    specimen, step, pixel = foil.specimen, microscope.pixel_size, camera.rad_per_px
     spherical = {"C30": 1e6 * microscope.spherical_aberration}
-    defocus = specimen.thickness / 2 - microscope.focus_in(specimen.thickness)
+    focus = microscope.focus_in(specimen.thickness)
 
-    def shift_px(incidence: np.ndarray) -> np.ndarray:
+    def rays_of(incidence: np.ndarray) -> Rays:
         errors = ray_displacement(incidence, aberrations) + ray_displacement(incidence, spherical)
-        return (defocus * incidence + errors) / step
+        return Rays(incidence, errors - focus * incidence)
 
-    margin = int(np.abs(shift_px(camera.rays[camera.aperture > 0.01])).max()) + 2
-    y, x = (step * np.arange(-margin, n + margin) for n in scan_shape)
-    main = main_band(specimen, microscope)
-    columns = RowColumns(specimen, main, x, y, camera.cone, *slicing)
-    plain = plain_transmission(columns)[margin:-margin, margin:-margin]
-    planes = camera.aperture.astype(np.float32)[:, None, None] * plain
-    add = partial(_add_band, camera=camera, step=step, supersampling=supersampling, main=main)
+    reflections = excited_reflections(specimen, microscope)
+    edge_width = np.sqrt(max(camera.edge_width**2 - TRIANGLE_VARIANCE_PX, 0.01)) * pixel
+    steps = STEP_ALONG_BAND_PX * pixel, pixel / supersampling
+    radius = np.hypot(*camera.rays.T).max() + pixel
+    lattice = IncidenceLattice.over_probe(reflections, camera.cone, edge_width, steps, radius)
+    rays = rays_of(lattice.directions[lattice.lit])
+    volume = strain_volume(foil, reflections.basis, rays, scan_shape, step, slice_thickness)
+    pixels = camera.pixel_weights(lattice.directions).tocsr()
+    planes = detector_signals(volume, reflections, lattice, rays, pixels, show_progressbar)
 
-    def positions(incidence: np.ndarray) -> np.ndarray:
-        return shift_px(incidence) + margin
-
-    flat = replace(specimen, dislocations=(), kinds=(), faults=(), wedge=0 * specimen.wedge)
-    middle_x, middle_y = np.array(specimen.size)[:, None] / 2
-    perfect = np.zeros((len(planes), 1, 1), np.float32)
-    bands = [main, *crossing_bands(specimen, microscope)]
-    for number, row in enumerate(tqdm(bands, unit=" bands", disable=not show_progressbar)):
-        if row is main:
-            add(planes, columns, positions)
-        elif number <= BANDS_WITH_DEFECTS:
-            add(planes, RowColumns(specimen, row, x, y, camera.cone, *slicing), positions)
-        else:
-            one_column = RowColumns(flat, row, middle_x, middle_y, camera.cone, *slicing)
-            add(perfect, one_column, np.zeros_like)
-    planes += perfect * (plain / plain.mean())
-    np.maximum(planes, 0, out=planes)
     _scatter_inelastically(planes, camera, microscope, specimen.thickness)
     shade_spots(planes, specimen, camera.rays, microscope)
+    shade_dirt(planes, foil, rays_of(camera.rays), step)
     return planes
-
-
-def _add_band(
-    planes: np.ndarray,
-    columns: RowColumns,
-    positions: Callable[[np.ndarray], np.ndarray],
-    camera: Camera,
-    step: float,
-    supersampling: int,
-    main: SystematicRow,
-) -> None:
-    row, pixel = columns.row, camera.rad_per_px
-    edge_width = np.sqrt(max(camera.edge_width**2 - TRIANGLE_VARIANCE_PX, 0.01)) * pixel
-    # The fringes of a longer g are closer.
-    steps = 0.8 * pixel, pixel / supersampling * min(main.g_length / row.g_length, 1.0)
-    half_range = np.inf if row is main else row.width / 2 + CROSSING_MARGIN
-    lattice = incidence_lattice(row, camera.cone, edge_width, steps, half_range)
-    weights = camera.pixel_weights(lattice.directions.reshape(-1, 2))
-    add_band(planes, columns, lattice, band_nodes(columns, lattice, step), weights, positions)
 
 
 def _scatter_inelastically(

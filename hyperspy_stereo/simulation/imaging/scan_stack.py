@@ -43,6 +43,7 @@ from hyperspy_stereo.simulation.imaging.rendering import (
 from hyperspy_stereo.simulation.imaging.truth_maps import scanned_truth
 from hyperspy_stereo.simulation.imaging.view_geometry import kikuchi_azimuth, tiltless_geometry
 from hyperspy_stereo.simulation.specimen import Specimen
+from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.truth import ScanTruth, to_scan_frame
 from hyperspy_stereo.threads import in_threads
 
@@ -119,10 +120,10 @@ def scan_stack(
     slice_thickness, poisson_ratio, line_width, seed
         As `stereo_views.stereo_views`.
     show_progressbar : bool, default False
-        Show how many incidences, or bands, are done.
+        Show how many incidences are done.
     beams : {"two", "many"}
-        "two": g alone is excited. "many": six beams of its row, the bands of other reflections
-        that cross the disc, plasmons and thermal diffuse scattering, as on a microscope.
+        "two": g alone is excited. "many": up to eight beams of the whole reciprocal lattice at
+        each incidence, plasmons and thermal diffuse scattering, as on a microscope.
     aberrations : mapping, optional
         With many beams, aberrations of the probe by Krivanek's names, each in nm or as (nm,
         azimuth in the scan in degrees): ``{"C12": (8, 30), "C50": 1e6}``. The truth ignores them.
@@ -196,15 +197,16 @@ def scan_stack(
     if beams == "many":
         camera = Camera(detector_shape, centre, radius, edge_width, to_scan, 1e-3 * cone)
         ratio = poissons_ratio(specimen.poisson_ratio if poisson_ratio is None else poisson_ratio)
-        settings = (slice_thickness, ratio), supersampling, aberrations or {}, show_progressbar
-        planes = many_beam_planes(specimen, microscope, camera, shape, *settings)
+        foil = PreparedFoil(replace(specimen, poisson_ratio=ratio))
+        settings = slice_thickness, supersampling, aberrations or {}, show_progressbar
+        planes = many_beam_planes(foil, microscope, camera, shape, *settings)
         slots, aperture = np.arange(len(planes)).reshape(detector_shape), camera.aperture
     else:
         disc = centre, radius, edge_width
         sampling = sample_patterns(detector_shape, disc, microscope, to_scan, g, supersampling)
         planes = _planes(specimen, sampling, shape, microscope, slicing, show_progressbar)
         slots, aperture = sampling.slots, sampling.aperture
-    stack, vacuum = _recorded(
+    stack, vacuum = counted_patterns(
         planes, slots, aperture, radius, path, vacuum_shape, plane, background, microscope, rng
     )
     degrees = float(np.rad2deg(azimuth))
@@ -300,7 +302,7 @@ def _planes(
     return planes
 
 
-def _recorded(
+def counted_patterns(
     planes: np.ndarray,
     slots: np.ndarray,
     aperture: np.ndarray,

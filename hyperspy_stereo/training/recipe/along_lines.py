@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.scene import BOUNDARY, LINE
 from hyperspy_stereo.training.recipe.surroundings import windows
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.training.recipe.noise import log_uniform
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 
 
 @dataclass(frozen=True)

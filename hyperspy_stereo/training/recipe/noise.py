@@ -6,6 +6,7 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.recipe.warp import shifted_rows, smooth_field
 
 
@@ -104,11 +105,6 @@ def _add_glitch(current, rng):
         if not lost and rng.random() < 0.5:
             stripe *= np.exp(-np.arange(b - a) / (0.5 * length)).astype(np.float32)
         current[row : row + 1 + (rng.random() < 0.25), a:b] += stripe
-
-
-def log_uniform(rng: np.random.Generator, low: float, high: float) -> float:
-    """A number between two, uniformly distributed in its logarithm."""
-    return float(np.exp(rng.uniform(np.log(low), np.log(high))))
 
 
 def softened(image: np.ndarray, sigma: float) -> np.ndarray:

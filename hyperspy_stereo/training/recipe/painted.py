@@ -8,12 +8,12 @@ from dataclasses import replace
 import numpy as np
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.recipe import surroundings
 from hyperspy_stereo.training.recipe.along_lines import cover_with_particles, paint_trails
 from hyperspy_stereo.training.recipe.canvas import Canvas
 from hyperspy_stereo.training.recipe.line_appearance import random_appearance, random_style
 from hyperspy_stereo.training.recipe.lines2d import along_trace, line_group
-from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.real_grounds import Ground, paint_picture
 from hyperspy_stereo.training.recipe.scene import IGNORE, LINE, Scene
 from hyperspy_stereo.training.recipe.surroundings import Wall

@@ -9,10 +9,10 @@ import numpy as np
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.stereo_views import stereo_views, tilt_views
 from hyperspy_stereo.simulation.imaging.truth_maps import drawn_lines
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.simulation.specimens.random import random_specimen
 from hyperspy_stereo.simulation.truth import Truth
 from hyperspy_stereo.training.recipe.apparent import apparent_lines
-from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.scene import (
     AMBIGUOUS,
     BOUNDARY,

@@ -10,9 +10,9 @@ import numpy as np
 from scipy import ndimage as ndi
 
 from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.topology.masks import near
 from hyperspy_stereo.training.recipe.canvas import Canvas
-from hyperspy_stereo.training.recipe.noise import log_uniform
 from hyperspy_stereo.training.recipe.scene import BOUNDARY
 
 ENDINGS = (".png", ".tif", ".tiff", ".jpg")

@@ -7,8 +7,13 @@ import pytest
 
 from hyperspy_stereo.scan.bands import find_bands
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.simulation import FoilOrientation, Microscope, Specimen, simulate_4dstem
-from hyperspy_stereo.simulation.bands import crossing_bands
+from hyperspy_stereo.simulation import (
+    Dislocation,
+    FoilOrientation,
+    Microscope,
+    Specimen,
+    simulate_4dstem,
+)
 from hyperspy_stereo.simulation.imaging.aberrations import ray_displacement
 
 SMALL = {"scan_shape": (4, 4), "beams": "many", "descan": np.zeros((2, 2)), "background": 0.0}
@@ -50,11 +55,20 @@ def test_the_mean_pattern_shows_both_edges_of_the_band():
 
 def test_at_a_zone_axis_bands_compete():
     specimen = replace(perfect_foil((0, 0, 1)), size=(16.0, 16.0))
-    strongest = crossing_bands(specimen, Microscope())[0]
-    assert strongest.g @ specimen.beam.g == pytest.approx(0, abs=1e-6)
     scan, _ = simulate_4dstem(specimen, Microscope(), detector_shape=(32, 32), beams="many")
     with pytest.warns(UserWarning, match="zone axis"):
         scan.calibrate_disc().calibrate_kikuchi()
+
+
+def test_rounding_does_not_choose_among_equivalent_reflections():
+    line = Dislocation([[0, 4, 30], [16, 12, 90]], [0.18, 0.1, 0.14])
+    specimen = replace(perfect_foil((0, 0, 1)), size=(16.0, 16.0), dislocations=(line,), kinds=())
+    nudged = replace(specimen, orientation=specimen.orientation * (1 + 1e-15 * np.arange(3)))
+    first, second = (
+        simulate_4dstem(each, Microscope.noiseless(), detector_shape=(24, 24), **SMALL)[0].data
+        for each in (specimen, nudged)
+    )
+    np.testing.assert_allclose(first, second, atol=1e-4)
 
 
 def test_a_specimen_without_orientation_warns():

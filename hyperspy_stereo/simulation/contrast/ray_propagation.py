@@ -1,0 +1,177 @@
+"""Any beams along inclined rays through a strained foil (Darwin-Howie-Whelan equations).
+
+Each incidence has beams of its own, and meets the foil where its rays do. So every view samples the
+specimen at other places, as on a microscope.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.simulation.contrast.propagation import cosine_and_sine
+from hyperspy_stereo.simulation.contrast.row_propagation import (
+    TILE,
+    VECTORISED,
+    add_intensity,
+    cross_slice,
+    enter_foil,
+    slice_tables,
+)
+from hyperspy_stereo.simulation.contrast.strain_volume import Rays, StrainVolume
+
+CACHE_LINE_BYTES = 64
+DITHER_STEPS = 0.7548776662, 0.5698402910  # their multiples fill a square evenly (M. Roberts, 2018)
+
+
+def beam_intensities(
+    volume: StrainVolume, rays: Rays, components: np.ndarray, half_slices: np.ndarray
+) -> np.ndarray:
+    """Return the images (m, n_beams, ny, nx) of all beams behind the foil, for m incidences.
+
+    Parameters
+    ----------
+    volume : StrainVolume
+        The foil.
+    rays : Rays
+        Where the m incidences cross it.
+    components : (m, n_beams, 2) ndarray
+        The reflection of each beam in the basis of the volume. The first beam is the direct one.
+    half_slices : (m, n_beams, n_beams) complex ndarray
+        Scattering matrices of half a perfect slice.
+    """
+    n_incidences, n_beams = components.shape[:2]
+    faces = ((volume.faces - volume.depths[0]) / volume.slice_height).astype(np.float32)
+    # A ray meets a tilted face at (the level of a vertical one + offset) times a factor.
+    face_offset = rays.at(volume.depths[:1])[:, 0] @ volume.slope / volume.slice_height
+    face_factor = 1 / (1 - rays.slopes @ volume.slope)
+    images = np.empty((n_incidences, n_beams, *faces.shape[1:]), np.float32)
+    _propagate(
+        tuple(range(n_beams)),  # its length is part of its type, so that loops are unrolled
+        (volume.steps.ravel(), volume.lateral.ravel()),
+        _layout(volume),
+        (_nearest_columns(volume, rays), rays.slopes.astype(np.float32)),
+        (faces, face_offset.astype(np.float32), face_factor.astype(np.float32)),
+        np.ascontiguousarray(components, np.float32),
+        slice_tables(half_slices, np.zeros(n_incidences, int)),
+        images,
+    )
+    return images
+
+
+def _layout(volume: StrainVolume) -> tuple[int, ...]:
+    """Return the strides in both flat arrays: of a row of the scan, and of the second component."""
+    row, _, component, _, _ = np.array(volume.steps.strides) // volume.steps.itemsize
+    lateral_row, _, lateral_axis, _ = np.array(volume.lateral.strides) // volume.lateral.itemsize
+    subdivision = volume.steps.shape[3]
+    return int(subdivision * row), int(component), int(lateral_row), int(lateral_axis)
+
+
+def _nearest_columns(volume: StrainVolume, rays: Rays) -> np.ndarray:
+    """Return where each ray reads each level (m, levels, 2), in `steps` and in `lateral`, flat.
+
+    Columns are not interpolated: on the two sides of a core they gain opposite half turns, whose
+    mean would be no strain at all. Instead each ray is moved by its own fraction of a column, so
+    that the errors of neighbouring incidences cancel.
+    """
+    subdivision = volume.steps.shape[3]
+    level = np.arange(len(volume.depths))
+    positions = rays.at(volume.depths) / volume.pixel_size + volume.margin
+    dither = (0.5 + np.outer(np.arange(len(positions)), DITHER_STEPS)) % 1
+    x, y = np.moveaxis((positions * subdivision + dither[:, None]).astype(int), -1, 0)
+    fine = np.ravel_multi_index(
+        (y, level, 0, x % subdivision, x // subdivision), volume.steps.shape
+    )
+    x, y = np.moveaxis(np.rint(positions).astype(int), -1, 0)
+    return np.stack([fine, np.ravel_multi_index((y, level, 0, x), volume.lateral.shape)], axis=-1)
+
+
+@compiled(nogil=True, **VECTORISED)
+def _propagate(beams, arrays, layout, rays, faces, components, tables, images):
+    n_beams = len(beams)
+    indices, slopes = rays
+    levels_of_faces, face_offset, face_factor = faces
+    entering, matrices = tables
+    n_rows, width = images.shape[2:]
+    phases = _aligned_zeros(indices.shape[1], 2 * TILE)
+    crossed = np.zeros((2, TILE), np.float32)  # the levels at which a tile enters and leaves
+    work = _aligned_zeros(5, 2 * n_beams * TILE)
+    buffers, intensity = (work[:1], work[1], work[2], work[3]), work[4]
+    for row in range(n_rows):
+        for begin in range(0, width, TILE):
+            for m in range(len(images)):
+                _read_phases(arrays, layout, row, begin, indices[m], slopes[m], phases)
+                for face in range(2):
+                    for i in range(TILE):
+                        level = levels_of_faces[face, row, min(begin + i, width - 1)]
+                        crossed[face, i] = (level + face_offset[m]) * face_factor[m]
+                crystal = components[m], entering[m], matrices[m : m + 1]
+                _cross_foil(beams, crystal, phases, crossed, buffers, intensity)
+                for beam in range(n_beams):
+                    out = images[m, beam, row, begin:]
+                    for i in range(min(TILE, width - begin)):
+                        out[i] = intensity[beam * TILE + i]
+
+
+@compiled()
+def _aligned_zeros(n_rows, width):
+    """Return zeros that begin a cache line: vectors across two lines take half as long again."""
+    spare = np.zeros(n_rows * width + CACHE_LINE_BYTES // 4, np.float32)
+    start = (CACHE_LINE_BYTES - np.int64(spare.ctypes.data) % CACHE_LINE_BYTES) // 4
+    return spare[start : start + n_rows * width].reshape(n_rows, width)
+
+
+@compiled(_nrt=False, **VECTORISED)
+def _read_phases(arrays, layout, row, begin, indices, slopes, phases):
+    """Write what both vectors of the basis gain along the rays of one tile."""
+    steps, lateral = arrays
+    row_stride, component_stride, lateral_row_stride, lateral_axis_stride = layout
+    slope_x, slope_y = slopes[0], slopes[1]
+    for level in range(len(phases)):
+        out = phases[level]
+        # Unsigned indices cannot wrap around, which lets these loops become vector code.
+        first = np.uint64(row * row_stride + begin + indices[level, 0])
+        second = first + np.uint64(component_stride)
+        x = np.uint64(row * lateral_row_stride + begin + indices[level, 1])
+        y = x + np.uint64(lateral_axis_stride)
+        for i in range(np.uint64(TILE)):
+            out[i] = steps[first + i] + slope_x * lateral[x + i] + slope_y * lateral[y + i]
+            out[np.uint64(TILE) + i] = steps[second + i]
+
+
+@compiled(_nrt=False, **VECTORISED)
+def _cross_foil(beams, crystal, phases, crossed, buffers, intensity):
+    """Send one tile of rays from the entrance face to the exit face."""
+    components, entering, matrices = crystal
+    waves, factors, shifted, weight = buffers
+    entries, exits = crossed[0], crossed[1]
+    first_entry, last_entry, first_exit, last_exit = entries[0], entries[0], exits[0], exits[0]
+    for i in range(TILE):
+        first_entry, last_entry = min(first_entry, entries[i]), max(last_entry, entries[i])
+        first_exit, last_exit = min(first_exit, exits[i]), max(last_exit, exits[i])
+    last_level = min(int(last_exit) + 1, len(phases))
+    intensity[:] = 0
+    for level in range(max(int(np.floor(first_entry)), 0), last_level + 1):
+        if level < last_entry + 1:
+            for i in range(TILE):
+                weight[i] = np.float32(level) - entries[i]
+            enter_foil(beams, entering, weight, waves[0])
+        if level > first_exit - 1:
+            # Each ray ends between two levels: their intensities are interpolated.
+            for i in range(TILE):
+                distance = abs(max(exits[i], np.float32(0.0)) - np.float32(level))
+                weight[i] = max(np.float32(1.0) - distance, np.float32(0.0))
+            add_intensity(beams, waves[0], weight, intensity)
+        if level < last_level:
+            _set_factors(beams, components, phases[level], factors)
+            cross_slice(beams, matrices, factors, shifted, waves)
+
+
+@compiled(_nrt=False, **VECTORISED)
+def _set_factors(beams, components, phases, factors):
+    """Write the phase factor of each diffracted beam."""
+    for beam in range(1, len(beams)):
+        a, b = components[beam, 0], components[beam, 1]
+        out = factors[2 * beam * TILE :]
+        for i in range(TILE):
+            out[i], out[TILE + i] = cosine_and_sine(a * phases[i] + b * phases[TILE + i])

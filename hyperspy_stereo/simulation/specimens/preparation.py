@@ -1,0 +1,140 @@
+"""A foil as it is prepared and mounted: tilted, with split cores, free faces, damage and dirt.
+
+Free faces and damage are approximations that make a reconstruction tolerant. They are no model to
+measure against.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+import numpy as np
+from numpy.typing import ArrayLike
+
+from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault, simplified
+from hyperspy_stereo.simulation.specimen import Specimen
+
+GLIDING_KINDS = ("line", "threading", "pile-up", "dipole", "tangle", "junction")
+POINT_SPACING_NM = 2.0
+STRAIGHTNESS_NM = 0.1  # points nearer than this to the chord of their neighbours are dropped
+MIN_IMAGE_SLOPE = 0.1  # a line that grazes a face goes on straight
+CONTINUATION_NM = 2000.0
+DIRECTION_POINTS = 10  # over which the direction of a line at a face is taken
+
+
+@dataclass(frozen=True, eq=False)
+class PreparedFoil:
+    """A specimen with what an ideal, level foil lacks. Lengths are nm.
+
+    Attributes
+    ----------
+    specimen : Specimen
+        Its thickness is counted along the beam, from an entrance face that is at z = 0 in the
+        middle of the field.
+    slope : (2,) ndarray
+        dz/dx and dz/dy of the entrance face.
+    split_width : float
+        Distance between the partials of each gliding line; 0 for compact cores.
+    is_relaxed : bool
+        Whether the faces are free of shear.
+    cluster_spacing, cluster_radius : float
+        Of the defect clusters that ion milling leaves under both faces; a radius of 0 for none.
+    roughness : float
+        Standard deviation of the height of the exit face.
+    dirt : float
+        Standard deviation of the absorption by the amorphous layer on each face, relative.
+    seed : int
+        From which clusters, roughness and dirt are drawn.
+    """
+
+    specimen: Specimen
+    slope: np.ndarray = field(default_factory=lambda: np.zeros(2))
+    split_width: float = 0.0
+    is_relaxed: bool = False
+    cluster_spacing: float = 20.0
+    cluster_radius: float = 0.0
+    roughness: float = 0.0
+    dirt: float = 0.0
+    seed: int = 0
+
+    def faces_at(self, x: ArrayLike, y: ArrayLike) -> tuple[np.ndarray, np.ndarray]:
+        """Return z of the entrance face and of the exit face at positions that broadcast."""
+        width, height = self.specimen.size
+        top = self.slope[0] * np.subtract(x, width / 2) + self.slope[1] * np.subtract(y, height / 2)
+        # The polynomial of the wedge means nothing far from the field.
+        x, y = np.clip(x, -width / 2, 1.5 * width), np.clip(y, -height / 2, 1.5 * height)
+        return top, top + np.maximum(self.specimen.thickness_at(x, y), 0)
+
+    def contains(self, points: np.ndarray) -> np.ndarray:
+        """Return which points (n, 3) lie between the faces."""
+        top, bottom = self.faces_at(points[:, 0], points[:, 1])
+        return (points[:, 2] > top) & (points[:, 2] < bottom)
+
+    def inner_parts(self, line: Dislocation, spacing: float) -> list[np.ndarray]:
+        """Return the stretches (n, 3) of a line between the faces, as points `spacing` apart."""
+        points = evenly(line.points, spacing)
+        return [points[first:last] for first, last in _stretches(self.contains(points))]
+
+    def cut(self, line: Dislocation, is_mirrored: bool = False) -> list[Dislocation]:
+        """Replace what lies beyond the faces by straight ends, or by mirror images of the line."""
+        points = evenly(line.points, POINT_SPACING_NM)
+        inside = self.contains(points)
+        if inside.all():
+            return [line]
+        parts = []
+        for first, last in _stretches(inside):
+            # With the first point beyond a face, so that no stretch is a single point.
+            core = points[max(first - 1, 0) : last + 1]
+            corners = [simplified(core, STRAIGHTNESS_NM)]
+            if first > 0 or (line.extend and not line.closed):
+                corners.insert(0, self._continued(core, is_mirrored and first > 0))
+            if last < len(points) or (line.extend and not line.closed):
+                corners.append(self._continued(core[::-1], is_mirrored and last < len(points)))
+            parts.append(Dislocation(np.vstack(corners), line.burgers, extend=False))
+        return parts
+
+    def sources_of_strain(self) -> tuple[list[Dislocation], list[StackingFault]]:
+        """Return the lines as the electrons meet them, with partials and images, and all faults."""
+        lines, faults = [], list(self.specimen.faults)
+        for line, kind in zip(self.specimen.dislocations, self.specimen.kinds, strict=True):
+            parts = [line]
+            if self.split_width and kind in GLIDING_KINDS:
+                parts, fault = _partials(line, self.split_width)
+                faults.append(fault)
+            if self.is_relaxed:
+                parts = [piece for part in parts for piece in self.cut(part, is_mirrored=True)]
+            lines += parts
+        return lines, faults
+
+    def _continued(self, points: np.ndarray, is_mirrored: bool) -> np.ndarray:
+        """Return the far end of the straight line that continues a line before its first point."""
+        inwards = points[min(len(points) - 1, DIRECTION_POINTS)] - points[0]
+        inwards /= np.linalg.norm(inwards) + 1e-12
+        normal = np.append(-self.slope, 1) / np.hypot(1, np.hypot(*self.slope))
+        if is_mirrored and abs(inwards @ normal) > MIN_IMAGE_SLOPE:
+            outwards = inwards - 2 * (inwards @ normal) * normal
+        else:
+            outwards = (points[0] - points[1]) / np.linalg.norm(points[0] - points[1])
+        return points[0] + CONTINUATION_NM * outwards
+
+
+def _stretches(chosen: np.ndarray) -> np.ndarray:
+    """Return the first index of each run of True, and the one after its last, (n, 2)."""
+    return np.flatnonzero(np.diff(chosen, prepend=False, append=False)).reshape(-1, 2)
+
+
+def _partials(line: Dislocation, width: float) -> tuple[list[Dislocation], StackingFault]:
+    """Split a line into two Shockley partials `width` nm apart, with their fault."""
+    middle = line.points
+    chords = np.diff(middle, axis=0)
+    chords /= np.linalg.norm(chords, axis=1, keepdims=True)
+    tangent = np.vstack([chords[:1], (chords[1:] + chords[:-1]) / 2, chords[-1:]])
+    normal = np.linalg.svd(np.vstack([tangent, 100 * line.burgers]), full_matrices=False)[2][-1]
+    normal *= np.sign(normal[np.abs(normal).argmax()])  # libraries differ in the sign
+    half_width = 0.5 * width * np.cross(normal, tangent)
+    edge_part = np.cross(normal, line.burgers) / (2 * np.sqrt(3))
+    trailing = Dislocation(middle - half_width, line.burgers / 2 - edge_part, line.extend)
+    leading = Dislocation(middle + half_width, line.burgers / 2 + edge_part, line.extend)
+    fault = StackingFault(middle - half_width, middle + half_width, trailing.burgers)
+    return [trailing, leading], fault
