@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from dask.array import Array
 
 MAX_FITTED_RADIUS_PX = 36.0
+RIM_HALF_WIDTH = 0.2  # disc radii
+MAX_RIM_RESIDUAL = 0.25  # of a part that is the shifted mean pattern, relative to its contrast
 
 
 @dataclass(frozen=True, eq=False)
@@ -220,16 +222,18 @@ def fit_moving_disc(
     rows, columns = parts.shape if scan_shape is None else scan_shape
     dead = find_dead_pixels(parts.sums.mean(axis=0))
     sums = np.stack([filled(pattern, dead) for pattern in np.nan_to_num(parts.sums)])
-    circles = _circles_of_parts(sums, disc, dead)
-    good = np.isfinite(circles).all(axis=1)
-    if good.sum() < max(3, 0.5 * len(sums)):
+    centres, min_parts = _circles_of_parts(sums, disc, dead)[:, :2], max(3, 0.5 * len(sums))
+    if np.isfinite(centres).all(axis=1).sum() < min_parts:
+        centres = _registered_centres(sums, disc)
+    good = np.isfinite(centres).all(axis=1)
+    if good.sum() < min_parts:
         raise ValueError(
             f"The disc was found in only {good.sum()} of {len(sums)} parts of the scan. Check the "
             f"disc (centre {disc.centre}, radius {disc.radius:.1f} px), pass a vacuum scan, or "
             "do without descan (descan=False)."
         )
     # slopes and offset of a plane, outliers given little weight
-    places, centres = parts.places[good], circles[good, :2]
+    places, centres = parts.places[good], centres[good]
     design = np.column_stack([places, np.ones(len(places))])
     design[:, :2] *= np.ptp(places, axis=0) > 0  # one row or column has no slope across it
     weight = np.ones((len(places), 1))
@@ -320,6 +324,24 @@ def _circles_of_parts(sums: np.ndarray, disc: Disc, dead: np.ndarray) -> np.ndar
     circles = binning * np.stack(in_threads(locate, map(binned, sums)))
     circles[:, :2] += (binning - 1) / 2
     return circles
+
+
+def _registered_centres(sums: np.ndarray, disc: Disc) -> np.ndarray:
+    """Return the centre (n, 2) of each part by its shift against the mean, or NaN if unlike it.
+
+    Near a zone axis, diffracted discs and dark bands make the rim no circle.
+    """
+    mean = sums.mean(axis=0)
+    y, x = np.indices(mean.shape)
+    from_centre = np.hypot(x - disc.centre[0], y - disc.centre[1]) / disc.radius
+    on_rim = np.abs(from_centre - 1) < RIM_HALF_WIDTH
+    down, right = np.gradient(mean)
+    design = np.column_stack([-right[on_rim], -down[on_rim], mean[on_rim]])
+    rims = sums[:, on_rim].T
+    fitted = np.linalg.lstsq(design, rims, rcond=None)[0]
+    is_alike = (rims - design @ fitted).std(axis=0) < MAX_RIM_RESIDUAL * rims.std(axis=0)
+    shifts = fitted[:2] / np.where(is_alike, fitted[2], np.nan)
+    return disc.centre + shifts.T
 
 
 def _shifted_circle(pattern: np.ndarray, disc: Disc, dead: np.ndarray) -> np.ndarray:

@@ -68,7 +68,7 @@ def parallax_direction(
     ValueError
         If nothing moves, or only along parallel lines.
     """
-    spectra = _Spectra.of(_part_with_most_contrast(views), grid, along)
+    spectra = _Spectra.of(part_with_most_contrast(views), grid, along)
     common, significance = spectra.common_motion(max_motion)
     if significance < MIN_SIGNIFICANCE:
         raise ValueError(
@@ -145,7 +145,8 @@ def stripe_weights(power: np.ndarray, kx: np.ndarray, ky: np.ndarray) -> np.ndar
     return np.minimum(MAX_STRIPE_POWER * usual / np.maximum(power, 1e-30), 1).astype(np.float32)
 
 
-def _part_with_most_contrast(views: np.ndarray) -> np.ndarray:
+def part_with_most_contrast(views: np.ndarray) -> np.ndarray:
+    """Return views (V, Ny, Nx) whole, or of large ones the square that shows most."""
     if max(views.shape[1:]) <= PART_PX:
         return views
     groups = np.array_split(views, min(len(views), 16))

@@ -148,6 +148,23 @@ def write(signal, node: str = "Stereo", **values: object) -> None:
             delattr(signal.metadata.get_item(node), name)
 
 
+def write_defocus(signal, defocus: float | None) -> None:
+    """Write the defocus in the unit of the scan, with the step for which that holds."""
+    step = None if defocus is None else abs(float(signal.axes_manager.navigation_axes[0].scale))
+    write(signal, defocus=defocus, defocus_step=step)
+
+
+def current_defocus(signal) -> float | None:
+    """Return the defocus in the present unit of the scan, whose axes may have changed since."""
+    defocus, step = (
+        signal.metadata.get_item(f"Stereo.{key}") for key in ("defocus", "defocus_step")
+    )
+    if defocus is not None and step is not None:
+        defocus *= abs(float(signal.axes_manager.navigation_axes[0].scale)) / step
+        write_defocus(signal, defocus)
+    return defocus
+
+
 def write_convergence_angle(signal, angle: float) -> None:
     """Write the semi-angle in mrad; a defocus that was measured with another one follows it."""
     earlier = signal.metadata.get_item(CONVERGENCE_ANGLE)
@@ -274,6 +291,8 @@ def carry(source, sliced, taken: tuple) -> None:
     steps = [(t.step or 1) if isinstance(t, slice) else 0 for t in taken]
     scan_steps, pattern_steps = steps[:n_navigation], steps[n_navigation:]
 
+    if n_navigation == 2 and all(scan_steps):
+        write_defocus(sliced, current_defocus(source))
     if source.metadata.has_item(CLEANING):
         _carry_cleaning(source, sliced, scan)
 
@@ -355,6 +374,8 @@ def carry_binned(source, binned, crop: bool) -> None:
     if stereo.has_item("dead_pixels"):
         dead = Signal2D(np.asarray(stereo.dead_pixels, float)).rebin(scale=detector, crop=crop)
         write(binned, dead_pixels=dead.data > 0)
+    if len(scan) == 2:
+        write_defocus(binned, current_defocus(source))
     if stereo.has_item("Cleaning"):
         _carry_binned_cleaning(source, binned, factors)
     # Oblong pixels change angles.

@@ -119,6 +119,21 @@ def test_a_disc_that_moves_far_keeps_its_radius(step):
     assert fit_moving_disc(sum_parts(scan, 4), vacuum)[1][:, :2] == pytest.approx(slopes, abs=0.005)
 
 
+def test_descan_is_measured_where_other_discs_overlap_the_rim():
+    def near_a_zone(centre):
+        others = 21 * np.exp(2j * np.pi * np.arange(6) / 6)
+        centres = centre + np.column_stack([others.real, others.imag])
+        discs = [pattern(other, 16.0, level=700, background=0) for other in centres]
+        return pattern(centre, 16.0) + sum(discs)
+
+    slopes, middle = np.array([[0.04, 0.0], [-0.01, 0.03]]), np.array([31.3, 32.8])
+    scan = np.array(
+        [[near_a_zone(middle + slopes @ (i - 5.5, j - 5.5)) for i in range(12)] for j in range(12)]
+    )
+    _, plane = fit_moving_disc(sum_parts(scan, 3), fit_disc(pattern(middle, 16.0)))
+    assert plane[:, :2] == pytest.approx(slopes, abs=0.005)
+
+
 def test_few_electrons_give_no_spurious_descan():
     still = np.broadcast_to(pattern((31.3, 33.8), 18.0) * 2e-5, (12, 16, 64, 64))
     for seed in range(3):

@@ -13,11 +13,13 @@ STEP, ANGLE, DEFOCUS, SIDE = 2.0, 30.0, 250.0, 56
 TEXTURE = ndimage.gaussian_filter(np.random.default_rng(0).normal(size=(SIDE, SIDE)), 1.2)
 
 
-def film(rotation, flip=False, picture=1 + 0.4 * TEXTURE):
+def film(rotation, flip=False, picture=1 + 0.4 * TEXTURE, spherical=0.0, astigmatism=0j):
     """A scan of a thin film beyond the focus."""
     v, u = (np.indices((24, 24)) - 11.5) / 9
     rays = (u + 1j * (-v if flip else v)) * np.exp(1j * np.deg2rad(rotation))
-    shifts = -rays.ravel() * ANGLE / 1000 * DEFOCUS / STEP
+    angles = rays.ravel() * ANGLE / 1000
+    errors = spherical * np.abs(angles) ** 2 * angles + astigmatism * angles.conj()
+    shifts = -(DEFOCUS * angles + errors) / STEP
     views = [ndimage.shift(picture, (shift.imag, shift.real), mode="nearest") for shift in shifts]
     disc = 80 / (1 + np.exp(25 * (np.hypot(u, v) - 1)))
     expected = np.stack(views, axis=-1).reshape(SIDE, SIDE, 24, 24) * disc
@@ -97,6 +99,20 @@ def test_the_sharpest_image_needs_no_rotation_and_leaves_none(scan):
     assert not scan.metadata.has_item("Stereo.scan_rotation")
 
 
+def test_the_lens_is_measured_and_corrected(scan):
+    astigmatism = 60 * np.exp(2j * np.radians(25))
+    blurred = film(125.0, spherical=3e5, astigmatism=astigmatism).calibrate_rotation(125.0)
+    image = blurred.refocus()
+    lens = image.metadata.Stereo.Lens
+    assert likeness(image.data) > 0.99
+    assert lens.spherical_aberration == pytest.approx(3e5, rel=0.1)
+    assert lens.astigmatism == pytest.approx(60, rel=0.1)
+    assert lens.astigmatism_azimuth == pytest.approx(25, abs=3)
+    assert image.metadata.Stereo.Refocus.depth == pytest.approx(DEFOCUS, rel=0.08)
+    perfect = scan.refocus().metadata.Stereo.Lens
+    assert perfect.spherical_aberration == perfect.astigmatism == 0
+
+
 def test_depths_upsampling_and_rows_have_their_axes(scan):
     known = scan.deepcopy().calibrate_kikuchi(azimuth=20).calibrate_rotation(125.0)
     stack = known.refocus([0, 250, 500], upsample=2)
@@ -129,3 +145,13 @@ def test_the_measured_scan(shared_data):
     stereo = scan.calibrate_rotation(defocus_sign=1).metadata.Stereo
     assert stereo.scan_rotation == pytest.approx(known["rotation_deg"], abs=1.5)
     assert stereo.defocus * known["step_nm"] == pytest.approx(known["defocus_nm"], rel=0.05)
+
+
+def test_the_defocus_follows_the_axes(scan):
+    known = scan.deepcopy().calibrate_rotation(defocus_sign=1)
+    for coarser in (known.inav[::2, ::2], known.rebin(scale=(2, 2, 1, 1))):
+        assert coarser.refocus().metadata.Stereo.Refocus.depth == pytest.approx(DEFOCUS, rel=0.1)
+    known.axes_manager.convert_units("navigation", "µm")
+    image = known.refocus()
+    assert likeness(image.data) > 0.99
+    assert known.metadata.Stereo.defocus == pytest.approx(DEFOCUS / 1000, rel=0.03)

@@ -29,15 +29,23 @@ class FocalSeries:
         x and y of each view, disc radii.
     max_depth : float
         Largest depth that will be asked for, either way, px.
+    aberrations : (V, 2) ndarray, optional
+        Shifts that undo the aberrations of the lens, px; see `Lens.shifts`.
     """
 
     def __init__(
-        self, views: np.ndarray, incidence: np.ndarray, max_depth: float = MAX_DEPTH_PX
+        self,
+        views: np.ndarray,
+        incidence: np.ndarray,
+        max_depth: float = MAX_DEPTH_PX,
+        aberrations: np.ndarray | None = None,
     ) -> None:
         self.shape = views.shape[1:]
         self.incidence = np.asarray(incidence, float)
         self.max_depth = min(max_depth, min(self.shape) / 2)
-        self._margin = int(np.ceil(self.max_depth * np.abs(self.incidence).max())) + 2
+        self.aberrations = np.zeros_like(self.incidence) if aberrations is None else aberrations
+        max_shift = self.max_depth * np.abs(self.incidence).max() + np.abs(self.aberrations).max()
+        self._margin = int(np.ceil(max_shift)) + 2
         size = [fft.next_fast_len(n + 2 * self._margin) for n in self.shape]
         padding = [
             (self._margin, padded - n - self._margin)
@@ -59,7 +67,7 @@ class FocalSeries:
         ky = np.rint(fft.fftfreq(upsample * height) * upsample * height).astype(int)
         kx = np.arange(upsample * width // 2 + 1)
         first_pixel = 0.5 / upsample - 0.5
-        shifts = depth * self.incidence - first_pixel
+        shifts = self._shifts(depth) - first_pixel
         spectrum = np.zeros((len(ky), len(kx)), np.complex64)
         numbers = np.arange(len(shifts)) if members is None else np.flatnonzero(members)
         for some in np.array_split(numbers, -(-len(numbers) // VIEWS_AT_ONCE)):
@@ -87,6 +95,9 @@ class FocalSeries:
         vertex = 0.5 * (after - before) / max(2 * peak - before - after, 1e-30)
         return float(depths[best] + FINE_STEP_PX * np.clip(vertex, -1, 1))
 
+    def _shifts(self, depth: float) -> np.ndarray:
+        return depth * self.incidence + self.aberrations
+
     def _tiled(self, views: np.ndarray, ky: np.ndarray, kx: np.ndarray) -> np.ndarray:
         """Return spectra beyond their Nyquist frequency, where they repeat."""
         return self._spectra[views].take(ky, axis=1, mode="wrap").take(kx, axis=2, mode="wrap")
@@ -99,7 +110,7 @@ class FocalSeries:
         spectra, ky, kx = self._spectra[:, rows[:, None], columns], ky[rows], kx[columns]
         k_squared = ky[:, None] ** 2 + kx**2
         weight = k_squared * np.exp(-2 * k_squared / cutoff**2)
-        sums = (_shifted_sum(spectra, depth * self.incidence, ky, kx) for depth in depths)
+        sums = (_shifted_sum(spectra, self._shifts(depth), ky, kx) for depth in depths)
         return np.array([(weight * np.abs(total) ** 2).sum() for total in sums])
 
 

@@ -144,17 +144,20 @@ def _rotation_along(
     return scan_rotation(patterns, frames.disc, line[0], band, **settings), flip
 
 
+def band_if_any(signal: Signal2D) -> Line | None:
+    """Return the calibrated Kikuchi line, or the strongest band of the mean pattern, if any."""
+    if signal.metadata.has_item("Stereo.kikuchi_azimuth"):
+        return line_of_detectors(signal, "auto", False)
+    frames = scan_state.disc_frames(signal)
+    bands = find_bands(frames.pattern, frames.disc, frames.dead)
+    return (bands[0].azimuth, bands[0].centre * frames.reader.binning) if bands else None
+
+
 def trial_rotation(
     signal: Signal2D, flip: bool, show_progressbar: bool | None
 ) -> tuple[RotationFit, bool]:
     """Measure rotation and flip without a word and without a trace in the metadata."""
-    line: Line | None
-    if signal.metadata.has_item("Stereo.kikuchi_azimuth"):
-        line = line_of_detectors(signal, "auto", show_progressbar)
-    else:
-        frames = scan_state.disc_frames(signal)
-        bands = find_bands(frames.pattern, frames.disc, frames.dead)
-        line = (bands[0].azimuth, bands[0].centre * frames.reader.binning) if bands else None
+    line = band_if_any(signal)
     return _rotation_along(signal, line, flip, None, show_progressbar, warn=False)
 
 

@@ -256,8 +256,10 @@ def _as_signal(
         Disc={"centre": list(state.disc.centre), "radius": state.disc.radius},
     )
     if rotation == signal.metadata.get_item("Stereo.scan_rotation"):
-        for name in ("scan_rotation_sigma", "defocus"):
-            scan_state.write(pair, **{name: signal.metadata.Stereo.get_item(name)})
+        sigma = signal.metadata.Stereo.get_item("scan_rotation_sigma")
+        scan_state.write(
+            pair, scan_rotation_sigma=sigma, defocus=scan_state.current_defocus(signal)
+        )
     else:
         withdraw_warnings(pair, "calibrate_rotation")
     # The rest of what plot_detectors() draws.

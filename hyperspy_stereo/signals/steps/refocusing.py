@@ -11,7 +11,9 @@ from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.kikuchi import square_cells
+from hyperspy_stereo.scan.parallax import contrast_of_views, part_with_most_contrast
 from hyperspy_stereo.scan.refocusing.focal_series import MAX_DEPTH_PX, FocalSeries
+from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, projecting
 
@@ -19,6 +21,7 @@ MAX_UPSAMPLE = 8
 CELL_BLUR_PX = 0.5  # parallax across one cell of the disc, in pixels of the result
 MIN_CELLS, DEFAULT_CELLS = 12, 16  # across the disc; the second where the defocus is not known
 MAX_VIEW_BYTES = 2**28
+MIN_LENS_SIDE = 32  # positions of a scan in which the lens is measured
 
 
 def refocused(
@@ -45,21 +48,30 @@ def refocused(
         largest = float(np.abs(wanted).max()) * px_per_depth
 
     frames = scan_state.disc_frames(signal)
-    if rows:
-        line = calibrating.line_of_detectors(signal, "auto", show_progressbar)
-        masks, grid = projecting.light_field_detectors(signal, frames, line)
-        groups = grid[:, 0]
-    else:
-        masks = _cells(frames, largest, upsample)
-        groups = np.zeros(len(masks), int)
+    band = calibrating.band_if_any(signal)
+    line = calibrating.line_of_detectors(signal, "auto", show_progressbar) if rows else band
+    masks = (
+        np.zeros((0, *frames.reader.shape), np.float32)
+        if rows
+        else _cells(frames, largest, upsample)
+    )
+    groups, row_numbers = np.zeros(len(masks), int), None
+    if line is not None:  # in a crystal the lens is measured along the band
+        row_masks, grid = projecting.light_field_detectors(signal, frames, line)
+        masks, row_numbers = np.concatenate([masks, row_masks]), grid[:, 0]
+        groups = row_numbers if rows else groups
     with checks.progress(show_progressbar):
         views = np.asarray(frames.views(masks))
     views = projecting.cleaned_views(views, frames.scan.cleaning)
     on_disc = incidence_of(masks, frames.disc) / frames.disc.radius
     incidence = rotate_incidence(on_disc, rotation, flip=flip)
-    series = FocalSeries(views, incidence, MAX_DEPTH_PX if largest is None else largest)
+    lens = _measured_lens(views, incidence, row_numbers)
+    views, incidence, on_disc = (each[: len(groups)] for each in (views, incidence, on_disc))
+    max_depth = MAX_DEPTH_PX if largest is None else largest
+    series = FocalSeries(views, incidence, max_depth, lens.shifts(incidence))
     if wanted is None:
         near = None if defocus is None else defocus * px_per_depth
+        near = lens.defocus if lens.spherical else near
         wanted = np.array(series.sharpest_depth(near) / px_per_depth)
 
     members = [groups == group for group in np.unique(groups)]
@@ -79,12 +91,25 @@ def refocused(
     projecting.hand_on_description(signal, result)
     scan_state.write(result, scan_rotation=rotation, scan_flip=flip)
     scan_state.write(result, "Stereo.Refocus", depth=wanted.tolist(), upsample=int(upsample))
-    if rows:
+    angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    scan_state.write(
+        result, "Stereo.Lens", **lens.in_units(np.tan(angle / 1000) / px_per_depth, angle)
+    )
+    if rows and line is not None:
         normal = -np.sin(np.deg2rad(line[0])), np.cos(np.deg2rad(line[0]))
-        angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
         across = [angle * float(np.mean(on_disc[some] @ normal)) for some in members]
         scan_state.write(result, "Stereo.Refocus", row_incidence=across)
     return result
+
+
+def _measured_lens(views: np.ndarray, incidence: np.ndarray, rows: np.ndarray | None) -> Lens:
+    """Measure the lens in all views, or in the last ones if those are `rows` along a band."""
+    if min(views.shape[1:]) < MIN_LENS_SIDE:
+        return Lens()
+    first = 0 if rows is None else len(views) - len(rows)
+    part = part_with_most_contrast(views[first:])
+    weights = np.sqrt(part.mean(axis=(1, 2), keepdims=True).clip(0))
+    return measure_lens((weights * contrast_of_views(part))[None], incidence[first:], rows)
 
 
 def _checked_depths(signal: Signal2D, depths: ArrayLike, px_per_depth: float) -> np.ndarray:
@@ -109,7 +134,7 @@ def _orientation(
     """Return rotation, flip and defocus; the sharpest image is the same for both signs of depth."""
     stereo = signal.metadata.Stereo
     if stereo.has_item("scan_rotation") or not may_be_mirrored:
-        return *projecting.scan_rotation(signal, None), stereo.get_item("defocus")
+        return *projecting.scan_rotation(signal, None), scan_state.current_defocus(signal)
     flip = bool(stereo.get_item("scan_flip"))
     fit, flip = calibrating.trial_rotation(signal, flip, show_progressbar)
     return fit.angle, flip, fit.defocus
