@@ -345,10 +345,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         detected length. Reasons: "unmatched" (no counterpart in the other view), "out of view",
         "low confidence" (also what too few rows of a band agree on), "too short", "gap" (filled
         gaps that bridge nothing), "taken out" (by :meth:`keep`). "kept" is what became lines.
-        "boundary" is the edges and fringes of straight boundaries. From a light field also
-        "halves disagree" (lines that two halves of the electrons do not both show), "kept,
-        unconfirmed" (such stretches within lines that they do show), and "texture" (contrast that
-        is the same at every excitation).
+        "boundary" is the edges and fringes of straight boundaries. From a light field also "kept,
+        unconfirmed" (stretches that two halves of the electrons do not both show); with its earlier
+        weights "halves disagree" (whole such lines) and "texture".
         """
         import pandas as pd
 

@@ -51,6 +51,13 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         ]
     elif not shows_thickness(network):
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
+    stereo = network.provenance.get("Stereo", {})
+    estimates = stereo.get("Reconstruction", {})
+    if "estimated_recall" in estimates and match is None and not stereo.get("edits"):
+        figures += [
+            ("visible length found (estimate)", f"{100 * estimates['estimated_recall']:.0f} %"),
+            ("points right (estimate)", f"{100 * estimates['estimated_precision']:.0f} %"),
+        ]
     if (agreement := agreement_of_halves(network)) is not None:
         figures.append(("both halves of the electrons show", f"{100 * agreement:.0f} %"))
     table = network.rejected

@@ -16,7 +16,7 @@ class LightField(StereoPair):
     """The views of ``s.virtual_stereo("light field")``: the disc cut into rows and columns.
 
     The rows are parallel to the Kikuchi band, which runs along x in the views.
-    :meth:`detect_dislocations` reads all views at once by a 3D U-Net, with the options `weights`
+    :meth:`detect_dislocations` reads all views at once by a U-Net, with the options `weights`
     and `device`. :meth:`detect_particles` searches their refocused volume, with or without a band.
     A selection of the views behaves like any other :class:`StereoPair`.
 

@@ -56,9 +56,16 @@ class LightFieldMap(DislocationMap):
             )
         stored = self.metadata.get_item(CORES).as_dictionary()
         del stored["transform"], stored["grid"]
-        arrays = {name: np.asarray(value) for name, value in stored.items() if np.ndim(value)}
+        if (written := stored.pop("format", 1)) > light_field.CORES_FORMAT:
+            raise ValueError(
+                f"This map has a volume of format {written}, and this version reads up to "
+                f"{light_field.CORES_FORMAT}: update hyperspy_stereo."
+            )
+        # A file returns numbers as NumPy's scalars, which would change the precision of arrays.
+        arrays = {name: np.asarray(value) for name, value in stored.items()}
+        values = {name: array if array.ndim else array.item() for name, array in arrays.items()}
         size = np.array(self.axes_manager.signal_shape)
-        return CoreVolume(**stored | arrays).cropped(to_volume[:, 2], size)
+        return CoreVolume(**values).cropped(to_volume[:, 2], size)
 
     def _trace_lines(
         self,
@@ -73,8 +80,7 @@ class LightFieldMap(DislocationMap):
                 'disparity_range and refine="joint" belong to the matching of views; in a light '
                 "field the depths are found with the lines. Leave them out."
             )
-        arguments = self, self._cores(), min_confidence, min_length
-        return light_field.traced_network(*arguments), light_field.selection(*arguments)
+        return light_field.traced_network(self, self._cores(), min_confidence, min_length)
 
     def plot_overlay(self, view: int | None = None, **kwargs: Any) -> Axes:
         """Show the lines on the refocused image of the scan, coloured by depth; return the axes.

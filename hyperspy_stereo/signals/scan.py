@@ -302,9 +302,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             angle, sigma, defocus, flip = fit.angle, float(fit.sigma), fit.defocus, measured_flip
             if defocus_sign is None:
                 warnings.warn(calibrating.MAY_BE_MIRRORED, CalibrationWarning, stacklevel=2)
-        scan_state.write(
-            self, scan_rotation=angle, scan_flip=flip, scan_rotation_sigma=sigma, defocus=defocus
-        )
+        scan_state.write(self, scan_rotation=angle, scan_flip=flip, scan_rotation_sigma=sigma)
+        scan_state.write_defocus(self, defocus)
         calibrating.warn_of_other_sign(self, defocus_sign if sigma is None else None)
         return log.recorded_in(self, "calibrate_rotation")
 
@@ -318,7 +317,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """Shift the images of all parts of the disc by their parallax, and add them.
 
         This is tilt-corrected bright field: a scan that was recorded out of focus gives a sharp
-        image with all the electrons of the disc.
+        image with all the electrons of the disc. Spherical aberration and astigmatism are measured
+        from the parallax, and corrected; with a Kikuchi band, only the first.
 
         Parameters
         ----------
@@ -337,7 +337,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -------
         Signal2D
             Counts in the frame of the scan, in memory. ``metadata.Stereo.Refocus`` has the `depth`,
-            and the `row_incidence` across the band in mrad.
+            and the `row_incidence` across the band in mrad. ``metadata.Stereo.Lens`` has the
+            aberrations that were corrected.
 
         Raises
         ------
@@ -400,7 +401,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -------
         DislocationNetwork
             Cores of the lines with sigma and confidence; depths are counted from the focus. Its
-            summary says how much of it two independent halves of the electrons both show. A
+            summary says how much of it is estimated to be right. A
             series of scans, with a third navigation axis, gives a `TimeSeries` of them; with an
             active ``dask.distributed`` client, each scan is a job on its cluster.
 
@@ -413,8 +414,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Warns
         -----
         UserWarning
-            If a calibration is unsure, or the scan is unlike those that the network knows. A
-            scan without a Kikuchi band gives no lines, and says so.
+            If a calibration is unsure, the scan is unlike those that the network knows, or the
+            result is estimated to be poor. A scan without a Kikuchi band gives no lines, and
+            says so.
 
         Examples
         --------
@@ -447,12 +449,11 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         if views._lazy:
             views = in_memory(views, show_progressbar)
         cores, detection = light_field.detect_cores(views, options, show_progressbar)
-        lines = light_field.traced_network(views, cores, confidence, min_length)
+        lines, settings = light_field.traced_network(views, cores, confidence, min_length)
         if refusal is not None:
             lines = light_field.without_calibration(self, views, lines, refusal)
         describe_scan(views, lines)
         views.metadata.set_item("Stereo.Detection", detection)
-        settings = light_field.selection(views, cores, confidence, min_length)
         lines.provenance = record_of(views.metadata, settings, log.messages)
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 

@@ -34,7 +34,15 @@ CHECKPOINT = "checkpoint.json"
 #: What a checkpoint records besides settings and tensors.
 RECORDED = ("step", "seconds", "best_step", "best_score", "sums", "counted")
 #: Settings that may change when a run is resumed.
-FREE = ("minutes", "checkpoint_seconds", "workers", "threads", "log_every")
+FREE = (
+    "minutes",
+    "checkpoint_seconds",
+    "workers",
+    "threads",
+    "log_every",
+    "further_steps",
+    "further_specimens",
+)
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,7 @@ import pandas as pd
 import torch
 
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.light_field.line_net import LineNet
 from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
 from hyperspy_stereo.neural.weights import FOLDER, file_of
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns
@@ -24,8 +25,7 @@ from hyperspy_stereo.training.detector.config import DetectorConfig
 from hyperspy_stereo.training.detector.train import build as build_detector
 from hyperspy_stereo.training.detector.validation import calibration_of
 from hyperspy_stereo.training.engine import load_state
-from hyperspy_stereo.training.light_field.train import LightFieldConfig
-from hyperspy_stereo.training.light_field.train import build as build_light_field
+from hyperspy_stereo.training.light_field.train import LightFieldConfig, run_folders
 from hyperspy_stereo.training.matcher.train import MatcherConfig
 from hyperspy_stereo.training.particles.train import ParticlesConfig
 from hyperspy_stereo.training.particles.train import build as build_particles
@@ -224,17 +224,26 @@ def export_columns(
 def export_light_field(
     folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
 ) -> Path:
-    """Export a run of the light field's network, say as "light-field-2", in half precision."""
+    """Export the last finished run of the light field's network, in half precision."""
     config = load_config(Path(folder) / "config.json", LightFieldConfig)
-    model = build_light_field(config)
+    runs = [run for run in run_folders(config, folder) if (run / "best.safetensors").exists()]
+    runs = runs or [Path(folder)]
+    model = LineNet(config.widths)
     state, info = _read_run(
-        folder, config, snapshot, model, name, "light_field", model.architecture
+        runs[-1], config, snapshot, model, name, "light_field", model.architecture
     )
+    records = [_read(run, "checkpoint.json") for run in runs]
+    info["training"] |= {
+        "steps": sum(record["step"] for record in records),
+        "planned": config.engine.steps + sum(config.further_steps),
+        "seconds": round(sum(record["seconds"] for record in records), 1),
+    }
     halved = {key: tensor.half() for key, tensor in state.items()}
     start = f"It began with the weights `{config.start}`; see their card.\n" if config.start else ""
+    specimens = (config.specimens, *config.further_specimens)[len(runs) - 1]
     others = config.validation_specimens
     to = to or FOLDER / "light_field"
-    return _write(to, halved, info, specimens=config.specimens, others=others, start=start)
+    return _write(to, halved, info, specimens=specimens, others=others, start=start, runs=len(runs))
 
 
 def export_particles(

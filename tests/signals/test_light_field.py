@@ -1,6 +1,7 @@
 """The main job: `reconstruct()` of a scan, at once and step by step."""
 
 import json
+from dataclasses import replace
 
 import h5py
 import hyperspy.api as hs
@@ -8,6 +9,8 @@ import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
+from benchmarks.scans.line_scores import line_scores
+from benchmarks.scans.proving_ground import KINDS, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.lines.light_field import volume
 from hyperspy_stereo.plotting.network_scene import network_scene
@@ -78,6 +81,14 @@ def test_map_and_network_survive_saving(lines, maps, tmp_path):
     assert repr(DislocationNetwork.load(lines.save(tmp_path / "lines.vtp"))) == repr(lines)
 
 
+def test_a_map_of_a_later_format_is_refused(maps):
+    later = maps.deepcopy()
+    assert later.metadata.Stereo.Detection.Cores.format == 2
+    later.metadata.Stereo.Detection.Cores.format = 3
+    with pytest.raises(ValueError, match="update hyperspy_stereo"):
+        later.reconstruct()
+
+
 def test_a_cropped_map_has_the_lines_of_its_part(lines, maps):
     part = maps.isig[11:, :60].isig[:, 6:].reconstruct()
     assert 0.3 * lines.total_length < part.total_length < lines.total_length
@@ -139,6 +150,30 @@ def test_noise_alone_gives_no_lines_and_a_low_dose_warns():
     signal = as_signal(empty.stack).calibrate_disc(60).calibrate_kikuchi(37.0)
     with pytest.warns(UserWarning, match="dose is low"):
         assert signal.calibrate_rotation(0.0).reconstruct().n_lines == 0
+
+
+def test_a_poor_result_says_so_and_names_the_cause(truth, lines):
+    kept = 400 / truth.stack.sum(axis=(2, 3)).mean()
+    counts = np.random.default_rng(0).binomial(truth.stack.astype(int), kept)
+    signal = as_signal(counts).calibrate_disc(60).calibrate_kikuchi(truth.kikuchi_azimuth)
+    with pytest.warns(UserWarning, match="estimated to be found.*dose is low"):
+        poor = signal.calibrate_rotation(truth.scan_rotation).reconstruct()
+    estimates = [each.metadata.Stereo.Reconstruction.estimated_recall for each in (poor, lines)]
+    assert estimates[0] < estimates[1] - 0.1
+
+
+def test_the_lens_of_an_uncorrected_microscope_is_measured():
+    kind = replace(KINDS["uncorrected"], crystals=("Ni",), dose=(1e5, 1e5), spherical=(1.2, 1.2))
+    counts, known = simulated_scan(66_500, kind, (56, 64))
+    network = as_signal(counts, known["step_nm"]).reconstruct(known["alpha_mrad"], 1)
+    assert network.metadata.Stereo.Detection.spherical_aberration == pytest.approx(1.2e6, rel=0.4)
+    assert line_scores(network, known)["found"] > 0.8
+
+
+def test_a_wrong_sign_of_the_defocus_warns():
+    counts, known = simulated_scan(66_501, replace(KINDS["usual"], crystals=("Ni",)), (56, 64))
+    with pytest.warns(UserWarning, match="may be mirrored"):
+        as_signal(counts, known["step_nm"]).reconstruct(known["alpha_mrad"], defocus_sign=-1)
 
 
 def test_a_foil_without_lines_needs_no_calibration():

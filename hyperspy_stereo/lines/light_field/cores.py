@@ -7,6 +7,10 @@ from dataclasses import dataclass, replace
 import numpy as np
 from scipy import ndimage
 
+# The channels of `CoreVolume.orientation`, for the unit tangent t of a line in nm: tx^2 - ty^2 and
+# 2 tx ty; a vector whose product with (tx, ty) is the logit of g.b > 0; 2 tx tz and 2 ty tz; tz^2.
+DOUBLE_ANGLE, SIGNED_DIRECTION, DIP, STEEPNESS = slice(0, 2), slice(2, 4), slice(4, 6), 6
+
 
 @dataclass(frozen=True, eq=False)
 class CoreVolume:
@@ -15,23 +19,33 @@ class CoreVolume:
     Attributes
     ----------
     probability : (bins, h, w) ndarray
-        From all electrons. The sum over the bins is the probability of a core at any depth.
+        From all electrons. The sum over the bins is the number of cores that is expected at a
+        pixel: up to 1 for a single line, and up to 2 where lines cross.
     halves : (2, planes, h, w) ndarray
-        The same from two independent halves of the electrons, in planes 1 px apart.
+        The same from two independent halves of the electrons, in planes of several bins.
     first_depth : float
         Depth of the first bin below the focus.
     binning : int
         Pixels of the views along each side of a pixel of the volume.
     electrons : float
         Electrons in the disc for each pixel, as roughly as the noise tells.
-    levels : (rows, h, w) ndarray, optional
-        The local rocking curves, as in `LightField`; NaN outside the scan.
-    orientation : (4, planes, h, w) ndarray, optional
-        Direction of the lines and sign of g.b, as `CoreNet` gives them.
-    zones : (8, planes, h, w) ndarray, optional
-        The contrast in zones across the Kikuchi band; see `zone_images`.
+    levels, zones : ndarray, optional
+        What the rules in `legacy.focal_stack` judge the lines of the earlier weights by.
+    orientation : (7, planes, h, w) ndarray, optional
+        Direction of the lines and sign of g.b; see `DOUBLE_ANGLE` and the names after it. The
+        earlier weights give only the first four.
     origin : (float, float)
         x and y of the volume's corner from that of the views, px of the views.
+    plane_spacing : float
+        Distance of the planes in depth.
+    faces : (2, h, w) ndarray, optional
+        Depth of the entrance and of the exit face below the focus; 0 outside the scan.
+    spherical, spherical_error : float
+        The shift of the rim by the lens, which was corrected, and its standard error.
+    unevenness : float
+        Relative standard deviation of the brightness along the band, where other bands cross it.
+    is_mirrored : bool
+        Whether the contrast says that the depths are mirrored, as by a wrong sign of the defocus.
     """
 
     probability: np.ndarray
@@ -43,11 +57,37 @@ class CoreVolume:
     orientation: np.ndarray | None = None
     zones: np.ndarray | None = None
     origin: tuple[float, float] = (0.0, 0.0)
+    plane_spacing: float = 1.0
+    faces: np.ndarray | None = None
+    spherical: float = 0.0
+    spherical_error: float = 0.0
+    unevenness: float = 0.0
+    is_mirrored: bool = False
 
     @property
     def bins_per_plane(self) -> int:
         """Bins of `probability` in each plane of `halves`."""
         return len(self.probability) // self.halves.shape[1]
+
+    @property
+    def bin_depth(self) -> float:
+        """Distance of the bins in depth."""
+        return self.plane_spacing / self.bins_per_plane
+
+    @property
+    def thickness(self) -> float:
+        """Mean thickness of the foil; without `faces`, the range that the planes cover."""
+        if self.faces is None:
+            return len(self.probability) * self.bin_depth
+        top, bottom = self.faces[:, self.inside]
+        return float((bottom - top).mean()) if len(top) else 0.0
+
+    @property
+    def inside(self) -> np.ndarray:
+        """Which pixels (h, w) lie within the scan; without `faces`, all."""
+        if self.faces is None:
+            return np.ones(self.probability.shape[1:], bool)
+        return self.faces[0] != self.faces[1]
 
     def plane_of(self, bins: np.ndarray) -> np.ndarray:
         """Return depths in bins of `probability` as positions among the planes."""
@@ -56,7 +96,7 @@ class CoreVolume:
     def in_views(self, voxels: np.ndarray) -> np.ndarray:
         """Return x, y and depth (n, 3) in px of the views for x, y and bin (n, 3) of the volume."""
         xy = (voxels[:, :2] + 0.5) * self.binning - 0.5 + self.origin
-        depth = self.first_depth + voxels[:, 2] / self.bins_per_plane
+        depth = self.first_depth + voxels[:, 2] * self.bin_depth
         return np.column_stack([xy, depth * self.binning])
 
     def cropped(self, corner: np.ndarray, size: np.ndarray) -> CoreVolume:

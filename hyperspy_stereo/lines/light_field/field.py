@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, replace
+from functools import lru_cache
 
+import numpy as np
 import torch
 from scipy.fft import next_fast_len
 from torch import Tensor
@@ -35,6 +37,8 @@ class LightField:
         Inverse variance of the noise of `contrast`; 0 for views that are missing.
     incidence : (R, C, 2) Tensor
         x and y of each view, disc radii.
+    unevenness : (R,) Tensor
+        Relative standard deviation of the brightness within each row: other bands cross it.
     """
 
     contrast: Tensor
@@ -42,31 +46,35 @@ class LightField:
     inside: Tensor
     weight: Tensor
     incidence: Tensor
+    unevenness: Tensor
 
     @classmethod
     def from_views(
         cls, views: Tensor, inside: Tensor, weight: Tensor, incidence: Tensor
     ) -> LightField:
-        """Make a light field from `views` (R, C, H, W) whose brightness is comparable.
+        """Make a light field from `views` (R, C, H, W) whose brightness is comparable."""
+        down, right = (_background_factor(size) for size in inside.shape)
 
-        `inside` is (H, W), or (R, C, H, W) where each view has a border of its own.
-        """
-        coverage = blurred(inside, BACKGROUND_SIGMA_PX).clamp(min=1e-3)
-        inside, coverage = inside.expand_as(views), coverage.expand_as(views)
-        contrast, backgrounds = torch.zeros_like(views), torch.zeros_like(views[:, 0])
+        def smoothed(images: Tensor) -> Tensor:
+            return torch.from_numpy(down.T @ (down @ (images.numpy() @ right.T)) @ right)
+
+        coverage = smoothed(inside).clamp(min=1e-3)
+        contrast, backgrounds = torch.empty_like(views), torch.empty_like(views[:, 0])
+        brightness = torch.empty_like(weight)
         fraction = weight / weight.sum(dim=1, keepdim=True).clamp(min=1e-12)
         for row, row_views in enumerate(views):
-            background = blurred(row_views * inside[row], BACKGROUND_SIGMA_PX) / coverage[row]
-            floor = MIN_BACKGROUND * background.mean(dim=(1, 2), keepdim=True).abs() + 1e-12
-            background = torch.maximum(background, floor)
-            contrast[row] = (row_views / background - 1) * inside[row]
-            backgrounds[row] = torch.tensordot(fraction[row], background, 1)
+            background = smoothed(row_views * inside).div_(coverage)
+            brightness[row] = background.mean(dim=(1, 2)).abs() + 1e-12
+            background.clamp_(min=MIN_BACKGROUND * brightness[row, :, None, None])
+            torch.div(row_views, background, out=contrast[row]).sub_(1).mul_(inside)
+            backgrounds[row] = (fraction[row] @ background.flatten(1)).view_as(inside)
         contrast[weight == 0] = 0
         present = weight.sum(dim=1) > 0
         levels = torch.zeros_like(backgrounds)
         levels[present] = backgrounds[present].log() - backgrounds[present].log().mean(dim=0)
-        middle = inside[len(views) // 2].mean(dim=0)
-        return cls(contrast, levels * middle, middle, weight, incidence)
+        relative = brightness / (fraction * brightness).sum(dim=1, keepdim=True).clamp(min=1e-12)
+        unevenness = (fraction * (relative - 1).clamp(max=10) ** 2).sum(dim=1).sqrt()
+        return cls(contrast, levels * inside, inside, weight, incidence, unevenness)
 
     @property
     def shape(self) -> tuple[int, int]:
@@ -89,12 +97,17 @@ class LightField:
 
     def refocused(self, depth: float) -> LightField:
         """Return the light field whose depth 0 is `depth` of this one."""
+        return self.shifted(depth * self.incidence)
+
+    def shifted(self, shifts: Tensor) -> LightField:
+        """Return the light field with each view moved by its x and y (R, C, 2), px."""
         height, width = self.shape
-        size = [next_fast_len(n + math.ceil(abs(depth)) + 2, real=True) for n in self.shape]
+        room = math.ceil(float(shifts.abs().max())) + 2
+        size = [next_fast_len(n + room, real=True) for n in self.shape]
         ky = torch.fft.fftfreq(size[0])
         kx = torch.fft.rfftfreq(size[1])
         contrast = torch.empty_like(self.contrast)
-        for row, shift in enumerate(depth * self.incidence):
+        for row, shift in enumerate(shifts):
             ramp = _phase_ramp(shift[:, 1], ky)[:, :, None] * _phase_ramp(shift[:, 0], kx)[:, None]
             spectrum = torch.fft.rfft2(self.contrast[row], s=size) * ramp
             contrast[row] = torch.fft.irfft2(spectrum, s=size)[:, :height, :width]
@@ -111,6 +124,18 @@ class LightField:
             self.inside.flip(image_axes),
             self.weight.flip(view_axes),
             self.incidence.flip(view_axes) * signs,
+            self.unevenness.flip([0] * y),
+        )
+
+    def inverted(self) -> LightField:
+        """Return the light field for a scan rotation that differs by 180 degrees: depths mirror."""
+        return LightField(
+            self.contrast.flip(0, 1),
+            self.levels.flip(0),
+            self.inside,
+            self.weight.flip(0, 1),
+            -self.incidence.flip(0, 1),
+            self.unevenness.flip(0),
         )
 
     def half(self, number: int) -> LightField:
@@ -122,6 +147,16 @@ class LightField:
             weight=self.weight[:, columns],
             incidence=self.incidence[:, columns],
         )
+
+
+@lru_cache(maxsize=4)
+def _background_factor(size: int) -> np.ndarray:
+    """Return the matrix F for which F.T @ F blurs by `BACKGROUND_SIGMA_PX`; it has few rows."""
+    sigma, spacing = BACKGROUND_SIGMA_PX / math.sqrt(2), 0.75 * BACKGROUND_SIGMA_PX
+    centres = torch.arange(-3 * sigma, size + 3 * sigma, spacing)
+    distance = (centres[:, None] - torch.arange(size)) / sigma
+    weights = torch.exp(-0.5 * distance**2) * (distance.abs() < 5)  # tinier numbers are slow
+    return weights.numpy() * math.sqrt(spacing / (2 * math.pi)) / sigma
 
 
 def _phase_ramp(shift: Tensor, frequencies: Tensor) -> Tensor:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Callable
 from dataclasses import dataclass
 
 import numpy as np
@@ -10,36 +12,24 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.lines.light_field.boundaries import is_boundary
+from hyperspy_stereo.lines.light_field import linking
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
-from hyperspy_stereo.lines.light_field.texture import is_texture
-from hyperspy_stereo.lines.light_field.tracing import MIN_POINTS, trace_ridges
+from hyperspy_stereo.lines.light_field.depths import Section
+from hyperspy_stereo.lines.light_field.quality import Quality
+from hyperspy_stereo.lines.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
 MIN_LENGTH_PX = 6.0
-PATH_SIGMA_PX = 1.5  # by which a path is smoothed in the image
-# Neighbouring pixels share most of what they know: each counts as this fraction of a measurement.
-PIXEL_EVIDENCE = 0.4
-DEPTH_STEP_BINS = 0.8  # standard deviation of the change of depth from one pixel to the next
-# A path may have strayed onto another line: it is cut where its depth jumps by this many bins.
-JUMP_PROBABILITY, JUMP_BINS = 1e-2, 3.0
-MODE_WIDTH_BINS = 4.0  # beyond it a depth belongs to another line
-# Most dislocations lie in a plane. Before the data are seen, these are the standard deviations of
-# its slope (bins per px) and of the departure from it, which changes over this length.
-PLANE_SLOPE_STD, DEPARTURE_STD_BINS, DEPARTURE_LENGTH_PX = 0.4, 2.0, 12.0
-OUTLIER_BINS = 2.0  # a depth this far from the line counts half: it may be that of a crossing one
-# Where the views say little, the network falls back on the middle of the foil. Along a line that
-# pull does not average out as noise does, so this much of it is undone.
-PRIOR_CORRECTION, MAX_STRETCH = 0.2, 1.4
-# The network is taught a width of its own, which is no error; and errors of neighbours add up.
-TAUGHT_VARIANCE_BINS, SIGMA_SCALE, MIN_SIGMA_BINS = 0.25, 0.8, 0.25
+PATH_SIGMA_PX = 1.1  # by which a path is smoothed in the image
+RIGHT_DEPTH = 0.12  # of the thickness of the foil; a point within it counts as right
 # A half of the electrons confirms a point by this probability within a pixel and a plane.
-HALF_PROBABILITY = 0.35
-MIN_CONFIRMED_FRACTION = 0.7  # of a line
+HALF_PROBABILITY = 0.25
 # A true line is clear somewhere: its best tenth must exceed the least confidence by this factor.
 BEST_TENTH_FACTOR = 1.3
-JUNCTION_PX, JUNCTION_BINS = 3.0, 2.0  # an end this near to another line meets it
+MIN_LOOP_POINTS, CLOSED_PX = 10, 1.5  # a line whose ends are nearer is a loop
+EDGE_PX = 4.0  # a line that ends nearer to the edge of the scan goes on beyond it
+JUNCTION_PX, JUNCTION_BINS = 4.0, 3.0  # an end this near to another line meets it
 
 
 @dataclass(frozen=True, eq=False)
@@ -47,7 +37,11 @@ class _Line:
     voxels: np.ndarray  # (n, 3): x, y, bin
     sigma: np.ndarray  # bins
     presence: np.ndarray  # probability of a core
+    right: np.ndarray  # probability that its depth is right
     confirmed: np.ndarray  # bool, by both halves
+
+    def reversed(self) -> _Line:
+        return _Line(**{name: values[::-1] for name, values in vars(self).items()})
 
 
 def lines_from_cores(
@@ -56,8 +50,9 @@ def lines_from_cores(
     convergence_angle: float,
     min_confidence: float = 0.5,
     min_length: float | None = None,
-) -> DislocationNetwork:
-    """Trace the lines of a volume, and keep those that are long, probable and confirmed.
+    reason_to_reject: Callable[[np.ndarray, float, CoreVolume], str | None] | None = None,
+) -> tuple[DislocationNetwork, Quality | None]:
+    """Trace the lines of a volume, and keep those that are long and probable.
 
     Parameters
     ----------
@@ -71,163 +66,116 @@ def lines_from_cores(
         Least mean probability of a core along a line.
     min_length : float, optional
         Shortest line as seen in the image, in the units of `geometry`; by default 6 px.
+    reason_to_reject : callable, optional
+        Is given the voxels of each line, the fraction that both halves of the electrons show, and
+        the volume. It says why that is no line, or returns None.
+
+    Returns
+    -------
+    DislocationNetwork
+    Quality or None
+        How much of it is estimated to be right; None without lines.
     """
     voxel_size = cores.binning * geometry.pixel_size
     min_length = MIN_LENGTH_PX * voxel_size if min_length is None else min_length
-    by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
-    by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
-    reasons = ("too short", "low confidence", "halves disagree", "boundary", "texture")
-    tally = {reason: np.zeros(2) for reason in (CONFIRMED, UNCONFIRMED, *reasons)}
-    prior = _depth_moments(cores.probability)
+    tan_angle = np.tan(convergence_angle / 1000)
+    reasons = CONFIRMED, UNCONFIRMED, "too short", "low confidence"
+    tally = defaultdict(lambda: np.zeros(2), {reason: np.zeros(2) for reason in reasons})
     lines = []
-    paths = trace_ridges(cores.probability)
-    for path in (part for whole in paths for part in _cut_at_jumps(whole, cores.probability)):
-        line = _fitted_line(path, cores, by_both, prior)
+    for line in _traced_lines(cores, tan_angle):
         length = arc_length(line.voxels[:, :2])[-1] * voxel_size
-        size, fraction = np.array([len(path), length]), line.confirmed.mean()
+        size, fraction = np.array([len(line.voxels), length]), line.confirmed.mean()
         best_tenth = np.quantile(line.presence, 0.9)
         is_faint = best_tenth < min(BEST_TENTH_FACTOR * min_confidence, (1 + min_confidence) / 2)
         if length < min_length:
             tally["too short"] += size
         elif is_faint or line.presence.mean() < min_confidence:
             tally["low confidence"] += size
-        elif fraction < MIN_CONFIRMED_FRACTION:
-            tally["halves disagree"] += size
-        elif cores.levels is not None and is_boundary(line.voxels[:, :2], cores.levels):
-            tally["boundary"] += size
-        elif _is_texture(line, cores):
-            tally["texture"] += size
+        elif reason_to_reject and (reason := reason_to_reject(line.voxels, fraction, cores)):
+            tally[reason] += size
         else:
             tally[CONFIRMED] += fraction * size
             tally[UNCONFIRMED] += (1 - fraction) * size
-            lines.append(_in_positive_sense(line, cores))
+            lines.append(line)
     _meet_at_junctions(lines)
 
     def joined(name: str) -> np.ndarray:
         return np.concatenate([getattr(line, name) for line in lines] or [np.zeros(0)])
 
-    depth_per_px = geometry.pixel_size / np.tan(convergence_angle / 1000)
+    depth_per_px = geometry.pixel_size / tan_angle
     points = cores.in_views(joined("voxels").reshape(-1, 3))
-    return DislocationNetwork.seen_by(
+    network = DislocationNetwork.seen_by(
         geometry,
         points * (geometry.pixel_size, geometry.pixel_size, depth_per_px),
         np.repeat(np.arange(len(lines)), [len(line.voxels) for line in lines]),
-        joined("sigma") * cores.binning / cores.bins_per_plane * depth_per_px,
-        joined("presence").clip(0, 1) * np.where(joined("confirmed"), 1.0, 0.5),
+        joined("sigma") * cores.binning * cores.bin_depth * depth_per_px,
+        joined("presence") * np.where(joined("confirmed"), 1.0, 0.5),
         rejected={
             reason: (round(count), float(length)) for reason, (count, length) in tally.items()
         },
     )
+    if not lines or cores.faces is None:  # the earlier weights were never calibrated for it
+        return network, None
+    return network, Quality.estimate(joined("right"), area=int(cores.inside.sum()))
 
 
-def _is_texture(line: _Line, cores: CoreVolume) -> bool:
-    if cores.zones is None:
-        return False
-    xy, plane = line.voxels[:, :2], cores.plane_of(line.voxels[:, 2])
-    return is_texture(xy, plane, cores.zones)
+def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
+    """Return all lines of a volume, however short or faint."""
+    directions, bins_per_px = directions_of(cores, tan_angle), tan_angle / cores.bin_depth
+    paths = _whole_paths(cores, directions, bins_per_px)
+    by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
+    by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
+    from_edge = ndimage.distance_transform_edt(np.pad(cores.inside, 1))[1:-1, 1:-1]
+    tolerance = RIGHT_DEPTH * cores.thickness / cores.bin_depth
+    lines = []
+    for xy, shared in zip(paths, linking.is_shared(paths), strict=True):
+        is_closed = len(xy) > MIN_LOOP_POINTS and np.hypot(*(xy[0] - xy[-1])) < CLOSED_PX
+        room = ndimage.map_coordinates(from_edge, xy.T[::-1], order=0, mode="nearest")
+        free_ends = [end for end in (0, -1) if room[end] > EDGE_PX and not shared[end]]
+        section = Section.along(xy, cores, directions)
+        has_faces = cores.faces is not None and not is_closed
+        depth = section.fitted_depth(bins_per_px, shared, free_ends if has_faces else ())
+        voxels = np.column_stack([xy, depth])
+        if is_closed:
+            voxels[[0, -1]] = (voxels[0] + voxels[-1]) / 2
+        places = [cores.plane_of(depth), *xy.T[::-1]]
+        line = _Line(
+            voxels,
+            section.sigma(depth),
+            section.presence.clip(0, 1),
+            section.probability_within(depth, tolerance),
+            ndimage.map_coordinates(by_both, places, order=0, mode="nearest"),
+        )
+        lines.append(line if section.sign(depth) >= 0 else line.reversed())
+    return sorted(lines, key=lambda line: -line.presence.sum())
 
 
-def _in_positive_sense(line: _Line, cores: CoreVolume) -> _Line:
-    """Order the points so that g.b is more likely positive, for g along y (FS/RH)."""
-    if cores.orientation is None:
-        return line
-    x, y, bins = line.voxels.T
-    voxels = np.rint([cores.plane_of(bins), y, x]).astype(int)
-    nearest = np.ravel_multi_index(tuple(voxels), cores.orientation.shape[1:], mode="clip")
-    signed_direction = cores.orientation[2:].reshape(2, -1)[:, nearest].T
-    if (signed_direction * np.gradient(line.voxels[:, :2], axis=0)).sum() >= 0:
-        return line
-    return _Line(**{name: values[::-1] for name, values in vars(line).items()})
+def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) -> list[np.ndarray]:
+    """Trace the ridges, cut them wherever they may have strayed, and link the pieces anew."""
+    paths = [_smoothed(path[:, :2]) for path in trace_ridges(cores.probability, directions)]
+    pieces = []
+    for path, shared in zip(paths, linking.is_shared(paths), strict=True):
+        jumps = Section.along(path, cores, directions).jumps()
+        for whole, part in linking.cut_at_meetings(shared, jumps):
+            section = Section.along(path[part], cores, directions)
+            depth = section.fitted_depth(bins_per_px, shared[part])
+            voxels = np.column_stack([path[part], depth])
+            trimmed = path[whole.start : part.start][::-1], path[part.stop : whole.stop]
+            pieces.append(
+                linking.Piece(voxels, section.sigma(depth), section.sign(depth), *trimmed)
+            )
+    paths = linking.linked(pieces, cores.probability.sum(axis=0))
+    return [_smoothed(path) for path in paths if len(path) >= MIN_POINTS]
 
 
-def _depth_moments(probability: np.ndarray) -> tuple[float, float]:
-    """Return the mean and the variance of the depth of all cores, in bins."""
-    weights = probability[:, probability.sum(axis=0) > 0.5].sum(axis=1) + 1e-9
-    bins = np.arange(len(weights))
-    mean = np.average(bins, weights=weights)
-    return float(mean), float(np.average((bins - mean) ** 2, weights=weights))
-
-
-def _depth_profiles(probability: np.ndarray, xy: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
-    """Return the probability (n,) of a core at positions, and those (n, bins) of its depth."""
-    planes = [ndimage.map_coordinates(p, xy.T[::-1], order=1, mode="nearest") for p in probability]
-    profiles = np.column_stack(planes) + 1e-5
-    presence = profiles.sum(axis=1)
-    return presence, profiles / presence[:, None]
-
-
-def _cut_at_jumps(path: np.ndarray, probability: np.ndarray) -> list[np.ndarray]:
-    """Return the parts of a path between the jumps of its most probable depth."""
-    _, profiles = _depth_profiles(probability, path[:, :2])
-    depth = _depth_posterior(profiles, JUMP_PROBABILITY).argmax(axis=1)
-    parts = np.split(path, np.flatnonzero(np.abs(np.diff(depth)) >= JUMP_BINS) + 1)
-    return [part for part in parts if len(part) >= MIN_POINTS]
-
-
-def _fitted_line(
-    path: np.ndarray, cores: CoreVolume, by_both: np.ndarray, prior: tuple[float, float]
-) -> _Line:
-    """Smooth a traced path, and give it the smooth depth that all its points agree on."""
-    closed = len(path) > 10 and np.hypot(*(path[0, :2] - path[-1, :2])) < 1.5
+def _smoothed(path: np.ndarray) -> np.ndarray:
     # Continued straight beyond its ends, a line does not shrink when it is smoothed.
-    padded = np.pad(path[:, :2], ((6, 6), (0, 0)), mode="reflect", reflect_type="odd")
-    xy = ndimage.gaussian_filter1d(padded, PATH_SIGMA_PX, axis=0)[6:-6]
-    presence, profiles = _depth_profiles(cores.probability, xy)
-    bins = np.arange(profiles.shape[1])
-
-    guide = _depth_posterior(profiles, 1e-12) @ bins
-    mode = profiles * np.exp(-((((bins - guide[:, None]) / MODE_WIDTH_BINS) ** 2) ** 2) / 2) + 1e-12
-    mass = mode.sum(axis=1)
-    mean = mode @ bins / mass
-    variance = (mode * (bins - mean[:, None]) ** 2).sum(axis=1) / mass
-    prior_mean, prior_variance = prior
-    pull = PRIOR_CORRECTION * np.maximum(variance - TAUGHT_VARIANCE_BINS, 0) / (prior_variance + 1)
-    mean = prior_mean + (mean - prior_mean) / np.maximum(1 - pull, 1 / MAX_STRETCH)
-    depth = _nearly_planar(xy, mean, PIXEL_EVIDENCE * mass * presence / (variance + 0.1) + 1e-6)
-    squared_error = variance + (mean - depth) ** 2 + (1 - mass) * MODE_WIDTH_BINS
-    sigma = SIGMA_SCALE * np.sqrt(np.maximum(squared_error - TAUGHT_VARIANCE_BINS, 0))
-    sigma = np.hypot(ndimage.gaussian_filter1d(sigma, 2.0), MIN_SIGMA_BINS)
-
-    voxels = np.column_stack([xy, depth])
-    if closed:
-        voxels[[0, -1]] = (voxels[0] + voxels[-1]) / 2
-    plane = cores.plane_of(depth)
-    confirmed = ndimage.map_coordinates(by_both, [plane, *xy.T[::-1]], order=0, mode="nearest")
-    return _Line(voxels, sigma, presence, confirmed)
-
-
-def _depth_posterior(profiles: np.ndarray, jump: float) -> np.ndarray:
-    """Return the probabilities (n, bins) of the depth of each point, given those of all others."""
-    bins = np.arange(profiles.shape[1])
-    transition = np.exp(-0.5 * ((bins[:, None] - bins) / DEPTH_STEP_BINS) ** 2) + jump
-    evidence = profiles**PIXEL_EVIDENCE
-    posterior = evidence.copy()
-    for order in (range(len(profiles)), range(len(profiles) - 1, -1, -1)):
-        message = np.ones(len(bins))
-        for point in order:
-            posterior[point] *= message
-            message = transition @ (message * evidence[point])
-            message /= message.max()
-    return posterior / posterior.sum(axis=1, keepdims=True)
-
-
-def _nearly_planar(xy: np.ndarray, depth: np.ndarray, weights: np.ndarray) -> np.ndarray:
-    """Return the depths along a path (n, 2) that fit weighted ones and stay near one plane."""
-    along = np.arange(len(xy))[:, None] / DEPARTURE_LENGTH_PX
-    bumps = np.exp(-((along - np.arange(-1, along.max() + 2)) ** 2))
-    # Each term is scaled by its standard deviation, so that all are held back alike.
-    plane = np.column_stack([np.ones(len(xy)), PLANE_SLOPE_STD * (xy - xy.mean(axis=0))])
-    terms = np.hstack([plane, DEPARTURE_STD_BINS * bumps])
-    prior = np.diag(1.0 * (np.arange(terms.shape[1]) > 0))  # the mean depth is free
-    fitted = depth
-    for _ in range(5):
-        weighted = terms.T * weights / (1 + ((depth - fitted) / OUTLIER_BINS) ** 2)
-        fitted = terms @ np.linalg.solve(weighted @ terms + prior, weighted @ depth)
-    return fitted
+    padded = np.pad(path, ((6, 6), (0, 0)), mode="reflect", reflect_type="odd")
+    return ndimage.gaussian_filter1d(padded, PATH_SIGMA_PX, axis=0)[6:-6]
 
 
 def _meet_at_junctions(lines: list[_Line]) -> None:
-    """Move each end that lies next to a line that was traced before it onto that line, in place."""
+    """Move each end that lies next to a line that is longer onto that line, in place."""
     if len(lines) < 2:
         return
     scale = np.array([1 / JUNCTION_PX, 1 / JUNCTION_PX, 1 / JUNCTION_BINS])

@@ -1,8 +1,8 @@
 """Follow ridges through a volume of probabilities (bins, H, W), one whole line at a time.
 
-A line is followed in the image with a belief about its depth. Where two cross, it keeps to the one
-that continues its direction and its depth; where it runs into one that is traced already, at the
-same depth, it ends on it.
+A line is followed in the image with a belief about its depth, in the direction and with the slope
+that the network gives its voxels. So where two cross, it keeps to its own; where it runs into one
+that is traced already, at the same depth, it ends on it.
 """
 
 from __future__ import annotations
@@ -11,6 +11,13 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.lines.light_field.cores import (
+    DIP,
+    DOUBLE_ANGLE,
+    SIGNED_DIRECTION,
+    STEEPNESS,
+    CoreVolume,
+)
 
 # Probabilities of a core at which a line begins, and below which it has a gap.
 SEED_PROBABILITY, GAP_PROBABILITY = 0.5, 0.38
@@ -20,13 +27,38 @@ SAME_DEPTH_BINS = 3
 LOOK_AHEAD_PX = 4
 TURN_STEP, TURN_STEPS, TURN_STD = 0.07, 5, 0.6  # rad; directions that are tried in each step
 OTHER_DEPTH_WEIGHT = 0.15  # of a core at another depth than believed, relative to one at it
+DIRECTION_WEIGHT = 1.5  # of the network's direction against the course of the ridge
+MAX_STEEPNESS = 0.92  # squared sine of the dip; steeper lines are hardly longer than a pixel
 MIN_POINTS = 4
+MAX_PRESENCE = 1.3  # where lines cross; more would draw the ridges around it to that point
+MIN_DIRECTION = 0.3  # length of the network's direction from which a line begins along it
+DEPTH_GRADIENT, SIGN_GRADIENT = slice(2, 4), slice(4, 6)  # channels of `directions_of`
 
 
-def trace_ridges(probability: np.ndarray) -> list[np.ndarray]:
+def directions_of(cores: CoreVolume, tan_angle: float) -> np.ndarray:
+    """Return what the network says about the direction of the lines (H, W, planes, 6).
+
+    These are the cosine and sine of twice the azimuth, which are small where it is unsure, and two
+    vectors to multiply the tangent with: for the slope in bins per px, and for the logit of
+    g.b > 0. `tan_angle` is that of the disc's rim.
+    """
+    directions = np.zeros((6, *cores.halves.shape[1:]), np.float32)
+    if cores.orientation is not None:
+        directions[:2] = cores.orientation[DOUBLE_ANGLE]
+        directions[SIGN_GRADIENT] = cores.orientation[SIGNED_DIRECTION]
+    if cores.orientation is not None and len(cores.orientation) > STEEPNESS:
+        flatness = 1 - cores.orientation[STEEPNESS].astype(np.float32).clip(0, MAX_STEEPNESS)
+        directions[:2] /= np.sqrt(flatness)
+        directions[DEPTH_GRADIENT] = (
+            cores.orientation[DIP] / (2 * flatness) * tan_angle / cores.bin_depth
+        )
+    return np.ascontiguousarray(directions.transpose(2, 3, 1, 0))
+
+
+def trace_ridges(probability: np.ndarray, directions: np.ndarray) -> list[np.ndarray]:
     """Return the paths (n, 3) of all lines: x and y in px about 1 px apart, and the depth's bin."""
     volume = np.ascontiguousarray(np.moveaxis(probability, 0, -1), np.float32)
-    presence = volume.sum(axis=2)
+    presence = volume.sum(axis=2).clip(max=MAX_PRESENCE)
     smooth = ndimage.gaussian_filter(presence, 0.7)
     xx, yy, xy = (
         ndimage.gaussian_filter(presence, 1.3, order) for order in ((0, 2), (2, 0), (1, 1))
@@ -45,15 +77,20 @@ def trace_ridges(probability: np.ndarray) -> list[np.ndarray]:
 
     traced = np.zeros(volume.shape, np.bool_)
     covered = np.zeros(presence.shape, np.bool_)
+    bins_per_plane = volume.shape[2] // directions.shape[2]
     paths = []
     for seed in np.flatnonzero(on_ridge)[np.argsort(-clearness[on_ridge], kind="stable")]:
         row, column, angle = rows[seed], columns[seed], float(angles[seed])
         if covered[row, column]:
             continue
-        path, closed = _follow(volume, traced, float(column), float(row), angle)
+        cos, sin = directions[row, column, volume[row, column].argmax() // bins_per_plane, :2]
+        if np.hypot(cos, sin) > MIN_DIRECTION:
+            angle = 0.5 * float(np.arctan2(sin, cos))
+        start = volume, directions, traced, float(column), float(row)
+        path, closed = _follow(*start, angle)
         if not closed:
             _mark(traced, covered, path[3:])
-            backward, _ = _follow(volume, traced, float(column), float(row), angle + np.pi)
+            backward, _ = _follow(*start, angle + np.pi)
             path = np.concatenate([backward[:0:-1], path])
         _mark(traced, covered, path)
         if len(path) >= MIN_POINTS:
@@ -84,8 +121,25 @@ def _support(volume, x, y, preference, profile):
 
 
 @compiled(fastmath=True)
-def _diffuse(belief):
-    """Let the depth wander by about one bin, in place."""
+def _believed_direction(directions, x, y, belief, out):
+    """Write the mean of `directions` at a position over the believed depths."""
+    here = directions[int(y + 0.5), int(x + 0.5)]
+    bins_per_plane = len(belief) // len(here)
+    out[:] = 0
+    for z in range(len(belief)):
+        for k in range(len(out)):
+            out[k] += belief[z] * here[z // bins_per_plane, k]
+    out /= belief.sum()
+
+
+@compiled(fastmath=True)
+def _advance(belief, slope):
+    """Move the depth by `slope` bins, and let it wander by about one, in place."""
+    moved = belief.copy()
+    for z in range(len(belief)):
+        source = min(max(z - slope, 0.0), len(belief) - 1.001)
+        below = source - int(source)
+        belief[z] = (1 - below) * moved[int(source)] + below * moved[int(source) + 1]
     for _ in range(2):
         before = belief[0]
         for z in range(len(belief)):
@@ -95,25 +149,27 @@ def _diffuse(belief):
 
 
 @compiled(fastmath=True)
-def _best_direction(volume, x, y, angle, preference, profile):
+def _best_direction(volume, x, y, angle, direction, preference, profile):
     best, best_score = angle, -1.0
     for step in range(-TURN_STEPS, TURN_STEPS + 1):
         turn = TURN_STEP * step
         cos, sin, score = np.cos(angle + turn), np.sin(angle + turn), 1e-6
         for ahead in range(1, LOOK_AHEAD_PX + 1):
             score += _support(volume, x + ahead * cos, y + ahead * sin, preference, profile)
-        score *= np.exp(-0.5 * (turn / TURN_STD) ** 2)
+        agreement = direction[0] * (cos * cos - sin * sin) + direction[1] * 2 * cos * sin
+        score *= np.exp(DIRECTION_WEIGHT * agreement - 0.5 * (turn / TURN_STD) ** 2)
         if score > best_score:
             best, best_score = angle + turn, score
     return best
 
 
 @compiled(fastmath=True)
-def _follow(volume, traced, x, y, angle):
+def _follow(volume, directions, traced, x, y, angle):
     """Follow a ridge in one direction; return its points (n, 3) and whether it closed on itself."""
     height, width, n_bins = volume.shape
     path = np.empty((4 * (height + width), 3))
     profile, belief, preference = np.zeros(n_bins), np.ones(n_bins), np.ones(n_bins)
+    direction = np.zeros(4)
     length, gap, shared = 0, 0, 0  # `length` ends at the last point that is surely of this line
     for step in range(len(path)):
         # Back on the crest, by the vertex of a parabola across the line.
@@ -143,12 +199,14 @@ def _follow(volume, traced, x, y, angle):
             if near and abs(depth - path[earlier, 2]) <= SAME_DEPTH_BINS:
                 return path[: step + 1].copy(), earlier < 3
 
-        _diffuse(belief)
+        _believed_direction(directions, x, y, belief, direction)
+        _advance(belief, direction[2] * np.cos(angle) + direction[3] * np.sin(angle))
         peak = belief.max()
         for z in range(n_bins):
             belief[z] = belief[z] / peak + 1e-4
             preference[z] = OTHER_DEPTH_WEIGHT + np.sqrt(belief[z])
-        angle = 0.3 * angle + 0.7 * _best_direction(volume, x, y, angle, preference, profile)
+        best = _best_direction(volume, x, y, angle, direction, preference, profile)
+        angle = 0.3 * angle + 0.7 * best
         x, y = x + np.cos(angle), y + np.sin(angle)
     return path[:length].copy(), False
 

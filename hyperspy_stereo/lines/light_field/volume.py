@@ -3,12 +3,9 @@
 from __future__ import annotations
 
 import math
-import os
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from itertools import product
-from pathlib import Path
-from typing import Any
 
 import numpy as np
 import torch
@@ -16,239 +13,246 @@ from torch import Tensor
 from torch.nn import functional
 from tqdm import tqdm
 
-from hyperspy_stereo.lines.light_field.core_net import (
-    BINS_PER_PLANE,
-    MAX_PLANES,
-    MIN_PLANES,
-    N_ORIENTATION,
-    STRIDE,
-    CoreNet,
-    plane_depths,
-)
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
-from hyperspy_stereo.lines.light_field.field import LightField, blurred
-from hyperspy_stereo.lines.light_field.focal_stack import focal_stack
-from hyperspy_stereo.lines.light_field.texture import zone_images
-from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
-from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
+from hyperspy_stereo.lines.light_field.features import SIDE_PLANE_PX, Optics, network_input
+from hyperspy_stereo.lines.light_field.field import LightField
+from hyperspy_stereo.lines.light_field.line_net import N_DIRECTION, STRIDE, LineNet, Mixture
+from hyperspy_stereo.lines.light_field.views import (
+    SURVEY_PX,
+    Views,
+    can_be_binned,
+    electrons_of,
+    focused_field,
+    survey_windows,
+)
+from hyperspy_stereo.scan.light_field import N_ROWS
+from hyperspy_stereo.threads import in_threads
 
-KIND, DEFAULT_WEIGHTS = "light_field", "light-field-2"
-TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees beyond on each side
-SURVEY_PX = 96  # side of the windows in which the range of depths is sought
-MAX_DEFOCUS_PX = 40.0
-SMALL_SCAN_PIXELS = 160**2  # up to here all four mirror images are read, else one
+TILE_PX, TILE_OVERLAP_PX = 144, 16  # what one pass decides, and what it sees beyond on each side
+SMALL_SCAN_PIXELS = 160**2  # up to here all four mirror images are read, else two
 MIRRORS = ((False, False), (True, True), (True, False), (False, True))  # along x and y
-HALF_WEIGHT = 0.5  # of a reading of half the electrons, in the mean of all readings
-# Interpolation and shared detector pixels make views smoother than their counts alone would.
-ELECTRONS_PER_WEIGHT = 0.45
-MAX_BINNING, MIN_BINNED_PX = 8, 48
+MAX_THICKNESS_PX = 7.0  # of parallax; a foil that is deeper is binned
+MAX_OFF_CENTRE_PX = 4.0  # of the plane that is read, from the sharpest depth
+MIN_MIRRORED_LOGIT = 4.0  # by which the other sign of the depth must fit the contrast better
+BINS_PER_FOIL, BINS_PER_PLANE, MAX_PLANES = 22, 4, 28
+MIN_BIN_PX = 0.03
+MIN_PRESENCE = 0.01  # below it the depth of a pixel is not worked out
+# The order of `Mixture.direction` in `CoreVolume.orientation`.
+ORIENTATION_CHANNELS = [0, 1, 5, 6, 2, 3, 4]
 
 
 @dataclass(frozen=True, eq=False)
-class Views:
-    """The rectified views of a light field, as arrays."""
+class _Reading:
+    """What the network says about a light field, without the mirror in which it was read."""
 
-    counts: np.ndarray  # (V, H, W)
-    grid: np.ndarray  # (V, 2), row and column of each
-    area: np.ndarray  # (V,) of each detector, px
-    incidence: np.ndarray  # (V, 2), disc radii
-    inside: np.ndarray  # (H, W) bool, within the scan
+    mixture: Mixture  # (H, W, ...); depths from depth 0 of the light field
+    faces: Tensor  # (2, H, W)
+    inversion: float  # logit
 
 
-def load_network(weights: str | os.PathLike, device: str) -> tuple[CoreNet, dict[str, Any]]:
-    """Return the network of shipped weights or of a file, and what is known about them."""
-    path = file_of(weights, KIND)
-    return _cached_network(path, stamp_of(path), device)
-
-
-@lru_cache(maxsize=2)
-def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[CoreNet, dict]:
-    state, info = load_weights(path, KIND)
-    network = CoreNet(**info["architecture"])
-    restore(network, state, path.stem)
-    return network.eval().requires_grad_(False).to(device), info
+@dataclass(frozen=True, eq=False)
+class _Tile:
+    area: tuple[slice, slice]  # in the light field
+    whole: list[Mixture]  # of all electrons, in several mirrors
+    halves: list[Mixture]
+    faces: Tensor
 
 
 def find_cores(
-    views: Views, network: CoreNet, binning: int = 1, show_progressbar: bool = False
+    views: Views, network: LineNet, optics: Optics, binning: int = 1, show_progressbar: bool = False
 ) -> CoreVolume:
-    """Find the depths that have lines, and read the light field there tile by tile.
+    """Focus the light field on the foil, and read it tile by tile.
 
     The views are binned by `binning`, and further where the foil is too deep for the network.
     """
     while True:
-        field = _light_field(views, binning)
-        focus = _sharpest_depth(field)
-        field = field.refocused(focus)
-        top, bottom = _depth_range(field, network)
-        can_bin = 2 * binning <= MAX_BINNING and min(field.shape) >= 2 * MIN_BINNED_PX
-        if bottom - top < MAX_PLANES - 2.5 or not can_bin:
+        field, lens = focused_field(views, binning)
+        step = None if optics.step is None else binning * optics.step
+        binned_optics = replace(optics, step=step, defocus=lens.defocus, spherical=lens.spherical)
+        is_mirrored, middle, thickness = _survey(field, network, binned_optics)
+        if thickness < MAX_THICKNESS_PX or not can_be_binned(field, binning):
             break
         binning *= 2
-    n_planes = int(np.clip(2 * math.ceil(0.55 * (bottom - top) + 0.8), MIN_PLANES, MAX_PLANES))
-    middle = (top + bottom) / 2
-    depths = plane_depths(n_planes) + middle
-    whole, halves, orientation = _read_in_tiles(field, network, depths, show_progressbar)
-    first_depth = focus + middle - n_planes / 2 + 0.5 / BINS_PER_PLANE
-    electrons = ELECTRONS_PER_WEIGHT * float(field.weight.sum())
-    levels = torch.where(field.inside > 0, field.levels, torch.nan).numpy()
-    zones = zone_images(field, depths)
-    return CoreVolume(whole, halves, first_depth, binning, electrons, levels, orientation, zones)
-
-
-def _light_field(views: Views, binning: int) -> LightField:
-    """Put the views on their grid, and measure their noise."""
-    inside = functional.avg_pool2d(torch.from_numpy(views.inside).float()[None], binning)[0].floor()
-    images = torch.zeros(N_ROWS, N_COLUMNS, *inside.shape)
-    counts, incidence = torch.zeros(N_ROWS, N_COLUMNS), torch.zeros(N_ROWS, N_COLUMNS, 2)
-    rows, columns = views.grid.T
-    # The network wants the rows in the order of y; a mirrored detector has them the other way.
-    if (rows - rows.mean()) @ views.incidence[:, 1] < 0:
-        rows = N_ROWS - 1 - rows
-    for row, column, view, area, direction in zip(
-        rows, columns, views.counts, views.area, views.incidence, strict=True
-    ):
-        binned = functional.avg_pool2d(torch.tensor(view, dtype=torch.float32)[None], binning)[0]
-        images[row, column] = binned / area
-        counts[row, column] = (binned * inside).mean().clamp(min=0)
-        incidence[row, column] = torch.tensor(direction)
-    field = LightField.from_views(images, inside, counts, incidence)
-    return replace(field, weight=counts / _noise_per_count(field))
-
-
-def _noise_per_count(field: LightField) -> float:
-    """Return the variance of a view's contrast times its weight, so that no gain need be known.
-
-    Neighbours in a row show nearly the same: their second difference is noise.
-    """
-    centre = _survey_windows(field, 0)[0]
-    differences = centre.contrast.diff(n=2, dim=1)[..., centre.inside > 0]
-    inverse = 1 / field.weight
-    expected = inverse[:, :-2] + 4 * inverse[:, 1:-1] + inverse[:, 2:]
-    ratios = math.pi / 2 * differences.abs().mean(dim=2) ** 2 / expected
-    usable = ratios[expected.isfinite()]
-    least = 1e-6 * float(field.weight.max()) + 1e-30  # for simulations without noise
-    return max(float(usable.median()), least) if len(usable) else least
-
-
-def _survey_windows(field: LightField, margin: int, size: int = SURVEY_PX) -> list[LightField]:
-    """Return the middle of a light field, and of a large one four windows around it."""
-    side = size + 2 * margin
-    centres = [(0.5, 0.5)]
-    if max(field.shape) > 2 * SURVEY_PX:
-        centres += [(0.2, 0.5), (0.8, 0.5), (0.5, 0.2), (0.5, 0.8)]
-    height, width = field.shape
-    return [
-        field.window(int(y * height) - side // 2, int(x * width) - side // 2, side, side)
-        for y, x in centres
-    ]
-
-
-def _sharpest_depth(field: LightField) -> float:
-    """Return the depth at which the views of each row agree best."""
-    depths = torch.arange(-MAX_DEFOCUS_PX, MAX_DEFOCUS_PX, 0.5)
-    along = field.incidence[..., 0]
-    first, second = torch.triu_indices(N_COLUMNS, N_COLUMNS, 1)
-    products = torch.zeros(())
-    for window in _survey_windows(field, 16):
-        spectra = torch.fft.rfft(blurred(window.contrast, 1.0) * field.weight[..., None, None])
-        products = products + torch.einsum("rcyk,rdyk->rcdk", spectra, spectra.conj())
-    pairs = products[:, first, second]
-    pairs = pairs / field.weight.sum(dim=1).clamp(min=1e-12)[:, None, None]
-    frequencies = torch.fft.rfftfreq(SURVEY_PX + 32)
-    rate = -2 * math.pi * (along[:, first] - along[:, second])[..., None] * frequencies
-    real, imaginary = pairs.real.contiguous(), pairs.imag.contiguous()
-
-    def agreement(depth: Tensor) -> float:
-        phase = rate * depth  # PyTorch's complex exponential would take ten times as long
-        return float((real * phase.cos() - imaginary * phase.sin()).sum())
-
-    return float(max(depths, key=agreement))
-
-
-def _depth_range(field: LightField, network: CoreNet) -> tuple[float, float]:
-    """Return the depths between which the network finds lines in some windows."""
-    depths, margin = plane_depths(MAX_PLANES), STRIDE
-    counts = torch.zeros(MAX_PLANES * BINS_PER_PLANE)
-    size = min(SURVEY_PX, STRIDE * math.ceil(max(field.shape) / STRIDE))
-    windows = _survey_windows(field, margin, size)
-    if len(windows) == 1:
-        readings = [(windows[0], mirror) for mirror in MIRRORS[:2]]
-    else:  # those around the middle, each in another mirror
-        readings = list(zip(windows[1:], MIRRORS, strict=True))
-    for logits, _ in _read(network, readings, depths, margin):
-        probability = _probability(logits)
-        on_lines = probability[:, probability.sum(dim=0) > 0.5]
-        counts += torch.bincount(on_lines.argmax(dim=0), minlength=len(counts))
-    if counts.sum() < 40:
-        return -2.0, 2.0
-    ends = torch.searchsorted(counts.cumsum(0) / counts.sum(), torch.tensor([0.02, 0.98]))
-    top, bottom = ((ends + 0.5) / BINS_PER_PLANE - MAX_PLANES / 2).tolist()
-    return top, bottom
-
-
-def _read_in_tiles(
-    field: LightField, network: CoreNet, depths: Tensor, show_progressbar: bool
-) -> tuple[np.ndarray, np.ndarray, np.ndarray | None]:
-    """Return `probability`, `halves` and `orientation` of a `CoreVolume`."""
-    whole = np.zeros((len(depths) * BINS_PER_PLANE, *field.shape), np.float32)
-    halves = np.zeros((2, len(depths), *field.shape), np.float32)
-    orientation = np.zeros((N_ORIENTATION, len(depths), *field.shape), np.float16)
-    mirrors = MIRRORS if field.inside.sum() <= SMALL_SCAN_PIXELS else MIRRORS[:1]
-    weights = torch.tensor([1.0] * len(mirrors) + [HALF_WEIGHT] * 2)
-    weights /= weights.sum()
-    counts = [math.ceil(n / TILE_PX) for n in field.shape]
-    height, width = (
-        STRIDE * math.ceil(n / count / STRIDE) for n, count in zip(field.shape, counts, strict=True)
+    if is_mirrored:  # the network knows foils as they lie in a microscope
+        field, binned_optics = field.inverted(), binned_optics.inverted()
+    areas = [area for area in _tile_areas(field.shape) if field.inside[area].any()]
+    progress = tqdm(areas, desc="Tiles", delay=2.0, disable=not show_progressbar)
+    tiles = [_read_tile(field, network, binned_optics, area, middle) for area in progress]
+    cores = _volume_of(tiles, field, binned_optics.defocus)
+    central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)
+    return replace(
+        _mirrored_in_depth(cores) if is_mirrored else cores,
+        binning=binning,
+        spherical=lens.spherical,
+        spherical_error=lens.spherical_error,
+        unevenness=float(field.unevenness[central_rows].mean()),
     )
-    overlap = TILE_OVERLAP_PX if max(counts) > 1 else 0
-    margin = 2 * math.ceil(float(depths.abs().max()) / 2)
-    border = overlap + margin
-    corners = list(product(range(0, field.shape[0], height), range(0, field.shape[1], width)))
-    for top, left in tqdm(corners, desc="Tiles", delay=2.0, disable=not show_progressbar):
-        area = np.s_[..., top : top + height, left : left + width]
-        inside = field.inside[area]
-        if not inside.any():
-            continue
-        tile = field.window(top - border, left - border, height + 2 * border, width + 2 * border)
-        kept = np.s_[..., overlap : overlap + inside.shape[0], overlap : overlap + inside.shape[1]]
-        readings = [(tile, mirror) for mirror in mirrors]
-        readings += [(tile.half(0), MIRRORS[1]), (tile.half(1), MIRRORS[2])]
-        logits, orientations = map(
-            torch.stack, zip(*_read(network, readings, depths, margin), strict=True)
-        )
-        whole[area] = _probability(torch.tensordot(weights, logits, 1))[kept] * inside
-        mean_orientation = torch.tensordot(weights, orientations, 1)
-        orientation[area] = functional.interpolate(mean_orientation, scale_factor=2)[kept]
-        for half, half_logits in zip(halves, logits[-2:], strict=True):
-            by_plane = _probability(half_logits).unflatten(0, (-1, BINS_PER_PLANE)).sum(dim=1)
-            half[area] = by_plane[kept] * inside
-    return whole, halves, None if network.orientation is None else orientation
+
+
+def _survey(field: LightField, network: LineNet, optics: Optics) -> tuple[bool, float, float]:
+    """Return whether the depths are mirrored, and the middle and thickness of the upright foil."""
+    side = min(SURVEY_PX, STRIDE * math.ceil(max(field.shape) / STRIDE))
+    margin = _margin_for(0.0)
+    windows = survey_windows(field, margin, side)
+    windows = windows[1:] or 2 * windows  # those around the middle, each in another mirror
+    readings = {}
+    for is_mirrored in (False, True):
+        fields = [window.inverted() if is_mirrored else window for window in windows]
+        seen = optics.inverted() if is_mirrored else optics
+        readings[is_mirrored] = _read(network, list(zip(fields, MIRRORS, strict=False)), 0.0, seen)
+    upright, mirrored = (np.mean([one.inversion for one in both]) for both in readings.values())
+    is_mirrored = bool(upright - mirrored > MIN_MIRRORED_LOGIT)
+    inside = torch.stack([window.inside[margin:-margin, margin:-margin] for window in windows])
+    faces = torch.stack([reading.faces for reading in readings[is_mirrored]], dim=1)
+    top, bottom = _mean_inside(faces, inside)
+    return is_mirrored, _within_range((top + bottom) / 2), bottom - top
+
+
+def _mean_inside(faces: Tensor, inside: Tensor) -> list[float]:
+    return ((faces * inside).flatten(1).sum(dim=1) / inside.sum().clamp(min=1)).tolist()
+
+
+def _within_range(plane: float) -> float:
+    return float(np.clip(plane, -MAX_OFF_CENTRE_PX, MAX_OFF_CENTRE_PX))
+
+
+def _margin_for(plane: float) -> int:
+    """Return the even number of px around a tile that the views need, to be refocused on it."""
+    return 2 * math.ceil((abs(plane) + SIDE_PLANE_PX) / 2)
+
+
+def _tile_areas(shape: tuple[int, int]) -> list[tuple[slice, slice]]:
+    sides = [STRIDE * math.ceil(size / math.ceil(size / TILE_PX) / STRIDE) for size in shape]
+    rows, columns = (
+        [slice(first, min(first + side, size)) for first in range(0, size, side)]
+        for size, side in zip(shape, sides, strict=True)
+    )
+    return list(product(rows, columns))
+
+
+def _read_tile(
+    field: LightField, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
+) -> _Tile:
+    """Read one part of a light field, on a plane in the middle of the foil there."""
+    rows, columns = area
+    inside = field.inside[area]
+    overlap = 0 if inside.shape == field.shape else TILE_OVERLAP_PX
+    height, width = (STRIDE * math.ceil(size / STRIDE) + 2 * overlap for size in inside.shape)
+    kept = np.s_[overlap : overlap + inside.shape[0], overlap : overlap + inside.shape[1]]
+
+    def window_for(plane: float) -> LightField:
+        margin = _margin_for(plane)
+        top, left = rows.start - overlap - margin, columns.start - overlap - margin
+        return field.window(top, left, height + 2 * margin, width + 2 * margin)
+
+    if overlap:  # a tilted foil leaves the plane of the survey
+        (first,) = _read(network, [(window_for(plane), MIRRORS[3])], plane, optics)
+        plane += _within_range(float(np.mean(_mean_inside(first.faces[:, *kept], inside))) - plane)
+    window = window_for(plane)
+    mirrors = MIRRORS if field.inside.sum() <= SMALL_SCAN_PIXELS else MIRRORS[:2]
+    wanted = [(window, mirror) for mirror in mirrors]
+    wanted += [(window.half(0), MIRRORS[1]), (window.half(1), MIRRORS[2])]
+    readings = _read(network, wanted, plane, optics)
+    mixtures = [Mixture(*(part[kept] for part in reading.mixture)) for reading in readings]
+    faces = torch.stack([reading.faces[:, *kept] for reading in readings[:-2]]).mean(dim=0)
+    return _Tile(area, mixtures[:-2], mixtures[-2:], faces)
 
 
 def _read(
-    network: CoreNet,
-    readings: list[tuple[LightField, tuple[bool, bool]]],
-    depths: Tensor,
-    margin: int,
-) -> list[tuple[Tensor, Tensor]]:
-    """Run the network on light fields, each in a mirror; return its outputs without the mirror."""
-    device = next(network.parameters()).device
-    results = []
-    # PyTorch convolves a single volume much slower than one of two.
-    for batch in np.array_split(np.arange(len(readings)), len(readings) // 2):
-        fields, mirrors = zip(*(readings[number] for number in batch), strict=True)
-        mirrored = [field.mirrored(*mirror) for field, mirror in zip(fields, mirrors, strict=True)]
-        features = torch.stack([focal_stack(field, depths, margin) for field in mirrored])
-        outputs = (output.cpu() for output in network(features.to(device)))
-        for logits, orientation, (x, y) in zip(*outputs, mirrors, strict=True):
-            axes = [-1] * x + [-2] * y
-            # One mirror negates the azimuth of a line, and the y of its signed direction.
-            signs = torch.tensor([1, -1, 1, -1]) ** (x + y)
-            results.append((logits.flip(axes), orientation.flip(axes) * signs[:, None, None, None]))
-    return results
+    network: LineNet,
+    wanted: Sequence[tuple[LightField, tuple[bool, bool]]],
+    plane: float,
+    optics: Optics,
+) -> list[_Reading]:
+    """Run the network on light fields, each in a mirror; they lose their margin."""
+    device, margin = next(network.parameters()).device, _margin_for(plane)
+
+    def read(job: tuple[LightField, tuple[bool, bool]]) -> _Reading:
+        field, (x, y) = job
+        features, settings = network_input(field.mirrored(x, y), plane, optics, margin)
+        output = network(features[None].to(device), settings[None].to(device))
+        axes = [1] * x + [0] * y
+        mixture = Mixture.of(output.pixels[0].cpu().flip(axes))
+        sign_x, sign_y = (-1) ** x, (-1) ** y
+        # A mirror also reverses the circuit about a line, and that along y the direction of g.
+        signs = torch.tensor([1, sign_x * sign_y, sign_x, sign_y, 1, 1, sign_x * sign_y])
+        mixture = mixture._replace(depth=mixture.depth + plane, direction=mixture.direction * signs)
+        faces = output.faces[0, ..., :2].cpu().flip(axes).permute(2, 0, 1)
+        faces = functional.interpolate(faces[None], scale_factor=4, mode="bilinear")[0] + plane
+        inside = functional.avg_pool2d(features[None, -1:], STRIDE // 2)[0, 0]
+        inversion = (output.inversion[0].cpu() * inside).sum() / inside.sum().clamp(min=1e-6)
+        return _Reading(mixture, faces, float(inversion))
+
+    return in_threads(read, wanted)
 
 
-def _probability(logits: Tensor) -> Tensor:
-    """Return the probability of a core at each depth (bins, H, W); their sum is that of any."""
-    return logits.softmax(dim=0) * logits.logsumexp(dim=0).sigmoid()
+def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVolume:
+    """Return the volume of all tiles, in bins that divide a foil of any thickness finely."""
+    faces = torch.zeros(2, *field.shape)
+    for tile in tiles:
+        faces[:, *tile.area] = tile.faces
+    top, bottom = faces[:, field.inside > 0] if tiles else torch.tensor([[-1.0], [1.0]])
+    thickness = float((bottom - top).mean().abs())
+    first, last = float(top.min()) - thickness / 4, float(bottom.max()) + thickness / 4
+    spacing = BINS_PER_PLANE * max(thickness / BINS_PER_FOIL, MIN_BIN_PX)
+    spacing = max(spacing, (last - first) / MAX_PLANES)
+    n_planes = max(math.ceil((last - first) / spacing), 2)
+    edges = first + spacing * torch.arange(n_planes * BINS_PER_PLANE + 1) / BINS_PER_PLANE
+
+    whole = torch.zeros(len(edges) - 1, *field.shape)
+    halves = torch.zeros(2, n_planes, *field.shape)
+    orientation = torch.zeros(N_DIRECTION, n_planes, *field.shape, dtype=torch.float16)
+    for tile in tiles:
+        inside = field.inside[tile.area]
+        whole[:, *tile.area], orientation[:, :, *tile.area] = _binned(tile.whole, inside, edges)
+        for half, mixture in zip(halves, tile.halves, strict=True):
+            half[:, *tile.area] = _binned([mixture], inside, edges[::BINS_PER_PLANE], 1)[0]
+    return CoreVolume(
+        whole.numpy(),
+        halves.numpy(),
+        first_depth=defocus + first + spacing / BINS_PER_PLANE / 2,
+        binning=1,
+        electrons=electrons_of(field),
+        orientation=orientation[ORIENTATION_CHANNELS].numpy(),
+        plane_spacing=spacing,
+        faces=((faces + defocus) * field.inside).numpy(),
+    )
+
+
+def _binned(
+    mixtures: list[Mixture], inside: Tensor, edges: Tensor, bins_per_plane: int = BINS_PER_PLANE
+) -> tuple[Tensor, Tensor]:
+    """Return the mean of some readings: cores (bins, H, W), and directions (7, planes, H, W)."""
+    stacked = Mixture(*(torch.stack(parts, dim=2) for parts in zip(*mixtures, strict=True)))
+    presence = stacked.presence.mean(dim=2).sigmoid() * inside
+    chosen = presence > MIN_PRESENCE
+    lines = Mixture(*(part[chosen] for part in stacked))
+    count = presence[chosen] * (1 + lines.crossing.mean(dim=1).sigmoid())
+    below = torch.sigmoid((edges - lines.depth[..., None]) / lines.scale[..., None])
+    below[..., 0], below[..., -1] = 0, 1  # the outermost bins have all that lies beyond
+    weight = lines.log_weight.exp() * lines.presence.sigmoid()[..., None]
+    weight /= weight.sum(dim=(1, 2), keepdim=True)
+    by_component = (weight[..., None] * below.diff()).flatten(1, 2)
+
+    probability = torch.zeros(len(edges) - 1, *inside.shape)
+    probability[:, chosen] = (count[:, None] * by_component.sum(dim=1)).T
+    by_plane = by_component.unflatten(2, (-1, bins_per_plane)).sum(dim=3) + 1e-9
+    directions = lines.direction.flatten(1, 2).mT @ (by_plane / by_plane.sum(dim=1, keepdim=True))
+    orientation = torch.zeros(*directions.shape[1:], *inside.shape, dtype=torch.float16)
+    orientation[:, :, chosen] = directions.permute(1, 2, 0).half()
+    return probability, orientation
+
+
+def _mirrored_in_depth(cores: CoreVolume) -> CoreVolume:
+    """Return a volume that was read upside down in the frame of the calibration."""
+    assert cores.orientation is not None and cores.faces is not None
+    signs = np.array([1, 1, 1, 1, -1, -1, 1], np.float16)[:, None, None, None]
+    return replace(
+        cores,
+        probability=cores.probability[::-1].copy(),
+        halves=cores.halves[:, ::-1].copy(),
+        first_depth=-cores.first_depth - (len(cores.probability) - 1) * cores.bin_depth,
+        orientation=signs * cores.orientation[:, ::-1],
+        faces=-cores.faces[::-1],
+        is_mirrored=True,
+    )

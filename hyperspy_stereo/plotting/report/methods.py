@@ -23,8 +23,7 @@ WORKS = {
 }
 DETECTORS = {
     "unet": "detected in each view by a U-Net",
-    "light field": "located in three dimensions by a U-Net that reads the views refocused to a "
-    "series of depths",
+    "light field": "located in three dimensions by a U-Net that reads the refocused views",
     "ridge": "detected in each view by a ridge filter",
     "matched": "detected in each view by matched filters",
     "refocused": "located in the refocused volume of all views, and fitted to them",
@@ -41,7 +40,8 @@ CITATION = re.compile(rf"\[({'|'.join(WORKS)})\]")  # in a sentence, such as [un
 def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
     """Return the paragraph and its references; `things` are "Dislocations" or "Particles"."""
     stereo = result.provenance.get("Stereo", {})
-    version = stereo.get("version")
+    version, edits = stereo.get("version"), stereo.get("edits", [])
+    n_before_fit = stereo.get("Refinement", {}).get("edits_before", 0)
     sentences = [
         f"The data were analysed with hyperspy_stereo {version} [1], an extension of HyperSpy "
         "[hyperspy].",
@@ -50,9 +50,10 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
         *_detection(stereo, things),
         *_depths(result, stereo),
         *_selection(stereo, result.units),
+        *_edits(edits[:n_before_fit]),
         *_refinement(stereo),
         *_burgers_vectors(stereo),
-        *_edits(stereo),
+        *_edits(edits[n_before_fit:]),
     ]
     paragraph = " ".join(sentences)
     cited = list(dict.fromkeys(CITATION.findall(paragraph)))
@@ -133,6 +134,8 @@ def _detection(stereo: dict[str, Any], things: str) -> list[str]:
             details.append(f"threshold {detection['threshold']:.2g}")
         how = how.replace("U-Net", "U-Net [unet]")
         sentences.append(f"{things} were {how}" + (f" ({', '.join(details)})." if details else "."))
+    if "spherical_aberration" in detection:
+        sentences.append("The spherical aberration was measured from the parallax, and corrected.")
     if (columns := stereo.get("Columns")) is not None:
         sentences.append(
             f"Atomic columns were located in a {columns.get('mode')} image, and their atoms "
@@ -181,12 +184,22 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
     limits = [f"a mean probability of at least {confidence:g}"]
     if shortest is not None:
         limits.append(f"a projected length of at least {shortest:.4g} {units}")
+    traced = (
+        "Lines were traced in the volume of the U-Net, and kept or discarded as a whole: a line "
+        f"needed {' and '.join(limits)}"
+    )
+    if "estimated_recall" in settings:
+        return [
+            f"{traced}.",
+            "Points that two halves of the electrons did not both show got half the confidence.",
+            f"By a calibration on simulated scans, {settings['estimated_recall']:.0%} of the "
+            "visible length was estimated to be found at its depth, and "
+            f"{settings['estimated_precision']:.0%} of the traced points to be right.",
+        ]
     fraction = settings.get("min_confirmed_fraction")
     part = "most" if fraction is None else f"at least {fraction:.0%}"
     return [
-        "Lines were traced in the volume of the U-Net, and kept or discarded as a whole: a line "
-        f"needed {' and '.join(limits)}, and two independent halves of the electrons both had to "
-        f"show {part} of it.",
+        f"{traced}, and two independent halves of the electrons both had to show {part} of it.",
         "Lines that looked like boundaries or surface texture were discarded.",
     ]
 
@@ -229,8 +242,7 @@ def _burgers_vectors(stereo: dict[str, Any]) -> list[str]:
     ]
 
 
-def _edits(stereo: dict[str, Any]) -> list[str]:
-    edits = stereo.get("edits", [])
+def _edits(edits: list[str]) -> list[str]:
     n_changes = sum(not edit.startswith("rescale") for edit in edits)
     sentences = []
     if n_changes < len(edits):

@@ -7,12 +7,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+from scipy import ndimage
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import source_images
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
+from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE, write
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
@@ -27,20 +29,22 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
+CORES_FORMAT = 2  # with `faces` and bins of any depth; the first had no number
 THRESHOLD = 0.5
 MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
 MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
 MIN_SCAN_PX = 16
 MIN_ELECTRONS = 1000.0  # per position, in the disc
-MIN_AGREEMENT = 0.6
 
 
 def detect_cores(
     views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
 ) -> tuple[CoreVolume, dict[str, Any]]:
     """Run the network on the views of a light field; return its volume and what to record."""
-    from hyperspy_stereo.lines.light_field import volume
+    from hyperspy_stereo.lines.light_field.features import Optics
+    from hyperspy_stereo.lines.light_field.views import Views
     from hyperspy_stereo.neural.device import device_for_volumes
+    from hyperspy_stereo.signals.steps import core_networks
 
     if unknown := sorted(set(settings) - {"weights", "device"}):
         raise TypeError(
@@ -61,13 +65,14 @@ def detect_cores(
             stacklevel=5,
         )
     device = device_for_volumes(settings.get("device"))
-    network, info = volume.load_network(settings.get("weights", volume.DEFAULT_WEIGHTS), device)
+    weights = settings.get("weights", core_networks.DEFAULT_WEIGHTS)
+    network, info = core_networks.load_network(weights, device)
     with checks.progress(show_progressbar):
         counts = np.asarray(views._recorded()).reshape(-1, *shape)
     for view in counts:
         checks.finite_image(view, "a view")
     detector, inside = views.metadata.Stereo.Detector, views._inside_scan()
-    arrays = volume.Views(
+    arrays = Views(
         counts,
         np.asarray(detector.grid, int),
         np.asarray(detector.area, float),
@@ -75,13 +80,23 @@ def detect_cores(
         np.ones(shape, bool) if inside is None else inside,
     )
     pixel_size, units = views._image_axes()
-    step_nm = pixel_size * METRES[units] * 1e9 if units in METRES else BINNED_STEP_NM
-    binning = 1 if step_nm >= MIN_STEP_NM else max(round(BINNED_STEP_NM / step_nm), 2)
-    binning = min(binning, min(shape) // MIN_SCAN_PX)
-    cores = volume.find_cores(arrays, network, binning, checks.wanted(show_progressbar))
-    _warn_if_unlike_training(cores, step_nm, float(views.metadata.get_item(CONVERGENCE_ANGLE)))
-    weights = {key: info[key] for key in ("name", "version", "sha256")}
-    return cores, {"method": LAYOUT, "weights": weights, "threshold": THRESHOLD}
+    step_nm = pixel_size * METRES[units] * 1e9 if units in METRES else None
+    optics = Optics(step_nm, float(views.metadata.get_item(CONVERGENCE_ANGLE)))
+    binning = 1
+    if step_nm is not None and step_nm < MIN_STEP_NM:
+        binning = min(max(round(BINNED_STEP_NM / step_nm), 2), min(shape) // MIN_SCAN_PX)
+    cores = core_networks.find_cores(
+        arrays, network, optics, binning, checks.wanted(show_progressbar)
+    )
+    _warn_if_unlike_training(cores, step_nm or 0.0, optics.convergence_angle)
+    identity = {key: info[key] for key in ("name", "version", "sha256")}
+    record = {"method": LAYOUT, "weights": identity, "threshold": THRESHOLD}
+    if cores.spherical:
+        lens = Lens(spherical=cores.spherical).in_units(
+            cores.binning * pixel_size, optics.convergence_angle
+        )
+        record["spherical_aberration"] = lens["spherical_aberration"]
+    return cores, record
 
 
 def detected_map(
@@ -96,47 +111,52 @@ def detected_map(
     maps = cores.projections(_in_disc_radii(views), views.axes_manager.signal_shape[::-1])
     result = as_map(views, maps, None, record)
     stored = {name: value for name, value in vars(cores).items() if value is not None}
-    result.metadata.set_item(CORES, {**stored, "grid": grid_of(result)})
+    result.metadata.set_item(CORES, {**stored, "grid": grid_of(result), "format": CORES_FORMAT})
     result.set_signal_type("LightFieldMap")
     return result
 
 
 def traced_network(
     views: ViewStack, cores: CoreVolume, min_confidence: float, min_length: float | None
-) -> DislocationNetwork:
-    """Trace the lines of a volume in the frame of `views`; warn if the halves agree on little."""
-    from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
-    from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+) -> tuple[DislocationNetwork, dict[str, Any]]:
+    """Trace the lines of a volume in the frame of `views`, and warn if they are poor.
+
+    Also return what to record: the limits by which a line was kept, and the estimated scores.
+    """
+    from hyperspy_stereo.legacy.focal_stack import rules
+    from hyperspy_stereo.lines.light_field.quality import causes_of_poor_result
+    from hyperspy_stereo.lines.light_field.reconstruction import MIN_LENGTH_PX, lines_from_cores
 
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
-    network = lines_from_cores(cores, views.view_geometry, angle, min_confidence, min_length)
+    if min_length is None:
+        min_length = MIN_LENGTH_PX * cores.binning * views._image_axes()[0]
+    record: dict[str, Any] = {"min_confidence": min_confidence, "min_length": min_length}
+    reason_to_reject = None
+    if cores.faces is None:  # of the earlier weights
+        reason_to_reject = rules.reason_to_reject
+        record["min_confirmed_fraction"] = rules.MIN_CONFIRMED_FRACTION
+    network, quality = lines_from_cores(
+        cores, views.view_geometry, angle, min_confidence, min_length, reason_to_reject
+    )
     network.source_images = _source_images(views, cores, network, angle)
-    lengths = network.rejected.set_index("reason")["length"]
-    probable = lengths[[CONFIRMED, UNCONFIRMED, "halves disagree"]].sum()
-    if network.n_lines and (agreement := lengths[CONFIRMED] / probable) < MIN_AGREEMENT:
+    if quality is None:
+        return network, record
+    record |= {"estimated_recall": quality.recall, "estimated_precision": quality.precision}
+    if quality.is_poor:
         warnings.warn(
-            f"Two independent halves of the electrons agree on only {agreement:.0%} of what was "
-            "traced. Record with a higher dose, or tilt the specimen away from the zone axis until "
-            "one Kikuchi band runs through the disc.",
+            f"Only {quality.recall:.0%} of the visible length is estimated to be found at its "
+            f"depth. {' '.join(causes_of_poor_result(cores, quality))}",
             ImageQualityWarning,
             stacklevel=3,
         )
-    return network
-
-
-def selection(
-    views: ViewStack, cores: CoreVolume, min_confidence: float, min_length: float | None
-) -> dict[str, float]:
-    """Return the limits by which `traced_network` keeps a line, with its defaults spelled out."""
-    from hyperspy_stereo.lines.light_field import reconstruction
-
-    if min_length is None:
-        min_length = reconstruction.MIN_LENGTH_PX * cores.binning * views._image_axes()[0]
-    return {
-        "min_confidence": min_confidence,
-        "min_length": min_length,
-        "min_confirmed_fraction": reconstruction.MIN_CONFIRMED_FRACTION,
-    }
+    if cores.is_mirrored:
+        warnings.warn(
+            "The depths may be mirrored: by their contrast, the lines nearest to the source lie at "
+            "the exit face. Reconstruct with the other defocus_sign, or rotate by 180° more.",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+    return network, record
 
 
 def without_calibration(
@@ -168,6 +188,12 @@ def _source_images(
     shape = views.axes_manager.signal_shape[::-1]
     depth = np.median(network.points[:, 2]) / network.pixel_size if network.n_lines else 0.0
     counts = np.asarray(counts).reshape(-1, *shape)
+    if cores.spherical:
+        shifts = Lens(spherical=cores.binning * cores.spherical).shifts(_in_disc_radii(views))
+        pairs = zip(counts.astype(np.float32), shifts, strict=True)
+        counts = np.array(
+            [ndimage.shift(view, xy[::-1], order=1, mode="nearest") for view, xy in pairs]
+        )
     images, incidence = half_disc_views(counts, views.incidence, float(depth))
     lines = cores.projections(np.tan(incidence / 1000) / np.tan(angle / 1000), shape)
     inside = views._inside_scan()

@@ -86,6 +86,7 @@ def refined_network(
             "beam_energy": energy,
             "explained": result.match.explained,
             "applied": result.applied,
+            "edits_before": len(lines.provenance.get("Stereo", {}).get("edits", [])),
             "thickness_nm": thickness,
             "split_width_nm": result.split_width,
             "extinction_nm": row.extinction / result.fit.model.foil.elastic,

@@ -6,110 +6,148 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.simulation.bands import crossing_bands, main_band
-from hyperspy_stereo.simulation.contrast.systematic_row import SystematicRow, coupling_matrix
+from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
-from hyperspy_stereo.simulation.specimen import Specimen
-from hyperspy_stereo.simulation.specimens.foil import random_orientation
+from hyperspy_stereo.simulation.specimens.deformed import (
+    MAX_SPLIT_NM,
+    deformed_foil,
+    log_uniform,
+    usual_orientation,
+    with_random_preparation,
+)
+from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.random import random_specimen
-from hyperspy_stereo.training.recipe.noise import log_uniform
 
 SCENE_SHAPE = (72, 96)  # px
-CRYSTALS = {"TiAl": 0.2, "CrMnFeCoNi": 0.27, "Ni": 0.24, "Al": 0.17, "GaN": 0.07, "Si": 0.05}
-VOLTAGES = {80.0: 0.06, 120.0: 0.08, 200.0: 0.48, 300.0: 0.38}  # kV
-CONTRASTS = {"many beams": 0.76, "two beams": 0.18, "drawn": 0.06}
-# Parallax of the disc's rim across the foil, px.
-MIN_PARALLAX_PX, MAX_PARALLAX_PX = 1.2, 10.0
-# Partials that are closer count as one line, which lies between them.
-MAX_SPLIT_NM = 11.0
+CRYSTALS = {
+    "Ni": 0.2,
+    "austenitic steel": 0.14,
+    "CrMnFeCoNi": 0.11,
+    "Cu": 0.04,
+    "Al": 0.12,
+    "Fe": 0.13,
+    "W": 0.02,
+    "Ti": 0.06,
+    "Zr": 0.03,
+    "Mg": 0.02,
+    "TiAl": 0.08,
+    "GaN": 0.03,
+    "Si": 0.02,
+}
+VOLTAGES = {80.0: 0.03, 120.0: 0.05, 200.0: 0.6, 300.0: 0.32}  # kV
+CONTRASTS = {"many beams": 0.87, "two beams": 0.09, "drawn": 0.04}
+# Of the disc's rim, px: the parallax across the foil, and the shifts by defocus and by the lens.
+MIN_PARALLAX_PX, MAX_PARALLAX_PX = 0.8, 8.0
+MAX_DEFOCUS_PX, MAX_SPHERICAL_PX = 9.0, 13.0
+UNCORRECTED_FRACTION = 0.09  # of the microscopes
+NETWORK_FRACTION = 0.72  # of the foils; the others have loops, pile-ups, faults and boundaries
+EMPTY_FRACTION = 0.05
 
 
 @dataclass(frozen=True, eq=False)
 class Conditions:
-    """One specimen under one microscope, with the Kikuchi line along x."""
+    """One foil under one microscope, with the Kikuchi line along x."""
 
-    specimen: Specimen
+    foil: PreparedFoil
     microscope: Microscope
     contrast: str  # a key of CONTRASTS
-    bands: list[SystematicRow]  # the main one first
-    split_width: float  # nm between the partials of each line; 0 for compact cores
-    is_relaxed: bool
-    is_damaged: bool
+    defocus: float  # nm from the focus to the middle of the foil
+    astigmatism: np.ndarray  # (2,): its components along the axes and the diagonals, nm
+    spherical: float  # C3, nm
 
 
 def random_conditions(rng: np.random.Generator) -> Conditions:
-    """Draw a specimen, a microscope and the reflections that are excited."""
+    """Draw a foil and a microscope."""
     contrast = _weighted_choice(rng, CONTRASTS)
-    cone = rng.uniform(50, 70) if rng.random() < 0.5 else log_uniform(rng, 20, 100)
-    thickness = float(np.clip(185 * rng.lognormal(0, 0.38), 50, 500))
-    usual_step = 3.2 if contrast == "many beams" else 1.7
-    step = np.clip(usual_step * rng.lognormal(0, 0.4), 1.4, 8.0)
-    parallax = 1e-3 * cone * thickness
+    is_uncorrected = contrast == "many beams" and rng.random() < UNCORRECTED_FRACTION
+    mrad = rng.uniform(35, 65) if rng.random() < 0.5 else log_uniform(rng, 19, 100)
+    mrad = rng.uniform(18, 34) if is_uncorrected else mrad
+    cone = 1e-3 * mrad
+    thickness = float(np.clip(160 * rng.lognormal(0, 0.42), 50, 450))
+    usual_step = 3.3 if contrast == "many beams" else 1.8
+    step = np.clip(usual_step * rng.lognormal(0, 0.3), 1.4, 8.0)
+    parallax = cone * thickness
     step = float(np.clip(step, parallax / MAX_PARALLAX_PX, max(parallax / MIN_PARALLAX_PX, 1.4)))
     voltage = _weighted_choice(rng, VOLTAGES)
-    microscope = Microscope.noiseless(voltage=voltage, convergence_angle=cone, pixel_size=step)
+    microscope = Microscope.noiseless(voltage=voltage, convergence_angle=mrad, pixel_size=step)
 
-    specimen = _random_foil(rng, microscope, thickness)
-    main = main_band(specimen, microscope)
-    if rng.random() < 0.35:  # the band lies off the centre of the disc
-        main = replace(main, s=main.s + main.g_length * rng.normal(0, 0.15e-3 * cone))
-    main = _varied(rng, replace(main, two_beam=contrast == "two beams"))
-    bands = [main]
-    if contrast == "many beams" and rng.random() < 0.45:
-        bands += _second_band(rng, specimen, microscope, main)
-    can_split = crystal(specimen.crystal).face_centred and not specimen.faults
-    split_width = log_uniform(rng, 2.5, MAX_SPLIT_NM) * (can_split and rng.random() < 0.3)
-    is_relaxed, is_damaged = (bool(value) for value in rng.random(2) < (0.45, 0.22))
-    return Conditions(specimen, microscope, contrast, bands, split_width, is_relaxed, is_damaged)
+    defocus = (thickness / 2 + 200) * rng.choice([0.4, 1.0, 1.8], p=[0.15, 0.65, 0.2])
+    defocus *= rng.uniform(0.2, 1) * rng.choice([-1, 1], p=[0.3, 0.7])
+    if contrast == "two beams" and rng.random() < 0.4:
+        defocus *= 0.1
+    defocus = np.clip(defocus, -MAX_DEFOCUS_PX * step / cone, MAX_DEFOCUS_PX * step / cone)
+    spherical = rng.normal(0, 7e3) * min(0.06 / cone, 1) ** 3
+    if is_uncorrected:
+        spherical = min(rng.uniform(0.4e6, 1.5e6), MAX_SPHERICAL_PX * step / cone**3)
+    astigmatism = rng.normal(0, 16 if is_uncorrected else 5.5, 2)
+    foil = with_random_preparation(rng, _random_foil(rng, microscope, thickness))
+    return Conditions(foil, microscope, contrast, float(defocus), astigmatism, float(spherical))
 
 
 def _weighted_choice(rng: np.random.Generator, probabilities: dict):
     return list(probabilities)[rng.choice(len(probabilities), p=list(probabilities.values()))]
 
 
-def _random_foil(rng: np.random.Generator, microscope: Microscope, thickness: float) -> Specimen:
-    """Draw a specimen with g along y; one in twelve has no lines."""
+def _random_foil(
+    rng: np.random.Generator, microscope: Microscope, thickness: float
+) -> PreparedFoil:
+    """Draw a foil with g along y, whose extinction and absorption are not quite the table's."""
     height, width = microscope.pixel_size * np.array(SCENE_SHAPE)
-    n_lines = 0 if rng.random() < 0.08 else int(rng.integers(4, 18))
+    cone = 1e-3 * microscope.convergence_angle
+    off_zone = rng.uniform(3.5, 7) if rng.random() < 0.2 else rng.uniform(7, 18)
+    orientation = usual_orientation(rng, _weighted_choice(rng, CRYSTALS), off_zone, azimuth=90.0)
+    from_centre = rng.uniform(-0.6, 0.45) if rng.random() < 0.25 else rng.normal(0.03, 0.08)
+    excitation_error = from_centre * cone * float(np.linalg.norm(orientation.g_vector()))
+    is_empty = rng.random() < EMPTY_FRACTION
+    if rng.random() < (0.3 if is_empty else NETWORK_FRACTION):
+        # Length of line per pixel of the image: from a few lines to as many as can be told apart.
+        coverage = 0.0 if is_empty else np.clip(0.1 * rng.lognormal(0, 0.45), 0.02, 0.26)
+        density = coverage / microscope.pixel_size / thickness
+        tilt = rng.uniform(0, 32) if rng.random() < 0.3 else rng.uniform(0, 6) * rng.integers(2)
+        settings = thickness, microscope.voltage, excitation_error, density, tilt
+        foil = deformed_foil(rng, orientation, (width, height), *settings)
+    else:
+        n_lines = 0 if is_empty else int(rng.integers(4, 18))
+        foil = _arranged_foil(rng, orientation, (width, height), thickness, microscope, n_lines)
+
+    absorption = log_uniform(rng, 0.7, 1.5)
+    beam = foil.specimen.beam
+    beam = replace(
+        beam,
+        s=excitation_error,
+        xi_g=beam.xi_g * log_uniform(rng, 0.87, 1.15),
+        xi_g_abs=beam.xi_g_abs * absorption,
+        xi_0_abs=beam.xi_0_abs * absorption,
+    )
+    bend = foil.specimen.bend * log_uniform(rng, 0.5, 2.2)
+    return replace(foil, specimen=replace(foil.specimen, beam=beam, bend=bend))
+
+
+def _arranged_foil(
+    rng: np.random.Generator,
+    orientation: FoilOrientation,
+    size: tuple[float, float],
+    thickness: float,
+    microscope: Microscope,
+    n_lines: int,
+) -> PreparedFoil:
+    """Draw a level foil with the arrangements of `random_specimen`."""
     kinds = ("line", "threading", "pile-up", "loop") if rng.random() < 0.4 else None
     while True:
-        foil = random_orientation(crystal(_weighted_choice(rng, CRYSTALS)), rng)
         try:
             specimen = random_specimen(
                 int(rng.integers(2**40, 2**41)),  # far from the seeds of tests and benchmarks
-                size=(width, height),
+                size=size,
                 thickness=thickness,
                 n_lines=n_lines,
                 kinds=kinds,
                 voltage=microscope.voltage,
-                orientation=replace(foil, azimuth=90.0),
-                n_boundaries=0 if n_lines and rng.random() < 0.65 else None,
+                orientation=orientation,
+                n_boundaries=0 if n_lines and rng.random() < 0.5 else None,
             )
         except ValueError:  # no line is visible with this reflection
+            orientation = usual_orientation(rng, orientation.crystal, 10.0, azimuth=90.0)
             continue
         widths = [np.linalg.norm(fault.edge_a[0] - fault.edge_b[0]) for fault in specimen.faults]
-        if any(0 < width < MAX_SPLIT_NM for width in widths):  # would be labelled as two lines
-            continue
-        return replace(specimen, bend=specimen.bend * log_uniform(rng, 0.7, 2.5))
-
-
-def _varied(rng: np.random.Generator, row: SystematicRow) -> SystematicRow:
-    """Change extinction and absorption, which no table gives exactly."""
-    absorptive = (row.coupling - row.coupling.conj().T) / 2
-    elastic = row.coupling - absorptive
-    coupling = elastic * log_uniform(rng, 0.8, 1.25) + absorptive * log_uniform(rng, 0.6, 1.7)
-    return replace(row, coupling=coupling)
-
-
-def _second_band(
-    rng: np.random.Generator, specimen: Specimen, microscope: Microscope, main: SystematicRow
-) -> list[SystematicRow]:
-    """Return the superlattice row within the main band, or one of the strongest that cross it."""
-    if rng.random() < 0.25:
-        strength = abs(main.coupling[1, 0]) * rng.uniform(0.2, 0.4)
-        coupling = coupling_matrix(np.array([strength]), np.zeros(1), main.coupling[0, 0].imag)
-        s = main.g_length / 2 * (main.centre - main.width / 4)
-        return [SystematicRow(main.g / 2, s, coupling, main.wavelength)]
-    others = crossing_bands(specimen, microscope)[:2]
-    return [others[rng.integers(len(others))]] if others else []
+        if not any(0 < width < MAX_SPLIT_NM for width in widths):  # or one line has two labels
+            return PreparedFoil(specimen)

@@ -2,43 +2,44 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 
 import numpy as np
 import torch
 from scipy import ndimage, sparse
 
-from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS, row_pitch, view_weights
-from hyperspy_stereo.simulation.contrast.systematic_row import RowColumns
-from hyperspy_stereo.simulation.imaging.band_images import (
-    IncidenceLattice,
-    Node,
-    add_band,
-    band_nodes,
-    incidence_lattice,
-    plain_transmission,
-    ray_slopes,
+from hyperspy_stereo.scan.light_field import (
+    N_COLUMNS,
+    N_ROWS,
+    USED_RADIUS,
+    row_pitch,
+    view_weights,
 )
+from hyperspy_stereo.simulation.contrast.strain_volume import Rays, strain_volume
+from hyperspy_stereo.simulation.imaging.dirt import shade_dirt
+from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, detector_signals
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
+from hyperspy_stereo.simulation.reflections import Reflections, excited_reflections
 from hyperspy_stereo.simulation.specimen import SurfaceSpot
 from hyperspy_stereo.simulation.specimens.boundaries import grain_of
-from hyperspy_stereo.training.light_field import preparation
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field.conditions import (
     SCENE_SHAPE,
     Conditions,
     random_conditions,
 )
-from hyperspy_stereo.training.recipe.noise import log_uniform
 
-EXPOSURES = 3  # of each specimen, each with another focus and other errors of calibration
-SLICE_THICKNESS = 3.2  # nm
-LATTICE_STEP = 1.3e-3  # rad, across a band
+N_SLICES, SLICE_LIMITS_NM = 38, (2.8, 4.5)  # of a foil
+COLUMN_WIDTH = 2 * USED_RADIUS / N_COLUMNS  # disc radii; one incidence stands for each column
+STEPS_PER_PITCH = 1.6  # incidences across the band from one row of views to the next
 SPHERICAL_AS_DEFOCUS = 0.56  # slope of the straight line nearest to a cubic along a row
 # Lines with g.b = 0, or in a grain far from the Bragg condition, show faintly at best.
 FAINT_WEIGHT = 0.25
+MAX_GRAIN_DEVIATION = 0.12  # 1/nm, of a grain whose lines show
+# The columns of `Scene.cores`. Depths count from the middle of the foil; the unit tangent is that
+# in nm; the sign is that of g.b for its sense and g along y, or 0.
+X, Y, DEPTH, WEIGHT, TANGENT, SIGN, LINE = 0, 1, 2, 3, slice(4, 7), 7, 8
+N_CORE_COLUMNS = 9
 
 
 @dataclass(frozen=True, eq=False)
@@ -48,232 +49,197 @@ class Scene:
     views: np.ndarray  # (N_ROWS, N_COLUMNS, H, W), relative to their mean
     area: np.ndarray  # (N_ROWS, N_COLUMNS), fraction of the disc; 0 for missing views
     incidence: np.ndarray  # (N_ROWS, N_COLUMNS, 2), disc radii
-    # (n, 7): x and y in px, depth from the middle of the foil, weight, x and y of the unit
-    # tangent, and the sign of g.b for that sense of the line and g along y (0 if there is none).
-    cores: np.ndarray
+    shifts: np.ndarray  # (N_ROWS, N_COLUMNS, 2), px by which refocusing has moved each view
+    cores: np.ndarray  # (n, N_CORE_COLUMNS), half a pixel apart
+    faces: np.ndarray  # (2, H, W), depth of the entrance and of the exit face
+    step: float  # nm
+    convergence_angle: float  # mrad
     defocus: float  # depth of the middle of the foil below the focus
-    half_thickness: float
+    spherical: float  # px by which the lens moves the rim
 
 
-@dataclass(frozen=True, eq=False)
-class _Band:
-    columns: RowColumns
-    lattice: IncidenceLattice
-    nodes: list[Node]
-
-
-def render_scenes(seed: int, textures: Sequence[np.ndarray] = ()) -> list[Scene]:
-    """Return some exposures of one random specimen; `textures` are pictures to lay on its faces."""
-    rng = np.random.default_rng([45, seed])
+def render_scene(seed: int) -> Scene:
+    """Return the views of one random specimen."""
+    rng = np.random.default_rng([66, seed])
     conditions = random_conditions(rng)
-    channelling = rng.uniform(0.3, 1.0) if rng.random() < 0.25 else 0.0
-    bands = _propagated_bands(rng, conditions, channelling)
-    return [_expose(rng, conditions, bands, channelling, textures) for _ in range(EXPOSURES)]
-
-
-def _propagated_bands(
-    rng: np.random.Generator, conditions: Conditions, channelling: float
-) -> list[_Band]:
-    specimen, step = conditions.specimen, conditions.microscope.pixel_size
-    cone = 1e-3 * conditions.microscope.convergence_angle
-    y, x = (step * np.arange(n) for n in SCENE_SHAPE)
-    if conditions.contrast == "drawn":
-        specimen = replace(specimen, dislocations=(), kinds=(), faults=())
-    imaged = specimen
-    if conditions.split_width:
-        imaged = preparation.with_split_cores(imaged, conditions.split_width)
-    if conditions.is_relaxed:
-        imaged = preparation.with_image_lines(imaged)
-    pits = ndimage.gaussian_filter(rng.normal(size=SCENE_SHAPE), log_uniform(rng, 1, 6))
-    roughness = rng.uniform(0, 1.5) * (rng.random() < 0.6) * (pits - pits.min()) / pits.std()
-    bands = []
-    for row in conditions.bands:
-        columns = RowColumns(imaged, row, x, y, cone, SLICE_THICKNESS, specimen.poisson_ratio)
-        columns.thickness -= roughness
-        is_main = row is conditions.bands[0]
-        if is_main and conditions.is_relaxed:
-            columns.other_phase = preparation.twist_phase(specimen, columns)
-        if is_main and conditions.is_damaged:
-            damage = preparation.damage_phase(rng, columns)
-            columns.other_phase = damage + (columns.other_phase if conditions.is_relaxed else 0)
-        half_range = 11.5 * row_pitch(1e3 * cone) * cone if is_main else row.width / 2 + 8e-3
-        lattice = incidence_lattice(row, cone, 0.01 * cone, (cone / 13, LATTICE_STEP), half_range)
-        drawn = conditions.contrast == "drawn"
-        nodes = [] if drawn else list(band_nodes(columns, lattice, step, channelling))
-        bands.append(_Band(columns, lattice, nodes))
-    return bands
-
-
-def _expose(
-    rng: np.random.Generator,
-    conditions: Conditions,
-    bands: list[_Band],
-    channelling: float,
-    textures: Sequence[np.ndarray],
-) -> Scene:
-    """Record the views of a specimen at a random focus, and refocus them."""
-    specimen, step = conditions.specimen, conditions.microscope.pixel_size
-    cone = 1e-3 * conditions.microscope.convergence_angle
-    middle = specimen.thickness / 2
-    focus_range = rng.choice([0.3, 1.0, 2.0], p=[0.25, 0.55, 0.2]) * (middle + 180)
-    defocus = float(
-        np.clip(rng.uniform(-0.8, 1.0) * focus_range, -9 * step / cone, 9 * step / cone)
-    )
-    if conditions.contrast == "two beams" and rng.random() < 0.4:
-        defocus *= 0.1
-    margin = int(abs(defocus) * cone / step) + 2
-    # Astigmatism and an error of the scan rotation both move a view in proportion to its incidence.
-    astigmatism = rng.normal(0, 5, 2)
-    twist = defocus * np.deg2rad(rng.normal(0, 2.0))
-    focusing = defocus * np.eye(2) + [[0, twist], [-twist, 0]]
-    focusing += [[astigmatism[0], astigmatism[1]], [astigmatism[1], -astigmatism[0]]]
-    spherical = rng.normal(0, 5e3)  # nm
-
-    def positions(band: _Band, incidence: np.ndarray) -> np.ndarray:
-        shift = incidence @ focusing + spherical * incidence * (incidence**2).sum(1, keepdims=True)
-        shift += middle * (ray_slopes(band.columns.row, incidence, channelling) - incidence)
-        return shift / step - margin
-
-    detectors = _Detectors.draw(rng, conditions)
-    area, incidence = detectors.geometry()
-    plain = np.pad(plain_transmission(bands[0].columns), margin, mode="edge")
-    views = np.repeat(plain[None], N_ROWS * N_COLUMNS, axis=0)
-    for band in bands:
-        weights = detectors.on_lattice(band.lattice)
-        add_band(views, band.columns, band.lattice, band.nodes, weights, partial(positions, band))
-    # Some of what is absorbed comes back as an even background.
-    lost = 1 - np.tensordot(area / area.sum(), views, 1).astype(np.float32)
-    views = np.maximum(views + rng.uniform(0, 0.5) * lost, 0.01).astype(np.float32)
-
-    foil_slope = rng.normal(0, 0.09, 2) * (rng.random() < 0.5)
-    views = _refocused(rng, views, incidence * cone, defocus / step, foil_slope, margin)
-    # To the views, aberrations are a change of focus: as an error they would teach vague depths.
-    apparent_shift = astigmatism[0] + SPHERICAL_AS_DEFOCUS * spherical * cone**2
+    microscope, specimen = conditions.microscope, conditions.foil.specimen
+    cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
     is_drawn = conditions.contrast == "drawn"
-    cores = _cores(conditions, foil_slope, 0.0 if is_drawn else apparent_shift)
+    reflections = excited_reflections(specimen, microscope)
+    if conditions.contrast != "many beams":
+        reflections = reflections.two_beams()
+    pitch = row_pitch(microscope.convergence_angle)
+    steps = COLUMN_WIDTH * cone, pitch * cone / STEPS_PER_PITCH
+    lattice = IncidenceLattice.over_probe(reflections, cone, 0.01 * cone, steps, cone)
+    band_error = rng.normal(0, 0.4 if rng.random() < 0.75 else 1.5) * pitch
+    band_centre = reflections.band_centre / cone + band_error
+    weights, area, incidence = _detectors(rng, lattice, cone, band_centre, pitch)
+    views = _diffracted_views(rng, conditions, reflections, lattice, weights)
+    views[area == 0] = 1
+
+    # The calibration misses the astigmatism, and errs in the rotation and in the lens.
+    defocus = conditions.defocus * cone / step
+    spherical = conditions.spherical * cone**3 / step
+    astigmatism = conditions.astigmatism * cone / step
+    twist = rng.normal(0, np.hypot(0.05, 0.02 * defocus)) * rng.choice([1, 2.5], p=[0.85, 0.15])
+    turn = twist + astigmatism[1]  # the measured rotation takes up the diagonal astigmatism
+    spherical_error = rng.normal(0, 0.25 + 0.04 * abs(spherical))
+    radius_squared = (incidence**2).sum(axis=1, keepdims=True)
+    shifts = incidence * (defocus + spherical * radius_squared)
+    shifts += turn * incidence[:, ::-1] * (-1, 1)
+    shifts += spherical_error * incidence * (radius_squared - SPHERICAL_AS_DEFOCUS)
+    shade_dirt(views, conditions.foil, _rays(conditions, incidence * cone), step)
+    _blur_within_columns(rng, views, incidence, defocus, spherical)
+    views = _refocused(rng, views, shifts)
+
+    # To the views of a row, astigmatism is a change of focus: as an error it teaches vague depths.
+    apparent_shift = 0.0 if is_drawn else astigmatism[0]
+    cores = _cores(conditions, apparent_shift)
     if is_drawn:
-        views *= _drawn_lines(rng, cores, incidence, detectors.band_centre, step)
+        views *= _drawn_lines(rng, cores, incidence, band_centre, step)
         for line in cores:  # all show alike, and none has a side
-            line[:, 3], line[:, 6] = 1, 0
-    _add_surfaces(rng, views, conditions, incidence, textures)
-    blur = log_uniform(rng, 0.3, 1.0) * (rng.random() < 0.5)  # of the source, px
-    views = ndimage.gaussian_filter(views, (0, blur, blur), mode="nearest")
+            line[:, WEIGHT], line[:, SIGN] = 1, 0
+    _add_spots(rng, views, conditions, incidence)
+    y, x = step * np.indices(SCENE_SHAPE)
+    faces = (np.array(conditions.foil.faces_at(x, y)) - specimen.thickness / 2) * cone / step
     return Scene(
-        (views / views.mean()).reshape(N_ROWS, N_COLUMNS, *SCENE_SHAPE),
+        (views / views[area > 0].mean()).reshape(N_ROWS, N_COLUMNS, *SCENE_SHAPE),
         area.reshape(N_ROWS, N_COLUMNS),
         incidence.reshape(N_ROWS, N_COLUMNS, 2),
-        np.concatenate([np.zeros((0, 7)), *cores]),
-        defocus * cone / step,
-        middle * cone / step,
+        shifts.reshape(N_ROWS, N_COLUMNS, 2),
+        np.concatenate([np.zeros((0, N_CORE_COLUMNS)), *cores]),
+        faces + apparent_shift,
+        step,
+        microscope.convergence_angle,
+        defocus,
+        spherical + spherical_error,
     )
 
 
-@dataclass(frozen=True)
-class _Detectors:
-    """The views as an imperfect calibration lays them into the disc; lengths are disc radii."""
+def _detectors(
+    rng: np.random.Generator,
+    lattice: IncidenceLattice,
+    cone: float,
+    band_centre: float,
+    pitch: float,
+) -> tuple[sparse.csr_array, np.ndarray, np.ndarray]:
+    """Lay the views into the disc as an imperfect calibration and a coarse camera do.
 
-    cone: float  # rad
-    azimuth: float  # rad
-    band_centre: float
-    pitch: float
-    blur: float  # by the pixels of the camera
-    plasmon_fraction: float
+    Return their weights (V, points) on the lattice, the fraction of the disc (V,) that each has,
+    and its centroid (V, 2) in disc radii.
+    """
+    x, y = lattice.directions.T / cone
+    across = y - np.deg2rad(rng.normal(0, 0.35)) * x
+    weights = view_weights(x, across, band_centre, pitch, np.ones(len(x), bool))
+    weights = weights.reshape(N_ROWS * N_COLUMNS, -1)
+    total = np.maximum(weights.sum(axis=1, keepdims=True), 1e-9)
+    area = weights.sum(axis=1) / lattice.aperture.sum()
+    incidence = weights @ np.column_stack([x, y]) / total
 
-    @classmethod
-    def draw(cls, rng: np.random.Generator, conditions: Conditions) -> _Detectors:
-        mrad = conditions.microscope.convergence_angle
-        row, pitch = conditions.bands[0], row_pitch(mrad)
-        error = rng.normal(0, 0.5 if rng.random() < 0.7 else 1.5) * pitch
-        return cls(
-            cone=1e-3 * mrad,
-            azimuth=np.deg2rad(rng.normal(0, 0.35)),
-            band_centre=1e3 * row.centre * row.normal[1] / mrad + error,
-            pitch=pitch,
-            blur=log_uniform(rng, 0.012, 0.05),
-            plasmon_fraction=rng.uniform(0, 0.4) * (rng.random() < 0.7),
-        )
-
-    def weights(self, directions: np.ndarray) -> np.ndarray:
-        """Return the weights (V, n) of even directions (n, 2) in disc radii."""
-        x, y = directions.T
-        across = y - self.azimuth * x
-        weights = view_weights(x, across, self.band_centre, self.pitch, np.ones(len(x), bool))
-        return weights.reshape(N_ROWS * N_COLUMNS, -1)
-
-    def geometry(self) -> tuple[np.ndarray, np.ndarray]:
-        """Return the fraction of the disc (V,) that each view has, and its centroid (V, 2)."""
-        samples, spacing = np.linspace(-1, 1, 96, retstep=True)
-        directions = np.stack(np.meshgrid(samples, samples), axis=-1).reshape(-1, 2)
-        weights = self.weights(directions)
-        total = weights.sum(axis=1)
-        return total * spacing**2 / np.pi, weights @ directions / np.maximum(total, 1e-9)[:, None]
-
-    def on_lattice(self, lattice: IncidenceLattice) -> sparse.csc_array:
-        weights = self.weights(lattice.directions.reshape(-1, 2) / self.cone)
-        weights = weights.reshape(-1, *lattice.aperture.shape)
-        spacing = (lattice.across[1] - lattice.across[0]) / self.cone
-        sharp = ndimage.gaussian_filter1d(weights, self.blur / spacing, truncate=2.5)
-        wide = ndimage.gaussian_filter1d(sharp, 3e-3 / self.cone / spacing, truncate=2.0)
-        weights = (sharp + self.plasmon_fraction * (wide - sharp)) * (lattice.aperture > 0.5)
-        weights = weights.reshape(len(weights), -1)
-        return sparse.csc_array(weights / np.maximum(weights.sum(axis=1, keepdims=True), 1e-9))
+    # The pixels of the camera blur each view a little differently, and plasmons blur all.
+    spacing = (lattice.across[1] - lattice.across[0]) / cone
+    blur = log_uniform(rng, 0.015, 0.05) / spacing
+    weights = weights.reshape(len(weights), len(lattice.along), -1)
+    narrow, broad = (ndimage.gaussian_filter1d(weights, f * blur, truncate=2.5) for f in (0.7, 1.3))
+    sharp = narrow + rng.uniform(0.2, 0.8, (len(weights), 1, 1)) * (broad - narrow)
+    wide = ndimage.gaussian_filter1d(sharp, 3e-3 / cone / spacing, truncate=2.0)
+    blurred = (sharp + rng.uniform(0, 0.4) * (wide - sharp)).reshape(len(weights), -1)
+    blurred *= lattice.aperture > 0.5
+    blurred /= np.maximum(blurred.sum(axis=1, keepdims=True), 1e-9)
+    return sparse.csr_array(blurred), area, incidence
 
 
-def _sampled(images: np.ndarray, x: np.ndarray, y: np.ndarray) -> np.ndarray:
-    """Interpolate images (V, H, W) at positions (V, h, w) in px by cubics."""
-    height, width = images.shape[1:]
-    grid = np.stack([2 * x / (width - 1) - 1, 2 * y / (height - 1) - 1], axis=-1)
-    return torch.nn.functional.grid_sample(
-        torch.from_numpy(np.array(images, np.float32))[:, None],
-        torch.from_numpy(grid.astype(np.float32)),
-        mode="bicubic",
-        padding_mode="border",
-        align_corners=True,
-    )[:, 0].numpy()
+def _rays(conditions: Conditions, incidence: np.ndarray) -> Rays:
+    """Return the rays of incidences (n, 2) in rad."""
+    axial, diagonal = conditions.astigmatism
+    to_entrance = conditions.defocus - conditions.foil.specimen.thickness / 2
+    to_entrance += conditions.spherical * (incidence**2).sum(axis=1, keepdims=True)
+    astigmatism = incidence @ [[axial, diagonal], [diagonal, -axial]]
+    return Rays(incidence, to_entrance * incidence + astigmatism)
 
 
-def _refocused(
+def _diffracted_views(
+    rng: np.random.Generator,
+    conditions: Conditions,
+    reflections: Reflections,
+    lattice: IncidenceLattice,
+    weights: sparse.csr_array,
+) -> np.ndarray:
+    """Return the views (V, H, W) as the scan records them; vacuum is 1."""
+    foil, step = conditions.foil, conditions.microscope.pixel_size
+    if conditions.contrast == "drawn":
+        foil = replace(foil, specimen=replace(foil.specimen, dislocations=(), kinds=(), faults=()))
+    rays = _rays(conditions, lattice.directions[lattice.lit])
+    height = float(np.clip(foil.specimen.thickness / N_SLICES, *SLICE_LIMITS_NM))
+    volume = strain_volume(foil, reflections.basis, rays, SCENE_SHAPE, step, height)
+    views = detector_signals(volume, reflections, lattice, rays, weights)
+    # Some of what is absorbed comes back as an even background, more of it in a wide disc.
+    lost = 1 - views[weights.sum(axis=1) > 0].mean(axis=0)
+    returning = rng.uniform(0, 0.6) * min(conditions.microscope.convergence_angle / 55, 1)
+    return np.maximum(views + np.float32(returning) * lost, 0.01)
+
+
+def _blur_within_columns(
     rng: np.random.Generator,
     views: np.ndarray,
-    slopes: np.ndarray,
-    defocus_px: float,
-    foil_slope: np.ndarray,
-    margin: int,
-) -> np.ndarray:
-    """Refocus views on the middle of the foil, which is inclined, as an uneven scan shows them."""
+    incidence: np.ndarray,
+    defocus: float,
+    spherical: float,
+) -> None:
+    """Blur views by the source, and by the parallax across the width of each; in place."""
+    source = log_uniform(rng, 0.25, 0.9) * (rng.random() < 0.45)  # px
+    u, v = incidence.T
+    rates = np.array([2 * spherical * u * v, defocus + spherical * (3 * u**2 + v**2)])
+    sigmas = np.hypot(source, rates.T * COLUMN_WIDTH / np.sqrt(12))
+    for view, sigma in zip(views, sigmas, strict=True):
+        view[:] = ndimage.gaussian_filter(view, sigma * (sigma > 0.25), mode="nearest", truncate=3)
+
+
+def _refocused(rng: np.random.Generator, views: np.ndarray, shifts: np.ndarray) -> np.ndarray:
+    """Move views by `shifts` (V, 2) px, as an uneven scan of any direction shows them."""
+    height, width = SCENE_SHAPE
     y, x = np.indices(SCENE_SHAPE, np.float32)
-    depth = defocus_px - foil_slope[0] * (x - x.mean()) - foil_slope[1] * (y - y.mean())
     angle = rng.uniform(0, np.pi)
     scan_row = np.rint(x * np.cos(angle) + y * np.sin(angle)).astype(int)
-    jitter = rng.normal(0, rng.uniform(0, 0.2), (2, 256)).astype(np.float32)[:, scan_row]
+    jitter = rng.normal(0, rng.uniform(0, 0.2), (256, 2))[scan_row]
     gain = 1 + rng.normal(0, log_uniform(rng, 0.0005, 0.01), 256).astype(np.float32)[scan_row]
-    shift = (slopes.T[:, :, None, None] * depth).astype(np.float32)
-    return gain * _sampled(
-        views, x + margin + jitter[0] - shift[0], y + margin + jitter[1] - shift[1]
+    scale = 2 / np.array([width - 1, height - 1])
+    grid = torch.tensor((np.dstack([x, y]) + jitter) * scale - 1, dtype=torch.float32)
+    grid = grid - torch.tensor(shifts * scale, dtype=torch.float32)[:, None, None]
+    moved = torch.nn.functional.grid_sample(
+        torch.from_numpy(views)[:, None], grid, "bicubic", "border", align_corners=True
     )
+    return gain * moved[:, 0].numpy()
 
 
-def _cores(conditions: Conditions, foil_slope: np.ndarray, shift: float) -> list[np.ndarray]:
-    """Return the points (n, 7) of each line in the foil, `shift` nm deeper; see `Scene.cores`."""
-    specimen, step = conditions.specimen, conditions.microscope.pixel_size
+def _cores(conditions: Conditions, shift: float) -> list[np.ndarray]:
+    """Return the points of each line in the foil, `shift` px deeper; see `Scene.cores`."""
+    foil, specimen, step = (
+        conditions.foil,
+        conditions.foil.specimen,
+        conditions.microscope.pixel_size,
+    )
     cone = 1e-3 * conditions.microscope.convergence_angle
-    size = np.array(specimen.size)
-    lines = []
+    lines: list[np.ndarray] = []
     for line in specimen.dislocations:
-        points = evenly(line.points, 0.5 * step)
-        xy, z = points[:, :2], points[:, 2]
-        inside = ((xy > -3 * step) & (xy < size + 3 * step)).all(axis=1)
-        inside &= (z > 0) & (z < specimen.thickness_at(*xy.T))
-        deviation = np.array(specimen.grain_deviations)[grain_of(specimen.boundaries, points)]
-        strong = (abs(specimen.beam.g @ line.burgers) > 0.1) & (np.abs(deviation) < 0.12)
-        depth = z + shift - specimen.thickness / 2 + (xy - (size - step) / 2) @ foil_slope
-        weight = np.where(strong, 1.0, FAINT_WEIGHT)
-        tangent = np.gradient(points, axis=0)
-        tangent /= np.linalg.norm(tangent, axis=1, keepdims=True) + 1e-12
-        sign = np.sign(line.burgers[1]) * strong
-        table = np.column_stack([xy / step, depth * cone / step, weight, tangent[:, :2], sign])
-        if inside.any():
-            lines.append(table[inside])
+        for points in foil.inner_parts(line, 0.5 * step):
+            xy, z = points[:, :2], points[:, 2]
+            in_field = ((xy > -3 * step) & (xy < np.add(specimen.size, 3 * step))).all(axis=1)
+            if len(points) < 2 or not in_field.any():
+                continue
+            deviation = np.array(specimen.grain_deviations)[grain_of(specimen.boundaries, points)]
+            g_dot_b = specimen.beam.g @ line.burgers
+            is_strong = (abs(g_dot_b) > 0.1) & (np.abs(deviation) < MAX_GRAIN_DEVIATION)
+            tangent = np.gradient(points, axis=0)
+            columns = [
+                xy / step,
+                (z - specimen.thickness / 2) * cone / step + shift,
+                np.where(is_strong, 1.0, FAINT_WEIGHT),
+                tangent / (np.linalg.norm(tangent, axis=1, keepdims=True) + 1e-12),
+                np.sign(g_dot_b) * is_strong,
+                np.full(len(points), len(lines)),
+            ]
+            lines.append(np.column_stack(columns)[in_field])
     return lines
 
 
@@ -306,15 +272,14 @@ def _drawn_lines(
     return views
 
 
-def _add_surfaces(
+def _add_spots(
     rng: np.random.Generator,
     views: np.ndarray,
     conditions: Conditions,
     incidence: np.ndarray,
-    textures: Sequence[np.ndarray],
 ) -> None:
-    """Lay dirt, particles and real textures on refocused views, in place."""
-    specimen, microscope = conditions.specimen, conditions.microscope
+    """Lay spots and particles on refocused views, in place."""
+    specimen, microscope = conditions.foil.specimen, conditions.microscope
     cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
     shade_spots(views, specimen, incidence * cone, microscope)
     if rng.random() < 0.2:  # particles; those that diffract show differently in each row
@@ -332,12 +297,3 @@ def _add_surfaces(
         shade_spots(shadow, replace(specimen, spots=spots), incidence * cone, microscope)
         by_row = 1 + rng.uniform(0, 0.4) * rng.uniform(-1, 1, N_ROWS).repeat(N_COLUMNS)
         views *= 1 + (shadow - 1) * by_row[:, None, None]
-    if len(textures) and rng.random() < 0.25:
-        picture = np.rot90(textures[int(rng.integers(len(textures)))], int(rng.integers(4)))
-        top, left = (rng.integers(max(n - 112, 0) + 1) for n in picture.shape)
-        patch = picture[top : top + 112, left : left + 112]
-        patch = log_uniform(rng, 0.004, 0.04) * (patch - patch.mean()) / (patch.std() + 1e-9)
-        shift = incidence.T[:, :, None, None] * rng.choice([-0.5, 0.5]) * specimen.thickness
-        y, x = np.indices(SCENE_SHAPE) + 8
-        layers = np.broadcast_to(np.exp(patch), (len(views), *patch.shape))
-        views *= _sampled(layers, x + shift[0] * cone / step, y + shift[1] * cone / step)

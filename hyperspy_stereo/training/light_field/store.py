@@ -1,56 +1,47 @@
-"""Scenes on disk: one file for each exposure, drawn once and read many times."""
+"""Scenes on disk: one file for each specimen, drawn once and read many times."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from functools import cache
+from dataclasses import dataclass, fields
 from pathlib import Path
+from typing import Any
 
 import numpy as np
+from safetensors.numpy import save_file
+from safetensors.torch import load_file
 
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.training.light_field.scenes import EXPOSURES, Scene, render_scenes
-from hyperspy_stereo.training.recipe.real_grounds import ENDINGS
-
-TEXTURE_BINNING = 4  # micrographs are much finer than the scans
+from hyperspy_stereo.training.light_field.scenes import Scene, render_scene
 
 
 @dataclass(frozen=True)
 class SceneStore:
-    """The scenes in `folder`; `textures` is a folder of micrographs to lay on the foils."""
+    """The scenes in `folder`."""
 
     folder: Path
-    textures: Path | None = None
 
     def draw(self, seed: int) -> None:
-        """Render and save the exposures of one specimen, unless they are there."""
-        if self._path(seed, EXPOSURES - 1).exists():
+        """Render and save the scene of one specimen, unless it is there."""
+        if self._path(seed).exists():
             return
         self.folder.mkdir(parents=True, exist_ok=True)
-        for exposure, scene in enumerate(render_scenes(seed, _pictures(self.textures))):
-            path = self._path(seed, exposure)
-            arrays = {**vars(scene), "views": (scene.views - 1).astype(np.float16)}
-            with replacing(path) as temporary:
-                np.savez(temporary, **arrays)
+        scene = render_scene(seed)
+        arrays = {
+            name: np.array(value, np.float32, order="C") for name, value in vars(scene).items()
+        }
+        arrays["views"] = (arrays["views"] - 1).astype(np.float16)
+        with replacing(self._path(seed)) as temporary:
+            save_file(arrays, temporary)
 
-    def load(self, seed: int, exposure: int) -> Scene:
-        """Return one exposure of a specimen that was drawn."""
-        with np.load(self._path(seed, exposure)) as file:
-            arrays = {name: file[name][()] for name in file.files}
-        return Scene(**{**arrays, "views": arrays["views"].astype(np.float32) + 1})
+    def load(self, seed: int) -> Scene:
+        """Return the scene of a specimen, which is drawn first if it is missing."""
+        self.draw(seed)
+        # PyTorch converts half precision several times faster than NumPy.
+        tensors = {name: value.float() for name, value in load_file(self._path(seed)).items()}
+        tensors["views"] += 1
+        names = [field.name for field in fields(Scene)]
+        arrays: dict[str, Any] = {name: tensors[name].numpy()[()] for name in names}
+        return Scene(**arrays)
 
-    def _path(self, seed: int, exposure: int) -> Path:
-        return self.folder / f"{seed:05d}_{exposure}.npz"
-
-
-@cache
-def _pictures(folder: Path | None) -> tuple[np.ndarray, ...]:
-    from skimage import io, transform
-
-    if folder is None:
-        return ()
-    paths = sorted(path for path in folder.iterdir() if path.suffix.lower() in ENDINGS)
-    if not paths:
-        raise ValueError(f"{folder} has no images: give a folder of {', '.join(ENDINGS)} files.")
-    pictures = (io.imread(path, as_gray=True) for path in paths)
-    return tuple(transform.rescale(picture, 1 / TEXTURE_BINNING) for picture in pictures)
+    def _path(self, seed: int) -> Path:
+        return self.folder / f"{seed:05d}.safetensors"

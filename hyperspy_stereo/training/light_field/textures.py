@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cache
+from pathlib import Path
 
 import numpy as np
 import torch
 from scipy import ndimage
 
-from hyperspy_stereo.training.recipe.noise import log_uniform
+from hyperspy_stereo.simulation.contrast.strain_volume import smooth_noise
+from hyperspy_stereo.simulation.specimens.deformed import log_uniform
+from hyperspy_stereo.training.recipe.real_grounds import ENDINGS
 
-SIDE = 96  # px; textures are shifted as periodic pictures, and views are cut from their middle
+SIDE = 112  # px of a texture; views are cut from its middle
+LANCZOS_RADIUS_PX = 4
 N_TEXTURES = 1500
+PICTURE_BINNING = 4  # micrographs are much finer than the scans
 
 
 def textured(
@@ -21,17 +26,22 @@ def textured(
     incidence: torch.Tensor,
     depth: float,
     contrast: float,
+    pictures: Path | None = None,
 ) -> torch.Tensor:
     """Return views (R, C, H, W) behind a random texture at `depth`, px of parallax at the rim.
 
-    `contrast` is that of its stronger features, as a fraction of the intensity.
+    `contrast` is that of its stronger features, as a fraction of the intensity. With a folder of
+    `pictures`, every second texture is a part of one of them.
     """
-    layer = shifted(_texture(int(rng.integers(N_TEXTURES))), incidence, depth, views.shape[-1])
+    texture = _texture(int(rng.integers(N_TEXTURES)))
+    if pictures is not None and rng.random() < 0.5:
+        texture = _part_of_picture(rng, pictures)
+    layer = shifted(texture, incidence, depth, views.shape[2:])
     # Absorption and scattering depend a little on the direction, but not on the Bragg condition.
     slope = torch.from_numpy(rng.normal(0, 0.2, 2)).float()
     by_row = torch.from_numpy(rng.normal(0, rng.uniform(0, 0.08), (len(views), 1))).float()
     gain = 1 + incidence @ slope + by_row + rng.uniform(-0.6, 0.3) * (incidence**2).sum(dim=-1)
-    return views * torch.exp(contrast * gain[..., None, None] * layer)
+    return layer.mul_(contrast * gain[..., None, None]).exp_().mul_(views)
 
 
 def with_hole(
@@ -42,22 +52,32 @@ def with_hole(
     angle = rng.uniform(0, 2 * np.pi)
     beyond = x * np.cos(angle) + y * np.sin(angle) + rng.uniform(0, 5) * _smooth_noise(rng, 8)
     vacuum = ndimage.gaussian_filter(1.0 * (beyond > rng.uniform(-5, 25)), log_uniform(rng, 0.6, 3))
-    side = views.shape[-1]
-    fraction = shifted(vacuum.astype(np.float32), incidence, rng.normal(0, 0.5), side).clamp(0, 1)
-    border = (SIDE - side) // 2
-    in_vacuum = vacuum[border:-border, border:-border] > 0.5
-    return torch.lerp(views, torch.tensor(rng.uniform(1.2, 3.0)).float(), fraction), in_vacuum
+    height, width = views.shape[2:]
+    fraction = shifted(vacuum.astype(np.float32), incidence, rng.normal(0, 0.5), (height, width))
+    in_vacuum = vacuum[(SIDE - height) // 2 :, (SIDE - width) // 2 :][:height, :width] > 0.5
+    brightness = torch.tensor(rng.uniform(1.2, 3.0)).float()
+    return torch.lerp(views, brightness, fraction.clamp(0, 1)), in_vacuum
 
 
-def shifted(picture: np.ndarray, incidence: torch.Tensor, depth: float, side: int) -> torch.Tensor:
-    """Return the middle (R, C, side, side) of a picture at `depth`, as each view sees it."""
-    spectrum = torch.fft.rfft2(torch.from_numpy(picture))
-    phase = 2j * np.pi * depth * incidence[..., None]
-    down = torch.exp(phase[..., 1, :] * torch.fft.fftfreq(SIDE))
-    right = torch.exp(phase[..., 0, :] * torch.fft.rfftfreq(SIDE))
-    views = torch.fft.irfft2(spectrum * down[..., :, None] * right[..., None, :])
-    border = (SIDE - side) // 2
-    return views[..., border:-border, border:-border]
+def shifted(
+    picture: np.ndarray, incidence: torch.Tensor, depth: float, shape: Sequence[int]
+) -> torch.Tensor:
+    """Return the middle (R, C, H, W) of a picture at `depth`, as each view sees it."""
+    # The views of a row have one incidence along y, and missing ones have none.
+    across = incidence[..., 1].take_along_dim(incidence[..., 1].abs().argmax(1, keepdim=True), 1)
+    down = _interpolation(depth * across[:, 0], shape[0])
+    right = _interpolation(depth * incidence[..., 0], shape[1])
+    rows = down @ torch.from_numpy(picture)
+    return (
+        (rows @ right.flatten(1, 2).mT).unflatten(2, right.shape[1:3]).transpose(1, 2).contiguous()
+    )
+
+
+def _interpolation(shifts: torch.Tensor, size: int) -> torch.Tensor:
+    """Return the matrices (..., size, SIDE) that cut the middle of a picture, each shifted."""
+    distance = torch.arange(1 - size, SIDE) - (SIDE - size) // 2 - shifts[..., None]
+    window = torch.sinc(distance / LANCZOS_RADIUS_PX) * (distance.abs() < LANCZOS_RADIUS_PX)
+    return (torch.sinc(distance) * window).unfold(-1, SIDE, 1).flip(-2)
 
 
 @cache
@@ -76,9 +96,31 @@ def _texture(number: int) -> np.ndarray:
     return (sign * picture / (np.quantile(np.abs(picture), 0.99) + 1e-6)).astype(np.float32)
 
 
+def _part_of_picture(rng: np.random.Generator, folder: Path) -> np.ndarray:
+    pictures = _pictures(folder)
+    picture = np.rot90(pictures[rng.integers(len(pictures))], int(rng.integers(4)))
+    top, left = (rng.integers(size - SIDE + 1) for size in picture.shape)
+    part = picture[top : top + SIDE, left : left + SIDE]
+    return ((part - part.mean()) / (3 * part.std() + 1e-9)).astype(np.float32)
+
+
+@cache
+def _pictures(folder: Path) -> list[np.ndarray]:
+    from skimage import io, transform
+
+    paths = sorted(path for path in folder.iterdir() if path.suffix.lower() in ENDINGS)
+    if not paths:
+        raise ValueError(f"{folder} has no images: give a folder of {', '.join(ENDINGS)} files.")
+    binned = [
+        transform.rescale(io.imread(path, as_gray=True), 1 / PICTURE_BINNING) for path in paths
+    ]
+    return [
+        np.pad(each, [(0, max(SIDE - n, 0)) for n in each.shape], "symmetric") for each in binned
+    ]
+
+
 def _smooth_noise(rng: np.random.Generator, sigma: float) -> np.ndarray:
-    noise = ndimage.gaussian_filter(rng.normal(size=(SIDE, SIDE)), sigma, mode="wrap")
-    return noise / noise.std()
+    return smooth_noise(rng, (SIDE, SIDE), sigma)
 
 
 def _grain(rng: np.random.Generator) -> np.ndarray:

@@ -5,6 +5,7 @@ import pytest
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.views import ViewGeometry
+from hyperspy_stereo.legacy.focal_stack import rules
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
 from hyperspy_stereo.lines.summary import agreement_of_halves
@@ -20,10 +21,11 @@ def tubes(*lines):
     return (volume * volume.max(axis=0) / (volume.sum(axis=0) + 1e-9)).astype(np.float32)
 
 
-def traced(lines, in_second_half=None):
+def traced(lines, in_second_half=None, reason_to_reject=None):
     halves = np.stack([tubes(*lines), tubes(*(in_second_half or lines))])
     halves = halves.reshape(2, -1, 4, *SHAPE[1:]).sum(axis=2)
-    return lines_from_cores(CoreVolume(tubes(*lines), halves, 0.0, 1, 1e4), GEOMETRY, 60.0)
+    cores = CoreVolume(tubes(*lines), halves, 0.0, 1, 1e4)
+    return lines_from_cores(cores, GEOMETRY, 60.0, reason_to_reject=reason_to_reject)[0]
 
 
 def straight(start, end):
@@ -40,8 +42,10 @@ def test_lines_that_cross_at_a_shallow_angle_stay_whole_and_separate():
 
 def test_the_arms_of_a_junction_meet():
     ends = [(5, 30, 8), (58, 8, 14), (50, 58, 12)]
-    first, second = traced([straight((32, 32, 11), end) for end in ends]).lines
-    assert cKDTree(first).query(second[[0, -1]])[0].min() < 1e-6
+    longest, *others = traced([straight((32, 32, 11), end) for end in ends]).lines
+    assert len(others) in (1, 2)  # two of the arms may be one line
+    for other in others:
+        assert cKDTree(longest).query(other[[0, -1]])[0].min() < 1e-6
 
 
 def test_a_loop_closes():
@@ -53,9 +57,17 @@ def test_a_loop_closes():
     np.testing.assert_array_equal(line[0], line[-1])
 
 
-def test_a_line_that_one_half_does_not_show_is_left_out():
+def test_a_line_that_one_half_does_not_show_has_half_the_confidence():
     lines = [straight((4, 20, 6), (60, 20, 10)), straight((4, 45, 12), (60, 45, 12))]
     network = traced(lines, in_second_half=lines[:1])
+    is_second = network.points[:, 1] > 32
+    assert network.confidence[is_second].max() <= 0.5 < network.confidence[~is_second].min()
+    assert agreement_of_halves(network) == pytest.approx(0.5, abs=0.05)
+
+
+def test_the_rules_of_the_earlier_weights_leave_such_a_line_out():
+    lines = [straight((4, 20, 6), (60, 20, 10)), straight((4, 45, 12), (60, 45, 12))]
+    network = traced(lines, lines[:1], rules.reason_to_reject)
     assert network.n_lines == 1
     rejected = network.rejected.set_index("reason")["length"]
     assert rejected["halves disagree"] == pytest.approx(56, abs=4)

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional
 
-from hyperspy_stereo.lines.light_field.focal_stack import N_FEATURES
+from hyperspy_stereo.legacy.focal_stack.planes import N_FEATURES
 
 BINS_PER_PLANE = 4  # of the depth; planes are 1 px of parallax apart
 STRIDE = 8  # px; the sides of what the network sees are multiples of it

@@ -1,0 +1,46 @@
+"""Which network reads a light field: that of the given weights, present or earlier."""
+
+from __future__ import annotations
+
+import os
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from hyperspy_stereo.legacy.focal_stack import volume as focal_stack
+from hyperspy_stereo.legacy.focal_stack.core_net import CoreNet
+from hyperspy_stereo.lines.light_field import volume
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.features import Optics
+from hyperspy_stereo.lines.light_field.line_net import LineNet
+from hyperspy_stereo.lines.light_field.views import Views
+from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+
+KIND, DEFAULT_WEIGHTS = "light_field", "light-field-3"
+Network = LineNet | CoreNet
+
+
+def load_network(weights: str | os.PathLike, device: str) -> tuple[Network, dict[str, Any]]:
+    """Return the network of shipped weights or of a file, and what is known about them."""
+    path = file_of(weights, KIND)
+    return _cached_network(path, stamp_of(path), device)
+
+
+@lru_cache(maxsize=2)
+def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Network, dict]:
+    state, info = load_weights(path, KIND)
+    architecture = info["architecture"]
+    network = (
+        LineNet(architecture["widths"]) if "components" in architecture else CoreNet(**architecture)
+    )
+    restore(network, state, path.stem)
+    return network.eval().requires_grad_(False).to(device), info
+
+
+def find_cores(
+    views: Views, network: Network, optics: Optics, binning: int, show_progressbar: bool
+) -> CoreVolume:
+    """Return the probability of a core in every voxel."""
+    if isinstance(network, CoreNet):
+        return focal_stack.find_cores(views, network, binning, show_progressbar)
+    return volume.find_cores(views, network, optics, binning, show_progressbar)

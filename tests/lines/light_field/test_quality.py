@@ -1,0 +1,43 @@
+"""What a result says of itself."""
+
+from dataclasses import replace
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.quality import Quality, causes_of_poor_result
+
+FACES = np.stack([np.full((4, 4), 10.0), np.full((4, 4), 13.0)])
+GOOD = CoreVolume(np.zeros((8, 4, 4)), np.zeros((2, 2, 4, 4)), 0.0, 1, 3e4, faces=FACES)
+POOR = Quality(recall=0.4, precision=0.6, coverage=0.04)
+
+
+def test_surer_points_give_higher_estimates():
+    vague, sure = (Quality.estimate(np.full(50, p), 1000) for p in (0.5, 0.9))
+    assert 0 < vague.recall < sure.recall < 1
+    assert 0 < vague.precision < sure.precision < 1
+    assert vague.is_poor
+    assert not sure.is_poor
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        ({}, "faint"),
+        ({"electrons": 2000.0}, "dose is low"),
+        ({"spherical": -6.0}, "lens"),
+        ({"faces": FACES / 4}, "wider probe"),
+        ({"unevenness": 0.3}, "zone axis"),
+    ],
+)
+def test_each_cause_is_named_alone(change, words):
+    (cause,) = causes_of_poor_result(replace(GOOD, **change), POOR)
+    assert words in cause
+
+
+def test_the_gravest_cause_comes_first():
+    cores, dense = replace(GOOD, electrons=500.0), replace(POOR, coverage=0.15)
+    first, second = causes_of_poor_result(cores, dense)
+    assert "dose is low" in first
+    assert "overlap" in second
