@@ -31,7 +31,7 @@ SUBJECTS = {
 }
 SMALL_SAMPLE = {
     "lines": ["--scenes", "4"],
-    "scans": ["many-beam", "--scenes", "3"],
+    "scans": ["development", "--scenes", "3"],
     "particles": ["--parts", "1", "2"],
     "sizes": ["--sides", "512", "1620"],
 }

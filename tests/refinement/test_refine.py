@@ -6,14 +6,17 @@ import numpy as np
 import pytest
 
 from benchmarks.scans.demo_scan import demo_specimen
-from benchmarks.scans.refinement import geometry_scores, vector_counts
+from benchmarks.scans.line_scores import line_scores
+from benchmarks.scans.refinement import vector_counts
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.command.job import Job
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.structure.shapes import loop_type
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
+from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.density import has_fitted_thickness
+from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -51,13 +54,21 @@ def part():
     scan.calibrate_disc().calibrate_rotation(rotation=foil.scan_rotation)
     cell = CrystalFrame.of_foil(ORIENTATION).cell
     vectors = [line.burgers @ np.linalg.inv(cell) for line in demo_specimen().dislocations]
+    lines = [evenly(line, 1.0) - foil.step * np.array([LEFT, TOP, 0]) for line in foil.lines]
     truth = {
-        "counts": scan.data,
-        "lines": [line - foil.step * np.array([LEFT, TOP, 0]) for line in foil.lines],
-        "burgers": np.rint(6 * np.array(vectors)) / 6,
-        "g": np.array(ORIENTATION.g),
-        "step": foil.step,
-        "thickness": foil.thickness,
+        "lines": [
+            {
+                "points_nm": line,
+                "in_field": (np.abs(line[:, :2] / foil.step - SIDE / 2) < SIDE / 2 - 2).all(axis=1),
+                "burgers_uvw": np.rint(6 * vector) / 6,
+                "g_dot_b": vector @ ORIENTATION.g,
+            }
+            for line, vector in zip(lines, vectors, strict=True)
+        ],
+        "g_hkl": np.array(ORIENTATION.g),
+        "xi_g": 0.0,  # lines count as found within 3 px
+        "step_nm": foil.step,
+        "thickness_nm": foil.thickness,
     }
     return scan, truth, scan.reconstruct()
 
@@ -72,13 +83,12 @@ def refined(part):
 
 def test_depths_gain_and_the_match_confirms_the_lines(part, refined):
     _, truth, lines = part
-    found, right, error, within_two_sigma = geometry_scores(refined, truth)
-    found_before, _, error_before, _ = geometry_scores(lines, truth)
+    before, after = line_scores(lines, truth), line_scores(refined, truth)
     assert refined.match.explained > 0.5
-    assert found > found_before - 0.03
-    assert error < error_before
-    assert right > 0.85 and within_two_sigma > 0.8
-    assert refined.foil_thickness == pytest.approx(truth["thickness"], rel=0.2)
+    assert after["depth"] > before["depth"] - 0.03
+    assert after["nm"] < before["nm"]
+    assert after["right"] > 0.85 and after["2sig"] > 0.8
+    assert refined.foil_thickness == pytest.approx(truth["thickness_nm"], rel=0.2)
     assert lines.match is None and lines.burgers is None
     assert "contrast explained" in repr(refined) and "fitted to the contrast" in repr(refined)
 
@@ -119,6 +129,18 @@ def test_the_match_follows_a_selection_and_leads_the_report(refined, tmp_path):
     assert page.index("Match with the scan") < page.index("Summary")
     assert f"explained {refined.match.explained:.0%} of the contrast" in page
     assert len(refined.match.plot(3).axes) == 9
+
+
+def test_exports_say_that_the_signs_were_measured(refined, tmp_path):
+    assert "were measured" in refined.save(tmp_path / "lines.ca").read_text("utf-8")
+
+
+def test_the_methods_tell_edits_before_the_fit_from_those_after_it(refined):
+    edited = refined.keep(refined.line_index > 0)
+    assert "edited" in methods_of(edited, "Dislocations")[0].partition("Many-beam contrast")[2]
+    edited.metadata.Stereo.Refinement.edits_before = len(edited.metadata.Stereo.edits)
+    before, _, after = methods_of(edited, "Dislocations")[0].partition("Many-beam contrast")
+    assert "edited" in before and "edited" not in after
 
 
 def test_lines_from_elsewhere_are_told_and_left_as_they_are(part):

@@ -1,0 +1,118 @@
+"""How well the lines of a scan agree with its truth; one definition for all studies of scans."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.geometry.polyline import arc_length
+
+SCORES = ("found", "depth", "right", "whole", "length", "2sig", "nm")
+RADIUS_PX = 3.0  # or a third of the extinction distance, the width of a line's image
+DEPTH_TOLERANCE, WHOLE_TOLERANCE = 0.12, 0.15  # of the thickness of the foil
+MIN_LINE_NM = 30.0  # in the field, of a line that is expected whole
+MIN_COVERED, MIN_FAITHFUL = 0.7, 0.8  # of a true line, and of the reported one that covers it
+JUNCTION_NM, MAX_JUNCTIONS = 2.5, 3  # a reported line may run on through so many
+
+
+@dataclass(frozen=True, eq=False)
+class TrueLines:
+    """The lines of a scan in nm, with points 1 nm apart."""
+
+    points: list[np.ndarray]
+    in_field: list[np.ndarray]
+    is_visible: np.ndarray  # g.b is not 0
+    radius: float  # in the image, within which a line counts as found
+    thickness: float
+
+    @classmethod
+    def of(cls, truth: dict) -> TrueLines:
+        lines = [line for line in truth["lines"] if len(line["points_nm"]) > 1]
+        return cls(
+            [np.array(line["points_nm"]) for line in lines],
+            [np.array(line["in_field"]) for line in lines],
+            np.array([abs(line["g_dot_b"]) > 0.1 for line in lines]),
+            max(RADIUS_PX * truth["step_nm"], truth["xi_g"] / 3),
+            truth["thickness_nm"],
+        )
+
+    @property
+    def visible_points(self) -> np.ndarray:
+        """Points (n, 3) of the visible lines in the field."""
+        visible = np.flatnonzero(self.is_visible)
+        return np.vstack([np.zeros((0, 3)), *(self.points[k][self.in_field[k]] for k in visible)])
+
+    @property
+    def is_wanted(self) -> np.ndarray:
+        """Which lines are visible, and long enough to be expected whole."""
+        return self.is_visible & (np.array([each.sum() for each in self.in_field]) >= MIN_LINE_NM)
+
+
+def depth_differences(points: np.ndarray, lines: list[np.ndarray], radius: float) -> np.ndarray:
+    """Return how much deeper each point is than each line (points, lines); inf beyond `radius`."""
+    differences = np.full((len(points), len(lines)), np.inf)
+    for number, line in enumerate(lines):
+        distance, nearest = cKDTree(line[:, :2]).query(points[:, :2], distance_upper_bound=radius)
+        is_near = np.isfinite(distance)
+        differences[is_near, number] = points[is_near, 2] - line[nearest[is_near], 2]
+    return differences
+
+
+def aligned_points(network: DislocationNetwork, truth: dict) -> tuple[np.ndarray, np.ndarray]:
+    """Return the points in nm less one constant of depth, and their errors; inf off all lines."""
+    true, points = TrueLines.of(truth), network.points_in_scan * truth["step_nm"]
+    differences = depth_differences(points, true.points, true.radius)
+    is_near = np.isfinite(differences)
+    if not is_near.any():
+        return points, np.full(len(points), np.inf)
+    trials = np.quantile(differences[is_near], np.linspace(0.02, 0.98, 97))
+    limit = 2 * DEPTH_TOLERANCE * true.thickness
+    costs = [np.abs(differences - trial).min(axis=1).clip(max=limit).sum() for trial in trials]
+    offset = trials[np.argmin(costs)]
+    return points - (0, 0, offset), np.abs(differences - offset).min(axis=1)
+
+
+def line_scores(network: DislocationNetwork | None, truth: dict) -> dict[str, float]:
+    """Return the `SCORES` of a result; one that was refused, or is empty, has found nothing."""
+    if network is None or network.n_lines == 0:
+        return dict.fromkeys(SCORES, np.nan) | dict.fromkeys(("found", "depth", "whole"), 0.0)
+    true = TrueLines.of(truth)
+    points, errors = aligned_points(network, truth)
+    reported = [points[network.line_index == number] for number in range(network.n_lines)]
+    missed_by = np.abs(depth_differences(true.visible_points, reported, true.radius)).min(axis=1)
+    tolerance, is_near = DEPTH_TOLERANCE * true.thickness, np.isfinite(errors)
+    return {
+        "found": np.isfinite(missed_by).mean(),
+        "depth": (missed_by < tolerance).mean(),
+        "right": (errors < tolerance).mean(),
+        "whole": _whole_fraction(reported, true),
+        "length": sum(arc_length(line)[-1] for line in reported) / len(missed_by),
+        "2sig": (errors < 2 * network.sigma)[is_near].mean(),
+        "nm": np.median(errors[is_near]),
+    }
+
+
+def _whole_fraction(reported: list[np.ndarray], true: TrueLines) -> float:
+    """Return the fraction of the true lines that one reported line covers, and keeps to."""
+    scale = np.array([true.radius, true.radius, WHOLE_TOLERANCE * true.thickness])
+    ends = np.array([line[[0, -1]] for line in true.points])
+    gaps = np.linalg.norm(ends[:, None, :, None] - ends[None, :, None], axis=-1)
+    meet = (gaps < JUNCTION_NM).any(axis=(2, 3))
+    is_connected = np.linalg.matrix_power(meet.astype(int), MAX_JUNCTIONS) > 0
+    owner = np.repeat(np.arange(len(true.points)), [len(line) for line in true.points])
+    all_lines = cKDTree(np.vstack(true.points) / scale)
+
+    is_whole = np.zeros(len(true.points), bool)
+    for line in reported:
+        distance, nearest = all_lines.query(line / scale)
+        tree = cKDTree(line / scale)
+        for number in np.flatnonzero(true.is_wanted & ~is_whole):
+            points = true.points[number] / scale
+            if (tree.query(points[true.in_field[number]])[0] < 1).mean() >= MIN_COVERED:
+                on_it = cKDTree(points).query(line / scale)[0] < 1
+                on_neighbours = (distance < 1) & is_connected[number, owner[nearest]]
+                is_whole[number] = (on_it | on_neighbours).mean() >= MIN_FAITHFUL
+    return is_whole.sum() / max(true.is_wanted.sum(), 1)

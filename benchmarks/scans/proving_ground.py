@@ -1,0 +1,212 @@
+"""The proving ground: small simulated scans of deformed foils, as laboratories record them.
+
+Each kind of scan departs from the usual settings in one way, and all settings scatter. Thresholds
+are chosen on the development half; the frozen half is only scored, for the manual. A scan is kept
+as NAME.npz with its `counts`, and NAME.json with its truth in nm, in the frame of the scan.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import numpy as np
+
+from hyperspy_stereo import Diffraction4DStereo
+from hyperspy_stereo.simulation import Counter, Microscope, ScanNoise
+from hyperspy_stereo.simulation.imaging.detectors import disc_motion
+from hyperspy_stereo.simulation.imaging.many_beams import Camera, many_beam_planes
+from hyperspy_stereo.simulation.imaging.microscope import scan_path
+from hyperspy_stereo.simulation.imaging.scan_stack import counted_patterns
+from hyperspy_stereo.simulation.specimens.deformed import (
+    deformed_foil,
+    log_uniform,
+    usual_orientation,
+    with_random_preparation,
+)
+from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
+from hyperspy_stereo.simulation.truth import to_scan_frame
+
+FOLDER = Path("training_data/proving_ground")
+HALVES = {"development": 66_100, "frozen": 66_200, "empty": 66_300}  # their seeds
+FOILS_PER_KIND, N_EMPTY_FOILS = 4, 20
+SCAN_SHAPE, DETECTOR_SHAPE = (72, 96), (40, 40)
+SLICE_THICKNESS_NM = 3.0
+Range = tuple[float, float]
+
+
+@dataclass(frozen=True)
+class Kind:
+    """The ranges from which the settings of a scan are drawn."""
+
+    crystals: tuple[str, ...] = ("Ni", "austenitic steel", "Cu", "CrMnFeCoNi")
+    voltages: tuple[float, ...] = (200.0, 200.0, 300.0)  # kV
+    convergence_angle: Range = (38, 55)  # mrad
+    dose: Range = (14_000, 35_000)  # electrons per position
+    step: Range = (2.8, 4.0)  # nm
+    thickness: Range = (120, 190)  # nm
+    density: Range = (1.2e-4, 2.4e-4)  # 1/nm**2
+    tilt: Range = (0, 5)  # of the foil, degrees
+    off_zone: Range = (8, 14)  # degrees
+    band_offset: Range = (0.0, 0.1)  # of the Kikuchi line from the disc's centre, disc radii
+    focus_above: Range = (50, 160)  # nm
+    spherical: Range = (-0.008, 0.008)  # mm
+    astigmatism: Range = (3, 10)  # nm
+
+
+KINDS = {
+    "usual": Kind(),
+    "narrow": Kind(convergence_angle=(20, 30), focus_above=(100, 250)),
+    "wide": Kind(convergence_angle=(60, 85)),
+    "low_dose": Kind(dose=(2_500, 5_000), step=(3.5, 5.5), density=(0.9e-4, 1.6e-4)),
+    "thin": Kind(thickness=(55, 85), step=(2.2, 3.0), density=(2.5e-4, 4.5e-4)),
+    "thick": Kind(thickness=(270, 360), voltages=(300.0,), density=(0.6e-4, 1.2e-4)),
+    "tilted": Kind(tilt=(18, 30), focus_above=(100, 200)),
+    "off_centre": Kind(band_offset=(0.3, 0.5)),
+    "near_zone": Kind(off_zone=(3.5, 6)),
+    "dense": Kind(density=(4.5e-4, 6.5e-4), step=(2.2, 2.8), dose=(30_000, 50_000)),
+    "uncorrected": Kind(
+        voltages=(200.0,),
+        convergence_angle=(22, 32),
+        focus_above=(150, 300),
+        spherical=(0.8, 1.4),
+        astigmatism=(12, 30),
+    ),
+    "bcc": Kind(crystals=("Fe", "Fe", "Fe", "W")),
+    "hcp": Kind(crystals=("Ti", "Zr"), dose=(25_000, 50_000)),
+    "light": Kind(
+        crystals=("Al", "TiAl"),
+        convergence_angle=(28, 50),
+        dose=(25_000, 50_000),
+        thickness=(180, 270),
+        density=(0.8e-4, 1.5e-4),
+    ),
+}
+
+
+def scan_paths(half: str, folder: Path = FOLDER, n_scans: int | None = None) -> list[Path]:
+    """Return the files of the truth of one half, or of the "empty" foils; simulate missing ones.
+
+    The kinds take turns, so that the first `n_scans` are a sample of them.
+    """
+    if half not in HALVES:
+        raise ValueError(f"{half!r} is no part of the proving ground: choose from {list(HALVES)}.")
+    kinds = list(KINDS)
+    count = N_EMPTY_FOILS if half == "empty" else FOILS_PER_KIND * len(kinds)
+    paths = []
+    for number in range(min(count, n_scans or count)):
+        name = kinds[number % len(kinds)]
+        path = folder / half / f"{name}_{number // len(kinds)}.json"
+        if not path.exists():
+            kind = replace(KINDS[name], density=(0, 0)) if half == "empty" else KINDS[name]
+            counts, truth = simulated_scan(HALVES[half] + number, kind)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            np.savez(
+                path.with_suffix(".npz"), counts=counts.astype(np.min_scalar_type(counts.max()))
+            )
+            path.write_text(json.dumps(truth), encoding="utf-8")
+        paths.append(path)
+    return paths
+
+
+def load_scan(path: Path) -> tuple[Diffraction4DStereo, dict]:
+    """Return a scan as a microscopist has it, with step and voltage, and its truth."""
+    truth = json.loads(path.read_text(encoding="utf-8"))
+    return as_signal(np.load(path.with_suffix(".npz"))["counts"], truth), truth
+
+
+def as_signal(counts: np.ndarray, truth: dict) -> Diffraction4DStereo:
+    """Return counts as a scan with its step and voltage."""
+    signal = Diffraction4DStereo(counts)
+    for axis in signal.axes_manager.navigation_axes:
+        axis.scale, axis.units = truth["step_nm"], "nm"
+    signal.metadata.set_item("Acquisition_instrument.TEM.beam_energy", truth["setup"]["kv"])
+    return signal
+
+
+def simulated_scan(
+    seed: int, kind: Kind, shape: tuple[int, int] = SCAN_SHAPE
+) -> tuple[np.ndarray, dict]:
+    """Return the counts of one scan, and its truth."""
+    rng = np.random.default_rng(seed)
+    noise = ScanNoise(row_jitter=rng.uniform(0.05, 0.2))
+    microscope = Microscope(
+        voltage=float(rng.choice(kind.voltages)),
+        convergence_angle=rng.uniform(*kind.convergence_angle),
+        pixel_size=rng.uniform(*kind.step),
+        focus_depth=-rng.uniform(*kind.focus_above),
+        spherical_aberration=rng.uniform(*kind.spherical),
+        source_size=rng.uniform(0.2, 1.5),
+        dose=log_uniform(rng, *kind.dose),
+        scan=noise,
+        counter=Counter(dead_pixels=5),
+    )
+    cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
+    material, off_zone = str(rng.choice(kind.crystals)), rng.uniform(*kind.off_zone)
+    orientation = usual_orientation(rng, material, off_zone, azimuth=rng.uniform(-180, 180))
+    g = orientation.g_vector()
+    foil = deformed_foil(
+        rng,
+        orientation,
+        (shape[1] * step, shape[0] * step),
+        rng.uniform(*kind.thickness),
+        microscope.voltage,
+        rng.uniform(*kind.band_offset) * cone * float(np.linalg.norm(g)),
+        rng.uniform(*kind.density),
+        rng.uniform(*kind.tilt),
+    )
+    foil = replace(with_random_preparation(rng, foil), dirt=log_uniform(rng, 0.008, 0.025))
+
+    rotation, radius = rng.uniform(-180, 180), rng.uniform(13, 16)
+    centre, descan = disc_motion(shape, DETECTOR_SHAPE, None, None, rng)
+    camera = Camera(DETECTOR_SHAPE, centre, radius, 0.6, to_scan_frame(rotation, False), cone)
+    astigmatism = rng.uniform(*kind.astigmatism), rng.uniform(0, 180)
+    aberrations = {"C12": astigmatism, "C50": 1e6 * min(0.06 / cone, 1) ** 5}
+    planes = many_beam_planes(foil, microscope, camera, shape, SLICE_THICKNESS_NM, 2, aberrations)
+    pixels = np.arange(len(planes)).reshape(DETECTOR_SHAPE)
+    path = scan_path(noise, shape, step, rng)
+    counts, _ = counted_patterns(
+        planes, pixels, camera.aperture, radius, path, (1, 1), descan, 0.002, microscope, rng
+    )
+    thickness = foil.specimen.thickness_at(*np.meshgrid(*np.linspace(0, foil.specimen.size, 9).T))
+    return counts, {
+        "setup": {"material": material, "kv": microscope.voltage, "dose": microscope.dose},
+        "step_nm": step,
+        "alpha_mrad": microscope.convergence_angle,
+        "defocus_sign": 1,
+        "focus_nm": microscope.focus_depth,
+        "rotation_deg": rotation,
+        "spherical_mm": microscope.spherical_aberration,
+        "astigmatism": astigmatism,
+        "thickness_nm": foil.specimen.thickness,
+        "thickness_range_nm": [thickness.min(), thickness.max()],
+        "xi_g": foil.specimen.beam.xi_g,
+        "g_hkl": list(orientation.g),
+        "g_scan": g.tolist(),
+        "crystal_to_scan": orientation.matrix.tolist(),
+        "lines": _true_lines(foil, orientation.crystal.direct, shape, step),
+    }
+
+
+def _true_lines(
+    foil: PreparedFoil, cell: np.ndarray, shape: tuple[int, int], step: float
+) -> list[dict]:
+    """Return the arms in and near the field, with points 1 nm apart."""
+    specimen, last = foil.specimen, step * (np.array(shape[::-1]) - 1)
+    to_indices = np.linalg.inv(cell @ specimen.orientation.T)
+    lines = []
+    for line in specimen.dislocations:
+        for points in foil.inner_parts(line, 1.0):
+            beyond = np.maximum(-points[:, :2], points[:, :2] - last).max(axis=1)
+            is_near = beyond < 20 * step
+            if is_near.sum() > 1:
+                lines.append(
+                    {
+                        "points_nm": points[is_near].round(2).tolist(),
+                        "in_field": (beyond[is_near] <= 0).tolist(),
+                        "burgers_uvw": (line.burgers @ to_indices).round(6).tolist(),
+                        "g_dot_b": round(float(specimen.beam.g @ line.burgers), 3),
+                    }
+                )
+    return lines
