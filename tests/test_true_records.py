@@ -169,14 +169,15 @@ def test_the_report_of_a_scan_is_true(folder, order, route, min_length, later):
     shortest_px = (min_length or 6 * STEP_NM) / STEP_NM
     assert min(arc_length(line[:, :2])[-1] for line in first.lines) >= shortest_px * STEP_NM
     widening = stereo_angle(lines.incidence) / stereo_angle(first.incidence)
-    found = scan.metadata.Stereo
+    found, settings = scan.metadata.Stereo, first.metadata.Stereo.Reconstruction
     claims = {
         "# × # positions": [SIDE, SIDE],
         "semi-angle # mrad": [SEMI_ANGLE_MRAD * widening],
         "measured from the parallax as #° ± #°": [found.scan_rotation, found.scan_rotation_sigma],
         "probability of at least #": [0.5],
         f"length of at least # {lines.units}": [shortest_px * lines.pixel_size],
-        "show at least #%": [70],
+        "#% of the visible length was estimated": [100 * settings.estimated_recall],
+        "#% of the traced points": [100 * settings.estimated_precision],
     }
     assert_true_numbers(report, lines, claims)
     depth_ratio = np.median(lines.points[:, 2]) / np.median(first.points[:, 2])

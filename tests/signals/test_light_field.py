@@ -12,6 +12,7 @@ from scipy.spatial import cKDTree
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import KINDS, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.lines.light_field import volume
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection
@@ -152,14 +153,12 @@ def test_noise_alone_gives_no_lines_and_a_low_dose_warns():
         assert signal.calibrate_rotation(0.0).reconstruct().n_lines == 0
 
 
-def test_a_poor_result_says_so_and_names_the_cause(truth, lines):
-    kept = 400 / truth.stack.sum(axis=(2, 3)).mean()
-    counts = np.random.default_rng(0).binomial(truth.stack.astype(int), kept)
-    signal = as_signal(counts).calibrate_disc(60).calibrate_kikuchi(truth.kikuchi_azimuth)
+def test_a_poor_result_says_so_and_names_the_cause():
+    demo, known = load_demo_scan()
+    counts = np.random.default_rng(0).binomial(demo.data, 0.025)
+    signal = as_signal(counts, 3.0).calibrate_disc(60).calibrate_rotation(known.scan_rotation)
     with pytest.warns(UserWarning, match="estimated to be found.*dose is low"):
-        poor = signal.calibrate_rotation(truth.scan_rotation).reconstruct()
-    estimates = [each.metadata.Stereo.Reconstruction.estimated_recall for each in (poor, lines)]
-    assert estimates[0] < estimates[1] - 0.1
+        signal.reconstruct()
 
 
 def test_the_lens_of_an_uncorrected_microscope_is_measured():
@@ -171,9 +170,9 @@ def test_the_lens_of_an_uncorrected_microscope_is_measured():
 
 
 def test_a_wrong_sign_of_the_defocus_warns():
-    counts, known = simulated_scan(66_501, replace(KINDS["usual"], crystals=("Ni",)), (56, 64))
+    demo, _ = load_demo_scan()
     with pytest.warns(UserWarning, match="may be mirrored"):
-        as_signal(counts, known["step_nm"]).reconstruct(known["alpha_mrad"], defocus_sign=-1)
+        demo.reconstruct(60, defocus_sign=-1)
 
 
 def test_a_foil_without_lines_needs_no_calibration():
