@@ -108,9 +108,7 @@ def _settings_of_a_job() -> Iterator[None]:
     import dask
     import numba
 
-    from hyperspy_stereo.threads import thread_count
-
-    job, n_threads = object(), thread_count()
+    job, n_threads = object(), numba.get_num_threads()
     with _lock:
         if not _running_jobs:
             # A job reads its own data: tasks sent back to the cluster could wait for its thread.
