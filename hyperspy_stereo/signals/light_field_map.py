@@ -63,7 +63,9 @@ class LightFieldMap(DislocationMap):
             )
         # A file returns numbers as NumPy's scalars, which would change the precision of arrays.
         arrays = {name: np.asarray(value) for name, value in stored.items()}
-        values = {name: array if array.ndim else array.item() for name, array in arrays.items()}
+        values: dict[str, Any] = {
+            name: array if array.ndim else array.item() for name, array in arrays.items()
+        }
         size = np.array(self.axes_manager.signal_shape)
         return CoreVolume(**values).cropped(to_volume[:, 2], size)
 
