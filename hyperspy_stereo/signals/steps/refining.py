@@ -39,8 +39,8 @@ MIN_ROWS = 3
 DETECTOR_VARIANCE_PX = 0.25  # of the width of a pixel, and of its point spread
 AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
 MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
-# Of the fitted scale of the angles; errors of the model lower it even with the right g.
-ANGULAR_SCALE_LIMITS = (0.86, 1.03)
+# Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
+ANGULAR_SCALE_LIMITS = (0.86, 1.07)
 THICKNESS_ERROR = 0.16  # relative; covers the error in three of four scans of the benchmarks
 
 
