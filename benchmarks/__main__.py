@@ -17,6 +17,7 @@ SUBJECTS = {
     "lines": ["planes", "joint-fit", "real-pairs", "reflections", "junctions"],
     "scans": [
         "light-field",
+        "orientation",
         "refinement",
         "speed",
         "large-scan",

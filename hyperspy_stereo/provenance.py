@@ -36,6 +36,8 @@ ANGLES = (
 MAX_NAMED_FILES = 8
 MAX_RECORDED_VALUES = 16  # larger arrays are data, not settings
 NOT_SETTINGS = (
+    "Bragg",
+    "structure",
     "Cores",
     "Centres",
     "Particles",
@@ -121,6 +123,7 @@ def note_rescaling(result: WithProvenance, change: Rescaling) -> None:
     """Convert the lengths and angles in the record of a result, and list the change as an edit."""
     record, before, after = result.provenance, change.before, change.after
     factors = dict.fromkeys(LATERAL_LENGTHS, change.lateral) | dict.fromkeys(DEPTHS, change.axial)
+    factors["Stereo.Refinement.thickness_nm"] = change.axial / change.given
     changes = []
     if (before.pixel_size, before.units) != (after.pixel_size, after.units):
         changes.append(

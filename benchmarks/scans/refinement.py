@@ -47,9 +47,14 @@ ORIENTATION_ERROR_DEG = 1.5  # of what the refinement is told
 SPEED_SEED = 66_400
 
 
+def crystal_name(truth: dict) -> str:
+    """Return the name by which the package knows the material of a scan."""
+    return PRESETS.get(truth["setup"]["material"], truth["setup"]["material"])
+
+
 def nominal_foil(truth: dict) -> FoilOrientation:
     """Return the orientation as a microscopist knows it: zone axis and azimuth are a little off."""
-    material = crystal(PRESETS.get(truth["setup"]["material"], truth["setup"]["material"]))
+    material = crystal(crystal_name(truth))
     cell, g = material.direct @ np.transpose(truth["crystal_to_scan"]), truth["g_scan"]
     sideways = np.cross([0, 0, 1], g) / np.linalg.norm(g)
     up = np.radians(ORIENTATION_ERROR_DEG) * sideways - (0, 0, 1)

@@ -104,9 +104,9 @@ class Job:
     flip: bool | None = _option(_yes_or_no, '"yes" if the detector is mirrored against the scan')
     kikuchi: float | None = _option(_number, "azimuth of the Kikuchi band, in degrees")
     crystal: str | Path | None = _option(str, '"Ni", ..., or a .cif file, to refine the lines')
-    zone_axis: tuple[int, ...] | None = _option(_indices, "direction to the source, such as 0,3,2")
-    g: tuple[int, ...] | None = _option(_indices, "reflection of the Kikuchi band, such as 2,0,0")
-    azimuth: float | None = _option(_number, "direction of g in the scan, in degrees from x to y")
+    zone_axis: tuple[int, ...] | None = _option(_indices, "hint: a zone axis nearby, such as 0,1,1")
+    g: tuple[int, ...] | None = _option(_indices, "hint: the band's reflection, such as 2,0,0")
+    azimuth: float | None = _option(_number, "of g in the scan in degrees; by default measured")
     beam_energy: float | None = _option(_energy, "in keV, such as 200, if the file lacks it")
     pixel: float | None = _option(_number, "pixel size or scan step in nm, if the file lacks it")
     thickness: float | None = _option(_number, "foil thickness for the density, in nm")
@@ -145,13 +145,15 @@ class Job:
             )
         if extra := [name for name in foreign if getattr(self, name) is not None]:
             raise ValueError(f"A {kind} takes no {' and no '.join(extra)}: leave that out.")
-        missing = [name for name in FOR_REFINING if getattr(self, name) is None]
-        if 0 < len(missing) < len(FOR_REFINING):
+        given = [name for name in FOR_REFINING if getattr(self, name) is not None]
+        if given and self.crystal is None:
+            raise ValueError(f"This job has {' and '.join(given)}, but no crystal: give that too.")
+        if self.azimuth is not None and len(given) < len(FOR_REFINING):
             raise ValueError(
-                "Lines are refined with crystal, zone_axis, g and azimuth; this job has no "
-                f"{' and no '.join(missing)}. The azimuth tells g from -g, and so the sign of b."
+                "An azimuth needs both zone_axis and g. Leave it out, and the orientation is found "
+                "from the mean pattern."
             )
-        if not missing and self.method == "ridge":
+        if given and self.method == "ridge":
             raise ValueError('Only lines of the U-Net are refined: leave out method "ridge".')
 
 
@@ -281,19 +283,22 @@ def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
         options = _line_limits(job, scan.axes_manager.navigation_axes[0].units)
         options |= {"device": job.device, "weights": job.weights, "show_progressbar": False}
         lines = scan.reconstruct(job.alpha, job.defocus_sign, **options)
-        result = Result(_refined(scan, lines, foil) if foil and lines.n_lines else lines)
+        is_refined = job.crystal is not None and lines.n_lines > 0
+        result = Result(_refined(scan, lines, foil, job) if is_refined else lines)
     is_calibrated = scan.metadata.has_item("Stereo.scan_rotation")
     refocused = scan.refocus(show_progressbar=False) if is_calibrated else None
     return replace(result, scan=scan, refocused=refocused)
 
 
 def _refined(
-    scan: Diffraction4DStereo, lines: DislocationNetwork, foil: FoilOrientation
+    scan: Diffraction4DStereo, lines: DislocationNetwork, foil: FoilOrientation | None, job: Job
 ) -> DislocationNetwork:
     """Return the refined lines; if that is refused, those that were traced, with a warning."""
     from hyperspy_stereo.warning_classes import CalibrationWarning
 
     try:
+        if foil is None and job.crystal is not None:
+            scan.calibrate_crystal(job.crystal, job.g, job.zone_axis)
         return scan.refine(lines, foil, False)
     except ValueError as refusal:
         message = f"The lines are saved as traced, because they could not be refined. {refusal}"
@@ -302,18 +307,23 @@ def _refined(
 
 
 def _foil(job: Job, scan: Diffraction4DStereo) -> FoilOrientation | None:
-    """Return the orientation to refine with, if the job has one; fail before the long work."""
+    """Return the orientation if the job gives a whole one; fail before the long work."""
     from hyperspy_stereo.crystal.orientation import FoilOrientation
+    from hyperspy_stereo.crystal.structure import crystal
     from hyperspy_stereo.geometry.pixel_size import METRES
     from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+    from hyperspy_stereo.signals.steps.indexing import checked_hints
 
-    if job.crystal is None or job.zone_axis is None or job.g is None or job.azimuth is None:
+    if job.crystal is None:
         return None
     if not scan.metadata.has_item(BEAM_ENERGY):
         raise ValueError("The scan lacks the energy of the electrons: give beam_energy, in keV.")
     if scan.axes_manager.navigation_axes[0].units not in METRES:
         raise ValueError("Lines are refined in nm, and the scan lacks its step: give pixel.")
-    return FoilOrientation(job.crystal, job.zone_axis, job.g, job.azimuth)
+    if job.zone_axis is None or job.g is None or job.azimuth is None:
+        checked_hints(crystal(job.crystal), job.g, job.zone_axis)
+        return None
+    return FoilOrientation(job.crystal, job.zone_axis, job.g, job.azimuth, frame="scan")
 
 
 def _line_limits(job: Job, units: object) -> dict[str, Any]:

@@ -149,6 +149,20 @@ def absorptive_form_factor(element: str, g: float, debye_waller: float) -> float
     return float(radial @ (both * damping) @ azimuthal)
 
 
+def electron_wavelength(voltage: float) -> float:
+    """Return the wavelength in nm of electrons that `voltage` kV have accelerated."""
+    from diffsims.utils.sim_utils import get_electron_wavelength
+
+    return float(get_electron_wavelength(voltage)) / 10
+
+
+def mass_factor(voltage: float) -> float:
+    """Return the relativistic mass of electrons at `voltage` kV over their mass at rest."""
+    from scipy.constants import c, e, m_e
+
+    return 1 + e * voltage * 1e3 / (m_e * c**2)
+
+
 def is_allowed(material: Crystal, hkl: tuple[int, int, int]) -> bool:
     """Whether a reflection of three indices exists: neither zero nor forbidden."""
     waves = _waves(material, hkl)
@@ -157,17 +171,13 @@ def is_allowed(material: Crystal, hkl: tuple[int, int, int]) -> bool:
 
 @lru_cache(maxsize=4096)
 def _parameters(material: Crystal, hkl: tuple[int, int, int], voltage: float) -> Extinction:
-    from diffsims.utils.sim_utils import get_electron_wavelength
-    from scipy.constants import c, e, m_e
-
     factor = abs(_waves(material, hkl).sum())
     if not is_allowed(material, hkl):
         raise ValueError(
             f"{plane_label(hkl, material.hexagonal)} is forbidden in {material.name}; allowed are "
             f"{', '.join(_allowed(material))}."
         )
-    wavelength = get_electron_wavelength(voltage) / 10
-    gamma = 1 + e * voltage * 1e3 / (m_e * c**2)
+    wavelength, gamma = electron_wavelength(voltage), mass_factor(voltage)
     g = float(np.linalg.norm(np.array(hkl) @ material.reciprocal))
     sine = wavelength * g / 2
     cosine = np.sqrt(1 - sine**2)

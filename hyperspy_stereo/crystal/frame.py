@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from itertools import product
-from math import gcd
+from math import gcd, lcm
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 MAX_INDEX = 2  # more indices fit anything
 FITTING_SIGMAS = 2.45  # 95 % of directions, which have two angles, are within this
+FRACTION_TOLERANCE = 1e-4  # of an index that a file gives in decimals
 MAX_ERROR_DEG = 15.0  # beyond it no indices are given
 ORIENTATION_ERROR_DEG = 2.0  # of a nominal orientation
 
@@ -68,6 +69,11 @@ class CrystalFrame:
             planes = list(_slip_planes(PRESETS[name.casefold()]))
         return cls(name, np.array(cell), bool(hexagonal), tuple(map(tuple, planes)))
 
+    def rotated(self, degrees: float) -> CrystalFrame:
+        """Return the frame after a rotation about the beam, from x towards y."""
+        cos, sin = np.cos(np.radians(degrees)), np.sin(np.radians(degrees))
+        return replace(self, cell=self.cell @ np.array([[cos, sin, 0], [-sin, cos, 0], [0, 0, 1]]))
+
     def to_list(self) -> list[Any]:
         """Return the frame as plain values for a file."""
         return [self.name, self.cell.tolist(), int(self.hexagonal), *map(list, self.slip_planes)]
@@ -87,11 +93,17 @@ class CrystalFrame:
         return normals[np.abs(normals @ burgers) < 1e-4 * np.linalg.norm(burgers)]
 
     def vector_label(self, uvw: np.ndarray) -> str:
-        """Return a label such as 1/2[1-10]; "" for NaN."""
+        """Return a label such as 1/2[1-10], or 0.577[111] without a small fraction; "" for NaN."""
         if np.isnan(uvw).any():
             return ""
-        exact = [Fraction(float(index)).limit_denominator(LARGEST_DENOMINATOR) for index in uvw]
-        return direction_label(exact, self.hexagonal)
+        exact = _fractions(uvw)
+        if np.allclose(np.array(exact, float), uvw, rtol=0, atol=FRACTION_TOLERANCE):
+            return direction_label(exact, self.hexagonal)
+        ratios = _fractions(uvw / np.abs(uvw).max())
+        multiple = lcm(*(ratio.denominator for ratio in ratios))
+        whole = direction_label([ratio * multiple for ratio in ratios], self.hexagonal)
+        factor, _, indices = whole.partition("[")
+        return f"{np.abs(uvw).max() / multiple * Fraction(factor or 1):.3g}[{indices}"
 
     def nearest_plane(self, normal: np.ndarray, error_deg: float) -> str:
         """Return the simplest (hkl) that fits a normal within its error; "" if none does."""
@@ -102,6 +114,10 @@ class CrystalFrame:
         """Return the simplest [uvw] that fits a direction within its error; "" if none does."""
         indices = _simplest(self.cell, direction, error_deg)
         return "" if indices is None else direction_label(indices, self.hexagonal)
+
+
+def _fractions(values: np.ndarray) -> list[Fraction]:
+    return [Fraction(float(value)).limit_denominator(LARGEST_DENOMINATOR) for value in values]
 
 
 def _slip_planes(material: Crystal) -> tuple[tuple[int, ...], ...]:

@@ -46,6 +46,10 @@ class FoilOrientation:
     tilt : (float, float), default (0.0, 0.0)
         Small rotation of the specimen after that, in degrees: right-handed about image x, then
         about image y.
+    frame : {"scan", "views"}, optional
+        Whether `azimuth` and `tilt` are those in a scan as it was recorded, or in its views, which
+        are rotated until the Kikuchi band is horizontal. If it is not stated, it is the frame in
+        which g lies across the band; if both do, the scan for ``refine()`` and else the views.
 
     Raises
     ------
@@ -71,6 +75,7 @@ class FoilOrientation:
     g: tuple[int, int, int]
     azimuth: float = 0.0
     tilt: tuple[float, float] = (0.0, 0.0)
+    frame: str | None = None
 
     def __init__(
         self,
@@ -79,7 +84,12 @@ class FoilOrientation:
         g: Sequence[int],
         azimuth: float = 0.0,
         tilt: Sequence[float] = (0.0, 0.0),
+        *,
+        frame: str | None = None,
     ) -> None:
+        if frame not in (None, "scan", "views"):
+            raise ValueError(f'frame must be "scan", "views" or None; got {frame!r}.')
+        object.__setattr__(self, "frame", frame)
         material = look_up(crystal)
         object.__setattr__(self, "crystal", material)
         object.__setattr__(self, "zone_axis", material.direction_indices(zone_axis))
@@ -179,19 +189,32 @@ class FoilOrientation:
             return TwoBeam(self.g_vector(), s, lengths.xi_g)
         return TwoBeam(self.g_vector(), s, lengths.xi_g, lengths.xi_g_abs, lengths.xi_0_abs)
 
+    def __repr__(self) -> str:
+        zone_axis = ", ".join(f"{float(index):g}" for index in self.zone_axis)
+        text = f"{self.crystal.name!r}, zone_axis=({zone_axis}), g={self.g}"
+        text += f", azimuth={self.azimuth:.1f}"
+        if max(map(abs, self.tilt)) >= 0.05:
+            text += f", tilt=({self.tilt[0]:.1f}, {self.tilt[1]:.1f})"
+        if self.frame is not None:
+            text += f", frame={self.frame!r}"
+        return f"FoilOrientation({text})"
+
     def _zone_and_g(self) -> tuple[np.ndarray, np.ndarray]:
         up = np.array(self.zone_axis, dtype=float) @ self.crystal.direct
         return up / np.linalg.norm(up), np.array(self.g, dtype=float) @ self.crystal.reciprocal
 
 
-def rotated_foil(foil: FoilOrientation, rotation: np.ndarray) -> FoilOrientation:
-    """Return the orientation after a rotation (3, 3) of the specimen; zone axis and g stay."""
+def rotated_foil(
+    foil: FoilOrientation, rotation: np.ndarray, frame: str | None = None
+) -> FoilOrientation:
+    """Return the orientation after a rotation (3, 3), by default in the same frame."""
     from scipy.spatial.transform import Rotation
 
     upright = FoilOrientation(foil.crystal, foil.zone_axis, foil.g)
     whole = Rotation.from_matrix(rotation @ foil.matrix @ upright.matrix.T)
     azimuth, *tilt = whole.as_euler("zxy", degrees=True)
-    return FoilOrientation(foil.crystal, foil.zone_axis, foil.g, azimuth % 360, tilt)
+    frame = frame or foil.frame
+    return FoilOrientation(foil.crystal, foil.zone_axis, foil.g, azimuth % 360, tilt, frame=frame)
 
 
 def _cos_sin(degrees: float) -> tuple[float, float]:

@@ -32,6 +32,26 @@ def laue_operations(material: Crystal) -> tuple[tuple[tuple[int, ...], ...], ...
     )
 
 
+@lru_cache(maxsize=64)
+def proper_rotations(material: Crystal) -> np.ndarray:
+    """Return the rotations (n, 3, 3) of the Laue class, in the Cartesian frame of the crystal."""
+    basis = material.direct.T
+    operations = basis @ np.array(laue_operations(material)) @ np.linalg.inv(basis)
+    return operations[np.linalg.det(operations) > 0]
+
+
+def nearest_setting(
+    material: Crystal, matrix: np.ndarray, other: np.ndarray
+) -> tuple[np.ndarray, float]:
+    """Return the equivalent of an orientation that is nearest to another, and the angle in degrees.
+
+    Both are matrices (3, 3) that take vectors of the crystal to the specimen.
+    """
+    settings = matrix @ proper_rotations(material)
+    cosines = ((settings * other).sum(axis=(1, 2)) - 1) / 2
+    return settings[cosines.argmax()], float(np.degrees(np.arccos(min(cosines.max(), 1))))
+
+
 def transformed(
     operation: Iterable[Sequence[int]], indices: tuple[Exact, Exact, Exact]
 ) -> tuple[Exact, Exact, Exact]:

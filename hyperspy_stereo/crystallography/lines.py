@@ -15,6 +15,7 @@ from hyperspy_stereo.crystal.burgers import burgers_vectors
 from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_label
 from hyperspy_stereo.crystal.symmetry import dot
 from hyperspy_stereo.geometry.line_fit import LineFit, PlaneFit, fit_line, fit_plane
+from hyperspy_stereo.lines.orientation_frames import in_views
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -77,7 +78,7 @@ def crystal_lines(
     network : DislocationNetwork
         Lines in the specimen frame: x right, y down, z along the beam.
     foil : FoilOrientation
-        Crystal, zone axis, g with its azimuth in the (rectified) images, and tilt.
+        Crystal, zone axis, g with its azimuth, and tilt.
     lateral : float, optional
         1-sigma of x and y in the network's unit. Default: one pixel.
 
@@ -101,6 +102,7 @@ def crystal_lines(
             f"foil is a {type(foil).__name__}: give a FoilOrientation(crystal, zone_axis, g, "
             "azimuth) of hyperspy_stereo.crystal.orientation."
         )
+    foil = in_views(foil, network)
     lateral = LIMITS.lateral * network.pixel_size if lateral is None else float(lateral)
     shapes = []
     lengths = network.line_lengths

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
+
 # Ratio of the narrowest to the widest spread of views above which no direction stands out.
 ALIKE = 0.7
 
@@ -552,6 +554,24 @@ class ViewGeometry:
                 "image_shape=(rows, columns)."
             )
         return 0.0, 0.0
+
+    @property
+    def scan_angle(self) -> float:
+        """Direction of the rows of the views in the scan, degrees from x towards y."""
+        to_scan = as_affine(self.to_scan)
+        return float(np.degrees(np.arctan2(to_scan[1, 0], to_scan[0, 0])))
+
+    @property
+    def is_rotated_scan(self) -> bool:
+        """Whether these are views of one scan, which were rotated against it."""
+        return self.kind == "tiltless" and self.scan_shape is not None and self.scan_angle != 0
+
+    def upright(self, points: np.ndarray) -> np.ndarray:
+        """Return points (..., 2 or 3) in `units` as the scan stands, from its first position."""
+        moved = np.array(points, float)
+        in_scan = apply_affine(self.to_scan, moved[..., :2] / self.pixel_size)
+        moved[..., :2] = in_scan * self.pixel_size / affine_scale(as_affine(self.to_scan))
+        return moved
 
     @property
     def offsets(self) -> np.ndarray:

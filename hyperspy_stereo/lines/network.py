@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
+    from hyperspy_stereo.scan.indexing.picture import IndexedPattern
     from hyperspy_stereo.signals.view_stack import ViewStack
     from hyperspy_stereo.widgets.line_editor import LineEditor
 
@@ -137,6 +138,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.foil_fraction = 1.0
         #: How the scan was calibrated and cleaned, for the report; None for other sources.
         self.scan_overview: ScanOverview | None = None
+        #: The Bragg lines by which the crystal of the scan was indexed, for the report; or None.
+        self.indexed_pattern: IndexedPattern | None = None
 
     @classmethod
     def seen_by(cls, seen: ViewGeometry, *points: ArrayLike, **rest: Any) -> DislocationNetwork:
@@ -238,6 +241,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Give a changed network this one's record, crystal and images, as far as they apply."""
         new.provenance, new.crystal_frame = self.provenance, self.crystal_frame
         new.foil_fraction, new.scan_overview = self.foil_fraction, self.scan_overview
+        new.indexed_pattern = self.indexed_pattern
         if np.array_equal(new.line_index, self.line_index):
             new.burgers, new.match = self.burgers, self.match
         if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:
@@ -263,8 +267,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Notes
         -----
-        A thickness that was set in a unit of length stays that length. With another angle,
-        ``fit`` is None.
+        A thickness that was set in a unit of length stays that length; one that ``s.refine()``
+        has fitted follows the depths. With another angle, ``fit`` is None.
 
         Examples
         --------
@@ -272,6 +276,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         >>> lines.rescale(pixel_size=2.0, units="nm").total_length
         100.0
         """
+        from hyperspy_stereo.lines.density import has_fitted_thickness
+
         change = rescaling(self.view_geometry, pixel_size, stereo_angle, units)
         network = type(self).seen_by(
             change.after,
@@ -286,8 +292,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
             },
         )
         if self._foil_thickness is not None:
+            factor = change.axial if has_fitted_thickness(self) else change.given
             thickness, error = self._foil_thickness
-            network._foil_thickness = thickness * change.given, error * change.given
+            network._foil_thickness = thickness * factor, error * factor
         network.fit = None if change.changes_angle else self.fit
         note_rescaling(self._hand_on_origin(network), change)
         return network
@@ -445,7 +452,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Columns: `line`, `length`, its middle `x`, `y`, `z`, `z_min` and `z_max`; `azimuth` (0 is
         right, 90 down), `inclination` and `direction_error` of a straight line through it; median
-        `sigma` and mean `confidence`. With a `foil`, or after ``combine_reflections``, also
+        `sigma` and mean `confidence`. Lines of a scan begin with `scan_x`, `scan_y` and
+        `scan_azimuth`, as its images show them; `x`, `y` and `azimuth` are those in its rotated
+        views. With a `foil`, or after ``calibrate_crystal`` or ``combine_reflections``, also
         `direction` [uvw], `plane` (hkl), `plane_error`, `burgers` and `character` (0 for a screw).
         After ``s.refine()`` also `support`, the fraction of a line's simulated contrast that the
         scan confirms; the signed `g_dot_b`; and `loop`, "interstitial" or "vacancy" for a closed
@@ -510,7 +519,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         return plane_table(self, self._frame_of(foil))
 
     def _frame_of(self, foil: FoilOrientation | None) -> CrystalFrame | None:
-        return self.crystal_frame if foil is None else CrystalFrame.of_foil(foil)
+        from hyperspy_stereo.lines.orientation_frames import in_views
+
+        return self.crystal_frame if foil is None else CrystalFrame.of_foil(in_views(foil, self))
 
     # Views -----------------------------------------------------------------------------------
 
@@ -646,7 +657,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def to_dataframe(self) -> pd.DataFrame:
         """Table of the points: line, x, y, z, sigma (in :attr:`units`) and confidence.
 
-        Where the crystal is known, u, v, w are the same points in units of its axes.
+        Where the crystal is known, u, v, w are the same points in units of its axes. For lines of
+        a scan, x and y are those in its rotated views, and scan_x and scan_y those in its images.
         """
         import pandas as pd
 
@@ -656,6 +668,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         if self.crystal_frame is not None and self.units in METRES:
             in_nm = self.points * METRES[self.units] / METRES["nm"]
             table[["u", "v", "w"]] = in_nm @ np.linalg.inv(self.crystal_frame.cell)
+        if self.view_geometry.is_rotated_scan:
+            table[["scan_x", "scan_y"]] = self.view_geometry.upright(self.points[:, :2])
         table.attrs["units"] = self.units
         return table
 

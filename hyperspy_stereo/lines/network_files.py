@@ -8,7 +8,7 @@ import json
 import math
 import warnings
 import zipfile
-from dataclasses import replace
+from dataclasses import fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +25,7 @@ from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview
+from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
@@ -150,8 +151,8 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
 SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
 # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan,
-# 4 no match.
-VERSION = 5
+# 4 no match, 5 no indexed pattern.
+VERSION = 6
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 
@@ -169,6 +170,8 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
             }
         if network.scan_overview is not None:
             arrays |= network.scan_overview.arrays("scan_")
+        if (indexed := network.indexed_pattern) is not None:
+            arrays |= {f"indexed_{name}": values for name, values in vars(indexed).items()}
         with replacing(path) as temporary, temporary.open("wb") as file:
             text = np.array(json.dumps(meta))
             np.savez_compressed(file, metadata=text, **arrays)  # type: ignore[arg-type]  # none is "allow_pickle"
@@ -276,6 +279,9 @@ def _from_state(
         network.source_images = SourceImages(**{name: arrays[f"source_{name}"] for name in stored})
     if "scan_pattern" in arrays:
         network.scan_overview = ScanOverview.of_arrays(arrays, "scan_")
+    if "indexed_images" in arrays:
+        names = [field.name for field in fields(IndexedPattern)]
+        network.indexed_pattern = IndexedPattern(*(arrays[f"indexed_{name}"] for name in names))
     network.foil_fraction = float(meta.get("foil_fraction", 1.0))
     if meta["foil_thickness"] is not None:
         network.set_foil_thickness(*meta["foil_thickness"])

@@ -152,6 +152,19 @@ class ParticleCloud(Calibrated, WithProvenance):
         xy = apply_affine(self.to_scan, points[:, :2])
         return np.column_stack([xy, points[:, 2] * affine_scale(self.to_scan)])
 
+    @property
+    def view_geometry(self) -> ViewGeometry:
+        """How the views show the particles, and where their pixels lie in the scan."""
+        return ViewGeometry(
+            self.incidence,
+            self.geometry,
+            self.image_shape,
+            self.pixel_size,
+            self.units,
+            self.to_scan,
+            self.scan_shape,
+        )
+
     def keep(self, particles: ArrayLike) -> ParticleCloud:
         """Part of the cloud, one bool for each particle: `selection.selected_particles`."""
         from hyperspy_stereo.particles.selection import selected_particles
@@ -185,8 +198,7 @@ class ParticleCloud(Calibrated, WithProvenance):
         >>> cloud.rescale(units="Å").diameter
         50.0
         """
-        frame = self.incidence, self.geometry, self.image_shape, self.pixel_size, self.units
-        change = rescaling(ViewGeometry(*frame), pixel_size, stereo_angle, units)
+        change = rescaling(self.view_geometry, pixel_size, stereo_angle, units)
         lateral, after, cloud = change.lateral, change.after, deepcopy(self)
         vars(cloud).update(
             pixel_size=after.pixel_size, units=after.units, incidence=after.incidence
@@ -487,7 +499,8 @@ class ParticleCloud(Calibrated, WithProvenance):
         Columns: x, y, z and their sigma, radius and its sigma, area (of the projection),
         intensity, significance, views_seen, ambiguous, nearest_neighbour, coordination, cluster;
         azimuth and inclination (degrees) of the direction to the nearest neighbour. Of outlined
-        particles also length, width, orientation (degrees) and circularity.
+        particles also length, width, orientation (degrees) and circularity. Of a scan, x and y are
+        those in its rotated views, and scan_x and scan_y those in its images.
         """
         import pandas as pd
 
@@ -508,6 +521,8 @@ class ParticleCloud(Calibrated, WithProvenance):
         table["cluster"] = -1 if graph is None else statistics.cluster_labels(graph)
         if np.isfinite(self.outline).any():
             table[list(OUTLINE)] = self.outline
+        if self.view_geometry.is_rotated_scan:
+            table[["scan_x", "scan_y"]] = self.view_geometry.upright(self.points[:, :2])
         table.attrs["units"] = self.units
         return table
 

@@ -10,6 +10,7 @@ from matplotlib.figure import Figure
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.vector_view import print_figure
 from hyperspy_stereo.plotting.scene import UNNAMED
+from hyperspy_stereo.plotting.upright import upright
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -27,7 +28,7 @@ def plot_burgers(
     figure, (left, right) = plt.subplots(
         1, 2, figsize=figsize, layout="constrained", width_ratios=(4, 3)
     )
-    scene = network_scene(network, "burgers")
+    scene = upright(network_scene(network, "burgers"), network.view_geometry)
     print_figure(scene, left)
     if (legend := left.get_legend()) is not None:
         legend.remove()

@@ -37,6 +37,7 @@ from hyperspy_stereo.plotting.scene import (
     slab,
 )
 from hyperspy_stereo.plotting.style import colour_limits, either_spelling
+from hyperspy_stereo.plotting.upright import upright
 from hyperspy_stereo.scan.groups import outer_views
 
 if TYPE_CHECKING:
@@ -126,6 +127,7 @@ def plot_network(
             draw = partial(reprojection_png, network, views, view, size[0], limits)
             checks[f"view {view}"] = draw
     described = network_scene(network, colour, **scene).with_cmap(cmap)
+    described = upright(described, network.view_geometry)
     return rendered(described, backend, size, show, checks, ax, figsize)
 
 
@@ -237,6 +239,9 @@ def network_scene(
         if axis_vectors is None:
             axes = ("a", "b", "c") if axes == ("x", "y", "z") else axes
             axis_vectors = known.foil.crystal.direct @ known.foil.matrix.T
+    elif network.crystal_frame is not None and colour != "burgers":
+        if axis_vectors is None and axes == ("x", "y", "z"):
+            axes, axis_vectors = ("a", "b", "c"), network.crystal_frame.cell
     elif colour == "burgers":
         raise ValueError(
             'Colours can show "burgers" only if the crystal is known: '

@@ -22,6 +22,7 @@ from hyperspy_stereo.plotting.scene import (
     slab,
 )
 from hyperspy_stereo.plotting.style import colour_limits, either_spelling
+from hyperspy_stereo.plotting.upright import upright
 
 if TYPE_CHECKING:
     import k3d
@@ -71,6 +72,7 @@ def plot_particles(
     'Figure'
     """
     described = particle_scene(cloud, colour, **scene).with_cmap(cmap)
+    described = upright(described, cloud.view_geometry)
     return rendered(described, backend, size, show, None, ax, figsize)
 
 

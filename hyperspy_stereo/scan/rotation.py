@@ -177,18 +177,19 @@ def rotation_without_band(
     defocus_sign: int | None,
     odd: np.ndarray | None,
     warn: bool,
-) -> tuple[RotationFit, bool]:
+) -> tuple[RotationFit, bool | None]:
     """Measure the rotation and the flip where the whole disc shows one picture.
 
-    Arguments, errors and warnings are those of `scan_rotation`; `scan_flip` stays as it is unless
-    the data contradict it.
+    Arguments, errors and warnings are those of `scan_rotation`. The flip is None unless the data
+    show it; the rotation is then that for `scan_flip`.
     """
     _require_positions(stack)
     labels, centres = square_cells(disc, stack.shape[2:], CELLS_WITHOUT_BAND, odd)
     motion = disc_parallax(bin_patterns(stack, labels, descan), centres, scan_flip)
     depth, depth_sigma = np.array([motion.parallax, motion.error]) / convergence_angle
     fit = RotationFit(motion.rotation, motion.sigma, depth, motion.error, len(centres), 0)
-    return _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=5), motion.flip
+    fit = _settled(fit, depth_sigma, pixel_size, defocus_sign, warn, stacklevel=5)
+    return fit, motion.flip if motion.shows_flip else None
 
 
 def _require_positions(stack: np.ndarray | Array) -> None:

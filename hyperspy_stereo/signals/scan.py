@@ -6,6 +6,7 @@ import os
 import warnings
 from collections.abc import Sequence
 from functools import wraps
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -29,7 +30,7 @@ from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
 from hyperspy_stereo.signals.steps.detecting import in_memory
-from hyperspy_stereo.signals.steps.overview import describe_scan
+from hyperspy_stereo.signals.steps.overview import describe_scan, scan_overview
 from hyperspy_stereo.signals.steps.refocusing import refocused
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.time_series import for_each_frame
@@ -41,7 +42,10 @@ from hyperspy_stereo.warning_classes import (
 )
 
 if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
     from hyperspy_stereo.crystal.orientation import FoilOrientation
+    from hyperspy_stereo.crystal.structure import Crystal
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
@@ -234,9 +238,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> Diffraction4DStereo:
         """Find the rotation between scan and detector from the parallax in the data.
 
-        It is measured along the Kikuchi band. A specimen without a band, such as a calibration
-        specimen, shows it in the whole disc, and the flip as well. What is given is checked against
-        the data.
+        It is measured along the Kikuchi band, and the flip across the band, where dirt or lines
+        show it. A specimen without a band, such as a calibration specimen, shows both in the whole
+        disc. What is given is checked against the data.
 
         Parameters
         ----------
@@ -244,9 +248,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             In degrees, where it is known, for example from a calibration specimen: direction in
             the scan = R(rotation) direction in the detector. By default measured.
         scan_flip : bool, optional
-            Whether the detector's y axis is mirrored against the scan's. By default
-            ``metadata.Stereo.scan_flip``, else False, or as measured where there is no band. A
-            wrong flip mirrors the depth.
+            Whether the detector's y axis is mirrored against the scan's. By default as it was given
+            earlier, or measured, or else taken as False. A wrong flip reverses the sign of every
+            Burgers vector.
         defocus_sign : {-1, 1}, optional
             Whether the specimen lies mostly below (+1) or above (-1) the focus plane. Data alone
             cannot tell a rotation from that plus 180 degrees; without it, it lies in (-90, 90].
@@ -255,8 +259,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Returns
         -------
         self
-            With ``metadata.Stereo.scan_rotation``, `scan_rotation_sigma` (degrees), `scan_flip`
-            and `defocus` (median depth of the lines from focus, in the scan's unit).
+            With ``metadata.Stereo.scan_rotation``, `scan_rotation_sigma` (degrees), `scan_flip`,
+            `scan_flip_source` ("given", "measured" or "assumed") and `defocus` (median depth of the
+            lines from focus, in the scan's unit).
 
         Raises
         ------
@@ -279,33 +284,162 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         log = WarningLog()
         scan_state.check_scan(self)
         scan_state.read(self)  # refuses a scan whose disc is not calibrated
-        stereo = self.metadata.Stereo
         if scan_flip is not None and not isinstance(scan_flip, bool | np.bool_):
             raise TypeError(f"scan_flip must be True or False, got {scan_flip!r}.")
-        flip = bool(stereo.get_item("scan_flip") if scan_flip is None else scan_flip)
+        source = scan_state.flip_source(self) if scan_flip is None else "given"
+        flip = bool(self.metadata.get_item("Stereo.scan_flip") if scan_flip is None else scan_flip)
         if defocus_sign not in (None, -1, 1):
             raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
         if rotation is not None:
             angle, sigma = checks.real_number(rotation, "rotation", "degrees"), None
-            defocus = calibrating.check_rotation(self, angle, flip, show_progressbar)
+            defocus, shown_flip = calibrating.check_rotation(self, angle, flip, show_progressbar)
         else:
-            fit, measured_flip = calibrating.measure_rotation(
+            fit, shown_flip = calibrating.measure_rotation(
                 self, flip, defocus_sign, show_progressbar
             )
-            if scan_flip is not None and measured_flip != flip:
-                warnings.warn(
-                    f"scan_flip is given as {flip}, but the views add up only with "
-                    f"{measured_flip}, which is taken.",
-                    CalibrationWarning,
-                    stacklevel=2,
-                )
-            angle, sigma, defocus, flip = fit.angle, float(fit.sigma), fit.defocus, measured_flip
+            if shown_flip is not None and shown_flip != flip:
+                if source == "given":
+                    warnings.warn(
+                        f"scan_flip is given as {flip}, but the views add up only with "
+                        f"{shown_flip}, which is taken.",
+                        CalibrationWarning,
+                        stacklevel=2,
+                    )
+                flip, source = shown_flip, "measured"
+            angle, sigma, defocus = fit.angle, float(fit.sigma), fit.defocus
             if defocus_sign is None:
                 warnings.warn(calibrating.MAY_BE_MIRRORED, CalibrationWarning, stacklevel=2)
-        scan_state.write(self, scan_rotation=angle, scan_flip=flip, scan_rotation_sigma=sigma)
+        if source == "assumed" and shown_flip == flip:
+            source = "measured"
+        scan_state.write(self, scan_rotation=angle, scan_rotation_sigma=sigma)
+        scan_state.write(self, scan_flip=flip, scan_flip_source=source)
         scan_state.write_defocus(self, defocus)
         calibrating.warn_of_other_sign(self, defocus_sign if sigma is None else None)
         return log.recorded_in(self, "calibrate_rotation")
+
+    def calibrate_crystal(
+        self,
+        crystal: str | os.PathLike | Crystal,
+        g: Sequence[int] | None = None,
+        zone_axis: Sequence[float] | None = None,
+    ) -> Diffraction4DStereo:
+        """Find the orientation of the crystal from the Bragg lines in the mean pattern.
+
+        Lines then have directions and planes in Miller indices, and :meth:`refine` needs no
+        orientation. The fit also checks the convergence angle. It uses the pattern that
+        :meth:`calibrate_disc` has kept, and the beam energy in keV from
+        ``metadata.Acquisition_instrument.TEM.beam_energy``.
+
+        Parameters
+        ----------
+        crystal : str, path or Crystal
+            Name of a built-in crystal, such as "Ni", or a ``.cif`` file.
+        g : (h, k, l) or (h, k, i, l), optional
+            Reflection of the Kikuchi band, as you would name it; signs do not matter.
+        zone_axis : (u, v, w) or (U, V, T, W), optional
+            Zone axis from which you tilted by up to 15 degrees; signs do not matter. Both hints
+            exclude orientations that look alike, and choose the indices of the result.
+
+        Returns
+        -------
+        self
+            With :attr:`foil_orientation`, and the figures of the fit in
+            ``metadata.Stereo.Crystal``. :meth:`plot_calibration` shows it.
+
+        Raises
+        ------
+        ValueError
+            If the convergence angle or the beam energy is not known, there is no Kikuchi band, or
+            no orientation of this crystal explains the pattern.
+
+        Warns
+        -----
+        CalibrationWarning
+            If another orientation fits nearly as well, or the pattern contradicts the hints or the
+            convergence angle.
+
+        Examples
+        --------
+        >>> s.calibrate_disc(60).calibrate_crystal("Ni").foil_orientation  # doctest: +SKIP
+        """
+        from hyperspy_stereo.crystal.structure import crystal as look_up
+        from hyperspy_stereo.signals.steps import indexing
+
+        scan_state.check_scan(self, dimensions=(0, 1, 2))
+        material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
+        hints = indexing.checked_hints(material, g, zone_axis)
+        scan_state.beam_energy(self)  # fails before the scan is read
+        if not self.metadata.has_item(scan_state.DISC):
+            self._calibrate_disc_for("calibrate_crystal")
+        log = WarningLog()
+        solution = indexing.solve_pattern(self, material, hints)
+        indexing.write_solution(self, material, hints, solution)
+        indexing.warn_of_doubts(self, material, hints, solution)
+        return log.recorded_in(self, "calibrate_crystal")
+
+    @property
+    def foil_orientation(self) -> FoilOrientation:
+        """How the crystal of :meth:`calibrate_crystal` lies in the scan.
+
+        It follows later changes of the scan rotation, which is measured first if it is not known.
+        Without a calibrated crystal it raises a ValueError.
+        """
+        from hyperspy_stereo.signals.steps import orienting
+
+        if not self.metadata.has_item(scan_state.CRYSTAL):
+            raise ValueError(
+                'The crystal of this scan is not calibrated: call s.calibrate_crystal("Ni") first, '
+                "with the name or the .cif file of your crystal."
+            )
+        if not self.metadata.has_item("Stereo.scan_rotation"):
+            self.calibrate_rotation()
+        orienting.warn_of_unknown_flip(self)
+        return orienting.calibrated_foil(self, *projecting.scan_rotation(self, None))
+
+    def plot_calibration(self) -> Figure:
+        """Show the mean pattern with disc and band, the bright-field image, and the Bragg lines.
+
+        The last row needs :meth:`calibrate_crystal`, and the band :meth:`calibrate_kikuchi` or
+        :meth:`reconstruct`.
+
+        Returns
+        -------
+        matplotlib.figure.Figure
+
+        Raises
+        ------
+        ValueError
+            If neither the disc nor the convergence angle is known.
+
+        Examples
+        --------
+        >>> from hyperspy_stereo.simulation import simulate_scan
+        >>> s = Diffraction4DStereo(simulate_scan((6, 6), (32, 32)).stack).calibrate_disc(60)
+        >>> s.plot_calibration().axes[0].get_title()
+        'mean pattern'
+        """
+        from hyperspy_stereo.plotting.calibration_chart import calibration_figure
+        from hyperspy_stereo.signals.steps import orienting
+
+        scan_state.check_scan(self)
+        if not self.metadata.has_item("Stereo.Cleaning.bright_field"):
+            self._calibrate_disc_for("plot_calibration")
+        stereo, indexed = self.metadata.Stereo, None
+        if stereo.has_item("Crystal"):
+            angles = projecting.scan_rotation(self, stereo.get_item("scan_rotation", default=0.0))
+            indexed = orienting.indexed_pattern(self, *angles)
+        overview = scan_overview(self, stereo.Disc, stereo)
+        assert overview is not None  # the disc is calibrated
+        return calibration_figure(overview, indexed)
+
+    def _calibrate_disc_for(self, method: str, show_progressbar: bool | None = None) -> None:
+        """Calibrate the disc for a method that takes no convergence angle itself."""
+        if not self.metadata.has_item(scan_state.CONVERGENCE_ANGLE):
+            raise ValueError(
+                f"{method}() needs the probe's convergence semi-angle, which is not known: call "
+                "calibrate_disc(convergence_angle=...) first, in mrad."
+            )
+        self.calibrate_disc(show_progressbar=show_progressbar)
 
     def refocus(
         self,
@@ -356,7 +490,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         log = WarningLog()
         scan_state.check_scan(self)
         if not self.metadata.has_item(scan_state.DISC):
-            self.calibrate_disc(show_progressbar=show_progressbar)
+            self._calibrate_disc_for("refocus", show_progressbar)
         return log.added_to(refocused(self, depths, upsample, rows, show_progressbar), "refocus")
 
     def reconstruct(
@@ -458,7 +592,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         return lines if foil_thickness is None else lines.set_foil_thickness(foil_thickness)
 
     def refine(
-        self, lines: DislocationNetwork, foil: FoilOrientation, show_progressbar: bool | None = None
+        self,
+        lines: DislocationNetwork,
+        foil: FoilOrientation | None = None,
+        show_progressbar: bool | None = None,
     ) -> DislocationNetwork:
         """Fit the dynamical contrast of lines to the scan: their proof, and their Burgers vectors.
 
@@ -470,9 +607,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         ----------
         lines : DislocationNetwork
             Lines of this scan, as :meth:`reconstruct` returns them.
-        foil : FoilOrientation
-            Crystal, direction of the beam (within about 2 degrees), and the reflection g of the
-            Kikuchi band. Its azimuth is that of g in the scan, and decides the sign of b.
+        foil : FoilOrientation, optional
+            By default that of :meth:`calibrate_crystal`. One that is given is checked against the
+            mean pattern, and replaced with a warning if that contradicts it.
         show_progressbar : bool, optional
 
         Returns
@@ -485,26 +622,26 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Raises
         ------
         ValueError
-            If the beam energy or the scan step is not known, there is no Kikuchi band, or g is far
-            from the normal of the band.
+            If the crystal, the beam energy or the scan step is not known, there is no Kikuchi band,
+            or g is far from the normal of the band.
 
         Warns
         -----
         UserWarning
-            If the match is poor, the depths are mirrored, or the band does not suit g.
+            If the match is poor, the depths are mirrored, the band does not suit g, or it is not
+            known whether the detector is mirrored.
 
         Examples
         --------
         >>> lines = s.reconstruct(60, defocus_sign=1)  # doctest: +SKIP
-        >>> foil = FoilOrientation("Ni", (0, 3, 2), g=(2, 0, 0), azimuth=30)  # doctest: +SKIP
-        >>> s.refine(lines, foil).match.plot()  # doctest: +SKIP
+        >>> s.calibrate_crystal("Ni").refine(lines).match.plot()  # doctest: +SKIP
         """
         from hyperspy_stereo.signals.steps.refining import refined_network
 
         log = WarningLog(self)
         scan_state.check_scan(self)
         if not self.metadata.has_item(scan_state.DISC):
-            self.calibrate_disc(show_progressbar=show_progressbar)
+            self._calibrate_disc_for("refine", show_progressbar)
         return log.added_to(refined_network(self, lines, foil, show_progressbar), "refine")
 
     def _calibrate_missing_angles(

@@ -26,7 +26,8 @@ from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.warning_classes import withdraw_warnings
 
 BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
-DISC, CLEANING = "Stereo.Disc", "Stereo.Cleaning"
+ENERGY_LIMITS_KEV = (20.0, 3000.0)
+DISC, CLEANING, CRYSTAL = "Stereo.Disc", "Stereo.Cleaning", "Stereo.Crystal"
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
 SERPENTINE_CUT = (
     "This is a serpentine scan that was cropped along x or binned, which mixes positions from both "
@@ -165,6 +166,25 @@ def current_defocus(signal) -> float | None:
     return defocus
 
 
+def beam_energy(signal) -> float:
+    """Return the energy of the electrons in keV, or an error that says how to set it."""
+    energy = signal.metadata.get_item(BEAM_ENERGY)
+    is_number = isinstance(energy, int | float | np.number)
+    if not is_number or not ENERGY_LIMITS_KEV[0] <= energy <= ENERGY_LIMITS_KEV[1]:
+        raise ValueError(
+            f"The contrast depends on the energy of the electrons in keV, which is {energy!r} in "
+            f'the metadata. Set it: s.metadata.set_item("{BEAM_ENERGY}", 200).'
+        )
+    return float(energy)
+
+
+def flip_source(signal) -> str:
+    """Return whether the flip of the detector was "given", "measured", or only "assumed"."""
+    if not signal.metadata.has_item("Stereo.scan_flip"):
+        return "assumed"
+    return str(signal.metadata.get_item("Stereo.scan_flip_source", default="given"))
+
+
 def write_convergence_angle(signal, angle: float) -> None:
     """Write the semi-angle in mrad; a defocus that was measured with another one follows it."""
     earlier = signal.metadata.get_item(CONVERGENCE_ANGLE)
@@ -260,10 +280,10 @@ def forget(signal, *also: str) -> None:
     if stereo is None:
         return
     for name in list(stereo.keys()):
-        calibrated = name.startswith(("Disc", "Cleaning", "kikuchi_", "scan_rotation", "defocus"))
-        if calibrated or name in also:
+        calibrated = "Disc", "Cleaning", "Crystal", "kikuchi_", "scan_rotation", "defocus"
+        if name.startswith((*calibrated, *also)):
             delattr(stereo, name)
-    for step in ("calibrate_disc", "calibrate_kikuchi", "calibrate_rotation"):
+    for step in ("calibrate_disc", "calibrate_kikuchi", "calibrate_rotation", "calibrate_crystal"):
         withdraw_warnings(signal, step)
 
 
@@ -305,6 +325,8 @@ def carry(source, sliced, taken: tuple) -> None:
         if scan_steps[1] < 0:
             rotation, flip = 180 - rotation, not flip
         write(sliced, scan_rotation=(rotation + 180) % 360 - 180, scan_flip=flip)
+    elif n_navigation == 2 and np.prod(scan_steps) < 0 and flip_source(source) != "assumed":
+        write(sliced, scan_flip=not source.metadata.Stereo.scan_flip)
 
     if pattern_steps != [1, 1]:
         # A sub-sampled or mirrored disc is not the one that was fitted, nor is its Kikuchi line.

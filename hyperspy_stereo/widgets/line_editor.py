@@ -20,6 +20,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork, drawn_along
 from hyperspy_stereo.plotting.network_scene import for_both_eyes, network_scene
 from hyperspy_stereo.plotting.overlay import views_of
 from hyperspy_stereo.plotting.style import png_of
+from hyperspy_stereo.plotting.upright import upright
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
     ImageQualityWarning,
@@ -312,7 +313,7 @@ class LineEditor(LastingPanel):
         if self._widget is None or self._in_scene is self.lines:
             return
         self._in_scene, shown = self.lines, self._view.scene
-        scene = network_scene(self.lines, radius=shown.lines.radius)
+        scene = upright(network_scene(self.lines, radius=shown.lines.radius), geometry)
         assert scene.lines is not None  # the scene of a network has them
         self._view._show_lines(scene.lines)
         if self._copies:

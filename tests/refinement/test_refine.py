@@ -10,7 +10,6 @@ from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.refinement import vector_counts
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.command.job import Job
-from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.structure.shapes import loop_type
 from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
@@ -51,7 +50,7 @@ def part():
     """The scan, its truth as the benchmarks take it, and its traced lines."""
     whole, foil = load_demo_scan()
     scan = whole.inav[LEFT : LEFT + SIDE, TOP : TOP + SIDE]
-    scan.calibrate_disc().calibrate_rotation(rotation=foil.scan_rotation)
+    scan.calibrate_disc().calibrate_rotation(rotation=foil.scan_rotation, scan_flip=False)
     cell = CrystalFrame.of_foil(ORIENTATION).cell
     vectors = [line.burgers @ np.linalg.inv(cell) for line in demo_specimen().dislocations]
     lines = [evenly(line, 1.0) - foil.step * np.array([LEFT, TOP, 0]) for line in foil.lines]
@@ -96,6 +95,20 @@ def test_depths_are_precise_and_the_match_confirms_the_lines(part, refined):
 def test_a_thickness_that_the_user_sets_is_not_taken_for_the_fitted_one(refined):
     assert has_fitted_thickness(refined) and has_fitted_thickness(refined.rescale(units="µm"))
     assert not has_fitted_thickness(refined.replaced().set_foil_thickness(222.0))
+
+
+def test_a_fitted_thickness_follows_a_corrected_step_and_a_given_one_does_not(refined):
+    wider = refined.rescale(pixel_size=1.5 * refined.pixel_size)
+    assert wider.foil_thickness == pytest.approx(1.5 * refined.foil_thickness)
+    assert has_fitted_thickness(wider)
+    given = refined.replaced().set_foil_thickness(222.0)
+    assert given.rescale(pixel_size=1.5 * refined.pixel_size).foil_thickness == 222.0
+
+
+def test_the_foil_of_the_refinement_gives_the_same_indices_again(refined):
+    own, again = refined.line_table(), refined.line_table(ORIENTATION)
+    np.testing.assert_allclose(again.character, own.character, atol=4)
+    assert own.character.notna().any()
 
 
 def test_signed_vectors_are_those_of_the_truth(part, refined):
@@ -178,8 +191,8 @@ def test_bad_input_says_what_is_needed(part):
         scan.refine(lines.points, ORIENTATION)
     with pytest.raises(TypeError, match="FoilOrientation"):
         scan.refine(lines, "Ni")
-    with pytest.raises(ValueError, match="sign of every Burgers vector"):
-        scan.refine(lines, FoilOrientation("Ni", (1, 2, 0), (0, 0, 2), azimuth=0))
+    with pytest.raises(ValueError, match="calibrate_crystal"):
+        scan.refine(lines)
     other = scan.deepcopy()
     other.metadata.Acquisition_instrument.TEM.beam_energy = 200_000
     with pytest.raises(ValueError, match="keV"):
@@ -195,5 +208,5 @@ def test_a_job_reads_indices_as_people_write_them(tmp_path, text):
     texts = {"scan": "s.mib", "crystal": "Ni", "zone_axis": text, "g": "002", "azimuth": "30"}
     job = Job.of_texts(texts, tmp_path)
     assert (job.zone_axis, job.g) == ((1, -1, 0), (0, 0, 2))
-    with pytest.raises(ValueError, match="no azimuth"):
-        Job.of_texts(texts | {"azimuth": ""}, tmp_path)
+    with pytest.raises(ValueError, match="both zone_axis and g"):
+        Job.of_texts(texts | {"g": ""}, tmp_path)

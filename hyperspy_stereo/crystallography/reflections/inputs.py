@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Sequence
 from itertools import combinations
 
 import numpy as np
 from numpy.typing import ArrayLike
-from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.lines.orientation_frames import in_views
 
 MAX_TILT_DEG = 35.0  # between two beam directions; beyond it too little of a foil is in both
-MAX_OFF_BAND_DEG = 6.0  # of g from the normal of the Kikuchi band
 
 
 def checked_inputs(
@@ -106,25 +103,7 @@ def _in_views(
     """Return the orientations in the views of scans, which are rotated until g is vertical."""
     if all(network.match is not None for network in networks):  # these know how their crystal lies
         return [_as_fitted(*each) for each in zip(foils, networks, strict=True)]
-    rotated, off_as_given, off_from_scan = list(foils), [0.0], [0.0]
-    for number, network in enumerate(networks):
-        if network.scan_shape is not None and network.geometry == "tiltless":
-            angle = np.arctan2(network.to_scan[1, 0], network.to_scan[0, 0])
-            rotated[number] = rotated_foil(
-                foils[number], Rotation.from_euler("z", -angle).as_matrix()
-            )
-            off_as_given.append(_off_vertical(foils[number]))
-            off_from_scan.append(_off_vertical(rotated[number]))
-    if max(off_as_given) <= max(MAX_OFF_BAND_DEG, 2 * max(off_from_scan)):
-        return foils
-    azimuths = ", ".join(f"{foil.azimuth:.0f}°" for foil in rotated)
-    warnings.warn(
-        "The azimuths of g fit the unrotated scans, and not their views, whose Kikuchi band is "
-        f"horizontal. They are converted; in the views they are {azimuths}.",
-        CalibrationWarning,
-        stacklevel=4,
-    )
-    return rotated
+    return [in_views(*each) for each in zip(foils, networks, strict=True)]
 
 
 def _as_fitted(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientation:
@@ -137,9 +116,4 @@ def _as_fitted(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrient
             "order of their networks."
         )
     assert network.crystal_frame is not None
-    return rotated_foil(foil, network.crystal_frame.axes.T @ foil.matrix.T)
-
-
-def _off_vertical(foil: FoilOrientation) -> float:
-    x, y, _ = foil.g_vector()
-    return float(np.degrees(np.arctan2(abs(x), abs(y))))
+    return rotated_foil(foil, network.crystal_frame.axes.T @ foil.matrix.T, "views")

@@ -26,6 +26,7 @@ TABLE_COLUMNS = (
 )
 CRYSTAL_COLUMNS = ("direction", "plane", "plane_error", "burgers", "character")
 MATCH_COLUMNS = ("g_dot_b", "support", "loop")
+ROTATED_COLUMNS = ("x", "y", "azimuth")  # which differ between a scan and its views
 MIN_PRISMATIC_DEG = 25.0  # between the Burgers vector of a loop and its plane; less is glide
 
 
@@ -80,7 +81,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     """See `DislocationNetwork.line_table`."""
     import pandas as pd
 
-    rows = []
+    rows, geometry = [], network.view_geometry
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         row, points = describe_path(network, path, frame), network.points[path]
         x, y, z = row["direction"]
@@ -94,6 +95,8 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
             sigma=np.median(network.sigma[path]),
             confidence=network.confidence[path].mean(),
         )
+        row["scan_x"], row["scan_y"] = geometry.upright(points[:, :2].mean(axis=0))
+        row["scan_azimuth"] = (row["azimuth"] + geometry.scan_angle + 180) % 360 - 180
         if frame is not None:
             row["direction"] = frame.nearest_direction(row["direction"], row["direction_error"])
         if (match := network.match) is not None:
@@ -103,7 +106,12 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
             )
         rows.append(row)
     columns = [*TABLE_COLUMNS, *(CRYSTAL_COLUMNS if frame else ())]
-    table = pd.DataFrame(rows, columns=[*columns, *(MATCH_COLUMNS if network.match else ())])
+    columns += MATCH_COLUMNS if network.match else ()
+    if geometry.is_rotated_scan:
+        # What a person compares with an image comes first.
+        columns = [f"scan_{name}" if name in ROTATED_COLUMNS else name for name in columns]
+        columns += ROTATED_COLUMNS
+    table = pd.DataFrame(rows, columns=columns)
     table.attrs["units"] = network.units
     return table
 

@@ -18,6 +18,8 @@ def calibration_of(record: dict[str, Any]) -> dict[str, Any]:
         "scan_rotation_deg": stereo.get("scan_rotation"),
         "scan_rotation_sigma_deg": stereo.get("scan_rotation_sigma"),
         "scan_flip": stereo.get("scan_flip"),
+        "scan_flip_source": stereo.get("scan_flip_source"),
+        "crystal": stereo.get("Crystal"),
         "defocus": stereo.get("defocus"),
         "corrections": list(stereo.get("Cleaning", {}).get("notes") or []),
     }
@@ -44,7 +46,16 @@ def calibration_rows(calibration: dict[str, Any], units: str) -> list[tuple[str,
         sigma = calibration["scan_rotation_sigma_deg"]
         rotation = f"{degrees:.1f}°" + ("" if sigma is None else f" ± {sigma:.1f}°")
         rotation += ", detector mirrored" if calibration["scan_flip"] else ""
+        if calibration["scan_flip_source"] == "assumed":
+            rotation += " (flip assumed)"
     rows = [("disc", disc), ("Kikuchi line", band), ("scan rotation", rotation)]
     if (defocus := calibration["defocus"]) is not None:
         rows.append(("defocus", f"{defocus:.0f} {units}"))
+    if (crystal := calibration["crystal"]) is not None:
+        orientation = f"{crystal['name']}, beam from {crystal['zone_axis']}, g = {crystal['g']}"
+        orientation += f" at {crystal['azimuth']:.0f}°" + (
+            "" if crystal["is_sure"] else " (unsure)"
+        )
+        fit = f"{crystal['explained']:.0%} explained, semi-angle {crystal['convergence_angle']:.1f}"
+        rows += [("crystal", orientation), ("Bragg lines", f"{fit} mrad")]
     return rows

@@ -11,22 +11,22 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
+from hyperspy_stereo.plotting.calibration_chart import draw_indexed_pattern, draw_overview
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
     scale_bar,
     show_image,
     show_refocused,
-    show_tint,
 )
 from hyperspy_stereo.plotting.report.match import plot_match
-from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, literal, new_figure, plain_style
+from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
+    from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 
 DPI = 150
-MIN_DOSE_RANGE = 0.05  # relative, either way: an even dose is not stretched into a pattern
 WIDTH_INCH = 7.0
 N_MATCH_ROWS = 4
 
@@ -72,8 +72,7 @@ def match_html(match: Match | None) -> str:
         return f"<p>{escape(caption)}</p>"
     caption += " Each column is one incidence across the Kikuchi band."
     figure = plot_match(match, N_MATCH_ROWS, new_figure(WIDTH_INCH, 5, layout="constrained"))
-    image = f'<img alt="{escape(caption)}" src="{_data_address(figure)}">'
-    return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
+    return _captioned(figure, caption)
 
 
 @plain_style
@@ -84,30 +83,27 @@ def overview_html(overview: ScanOverview) -> str:
         "that are not used (pink). Right: the counts in the disc as they were recorded, relative "
         "to their median" + ("; vacuum is outlined." if overview.vacuum.any() else ".")
     )
-    image = f'<img alt="{escape(caption)}" src="{_data_address(_overview(overview))}">'
-    return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
-
-
-def _overview(overview: ScanOverview) -> Figure:
     figure = new_figure(WIDTH_INCH, 3.2, layout="constrained")
-    detector, scan = figure.subplots(1, 2)
-    mask = overview.mask.astype(bool)
-    show_image(detector, np.where(mask, np.nan, overview.pattern))
-    show_tint(detector, "purple", mask.astype(float))
-    detector.autoscale(False)
-    detector.plot(*overview.rim.T, color=OKABE_ITO["sky"], lw=1.2)
-    detector.add_collection(LineCollection(list(overview.band_edges), color=KIKUCHI, lw=1.2))
-    detector.set_title("mean pattern", fontsize=10)
+    draw_overview(figure, overview)
+    return _captioned(figure, caption)
 
-    deviation = float(np.nanquantile(np.abs(overview.dose - 1), 0.98))
-    deviation = min(max(deviation, MIN_DOSE_RANGE), 1.0)
-    dose = scan.imshow(overview.dose, cmap="RdBu_r", vmin=1 - deviation, vmax=1 + deviation)
-    if overview.vacuum.any():
-        scan.contour(overview.vacuum, [0.5], colors="black", linewidths=1)
-    scan.set(xticks=[], yticks=[])
-    scan.set_title("dose over the scan", fontsize=10)
-    figure.colorbar(dose, ax=scan, shrink=0.85, extend="both")
-    return figure
+
+@plain_style
+def indexed_pattern_html(indexed: IndexedPattern) -> str:
+    """Return the figure of a pattern's Bragg lines, as HTML that contains it."""
+    caption = (
+        "Left: the mean pattern with the Bragg lines of g (orange) and of the next strongest "
+        "reflections. Middle and right: the contrast of all lines above the background, as "
+        "measured and as Bloch waves give it for the fitted orientation."
+    )
+    figure = new_figure(WIDTH_INCH, 2.6, layout="constrained")
+    draw_indexed_pattern(figure, indexed)
+    return _captioned(figure, caption)
+
+
+def _captioned(figure: Figure, caption: str) -> str:
+    image = f'<img alt="{escape(caption)}" src="{_data_address(figure)}">'
+    return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
 
 
 def _refocused(result: Any) -> Figure:

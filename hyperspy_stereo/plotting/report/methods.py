@@ -85,7 +85,14 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
         how = f"was taken as {rotation:.1f}°{mirrored}"
     else:
         how = f"was measured from the parallax as {rotation:.1f}° ± {sigma:.1f}°{mirrored}"
-    return [*sentences, f"The rotation between scan and detector {how}."]
+    sentences.append(f"The rotation between scan and detector {how}.")
+    if (crystal := stereo.get("Crystal")) is not None:
+        sentences.append(
+            f"The orientation of the {crystal['name']} crystal (beam from {crystal['zone_axis']}, "
+            f"g = {crystal['g']}) was found by fitting Bloch waves to the Bragg lines of the mean "
+            f"pattern, and explained {crystal['explained']:.0%} of their contrast."
+        )
+    return sentences
 
 
 def _views(result: Any, stereo: dict[str, Any]) -> list[str]:
@@ -216,7 +223,9 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
     if not fit["applied"]:
         return [f"{model} {explained}; the lines were therefore left as they were."]
     split = f", dissociated by {width:g} nm," if (width := fit["split_width_nm"]) else ""
+    unchecked = ["The orientation was given, and could not be checked against the mean pattern."]
     return [
+        *([] if fit.get("orientation_checked", True) else unchecked),
         f"{model} was then fitted to the views along the Kikuchi band, and {explained}.",
         f"The fit moved, joined and prolonged the lines{split} with a preference for slip planes, "
         "and placed both faces of the foil; stretches that it did not confirm were kept as traced.",

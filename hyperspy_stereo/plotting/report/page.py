@@ -12,7 +12,12 @@ from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
-from hyperspy_stereo.plotting.report.figures import figures_html, match_html, overview_html
+from hyperspy_stereo.plotting.report.figures import (
+    figures_html,
+    indexed_pattern_html,
+    match_html,
+    overview_html,
+)
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.summaries import html_table
 
@@ -82,6 +87,8 @@ def _scan_section(result: Any, record: dict[str, Any]) -> str:
         html += "" if notes else "<p>Nothing had to be corrected.</p>"
     if notes:
         html += "<ul>" + "".join(f"<li>{escape(note)}</li>" for note in notes) + "</ul>"
+    if (indexed := getattr(result, "indexed_pattern", None)) is not None:
+        html += indexed_pattern_html(indexed)
     return html
 
 
@@ -105,6 +112,10 @@ def _table(table: Any, units: str) -> str:
     note = f"Lengths are in {units}, and angles in degrees."
     if len(table) > MAX_ROWS:
         note += f" These are the first {MAX_ROWS} of {len(table)} rows."
+    in_scan = {name: name.removeprefix("scan_") for name in table if name.startswith("scan_")}
+    if in_scan:  # as in all figures, and not in the rotated views
+        order = dict.fromkeys(in_scan.get(name, name) for name in table)
+        table = table.drop(columns=list(in_scan.values())).rename(columns=in_scan)[list(order)]
     shown = table.head(MAX_ROWS).rename(columns=lambda name: name.replace("_", " "))
     html = shown.to_html(index=False, na_rep="", float_format=_number, border=0)
     return f'<p class="note">{escape(note)}</p><div class="wide">{html}</div>'

@@ -32,6 +32,7 @@ class DiscParallax:
     parallax: float  # px at the rim of the disc
     error: float  # px
     flip: bool
+    shows_flip: bool  # whether the other flip fits clearly worse
 
 
 def disc_parallax(views: np.ndarray, centres: np.ndarray, flip: bool) -> DiscParallax:
@@ -77,9 +78,9 @@ def disc_parallax(views: np.ndarray, centres: np.ndarray, flip: bool) -> DiscPar
         )
     error = float(np.hypot(error, MIN_ERROR_PX))
     sigma = np.hypot(np.rad2deg(np.arctan2(error, abs(parallax))), MIN_SIGMA_DEG)
-    return DiscParallax(
-        float(np.angle(parallax, deg=True)), float(sigma), abs(parallax), error, flip
-    )
+    rotation = float(np.angle(parallax, deg=True))
+    shows_flip = gain > MIN_FLIP_GAIN * fits[not flip][2]
+    return DiscParallax(rotation, float(sigma), abs(parallax), error, flip, shows_flip)
 
 
 def _correlations_by_lag(

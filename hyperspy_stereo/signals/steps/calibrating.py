@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.scan.bands import band_along, find_bands
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
+from hyperspy_stereo.scan.flip import measure_flip
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
@@ -103,8 +104,8 @@ def clear_slit(signal: Signal2D, line: Line, show_progressbar: bool | None) -> S
 
 def measure_rotation(
     signal: Signal2D, flip: bool, defocus_sign: int | None, show_progressbar: bool | None
-) -> tuple[RotationFit, bool]:
-    """Return rotation and flip; the Kikuchi band is calibrated first, if the scan has one."""
+) -> tuple[RotationFit, bool | None]:
+    """Return the rotation, and the flip if the data show it; a band is calibrated first."""
     if not signal.metadata.has_item("Stereo.kikuchi_azimuth"):
         try:
             measure_kikuchi(signal, show_progressbar)
@@ -124,8 +125,8 @@ def _rotation_along(
     defocus_sign: int | None,
     show_progressbar: bool | None,
     warn: bool = True,
-) -> tuple[RotationFit, bool]:
-    """Measure the rotation along a Kikuchi line; without one also the flip, in the whole disc."""
+) -> tuple[RotationFit, bool | None]:
+    """Measure the rotation along a Kikuchi line or in the whole disc, and the flip if it shows."""
     frames = scan_state.disc_frames(signal)
     with checks.progress(show_progressbar):
         patterns, descan = frames.part()
@@ -141,7 +142,23 @@ def _rotation_along(
     if line is None:
         return rotation_without_band(patterns, frames.disc, **settings)
     band = band_of_line(signal, frames, line)
-    return scan_rotation(patterns, frames.disc, line[0], band, **settings), flip
+    fit = scan_rotation(patterns, frames.disc, line[0], band, **settings)
+    azimuth_in_scan = fit.angle + (-line[0] if flip else line[0])
+    shown_flip = measure_flip(
+        patterns,
+        frames.disc,
+        (line[0], float(np.mean(band.get("edges", band["w0"])))),
+        azimuth_in_scan,
+        fit.defocus * parallax_per_depth(signal),
+        settings["convergence_angle"],
+        descan,
+        frames.dead,
+    )
+    if shown_flip is None or shown_flip == flip:
+        return fit, shown_flip
+    # The band keeps its direction in the scan.
+    angle = azimuth_in_scan + (line[0] if shown_flip else -line[0])
+    return replace(fit, angle=180 - (180 - angle) % 360), shown_flip
 
 
 def band_if_any(signal: Signal2D) -> Line | None:
@@ -155,7 +172,7 @@ def band_if_any(signal: Signal2D) -> Line | None:
 
 def trial_rotation(
     signal: Signal2D, flip: bool, show_progressbar: bool | None
-) -> tuple[RotationFit, bool]:
+) -> tuple[RotationFit, bool | None]:
     """Measure rotation and flip without a word and without a trace in the metadata."""
     line = band_if_any(signal)
     return _rotation_along(signal, line, flip, None, show_progressbar, warn=False)
@@ -163,21 +180,20 @@ def trial_rotation(
 
 def check_rotation(
     signal: Signal2D, rotation: float, flip: bool, show_progressbar: bool | None
-) -> float | None:
-    """Warn if the data contradict a given rotation; else return the defocus, if they show it."""
+) -> tuple[float | None, bool | None]:
+    """Warn if the data contradict a given rotation; else return defocus and flip, if shown."""
     if min(signal.data.shape[:2]) < MIN_CHECKED_SIDE:
-        return None
+        return None, None
     try:
         fit, measured_flip = trial_rotation(signal, flip, show_progressbar)
     except ValueError:  # a scan without parallax contradicts nothing
-        return None
+        return None, None
     if np.cos(np.deg2rad(rotation - fit.angle)) < 0:
         fit = replace(fit, angle=fit.angle - np.copysign(180, fit.angle), defocus=-fit.defocus)
     error = abs((rotation - fit.angle + 180) % 360 - 180)
-    if measured_flip != flip or error > max(
-        MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS * fit.sigma
-    ):
-        mirrored = f" with scan_flip={measured_flip}" if measured_flip != flip else ""
+    is_other_flip = measured_flip not in (None, flip)
+    if is_other_flip or error > max(MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS * fit.sigma):
+        mirrored = f" with scan_flip={measured_flip}" if is_other_flip else ""
         warnings.warn(
             f"The given rotation of {rotation:g} degrees does not fit the data, whose parallax "
             f"shows {fit.angle:.0f} ± {fit.sigma:.0f} degrees or the opposite{mirrored}; depths "
@@ -186,9 +202,9 @@ def check_rotation(
             CalibrationWarning,
             stacklevel=3,
         )
-        return None
+        return None, None
     is_clear = abs(fit.defocus) * parallax_per_depth(signal) > MIN_SIGNED_PARALLAX_PX
-    return fit.defocus if is_clear else None
+    return fit.defocus if is_clear else None, measured_flip
 
 
 def warn_of_other_sign(signal: Signal2D, defocus_sign: int | None) -> None:

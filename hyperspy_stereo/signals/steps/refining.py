@@ -17,6 +17,7 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.refinement.assembly import Line
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.result import Refinement, refine_lines
@@ -24,7 +25,7 @@ from hyperspy_stereo.refinement.verdict import POOR_MATCH
 from hyperspy_stereo.refinement.views import BandViews, band_masks, merge_views, row_pitch
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import calibrating, projecting
+from hyperspy_stereo.signals.steps import calibrating, orienting, projecting
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
@@ -32,7 +33,6 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 
-ENERGY_LIMITS_KEV = (20.0, 3000.0)
 STEP_LIMITS_NM = (0.5, 10.0)
 MIN_SCAN_PX = 16
 MIN_ROWS = 3
@@ -45,11 +45,16 @@ THICKNESS_ERROR = 0.16  # relative; covers the error in three of four scans of t
 
 
 def refined_network(
-    scan: Signal2D, lines: DislocationNetwork, foil: FoilOrientation, show_progressbar: bool | None
+    scan: Signal2D,
+    lines: DislocationNetwork,
+    foil: FoilOrientation | None,
+    show_progressbar: bool | None,
 ) -> DislocationNetwork:
     """See `Diffraction4DStereo.refine`."""
-    _check_inputs(scan, lines, foil)
-    step, energy = _step_nm(scan), _beam_energy(scan)
+    _check_inputs(scan, lines)
+    step, energy = _step_nm(scan), scan_state.beam_energy(scan)
+    is_calibrated = foil is None
+    foil, is_checked = _orientation(scan, lines, foil)
     nm_per_px = _nm_per_px(lines, step)
     points = lines.points_in_scan * nm_per_px
     nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
@@ -69,11 +74,12 @@ def refined_network(
     _warn_of_other_width(result, foil)
 
     network = _in_frame_of(lines, result, defocus, nm_per_px)
-    angle = np.arctan2(lines.to_scan[1, 0], lines.to_scan[0, 0])
-    in_views = rotated_foil(foil, Rotation.from_euler("z", -angle).as_matrix())
-    network.crystal_frame = CrystalFrame.of_foil(in_views)
+    network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
+    if is_calibrated:
+        orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
     thickness = result.fit.model.foil.thickness
-    if result.applied and (lines.foil_thickness_error is None or has_fitted_thickness(lines)):
+    is_good_fit = result.applied and result.match.explained >= POOR_MATCH
+    if is_good_fit and (lines.foil_thickness_error is None or has_fitted_thickness(lines)):
         in_units = thickness / nm_per_unit
         network.set_foil_thickness(in_units, THICKNESS_ERROR * in_units)
     hexagonal = foil.crystal.hexagonal
@@ -83,6 +89,7 @@ def refined_network(
             "zone_axis": direction_label(foil.zone_axis, hexagonal),
             "g": plane_label(foil.g, hexagonal),
             "azimuth": foil.azimuth,
+            "orientation_checked": is_checked,
             "beam_energy": energy,
             "explained": result.match.explained,
             "applied": result.applied,
@@ -141,10 +148,22 @@ def read_band_views(
     )
 
 
-def _check_inputs(scan: Signal2D, lines: DislocationNetwork, foil: FoilOrientation) -> None:
+def _orientation(
+    scan: Signal2D, lines: DislocationNetwork, typed: FoilOrientation | None
+) -> tuple[FoilOrientation, bool]:
+    """Return the orientation in the scan, and whether its mean pattern confirms that."""
+    if typed is None:
+        return scan.foil_orientation, True
+    foil = in_scan(typed, lines)
+    orienting.warn_of_unknown_flip(scan)
+    if not scan.metadata.has_item("Stereo.scan_rotation"):
+        return foil, False
+    return orienting.checked_foil(scan, foil, *projecting.scan_rotation(scan, None))
+
+
+def _check_inputs(scan: Signal2D, lines: DislocationNetwork) -> None:
     if not isinstance(lines, DislocationNetwork):
         raise TypeError(f"lines is a {type(lines).__name__}: give what s.reconstruct() returns.")
-    CrystalFrame.of_foil(foil)  # refuses what is no orientation
     if lines.geometry != "tiltless":
         raise ValueError(
             "These lines come from a tilted specimen, and not from one scan: give what "
@@ -185,17 +204,6 @@ def _step_nm(scan: Signal2D) -> float:
             f"{STEP_LIMITS_NM[1]:g} nm. Check the units, or bin a finer scan with s.rebin()."
         )
     return float(step)
-
-
-def _beam_energy(scan: Signal2D) -> float:
-    energy = scan.metadata.get_item(scan_state.BEAM_ENERGY)
-    is_number = isinstance(energy, int | float | np.number)
-    if not is_number or not ENERGY_LIMITS_KEV[0] <= energy <= ENERGY_LIMITS_KEV[1]:
-        raise ValueError(
-            f"The contrast depends on the energy of the electrons in keV, which is {energy!r} in "
-            f'the metadata. Set it: s.metadata.set_item("{scan_state.BEAM_ENERGY}", 200).'
-        )
-    return float(energy)
 
 
 def _scan_rotation(

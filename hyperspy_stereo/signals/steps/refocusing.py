@@ -136,8 +136,8 @@ def _orientation(
     if stereo.has_item("scan_rotation") or not may_be_mirrored:
         return *projecting.scan_rotation(signal, None), scan_state.current_defocus(signal)
     flip = bool(stereo.get_item("scan_flip"))
-    fit, flip = calibrating.trial_rotation(signal, flip, show_progressbar)
-    return fit.angle, flip, fit.defocus
+    fit, shown_flip = calibrating.trial_rotation(signal, flip, show_progressbar)
+    return fit.angle, flip if shown_flip is None else shown_flip, fit.defocus
 
 
 def _cells(frames: DiscFrames, largest: float | None, upsample: int) -> np.ndarray:

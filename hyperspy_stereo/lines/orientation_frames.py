@@ -1,0 +1,87 @@
+"""One orientation in two frames: that of a scan, and that of its views, in which lines are kept."""
+
+from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING
+
+import numpy as np
+from scipy.spatial.transform import Rotation
+
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+# Of an orientation from what the lines know of it, in degrees: up to the first it is as good as
+# exact, and beyond the second it is another one.
+EXACT_DEG, CONTRADICTING_DEG = 6.0, 15.0
+
+
+def in_views(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientation:
+    """Return an orientation in the frame of a network's points.
+
+    One that does not state its frame is taken in that of the views, unless it fits the Kikuchi band
+    or the crystal of the lines only in that of the scan.
+    """
+    CrystalFrame.of_foil(foil)  # refuses what is no orientation
+    geometry = network.view_geometry
+    readings = {"views": foil, "scan": _about_beam(foil, -geometry.scan_angle, "views")}
+    if not geometry.is_rotated_scan:
+        return readings[foil.frame or "views"]
+    errors = {frame: _error(reading, network) for frame, reading in readings.items()}
+    frame = foil.frame or _likelier_frame(errors, "views", geometry.scan_angle)
+    if network.crystal_frame is not None and errors[frame] > CONTRADICTING_DEG:
+        warnings.warn(
+            f"The given orientation is {errors[frame]:.0f}° from the one that these lines have "
+            "from their scan, and is used in its place. Leave it out, or give s.foil_orientation.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+    return readings[frame]
+
+
+def in_scan(foil: FoilOrientation, network: DislocationNetwork) -> FoilOrientation:
+    """Return an orientation in the frame of the scan of a network; see `in_views`."""
+    CrystalFrame.of_foil(foil)
+    frame, geometry = foil.frame or "scan", network.view_geometry
+    if foil.frame is None and geometry.is_rotated_scan:
+        as_in_scan = _about_beam(foil, -geometry.scan_angle, "views")
+        errors = {"views": _off_band(foil), "scan": _off_band(as_in_scan)}
+        frame = _likelier_frame(errors, "scan", 0.0)
+    return foil if frame == "scan" else _about_beam(foil, geometry.scan_angle, "scan")
+
+
+def _about_beam(foil: FoilOrientation, degrees: float, frame: str) -> FoilOrientation:
+    return rotated_foil(foil, Rotation.from_euler("z", degrees, degrees=True).as_matrix(), frame)
+
+
+def _error(foil: FoilOrientation, network: DislocationNetwork) -> float:
+    """Return by how many degrees an orientation in the views contradicts the lines."""
+    if network.crystal_frame is None:
+        return _off_band(foil)
+    return nearest_setting(foil.crystal, foil.matrix, network.crystal_frame.axes.T)[1]
+
+
+def _off_band(foil: FoilOrientation) -> float:
+    """Return the degrees between g and the normal of the band, which runs along rows of views."""
+    x, y, _ = foil.g_vector()
+    return float(np.degrees(np.arctan2(abs(x), abs(y))))
+
+
+def _likelier_frame(errors: dict[str, float], usual: str, scan_angle: float) -> str:
+    other = "views" if usual == "scan" else "scan"
+    if errors[other] < CONTRADICTING_DEG and errors[usual] > max(EXACT_DEG, 2 * errors[other]):
+        return other
+    if abs(scan_angle) > 90 and errors[other] < EXACT_DEG and errors[usual] > errors[other] - 1:
+        warnings.warn(
+            f"The views of this scan are rotated by {scan_angle:.0f}°, and the azimuth of g is "
+            f"taken in the {usual}. If it is that in the {other}, all indices are wrong: give "
+            f'FoilOrientation(..., frame="{other}"), or s.foil_orientation.',
+            CalibrationWarning,
+            stacklevel=5,
+        )
+    return usual

@@ -1,0 +1,15 @@
+"""Miller indices as print has them: with bars in place of minus signs."""
+
+from __future__ import annotations
+
+import re
+
+
+def plane_text(label: str) -> str:
+    """Return a label such as (1-11) as matplotlib's mathtext, without its brackets."""
+    return f"${_with_bars(label.strip('()'))}$"
+
+
+def _with_bars(indices: str) -> str:
+    digits = r"\d+" if " " in indices else r"\d"
+    return re.sub(rf"-({digits})", r"\\bar{\1}", indices).replace(" ", r"\;")

@@ -1,0 +1,190 @@
+"""The indexing of a pattern from end to end: search, fits, and how clearly one of them wins."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+import numpy as np
+
+from hyperspy_stereo.crystal.reflectors import MAX_LENGTH, Reflectors
+from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.scan.bands import Band
+from hyperspy_stereo.scan.indexing.fit import Fit, cauchy_losses, fit_orientation
+from hyperspy_stereo.scan.indexing.hints import Hints
+from hyperspy_stereo.scan.indexing.pattern import Background, Pattern
+from hyperspy_stereo.scan.indexing.search import (
+    SCALES,
+    Candidate,
+    LineIntegrals,
+    is_usual_scale,
+    search_along_band,
+)
+from hyperspy_stereo.threads import in_threads
+
+Oriented = TypeVar("Oriented", Candidate, Fit)
+
+MAX_BANDS = 2
+DISTINCT_DEG = 3.0  # orientations that differ by more are rivals
+SAME_START_DEG = 0.5  # the fit finds one minimum from starts that are nearer
+# Candidates that are fitted roughly: those that hints and convergence angle admit, and any others.
+N_EXPECTED, N_UNEXPECTED = 16, 8
+N_FINALISTS = 3  # of the admitted ones; the best of the others joins them
+# Directions of Bloch waves, steps of the fit, and whether it moves the disc.
+ROUGH, FINE = (2200, 2, False), (6000, 5, True)
+BLOCK_PX = 4  # pixels of the pattern that err together
+ERROR_RANGE_PX, VARIANCE_FLOOR = 2.5, 0.3  # of the local error of the model; the floor is relative
+OUTLIER_MEDIANS = 5.0  # of the absolute residual
+# Both were chosen on the development half of the proving ground.
+MIN_SIGNIFICANCE = 2.3  # standard errors by which a fit must beat a rival
+MIN_PROMINENCE = 1.2  # misfit of the median candidate over that of the best
+
+
+@dataclass(frozen=True, eq=False)
+class Solution:
+    """The orientation of a pattern, and how sure it is.
+
+    Attributes
+    ----------
+    pattern, reflectors
+        What was indexed, and by what.
+    band_azimuth : float
+        Direction of the strongest band, degrees.
+    best : Fit
+        The best fit that the hints admit, unless another is clearly better.
+    rivals : list of Fit
+        Other orientations that the pattern does not exclude.
+    significance : float
+        Standard errors by which `best` beats the nearest other orientation.
+    prominence : float
+        Misfit of a usual wrong orientation over that of the best.
+    contradicts_hints : bool
+        Whether the hints do not admit `best`.
+    """
+
+    pattern: Pattern
+    reflectors: Reflectors
+    band_azimuth: float
+    best: Fit
+    rivals: list[Fit]
+    significance: float
+    prominence: float
+    contradicts_hints: bool
+
+    @property
+    def explained(self) -> float:
+        """Fraction of the contrast above the background that the best fit accounts for."""
+        measured = self.best.simulated + self.best.residual
+        return float(1 - np.sum(self.best.residual**2) / np.sum(measured**2))
+
+    @property
+    def is_explained(self) -> bool:
+        """Whether the best fit stands out from the wrong ones."""
+        return self.prominence >= MIN_PROMINENCE
+
+    @property
+    def images(self) -> np.ndarray:
+        """The pattern, and its contrast as measured and as fitted (3, H, W); NaN where unused."""
+        pattern, simulated = self.pattern, self.best.simulated
+        images = np.full((3, *pattern.used.shape), np.nan)
+        measured = simulated + self.best.residual
+        images[:, pattern.used] = pattern.image[pattern.used], measured, simulated
+        return images
+
+
+def search_orientations(
+    pattern: Pattern, reflectors: Reflectors, bands: Sequence[Band], hints: Hints
+) -> list[Candidate]:
+    """Return the orientations whose lines correlate with the pattern, best first."""
+    max_shift = reflectors.wavelength * MAX_LENGTH / (SCALES[0] * pattern.rad_per_px)
+    leaders = reflectors.row_leaders(hints.g)
+    candidates: list[Candidate] = []
+    for band in bands[:MAX_BANDS]:
+        background = Background.of(pattern, band.azimuth, band.centre)
+        integrals = LineIntegrals.of(pattern, background, max_shift)
+        search = partial(search_along_band, pattern, integrals, reflectors, band)
+        for found in in_threads(search, leaders):
+            candidates += found
+    return sorted(candidates, key=lambda candidate: -candidate.score)
+
+
+def index_pattern(
+    pattern: Pattern, reflectors: Reflectors, bands: Sequence[Band], hints: Hints
+) -> Solution:
+    """Find the orientation of a pattern that shows `bands`, strongest first."""
+    background = Background.of(pattern, bands[0].azimuth, bands[0].centre)
+
+    def is_admitted(oriented: Candidate | Fit) -> bool:
+        return hints.admit(reflectors.crystal, oriented.matrix, pattern.cone)
+
+    def fitted(starts: Sequence[Candidate | Fit], effort: tuple[int, int, bool]) -> list[Fit]:
+        def fit(start: Candidate | Fit) -> Fit:
+            return fit_orientation(pattern, background, reflectors, start, *effort)
+
+        return sorted(in_threads(fit, starts), key=lambda each: each.misfit)
+
+    candidates = search_orientations(pattern, reflectors, bands, hints)
+    expected = (each for each in candidates if is_usual_scale(each.scale) and is_admitted(each))
+    starts = _add_distinct([], expected, N_EXPECTED, reflectors, SAME_START_DEG)
+    starts = _add_distinct(starts, candidates, N_UNEXPECTED, reflectors, SAME_START_DEG)
+    rough = fitted(starts, ROUGH)
+    finalists = _add_distinct([], filter(is_admitted, rough), N_FINALISTS, reflectors)
+    finalists = _add_distinct(finalists, rough, 1, reflectors)
+    fits = _add_distinct([], fitted(finalists, FINE), len(finalists), reflectors)
+
+    admitted = [fit for fit in fits if is_admitted(fit)]
+    if admitted and admitted[0] is not fits[0]:
+        is_beaten = significance(pattern, fits[0], admitted[0]) > MIN_SIGNIFICANCE
+        admitted = [] if is_beaten else admitted
+    best, *others = admitted or fits
+    margins = [significance(pattern, best, other) for other in others]
+    return Solution(
+        pattern,
+        reflectors,
+        bands[0].azimuth,
+        best,
+        [fit for fit, margin in zip(others, margins, strict=True) if margin < MIN_SIGNIFICANCE],
+        min(margins, default=np.inf),
+        rough[len(rough) // 2].misfit / rough[0].misfit,
+        not admitted,
+    )
+
+
+def significance(pattern: Pattern, better: Fit, worse: Fit) -> float:
+    """Return by how many standard errors one fit beats another.
+
+    Orientations that share most of their lines share the errors of the model too. So the fits are
+    compared only where they differ, and the error is what the better one leaves there, in blocks.
+    A part of the pattern that both fit badly counts less.
+    """
+    shared = (better.residual + worse.residual) / 2
+    variance = pattern.local_mean(shared**2, ERROR_RANGE_PX)
+    noise = np.sqrt(variance + VARIANCE_FLOOR * np.median(variance))
+    outlier_level = OUTLIER_MEDIANS * float(np.median(np.abs(shared / noise)))
+    residual, other = better.residual / noise, worse.residual / noise
+    gain = cauchy_losses(other, outlier_level) - cauchy_losses(residual, outlier_level)
+
+    influence = residual / (1 + (residual / outlier_level) ** 2)
+    rows, columns = (np.argwhere(pattern.used) // BLOCK_PX).T
+    errors = np.bincount(rows * (columns.max() + 1) + columns, influence * (other - residual))
+    return float(gain.sum() / (2 * np.linalg.norm(errors) + 1e-30))
+
+
+def _add_distinct(
+    chosen: list[Oriented],
+    offered: Iterable[Oriented],
+    count: int,
+    reflectors: Reflectors,
+    min_degrees: float = DISTINCT_DEG,
+) -> list[Oriented]:
+    """Return `chosen` and the first `count` of `offered` that differ from all before them."""
+    chosen, wanted = list(chosen), len(chosen) + count
+    for each in offered:
+        if len(chosen) == wanted:
+            break
+        angles = (nearest_setting(reflectors.crystal, each.matrix, c.matrix)[1] for c in chosen)
+        if all(angle > min_degrees for angle in angles):
+            chosen.append(each)
+    return chosen

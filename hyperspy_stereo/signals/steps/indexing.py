@@ -1,0 +1,165 @@
+"""The crystal of a scan: indexes its mean pattern, warns, and records what was found."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from hyperspy_stereo.crystal.indices import direction_label, plane_label
+from hyperspy_stereo.crystal.naming import named_setting
+from hyperspy_stereo.crystal.reflectors import reflectors_of
+from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.crystal.text import crystal_text
+from hyperspy_stereo.scan.bands import Band, find_bands
+from hyperspy_stereo.scan.indexing.hints import Hints, band_reflection, nearest_zone_axis
+from hyperspy_stereo.scan.indexing.pattern import Pattern
+from hyperspy_stereo.scan.indexing.search import SCALES, is_usual_scale
+from hyperspy_stereo.scan.indexing.solution import Solution, index_pattern
+from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+    from hyperspy_stereo.scan.indexing.fit import Fit
+
+MIN_RADIUS_PX, MIN_ANGLE_MRAD = 8.0, 10.0  # of a disc that can show enough Bragg lines
+
+
+def checked_hints(
+    material: Crystal, g: Sequence[int] | None, zone_axis: Sequence[float] | None
+) -> Hints:
+    """Return what a user has given as three indices each."""
+    direction = None
+    if zone_axis is not None:
+        u, v, w = map(float, material.direction_indices(zone_axis))
+        direction = u, v, w
+    return Hints(None if g is None else material.plane_indices(g), direction)
+
+
+def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
+    """Index the mean pattern that `calibrate_disc` has kept; refuse one that cannot be."""
+    reflectors = reflectors_of(material, scan_state.beam_energy(scan))
+    clean = scan_state.clean_scan(scan)
+    angle = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    if clean.disc.radius < MIN_RADIUS_PX or angle < MIN_ANGLE_MRAD:
+        raise ValueError(
+            f"The disc has a radius of {clean.disc.radius:.0f} px and {angle:.3g} mrad, and Bragg "
+            f"lines are indexed from {MIN_RADIUS_PX:g} px and {MIN_ANGLE_MRAD:g} mrad. Record with "
+            "a wider probe and less binning, or give a FoilOrientation to refine()."
+        )
+    pattern = Pattern.of_mean(clean.pattern, clean.bad_pixels, clean.disc, clean.stretch, angle)
+    bands = find_bands(pattern.image, pattern.disc, ~pattern.used) or _calibrated_band(
+        scan, pattern
+    )
+    solution = index_pattern(pattern, reflectors, bands, hints)
+    if not solution.is_explained:
+        lowest, highest = angle * SCALES[[0, -1]]
+        advice = (
+            "" if hints.g and hints.zone_axis else " Giving g and zone_axis narrows the search."
+        )
+        raise ValueError(
+            f"No orientation of {material.name} explains the Bragg lines of the mean pattern: the "
+            f"best accounts for {solution.explained:.0%} of their contrast, and does not stand out "
+            f"from wrong ones. Check the crystal, the beam energy, and the convergence semi-angle "
+            f"({lowest:.0f} to {highest:.0f} mrad were tried). Lines are also lost on a zone axis, "
+            f"in a thin foil without dislocations, and if the scan has several grains: crop it to "
+            f"one.{advice}"
+        )
+    return solution
+
+
+def _calibrated_band(scan: Signal2D, pattern: Pattern) -> list[Band]:
+    stereo = scan.metadata.Stereo
+    if not stereo.has_item("kikuchi_azimuth"):
+        raise ValueError(
+            "The mean pattern shows no Kikuchi band, from which its indexing starts. Tilt the "
+            "crystal until one runs through the disc, or name it by calibrate_kikuchi(azimuth=...)."
+        )
+    offset = stereo.get_item("kikuchi_offset", 0.0) * pattern.disc.radius / stereo.Disc.radius
+    return [Band(float(stereo.kikuchi_azimuth), (offset, offset), 0.0)]
+
+
+def write_solution(scan: Signal2D, material: Crystal, hints: Hints, solution: Solution) -> None:
+    """Record an indexing in place of an earlier one."""
+    pattern, best = solution.pattern, solution.best
+    scan_state.write(scan, Crystal=None)
+    scan_state.write(
+        scan,
+        scan_state.CRYSTAL,
+        name=material.name,
+        structure=crystal_text(material),
+        beam_energy=scan_state.beam_energy(scan),
+        given_g=hints.g and list(hints.g),
+        given_zone_axis=hints.zone_axis and list(hints.zone_axis),
+        to_detector=best.matrix,
+        convergence_angle=1e3 * best.scale * pattern.rad_per_px * pattern.disc.radius,
+        explained=solution.explained,
+        significance=solution.significance,
+        is_sure=not solution.rivals,
+        images=solution.images.astype(np.float32),
+        centre=list(pattern.disc.centre),
+        rad_per_px=best.scale * pattern.rad_per_px,
+    )
+
+
+def warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: Solution) -> None:
+    """Warn if the hints or the convergence angle are contradicted, or a rival fits as well."""
+    messages = []
+    best = _described(solution, solution.best, hints)
+    if solution.contradicts_hints:
+        messages.append(
+            f"The mean pattern does not fit the given g and zone axis. It shows {best}, which is "
+            "used: check them, and the crystal."
+        )
+    if solution.rivals:
+        rival = solution.rivals[0]
+        angle = nearest_setting(material, rival.matrix, solution.best.matrix)[1]
+        messages.append(
+            f"The orientation is unsure: {best} is used, but {_described(solution, rival, hints)}, "
+            f"which is rotated by {angle:.0f}°, fits nearly as well. Indices and Burgers vectors "
+            f"may be wrong. {_what_would_settle(solution, rival, hints)}"
+        )
+    elif not is_usual_scale(solution.best.scale):
+        given = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+        fitted = given * solution.best.scale
+        messages.append(
+            f"The Bragg lines give a convergence semi-angle of {fitted:.1f} mrad, not {given:.3g}, "
+            f"so that all depths are {fitted / given:.2f} times their true size. Unless crystal "
+            f"or beam energy is wrong, call calibrate_disc({fitted:.1f}) and reconstruct again."
+        )
+    for message in messages:
+        warnings.warn(message, CalibrationWarning, stacklevel=3)
+
+
+def _names(solution: Solution, fit: Fit, hints: Hints) -> tuple[list[int], list[int], float]:
+    """Return g, the nearest zone axis of low indices, and the degrees from it to the beam."""
+    material = solution.reflectors.crystal
+    g = band_reflection(solution.reflectors, fit.matrix, None, solution.band_azimuth)
+    matrix, g = named_setting(material, fit.matrix, g, hints.g, hints.zone_axis)
+    zone_axis, off_zone = nearest_zone_axis(material, matrix, g)
+    return g.tolist(), zone_axis.tolist(), off_zone
+
+
+def _described(solution: Solution, fit: Fit, hints: Hints) -> str:
+    g, zone_axis, off_zone = _names(solution, fit, hints)
+    four = solution.reflectors.crystal.hexagonal
+    return f"g = {plane_label(g, four)} at {off_zone:.0f}° from {direction_label(zone_axis, four)}"
+
+
+def _what_would_settle(solution: Solution, rival: Fit, hints: Hints) -> str:
+    material, max_angle = solution.reflectors.crystal, solution.pattern.cone
+    g, (u, v, w), _ = _names(solution, solution.best, hints)
+    if hints.g is None and not Hints(g=(g[0], g[1], g[2])).admit(material, rival.matrix, max_angle):
+        return "The reflection of the band would settle it: give g=(h, k, l)."
+    by_zone = Hints(zone_axis=(u, v, w))
+    if hints.zone_axis is None and not by_zone.admit(material, rival.matrix, max_angle):
+        return "The zone axis that you tilted from would settle it: give zone_axis=(u, v, w)."
+    return (
+        "Neither g nor the zone axis tells them apart: record a pattern with a shorter camera "
+        "length, or tilt by some degrees along the band."
+    )

@@ -1,0 +1,213 @@
+"""``s.calibrate_crystal()``, the flip of the detector, and the frames of an orientation."""
+
+import warnings
+from dataclasses import replace
+
+import hyperspy.api as hs
+import numpy as np
+import pytest
+
+from benchmarks.scans.orientation import judged, without_data
+from benchmarks.scans.proving_ground import KINDS, as_signal, simulated_scan
+from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
+from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.plotting.network_scene import network_scene
+from hyperspy_stereo.plotting.upright import upright
+from hyperspy_stereo.signals.steps import orienting
+from hyperspy_stereo.simulation import Microscope, random_specimen
+from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+ORIENTATION = FoilOrientation("Ni", (4, 7, 0), (0, 0, 2), azimuth=93)
+NICKEL = ORIENTATION.crystal
+
+
+def degrees_from(foil, matrix):
+    return nearest_setting(NICKEL, foil.matrix, matrix)[1]
+
+
+@pytest.fixture(scope="module")
+def recorded():
+    kinds = ("line", "threading")
+    foil = random_specimen(9, "Ni", (192, 192), 160, 8, kinds, 200, True, ORIENTATION, 0)
+    microscope = Microscope(dose=30_000, pixel_size=4.0, focus_depth=-80.0)
+    settings = {"descan": np.zeros((2, 2)), "slice_thickness": 4.0, "show_progressbar": False}
+    counts = scan_stack(foil, microscope, detector_shape=(32, 32), beams="many", **settings).stack
+    scan = as_signal(counts, {"step_nm": 4.0, "setup": {"kv": 200}})
+    scan.metadata.set_item("Acquisition_instrument.TEM.convergence_angle", 60)
+    return scan
+
+
+@pytest.fixture(scope="module")
+def scan(recorded):
+    scan = recorded.deepcopy()
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        scan.calibrate_crystal("Ni", g=(0, 0, -2), zone_axis=(1, 2, 0))
+        return scan.calibrate_rotation(defocus_sign=1, scan_flip=False)
+
+
+@pytest.fixture(scope="module")
+def lines(scan):
+    return scan.reconstruct()
+
+
+def test_the_orientation_is_found_and_named_by_the_hints(scan):
+    foil = scan.foil_orientation
+    assert degrees_from(foil, ORIENTATION.matrix) < 4  # most of it is the scan rotation
+    assert (foil.g, foil.frame) == ((0, 0, -2), "scan")
+    assert sorted(map(abs, foil.zone_axis)) == [0, 4, 7]
+    assert scan.metadata.Stereo.Crystal.convergence_angle == pytest.approx(60, rel=0.04)
+
+
+def test_without_hints_it_is_the_same_and_the_scan_is_not_read(scan):
+    unreadable = without_data(scan).calibrate_crystal("Ni")
+    assert degrees_from(unreadable.foil_orientation, scan.foil_orientation.matrix) < 0.3
+
+
+@pytest.mark.parametrize("suffix", [".hspy", ".zspy"])
+def test_it_survives_cropping_and_saving(scan, tmp_path, suffix):
+    scan.inav[:8, :8].save(tmp_path / f"scan{suffix}")
+    again = hs.load(tmp_path / f"scan{suffix}").foil_orientation
+    np.testing.assert_allclose(again.matrix, scan.foil_orientation.matrix, atol=1e-9)
+
+
+def test_another_crystal_is_refused_and_changes_nothing(scan):
+    other = scan.deepcopy()
+    with pytest.raises(ValueError, match="No orientation of Ti explains"):
+        other.calibrate_crystal("Ti")
+    assert other.foil_orientation.crystal == NICKEL
+
+
+def test_wrong_hints_are_overruled(scan):
+    other = scan.deepcopy()
+    with pytest.warns(CalibrationWarning, match="does not fit the given g and zone axis"):
+        other.calibrate_crystal("Ni", g=(1, 1, 1), zone_axis=(1, 1, -2))
+    assert degrees_from(other.foil_orientation, scan.foil_orientation.matrix) < 0.3
+
+
+def test_a_wrong_convergence_angle_is_corrected_in_a_warning(recorded):
+    with pytest.warns(CalibrationWarning, match=r"semi-angle of (5[89]|6[01])\.\d mrad, not 52"):
+        recorded.deepcopy().calibrate_disc(52).calibrate_crystal("Ni", g=(2, 0, 0))
+
+
+def test_what_is_missing_is_named(recorded):
+    with pytest.raises(ValueError, match="calibrate_crystal"):
+        _ = recorded.foil_orientation
+    bare = Diffraction4DStereo(recorded.data[:8, :8])
+    with pytest.raises(ValueError, match="keV"):
+        bare.calibrate_crystal("Ni")
+    bare.metadata.set_item("Acquisition_instrument.TEM.beam_energy", 200)
+    with pytest.raises(ValueError, match="calibrate_disc"):
+        bare.calibrate_crystal("Ni")
+    with pytest.raises(ValueError, match="wider probe"):
+        bare.calibrate_disc(3).calibrate_crystal("Ni")
+
+
+@pytest.mark.parametrize(
+    "kind", [replace(KINDS["hcp"], crystals=("Ti",)), replace(KINDS["usual"], density=(0, 0))]
+)
+def test_titanium_and_an_undeformed_foil_are_indexed(kind):
+    counts, truth = simulated_scan(67_001, kind, (24, 24))
+    scan = as_signal(counts, truth).calibrate_disc(truth["alpha_mrad"])
+    assert judged(scan, truth, is_hinted=True)["verdict"] == "right"
+
+
+@pytest.mark.parametrize(
+    ("zone_axis", "azimuth", "cause"),
+    [
+        ((4, 7, 0), 0, r"azimuth of g in the scan is \d+°, not 0°"),
+        ((1, 3, 0), 93, r"beam is 1[12]° from the zone axis"),
+    ],
+)
+def test_a_typed_mistake_is_named_and_undone(scan, zone_axis, azimuth, cause):
+    typed = FoilOrientation("Ni", zone_axis, (0, 0, 2), azimuth)
+    with pytest.warns(CalibrationWarning, match=cause):
+        foil, _ = orienting.checked_foil(scan, typed, scan.metadata.Stereo.scan_rotation, False)
+    assert foil.g == (0, 0, 2) and degrees_from(foil, scan.foil_orientation.matrix) < 0.01
+
+
+def test_a_typed_orientation_that_fits_is_kept(scan):
+    rotation = scan.metadata.Stereo.scan_rotation
+    assert orienting.checked_foil(scan, ORIENTATION, rotation, False) == (ORIENTATION, True)
+
+
+def test_signs_come_with_a_warning_until_the_flip_is_known(scan):
+    other = scan.deepcopy()
+    other.metadata.Stereo.scan_flip_source = "assumed"
+    with pytest.warns(CalibrationWarning, match="detector is mirrored"):
+        _ = other.foil_orientation
+
+
+IDENTITY, MIRROR, TRANSPOSE, QUARTER = (
+    np.eye(2),
+    np.diag([1, -1]),
+    np.eye(2)[::-1],
+    [[0, 1], [-1, 0]],
+)
+
+
+def moved(counts, matrix, axes):
+    """Return counts whose x and y along two axes (y, x) are `matrix` times the old ones."""
+    matrix = np.array(matrix)
+    counts = counts.swapaxes(*axes) if matrix[0, 0] == 0 else counts
+    reversed_axes = [axis for axis, row in zip(axes, matrix[::-1], strict=True) if row.sum() < 0]
+    return np.flip(counts, reversed_axes)
+
+
+@pytest.mark.parametrize(
+    ("of_scan", "of_detector"),
+    [(IDENTITY, MIRROR), (MIRROR, QUARTER), (TRANSPOSE, TRANSPOSE), (QUARTER, -IDENTITY)],
+    ids=["mirrored detector", "mirrored scan", "both transposed", "both rotated"],
+)
+def test_the_lattice_is_the_same_however_scan_and_detector_are_read(scan, of_scan, of_detector):
+    other = Diffraction4DStereo(
+        moved(moved(scan.data, of_scan, (0, 1)), of_detector, (2, 3)).copy()
+    )
+    other.metadata.set_item(
+        "Acquisition_instrument.TEM", scan.metadata.Acquisition_instrument.TEM.as_dictionary()
+    )
+    other.calibrate_disc(60).calibrate_rotation(defocus_sign=1).calibrate_crystal("Ni")
+    is_mirrored = bool(np.linalg.det(of_scan) * np.linalg.det(of_detector) < 0)
+    if other.metadata.Stereo.scan_flip_source == "measured":
+        assert other.metadata.Stereo.scan_flip == is_mirrored
+    else:
+        with pytest.warns(CalibrationWarning, match="detector is mirrored"):
+            _ = other.foil_orientation
+        other.calibrate_rotation(scan_flip=is_mirrored, defocus_sign=1)
+    change = np.eye(3)
+    change[:2, :2] = of_scan
+    expected = np.linalg.det(change) * change @ scan.foil_orientation.matrix
+    assert degrees_from(other.foil_orientation, expected) < 3
+
+
+def test_lines_have_indices_without_a_refinement(scan, lines):
+    table = lines.line_table()
+    assert (table.direction != "").any()
+    assert lines.line_table(scan.foil_orientation).direction.equals(table.direction)
+
+
+def test_an_orientation_that_contradicts_the_lines_is_told(lines):
+    with pytest.warns(CalibrationWarning, match="from the one that these lines have"):
+        lines.line_table(FoilOrientation("Ni", (1, 1, 1), (2, -2, 0), 90, frame="views"))
+
+
+def test_tables_and_scenes_stand_as_the_scan_does(scan, lines):
+    assert lines.view_geometry.is_rotated_scan
+    in_scan = lines.points_in_scan[:, :2] * scan.axes_manager[0].scale
+    np.testing.assert_allclose(lines.to_dataframe()[["scan_x", "scan_y"]], in_scan, atol=1e-6)
+    first = lines.line_table().iloc[0]
+    middle = in_scan[lines.line_index == 0].mean(axis=0)
+    assert (first.scan_x, first.scan_y) == pytest.approx(middle)
+    shown = upright(network_scene(lines), lines.view_geometry).lines.points[:, :2]
+    np.testing.assert_allclose(shown.mean(axis=0), in_scan.mean(axis=0), atol=2)
+
+
+def test_the_indexed_pattern_is_saved_and_reported(scan, lines, tmp_path):
+    again = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
+    assert again.indexed_pattern.labels[0] == "(00-2)"
+    np.testing.assert_array_equal(again.indexed_pattern.images, lines.indexed_pattern.images)
+    page = again.report(tmp_path / "report.html").read_text("utf-8")
+    assert "Bragg lines of g" in page and "fitting Bloch waves" in page
+    assert "fitted" in [ax.get_title() for ax in scan.plot_calibration().axes]
