@@ -312,7 +312,7 @@ def _foil(job: Job, scan: Diffraction4DStereo) -> FoilOrientation | None:
     from hyperspy_stereo.crystal.structure import crystal
     from hyperspy_stereo.geometry.pixel_size import METRES
     from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
-    from hyperspy_stereo.signals.steps.indexing import checked_hints
+    from hyperspy_stereo.signals.steps.crystal.indexing import checked_hints
 
     if job.crystal is None:
         return None

@@ -82,6 +82,7 @@ def load_demo_scan(seed: int = 0) -> tuple[Diffraction4DStereo, TrueFoil]:
     metadata = {
         "General": {"title": "simulated nickel foil", "original_filename": FILE.name},
         "Acquisition_instrument": {"TEM": microscope},
+        "Stereo": {"scan_flip": False},  # as an operator knows it of a camera
     }
     scan = Diffraction4DStereo(counts, metadata=metadata)
     for axis, name in zip(scan.axes_manager.navigation_axes, "xy", strict=True):

@@ -8,9 +8,9 @@ import matplotlib.pyplot as plt
 from matplotlib.figure import Figure
 
 from hyperspy_stereo.plotting.network_scene import network_scene
+from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.renderers.vector_view import print_figure
 from hyperspy_stereo.plotting.scene import UNNAMED
-from hyperspy_stereo.plotting.upright import upright
 
 if TYPE_CHECKING:
     import pandas as pd

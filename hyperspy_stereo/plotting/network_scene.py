@@ -24,6 +24,7 @@ from hyperspy_stereo.plotting.overlay import (
     views_of,
 )
 from hyperspy_stereo.plotting.plane_meshes import with_planes
+from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.scene import (
     Camera,
     Foil,
@@ -37,7 +38,6 @@ from hyperspy_stereo.plotting.scene import (
     slab,
 )
 from hyperspy_stereo.plotting.style import colour_limits, either_spelling
-from hyperspy_stereo.plotting.upright import upright
 from hyperspy_stereo.scan.groups import outer_views
 
 if TYPE_CHECKING:

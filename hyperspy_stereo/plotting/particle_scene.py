@@ -11,6 +11,7 @@ from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.particles.statistics import of_the_slab
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.network_scene import rendered
+from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.scene import (
     Camera,
     Scalar,
@@ -22,7 +23,6 @@ from hyperspy_stereo.plotting.scene import (
     slab,
 )
 from hyperspy_stereo.plotting.style import colour_limits, either_spelling
-from hyperspy_stereo.plotting.upright import upright
 
 if TYPE_CHECKING:
     import k3d

@@ -363,7 +363,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.calibrate_disc(60).calibrate_crystal("Ni").foil_orientation  # doctest: +SKIP
         """
         from hyperspy_stereo.crystal.structure import crystal as look_up
-        from hyperspy_stereo.signals.steps import indexing
+        from hyperspy_stereo.signals.steps.crystal import indexing
 
         scan_state.check_scan(self, dimensions=(0, 1, 2))
         material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
@@ -384,7 +384,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         It follows later changes of the scan rotation, which is measured first if it is not known.
         Without a calibrated crystal it raises a ValueError.
         """
-        from hyperspy_stereo.signals.steps import orienting
+        from hyperspy_stereo.signals.steps.crystal import orienting
 
         if not self.metadata.has_item(scan_state.CRYSTAL):
             raise ValueError(
@@ -418,8 +418,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.plot_calibration().axes[0].get_title()
         'mean pattern'
         """
-        from hyperspy_stereo.plotting.calibration_chart import calibration_figure
-        from hyperspy_stereo.signals.steps import orienting
+        from hyperspy_stereo.plotting.report.calibration_chart import calibration_figure
+        from hyperspy_stereo.signals.steps.crystal import orienting
 
         scan_state.check_scan(self)
         if not self.metadata.has_item("Stereo.Cleaning.bright_field"):

@@ -19,8 +19,8 @@ from hyperspy_stereo.lines.editing import EditedViews, line_at, with_drawn_line,
 from hyperspy_stereo.lines.network import DislocationNetwork, drawn_along
 from hyperspy_stereo.plotting.network_scene import for_both_eyes, network_scene
 from hyperspy_stereo.plotting.overlay import views_of
+from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import png_of
-from hyperspy_stereo.plotting.upright import upright
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
     ImageQualityWarning,

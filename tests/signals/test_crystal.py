@@ -13,8 +13,8 @@ from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.plotting.network_scene import network_scene
-from hyperspy_stereo.plotting.upright import upright
-from hyperspy_stereo.signals.steps import orienting
+from hyperspy_stereo.plotting.renderers.upright import upright
+from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.simulation import Microscope, random_specimen
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
 from hyperspy_stereo.warning_classes import CalibrationWarning

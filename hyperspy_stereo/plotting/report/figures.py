@@ -11,13 +11,13 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
-from hyperspy_stereo.plotting.calibration_chart import draw_indexed_pattern, draw_overview
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
     scale_bar,
     show_image,
     show_refocused,
 )
+from hyperspy_stereo.plotting.report.calibration_chart import draw_indexed_pattern, draw_overview
 from hyperspy_stereo.plotting.report.match import plot_match
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
 

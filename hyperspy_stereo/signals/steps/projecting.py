@@ -274,7 +274,7 @@ def _as_signal(
         scan_state.write(pair, scan_state.DISC, kikuchi_edges=edges)
     scan_state.write(pair, scan_flip_source=scan_state.flip_source(signal))
     if signal.metadata.has_item(scan_state.CRYSTAL):
-        from hyperspy_stereo.signals.steps.orienting import hand_on_crystal
+        from hyperspy_stereo.signals.steps.crystal.orienting import hand_on_crystal
 
         hand_on_crystal(signal, pair, rotation, flip)
     pair._write_view_transform(to_scan)

@@ -25,7 +25,8 @@ from hyperspy_stereo.refinement.verdict import POOR_MATCH
 from hyperspy_stereo.refinement.views import BandViews, band_masks, merge_views, row_pitch
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import calibrating, orienting, projecting
+from hyperspy_stereo.signals.steps import calibrating, projecting
+from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from hyperspy_stereo.crystal.text import crystal_of_text
 from hyperspy_stereo.scan.indexing.hints import MAX_LINE_DISTANCE_RAD, band_reflection, unit
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.steps import indexing
+from hyperspy_stereo.signals.steps.crystal import indexing
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:

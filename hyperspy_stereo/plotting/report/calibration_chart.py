@@ -9,8 +9,8 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from matplotlib.patheffects import withStroke
 
-from hyperspy_stereo.plotting.miller import plane_text
 from hyperspy_stereo.plotting.overlay import show_image, show_tint
+from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, plain_style
 
 if TYPE_CHECKING:
