@@ -59,13 +59,14 @@ def judged(scan: Diffraction4DStereo, truth: dict, is_hinted: bool) -> dict:
             scan.calibrate_crystal(material, *(hints if is_hinted else ()))
         except ValueError:
             return {"verdict": "refused"}
-    seconds, found = time.perf_counter() - start, scan.metadata.Stereo.Crystal
+    seconds = time.perf_counter() - start
+    fitted = scan.metadata.Stereo.Crystal
     to_detector = Rotation.from_euler("z", -truth["rotation_deg"], degrees=True).as_matrix()
-    error = nearest_setting(material, found.to_detector, to_detector @ in_scan)[1]
+    error = nearest_setting(material, fitted.to_detector, to_detector @ in_scan)[1]
     return {
         "verdict": "unsure" if doubts else "right" if error < MAX_ERROR_DEG else "wrong",
         "error": error,
-        "angle": abs(found.convergence_angle / truth["alpha_mrad"] - 1),
+        "angle": abs(fitted.convergence_angle / truth["alpha_mrad"] - 1),
         "seconds": seconds,
     }
 

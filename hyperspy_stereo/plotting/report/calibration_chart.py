@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib.collections import LineCollection
-from matplotlib.patheffects import withStroke
 
 from hyperspy_stereo.plotting.overlay import show_image, show_tint
 from hyperspy_stereo.plotting.report.miller import plane_text
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 
 MIN_DOSE_RANGE = 0.05  # relative, either way: an even dose is not stretched into a pattern
 CONTRAST_RANGE = 3.0  # standard deviations of the measured contrast
-LABEL_PLACES = (0.0, 1.0, 0.15, 0.85, 0.3, 0.7)  # fractions of a line at which its label may stand
+LABEL_FRACTIONS = (0.0, 1.0, 0.15, 0.85, 0.3, 0.7)  # of a line, at which its label may stand
 
 
 @plain_style
@@ -82,11 +81,11 @@ def _draw_labelled_lines(ax: Axes, indexed: IndexedPattern) -> None:
     width = abs(np.diff(ax.get_xlim())[0])
     taken = np.zeros((0, 2))
     for (start, end), label, colour in zip(indexed.lines, indexed.labels, colours, strict=False):
-        places = start + np.outer(0.08 + 0.84 * np.array(LABEL_PLACES), end - start)
+        positions = start + np.outer(0.08 + 0.84 * np.array(LABEL_FRACTIONS), end - start)
         # A label is about twice as wide as high.
-        distances = np.abs((places[:, None] - taken) * (0.45, 1)).max(axis=2)
+        distances = np.abs((positions[:, None] - taken) * (0.45, 1)).max(axis=2)
         clearance = distances.min(axis=1, initial=np.inf)
-        x, y = places[np.minimum(clearance, 0.075 * width).argmax()]
+        x, y = positions[np.minimum(clearance, 0.075 * width).argmax()]
         taken = np.vstack([taken, (x, y)])
-        text = ax.text(x, y, plane_text(label), color=colour, size=7.5, ha="center", va="center")
-        text.set_path_effects([withStroke(linewidth=2, foreground="black")])
+        text = ax.text(x, y, plane_text(label), color=colour, size=8.5, ha="center", va="center")
+        text.set_bbox({"facecolor": "black", "edgecolor": "none", "alpha": 0.75, "pad": 1})

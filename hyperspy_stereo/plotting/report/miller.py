@@ -12,4 +12,4 @@ def plane_text(label: str) -> str:
 
 def _with_bars(indices: str) -> str:
     digits = r"\d+" if " " in indices else r"\d"
-    return re.sub(rf"-({digits})", r"\\bar{\1}", indices).replace(" ", r"\;")
+    return re.sub(rf"-({digits})", r"\\overline{\1}", indices).replace(" ", r"\;")

@@ -179,7 +179,7 @@ class _Model:
         return np.vstack([self._sampled(layers, blur, at) for layers, blur in pairs])
 
     def _sampled(self, layers: list[np.ndarray], blur: float, at: np.ndarray) -> np.ndarray:
-        """Blur layers of the grid by `blur` px, and return them (k, n) at places in the grid."""
+        """Blur layers of the grid by `blur` px, and return them (k, n) at points of the grid."""
         images = np.zeros((len(layers), *self.solved.shape), np.float32)
         images[:, self.solved] = layers
         distances = np.subtract.outer(*[np.arange(len(self.solved), dtype=np.float32)] * 2)

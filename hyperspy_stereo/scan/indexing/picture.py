@@ -50,12 +50,12 @@ class IndexedPattern:
         offsets = reflectors.line_offsets(matrix) / rad_per_px
         strength = np.where((reflectors.hkl == g).all(axis=1), np.inf, reflectors.elastic.round(9))
         crossing = np.flatnonzero(np.abs(offsets) < 0.85 * radius)
-        shown = crossing[np.argsort(-strength[crossing], kind="stable")][:N_LINES]
-        normals = (reflectors.vectors[shown] @ matrix.T)[:, :2] @ (1, 1j)
-        half_chords = np.sqrt(radius**2 - offsets[shown] ** 2)
-        ends = offsets[shown, None] + 1j * np.outer(half_chords, (-1, 1))
+        drawn = crossing[np.argsort(-strength[crossing], kind="stable")][:N_LINES]
+        normals = (reflectors.vectors[drawn] @ matrix.T)[:, :2] @ (1, 1j)
+        half_chords = np.sqrt(radius**2 - offsets[drawn] ** 2)
+        ends = offsets[drawn, None] + 1j * np.outer(half_chords, (-1, 1))
         ends *= (normals / np.abs(normals))[:, None]
-        labels = [plane_label(hkl, reflectors.crystal.hexagonal) for hkl in reflectors.hkl[shown]]
+        labels = [plane_label(hkl, reflectors.crystal.hexagonal) for hkl in reflectors.hkl[drawn]]
         return cls(
             images, np.stack([ends.real, ends.imag], axis=-1) + centre, np.array(labels, str)
         )

@@ -23,7 +23,7 @@ from hyperspy_stereo.scan.indexing.pattern import Background, Pattern
 N_AZIMUTHS, OFFSET_STEP_PX, SHIFT_STEP_PX = 360, 1 / 3, 1.5  # of the table of line integrals
 LINE_SIGMA_PX, FLANK_SIGMA_PX = 0.8, 2.5  # of a line, and of what the background takes of it
 SCALES = 1.03 ** np.arange(-7, 8)  # true over given convergence angle
-USUAL_SCALE_ERROR = 0.07  # relative; the fit itself errs by up to 0.04
+USUAL_SCALE_ERROR = 0.07  # relative; above the error of the fit itself
 TILT_STEP_PX = 0.7
 BAND_ERRORS_PX = np.arange(-3.0, 3.1, 0.6)  # by which the middle of the band may lie elsewhere
 

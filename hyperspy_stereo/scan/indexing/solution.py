@@ -105,8 +105,8 @@ def search_orientations(
         background = Background.of(pattern, band.azimuth, band.centre)
         integrals = LineIntegrals.of(pattern, background, max_shift)
         search = partial(search_along_band, pattern, integrals, reflectors, band)
-        for found in in_threads(search, leaders):
-            candidates += found
+        for peaks in in_threads(search, leaders):
+            candidates += peaks
     return sorted(candidates, key=lambda candidate: -candidate.score)
 
 
