@@ -31,8 +31,8 @@ from hyperspy_stereo.topology import ScoreSettings
 
 RECORDED = Path(__file__).parent / "data" / "ten_scenes.json"
 # Of each scene, for the tolerances. Another processor rounds the simulation differently, which
-# shifts the random draws: its exposure is another one.
-EXPOSURES = 10
+# shifts the random draws: its exposure is another one. Of ten, six may agree by chance.
+EXPOSURES = 20
 
 
 @cache
@@ -222,10 +222,11 @@ def write(names):
     for name in names:
         exposures = [measured(name, noise) for noise in range(EXPOSURES)]
         record[name] = {}
-        for key, value in exposures[0].items():
+        for key in exposures[0]:
             values = np.array([exposure[key] for exposure in exposures])
             # The median, as one exposure in a few may go wrong.
-            sigma = 1.48 * np.median(np.abs(values - np.median(values)))
+            value = np.median(values)
+            sigma = 1.48 * np.median(np.abs(values - value))
             tolerance = max(3 * sigma, 0.002 * abs(value), float(key == "lines"))
             record[name][key] = [float(f"{value:.5g}"), float(f"{tolerance:.2g}")]
     RECORDED.parent.mkdir(exist_ok=True)
