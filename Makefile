@@ -25,7 +25,7 @@ DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(SHAPE),--shape "$(SHAPE)") $(if $(PIXEL),--pixel "$(PIXEL)") \
 	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
 	$(if $(DEVICE),--device "$(DEVICE)") \
-	$(if $(REFINE),--crystal Ni --zone-axis 120 --g 002 --azimuth 93)
+	$(if $(REFINE),--crystal Ni)
 
 .PHONY: setup demo check test style types pages package-tests notebook-tests lab docs lint fresh lowest newest clean
 

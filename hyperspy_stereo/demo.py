@@ -68,8 +68,8 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
     )
     print_row(
         "comparison",
-        f"{score.found:.0%} of the true length is found at the right depth, {score.right:.0%} of "
-        f"the points are right; median depth error {score.depth_error:.1f} nm",
+        f"{score.found:.0%} of the visible length is found at its depth, {score.right:.0%} of "
+        f"the points are correct; median depth error {score.depth_error:.1f} nm",
     )
     _write_with_pictures(result, out)
     assert result.refocused is not None  # this scan can be calibrated
@@ -79,12 +79,9 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
         f"\nLook at {out / 'comparison.png'}, and open {out / 'network.html'} in a browser.\n"
     )
     if result.network.match is None:
-        foil = demo_scan.ORIENTATION
-        zone_axis, g = (",".join(map(str, indices)) for indices in (foil.zone_axis, foil.g))
         sys.stdout.write(
             "To prove the lines by their contrast and get Burgers vectors, in a few minutes:\n"
-            f"hyperspy-stereo demo --crystal {foil.crystal.name} --zone-axis {zone_axis} --g {g} "
-            f"--azimuth {foil.azimuth:g}\n"
+            f"hyperspy-stereo demo --crystal {demo_scan.ORIENTATION.crystal.name}\n"
         )
 
 

@@ -11,12 +11,14 @@ import sys
 
 import numpy as np
 
+from hyperspy_stereo.datasets.demo_scan import ORIENTATION
 from hyperspy_stereo.simulation import Microscope, Specimen, random_specimen
 from hyperspy_stereo.simulation.imaging.scan_stack import ScanStack, scan_stack
 
 SEED = 9  # of a foil whose lines are spread over the field
 FIELD_NM, THICKNESS_NM = 336.0, 160.0
 ELECTRONS = 30_000  # per position
+MIN_G_DOT_B = 0.2  # of a visible line
 N_COMPONENTS = 160
 LOADING_STEP = 0.1  # in the square root of the counts, whose counting noise is 0.5
 
@@ -25,7 +27,9 @@ def demo_specimen() -> Specimen:
     """Return the foil; its dislocations are in the order of the lines in the file."""
     kinds = ("line", "loop", "threading", "junction")
     size = (FIELD_NM, FIELD_NM)
-    return random_specimen(SEED, "Ni", size, THICKNESS_NM, 20, kinds, n_boundaries=0)
+    return random_specimen(
+        SEED, "Ni", size, THICKNESS_NM, 20, kinds, orientation=ORIENTATION, n_boundaries=0
+    )
 
 
 def simulate() -> ScanStack:
@@ -52,6 +56,7 @@ def save_compressed(path: str, scan: ScanStack) -> None:
     factors = eigenvectors.T[::-1][:N_COMPONENTS].astype(np.float32)
     loadings = np.rint(factors @ centred.T / LOADING_STEP).astype(np.int16)
 
+    g = ORIENTATION.g_vector()
     settings = {
         "beam_energy": scan.microscope.voltage,
         "convergence_angle": scan.convergence_angle,
@@ -65,6 +70,7 @@ def save_compressed(path: str, scan: ScanStack) -> None:
         factors=(LOADING_STEP * factors).astype(np.float16).reshape(-1, height, width),
         loadings=loadings.reshape(-1, rows, columns),
         points=np.concatenate(scan.lines).astype(np.float32),
+        is_visible=[abs(line.burgers @ g) > MIN_G_DOT_B for line in demo_specimen().dislocations],
         line_starts=np.cumsum([len(line) for line in scan.lines[:-1]]),
         settings=json.dumps(settings),
     )

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
+from itertools import compress
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -21,15 +22,16 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 FILE = Path(__file__).with_suffix(".npz")
-ORIENTATION = FoilOrientation("Ni", zone_axis=(1, 2, 0), g=(0, 0, 2), azimuth=93)
-MAX_DISTANCE_PX = 3.0  # in the image, between a point and the line that it belongs to
+ORIENTATION = FoilOrientation("Ni", zone_axis=(4, 7, 0), g=(0, 0, 2), azimuth=93)
+# In the image, between a point and the line that it belongs to: a third of the extinction distance.
+MAX_DISTANCE_PX = 4.3
 DEPTH_TOLERANCE = 0.12  # fraction of the foil's thickness
 
 
 class Score(NamedTuple):
-    """How a reconstruction compares with the true lines; depths are counted from the focus."""
+    """How a reconstruction compares with the true lines, as ``docs/accuracy.md`` defines it."""
 
-    found: float  # fraction of the true length in the scan that is found at the right depth
+    found: float  # fraction of the visible length in the scan that is found at the right depth
     right: float  # fraction of the reported points that are on a true line, at its depth
     depth_error: float  # nm, median of the points that are on a true line in the image
 
@@ -43,21 +45,24 @@ class TrueFoil:
     step: float  # nm
     scan_shape: tuple[int, int]  # rows, columns
     scan_rotation: float  # degrees
+    is_visible: np.ndarray  # for each line, whether g·b is other than 0
 
     def score(self, network: DislocationNetwork) -> Score:
         """Compare the lines that were found in the scan with the true ones."""
         true_lines = [evenly(line / self.step, 0.5) for line in self.lines]
-        true_points = np.concatenate(true_lines)
+        true_points = np.concatenate(list(compress(true_lines, self.is_visible)))
         last_position = np.array(self.scan_shape[::-1]) - 1
         in_scan = ((true_points[:, :2] >= 0) & (true_points[:, :2] <= last_position)).all(axis=1)
         points = network.points_in_scan
+        offsets = _depth_offsets(points, true_lines)
+        if not np.isfinite(offsets).any():
+            return Score(0.0, 0.0, np.nan)
+        points = points - (0, 0, np.median(offsets[np.isfinite(offsets)]))
         found_lines = [points[network.line_index == line] for line in range(network.n_lines)]
 
-        missed_by = self.step * _depth_distances(true_points[in_scan], found_lines)
-        errors = self.step * _depth_distances(points, true_lines)
+        missed_by = self.step * np.abs(_depth_offsets(true_points[in_scan], found_lines))
+        errors = self.step * np.abs(_depth_offsets(points, true_lines))
         tolerance = DEPTH_TOLERANCE * self.thickness
-        if not np.isfinite(errors).any():
-            return Score(0.0, 0.0, np.nan)
         return Score(
             found=float(np.mean(missed_by < tolerance)),
             right=float(np.mean(errors < tolerance)),
@@ -95,15 +100,17 @@ def load_demo_scan(seed: int = 0) -> tuple[Diffraction4DStereo, TrueFoil]:
         step=settings["step"],
         scan_shape=(counts.shape[0], counts.shape[1]),
         scan_rotation=settings["scan_rotation"],
+        is_visible=stored["is_visible"],
     )
     return scan, truth
 
 
-def _depth_distances(points: np.ndarray, lines: list[np.ndarray]) -> np.ndarray:
-    """Return the least difference in depth from the lines that pass each point; inf if none."""
-    distances = np.full(len(points), np.inf)
+def _depth_offsets(points: np.ndarray, lines: list[np.ndarray]) -> np.ndarray:
+    """Return how far each point is below the nearest of the lines that pass it; inf if none."""
+    offsets = np.full(len(points), np.inf)
     for line in lines:
         in_image, nearest = cKDTree(line[:, :2]).query(points[:, :2])
-        in_depth = np.abs(points[:, 2] - line[nearest, 2])
-        distances = np.minimum(distances, np.where(in_image <= MAX_DISTANCE_PX, in_depth, np.inf))
-    return distances
+        below = points[:, 2] - line[nearest, 2]
+        is_nearer = (in_image <= MAX_DISTANCE_PX) & (np.abs(below) < np.abs(offsets))
+        offsets[is_nearer] = below[is_nearer]
+    return offsets
