@@ -41,22 +41,27 @@ def test_agrees_with_the_reference():
 
 
 @pytest.mark.parametrize(
-    ("name", "hkl", "expected"),
-    # P. B. Hirsch et al., Electron Microscopy of Thin Crystals (1977), extinction distances at
-    # 100 kV, nm
+    ("name", "hkl", "xi_nm", "real_potential", "imaginary_potential"),
+    # At 200 kV and 300 K, from Data/ExtinctionDistances of D. R. Mason's simulated_tem
+    # (github.com/mason-daniel/simulated_tem, commits 9ac637f and dde3e19); potentials in V.
     [
-        *[("Al", (1, 1, 1), 55.6), ("Al", (2, 0, 0), 67.3), ("Ni", (1, 1, 1), 23.6)],
-        # From memory: Williams and Carter for Cu and W, the table above for the others. Its own
-        # values for copper, 24.2 and 28.1, are a fifth below those of newer scattering factors.
-        *[("Cu", (1, 1, 1), 28.6), ("Cu", (2, 0, 0), 32.6), ("Fe", (1, 1, 0), 27.0)],
-        *[("Fe", (2, 0, 0), 39.5), ("W", (1, 1, 0), 18.0), ("W", (2, 0, 0), 24.5)],
-        *[("Mg", (0, 0, 2), 81.1), ("Mg", (1, 0, 1), 100.1)],
-        *[("Zr", (0, 0, 2), 31.7), ("Zr", (1, 0, 1), 37.9)],
+        ("Ni", (1, 1, 1), 33.96, 12.685, 0.4438),
+        ("Ni", (2, 0, 0), 38.78, 11.106, 0.4341),
+        ("Ni", (2, 2, 0), 56.50, 7.619, 0.3979),
+        ("Ni", (3, 1, 1), 69.07, 6.230, 0.3734),
+        ("Fe", (1, 1, 0), 36.37, 11.846, 0.3465),
+        ("Fe", (2, 0, 0), 52.30, 8.235, 0.3237),
+        ("Fe", (2, 1, 1), 67.09, 6.417, 0.3033),
+        ("W", (1, 1, 0), 22.75, 18.911, 1.0973),
+        ("W", (2, 0, 0), 30.82, 13.945, 1.0600),
+        ("W", (2, 1, 1), 38.06, 11.282, 0.9855),
     ],
 )
-def test_agrees_with_textbooks(name, hkl, expected):
-    # theirs are without vibration and from older scattering factors
-    assert extinction_parameters(name, hkl, 100).xi_g == pytest.approx(expected, rel=0.15)
+def test_agrees_with_a_published_table(name, hkl, xi_nm, real_potential, imaginary_potential):
+    lengths = extinction_parameters(name, hkl, 200)
+    assert lengths.xi_g == pytest.approx(xi_nm, rel=0.025)
+    absorption_length = xi_nm * real_potential / imaginary_potential
+    assert lengths.xi_g_abs == pytest.approx(absorption_length, rel=0.06)
 
 
 def test_debye_waller_damps_by_exp_of_b_g_squared_over_four():
