@@ -8,6 +8,7 @@ from scipy import ndimage
 from hyperspy_stereo.image.ridges import MAD
 
 LIMIT = 5.0  # both channels are clipped to this on either side
+OUTLIER_RANGES = 2.0  # from the median, in ranges of the middle 99 % of the values
 
 
 def out_of_range(image: np.ndarray) -> bool:
@@ -29,6 +30,13 @@ def despike(image: np.ndarray) -> np.ndarray:
     if spikes.mean() > 0.005:  # more are single electrons
         return image
     return np.where(spikes, np.clip(image, low, high), image)
+
+
+def without_outliers(image: np.ndarray) -> np.ndarray:
+    """Return an image or a volume whose specks far beyond the range of all else are filled."""
+    low, middle, high = np.percentile(image, (0.5, 50, 99.5))
+    is_outlier = np.abs(image - middle) > OUTLIER_RANGES * (high - low)
+    return filled(image, is_outlier) if high > low and is_outlier.any() else image
 
 
 def filled(pattern: np.ndarray, odd: np.ndarray) -> np.ndarray:

@@ -17,7 +17,7 @@ from scipy import ndimage as ndi
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.columns import counting, counts, editing, mixture, shapes
-from hyperspy_stereo.columns.dark_field.interstitials import find_interstitials
+from hyperspy_stereo.columns.dark_field.interstitials import find_interstitials, peaks_share_a_row
 from hyperspy_stereo.columns.found import FoundColumns
 from hyperspy_stereo.columns.lattice import find_lattice, strain
 from hyperspy_stereo.columns.multislice import Optics
@@ -29,6 +29,7 @@ from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
+    ImageQualityWarning,
     WarningLog,
 )
 
@@ -510,6 +511,22 @@ class ColumnMap(SafeSaving, Signal2D):
         spacing = self.metadata.get_item(f"{TABLE}.lattice_spacing")
         image = frame_of(self, frame)
         peaks = find_interstitials(image, self._pixel(), spacing, positions, false_alarms)
+        if len(peaks.jumps):
+            heights = ", ".join(f"{y:.3g}" for y in (peaks.jumps + corner[1]) / unit)
+            warnings.warn(
+                f"The rows of the scan jump sideways at y = {heights}, which distorts the columns "
+                "there; no interstitials are sought near these rows. Record the image again, or "
+                "sum a series of fast frames.",
+                ImageQualityWarning,
+                stacklevel=2,
+            )
+        if peaks_share_a_row(peaks, spacing):
+            warnings.warn(
+                "Most of these peaks lie in one row of the image, as they do where the rows of the "
+                "scan jump. Record the image again with the scan rotated: atoms stay in place.",
+                ImageQualityWarning,
+                stacklevel=2,
+            )
         listed = pd.DataFrame((peaks.positions + corner) / unit, columns=["x", "y"])
         return listed.assign(cross_section=peaks.cross_section, significance=peaks.significance)
 

@@ -35,3 +35,24 @@ def test_a_particle_has_none_and_bad_input_is_refused():
     columns.metadata.Stereo.Columns.mode = "HRTEM"
     with pytest.raises(ValueError, match="dark-field"):
         columns.interstitials()
+
+
+def test_a_spike_is_no_atom():
+    image = example_atoms("HAADF", dose=1e5)[0]
+    image.data[47, 40] = 2 * image.data.max()
+    assert image.detect_columns().interstitials().empty
+
+
+@pytest.mark.parametrize(("row", "shift"), [(44, 3), (38, 4)])
+def test_a_jump_of_the_scan_gives_no_atoms(row, shift):
+    image = example_atoms("HAADF", dose=1e5)[0]
+    image.data[row:] = np.roll(image.data[row:], shift, axis=1)
+    with pytest.warns(UserWarning, match="rows of the scan jump"):
+        assert image.detect_columns().interstitials().empty
+
+
+def test_peaks_from_a_jump_between_two_rows_of_columns_are_doubted():
+    image = example_atoms("HAADF", dose=1e5)[0]
+    image.data[51:] = np.roll(image.data[51:], -2, axis=1)
+    with pytest.warns(UserWarning, match="in one row of the image"):
+        image.detect_columns().interstitials()

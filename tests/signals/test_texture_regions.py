@@ -83,3 +83,12 @@ def test_real_grains_of_iron_differ_only_in_rotation(shared_data):
     assert (labels[268:] != labels[0, 0]).mean() > 0.98
     with pytest.warns(ImageQualityWarning, match="Only 1 of 2 regions"):
         assert image.regions(2, ignore_rotation=True)[0].all()
+
+
+def test_hot_and_dead_pixels_do_not_decide_the_regions():
+    y, x = np.indices((192, 192))
+    stripes = np.where(x > 96, np.cos(0.8 * x), np.cos(0.8 * y))
+    image = 3000 + 20 * stripes + np.random.default_rng(0).normal(0, 8, x.shape)
+    image[30:32, 50:52], image[140, 150], image[100, 20] = 65535, 40000, 0
+    agreement = (Micrograph(image).regions(2).labels == (x > 96)).mean()
+    assert max(agreement, 1 - agreement) > 0.9

@@ -24,6 +24,9 @@ BORDER_VARIANCE = 1e3  # by which the pixels there count less in the fit
 MAX_GAP = 1.7  # side of a triangle of columns, over the median longest side, within the crystal
 MIN_NOISE_FRACTION = 0.7  # of the noise of the pixels, which the fit leaves between columns
 MIN_HEIGHT_FRACTION = 0.01  # of the median column; the model is not better than this at any dose
+SPIKE_SIGNIFICANCE, JUMP_SIGNIFICANCE = 6.0, 5.0  # standard deviations
+MIN_PEAKS_IN_ROW, SAME_ROW_SPACINGS = 3, 0.2
+JUMP_SPACINGS = 1.5  # on either side of a jump of the scan, where the columns are distorted
 
 
 @dataclass(frozen=True, eq=False)
@@ -33,6 +36,7 @@ class Interstitials:
     positions: np.ndarray  # (N, 2) x and y, Angstrom from the outer corner of the first pixel
     cross_section: np.ndarray  # (N,) as that of a column
     significance: np.ndarray  # (N,) standard deviations
+    jumps: np.ndarray  # y in Angstrom at which the rows of the scan jump; nothing is sought there
 
 
 def find_interstitials(
@@ -59,6 +63,8 @@ def find_interstitials(
             f"there are {len(positions)} columns, and it takes {MIN_COLUMNS} to tell what is "
             "normal between them: give detect_columns() a larger part of the crystal."
         )
+    image = _without_spikes(np.asarray(image, float), spacing / pixel)
+    jumps = jumped_rows(image, spacing / pixel) * pixel
     image, binning = binned_for_fit(image, spacing / pixel)
     pixel *= binning
     spacing_px = spacing / pixel
@@ -74,6 +80,8 @@ def find_interstitials(
     columns = gaussians.refit(image, variance_of_fit, columns, spacing_px)
 
     is_searched = is_inner & _between_columns(columns)
+    for jump in jumps / pixel:
+        is_searched[np.abs(np.arange(len(image)) + 0.5 - jump) < JUMP_SPACINGS * spacing_px] = False
     heights = gaussians.residual_heights(image, columns)
     white_noise = gaussians.white_height_noise(columns.width, variance)
     normal, scatter = _around_similar_columns(heights, columns, spacing_px)
@@ -95,7 +103,46 @@ def find_interstitials(
         (_vertices(heights, x, y) + 0.5) * pixel,
         heights[y, x] * columns.area * pixel**2,
         significance[y, x],
+        jumps,
     )
+
+
+def _without_spikes(image: np.ndarray, spacing: float) -> np.ndarray:
+    """Subtract what single pixels have above the smooth image of their neighbours."""
+    excess = ndi.convolve(image, np.outer([1, -2, 1], [1, -2, 1]) / 4, mode="mirror")
+    size = np.abs(excess)
+    noise = 1.5 * np.sqrt(gaussians.noise_variance(image, spacing))
+    # The tops of narrow columns stand out a little too.
+    limit = np.maximum(SPIKE_SIGNIFICANCE * noise, 2 * np.quantile(size, 0.98))
+    is_spike = (size > limit) & (size == ndi.maximum_filter(size, 3))
+    return image - excess * is_spike
+
+
+def peaks_share_a_row(peaks: Interstitials, spacing: float) -> bool:
+    """Whether most peaks lie along one row of the scan, as those of a fault of the scan do."""
+    y = peaks.positions[:, 1]
+    n_in_row = (np.abs(y - y[:, None]) < SAME_ROW_SPACINGS * spacing).sum(axis=1)
+    return bool(n_in_row.max(initial=0) >= max(MIN_PEAKS_IN_ROW, len(y) / 2))
+
+
+def jumped_rows(image: np.ndarray, spacing: float) -> np.ndarray:
+    """Return the rows that continue the one above far better if they are shifted sideways.
+
+    `spacing` is that of the lattice planes in px.
+    """
+    max_shift = max(round(spacing / 2), 1)
+    scaled = image / np.sqrt(2 * gaussians.noise_variance(image, spacing).mean())
+    above = scaled[:-1, max_shift:-max_shift]
+    misfits = np.array(
+        [
+            np.mean((np.roll(scaled[1:], shift, axis=1)[:, max_shift:-max_shift] - above) ** 2, 1)
+            for shift in range(-max_shift, max_shift + 1)
+        ]
+    )
+    # Two estimates of one variance from n pixels each differ by 2 / sqrt(n) in their logarithm.
+    gain = np.log(misfits[max_shift] + 1e-12) - np.log(misfits.min(axis=0) + 1e-12)
+    limit = max(JUMP_SIGNIFICANCE * 2 / np.sqrt(above.shape[1]), 2 * np.quantile(gain, 0.9))
+    return np.flatnonzero(gain > limit) + 1
 
 
 def _is_extra(columns: FittedColumns, spacing: float) -> np.ndarray:

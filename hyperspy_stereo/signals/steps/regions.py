@@ -10,6 +10,7 @@ from hyperspy.signals import BaseSignal
 from scipy import ndimage
 
 from hyperspy_stereo.files.pictures import without_colour
+from hyperspy_stereo.image.bad_pixels import without_outliers
 from hyperspy_stereo.image.local_spectra import (
     MIN_WINDOW_PX,
     LocalSpectra,
@@ -82,6 +83,7 @@ def _checked_values(signal: BaseSignal, ndim: int) -> np.ndarray:
             f"{MIN_WINDOW_PX[ndim]} px along each axis."
         )
     checks.has_contrast(checks.finite_image(values, f"The {name}"), f"The {name}")
+    values = without_outliers(values)
     return ((values - values.mean(dtype=float)) / values.std(dtype=float)).astype(np.float32)
 
 
