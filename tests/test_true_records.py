@@ -16,7 +16,7 @@ from tifffile import imwrite
 import hyperspy_stereo
 from hyperspy_stereo import CalibrationWarning, StereoPair, load
 from hyperspy_stereo.datasets import stereo_pair
-from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.simulation.files import write_mib
@@ -182,6 +182,51 @@ def test_the_report_of_a_scan_is_true(folder, order, route, min_length, later):
     assert_true_numbers(report, lines, claims)
     depth_ratio = np.median(lines.points[:, 2]) / np.median(first.points[:, 2])
     assert lines.metadata.Stereo.defocus == pytest.approx(found.defocus * depth_ratio, rel=0.2)
+
+
+def in_micrometres(scan):
+    scan.axes_manager.convert_units("navigation", "µm")
+    return scan
+
+
+SCAN_CHANGES = {
+    "units": in_micrometres,
+    "gain": lambda scan: scan * 2,
+    "denoise": lambda scan: scan.denoise(),
+}
+
+
+@settings(few_examples, max_examples=1)
+@given(
+    before=st.lists(st.sampled_from(list(SCAN_CHANGES)), unique=True),
+    converts_later=st.booleans(),
+    between=st.lists(st.sampled_from(["unit", ".npz"]), max_size=2),
+    later=later_steps,
+)
+@example(["denoise", "units"], False, [".npz"], ["pixel", "keep"])
+@example(["gain"], True, ["unit"], ["angle", ".vtp", "unit"])
+def test_a_refinement_is_true_after_any_steps(folder, before, converts_later, between, later):
+    scan = load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1)
+    scan = scan.inav[20:52, 70:102]
+    with shown_warnings() as shown:
+        for step in before:
+            scan = SCAN_CHANGES[step](scan)
+        traced = changed(scan.reconstruct(), between, folder)
+        refined = (in_micrometres(scan) if converts_later else scan).refine(traced, ORIENTATION)
+        lines = changed(refined, later, folder)
+
+    report = report_of(lines, folder)
+    assert [text for text in shown if text not in report] == []
+    assert any("denoised" in text for text in shown) == ("denoise" in before)
+    assert ("two halves of the electrons" in report) == ("denoise" not in before)
+    assert refined.match.explained > 0.5
+    assert f"{refined.match.explained:.0%}" in report
+    # In px of the scan, the depths do not depend on any unit.
+    depths = [np.median(each.points_in_scan[:, 2]) for each in (traced, refined)]
+    assert depths == pytest.approx([200 / STEP_NM] * 2, rel=0.3)
+    stretch = np.ptp(lines.points[:, 2]) / np.ptp(refined.points[:, 2])
+    if "keep" not in later and ".csv" not in later:
+        assert lines.foil_thickness == pytest.approx(stretch * refined.foil_thickness, rel=0.01)
 
 
 @few_examples

@@ -10,6 +10,7 @@ from numpy.typing import ArrayLike, NDArray
 from scipy import ndimage
 from scipy.special import softmax
 
+from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.projection import project
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ class RegionSettings:
 SETTINGS = RegionSettings()
 MIN_DESCAN_PX = 0.1  # by which the direct beam moves across the scan
 MIN_PLANARITY = 0.85  # fraction of the variance of that movement which a plane explains
+SPIKE_FACTOR, SPIKE_COUNTS = 3.0, 10.0  # a spike exceeds other values so many times, and by so much
 
 
 @dataclass(frozen=True, eq=False)
@@ -99,7 +101,7 @@ def find_regions(
     if number not in range(2, 21):
         raise ValueError(f"a scan is divided into 2 to 20 regions; got {number!r}.")
     ny, nx = stack.shape[:2]
-    images = block_sums(stack, settings.blocks)
+    images = _block_counts(stack, settings.blocks)
     grid = tuple(min(settings.blocks, side) for side in stack.shape[2:])
     block_px = max(stack.shape[2:]) / max(grid)
     sums = _without_descan(images, grid, block_px).reshape(-1, ny * nx).T
@@ -108,6 +110,20 @@ def find_regions(
     labels = probabilities.argmax(axis=-1)
     patterns = np.stack([region_mean(stack, labels == k) for k in range(number)])
     return Regions(labels, probabilities.max(axis=-1), patterns)
+
+
+def _block_counts(stack: NDArray | Array, blocks: int) -> NDArray:
+    """Return the `block_sums` without a dark level and without spikes."""
+    areas = block_sums(np.ones(stack.shape[2:]), blocks)
+    dark_level = Camera.of(stack).dark_level
+    images = block_sums(stack, blocks) - dark_level * areas[:, None, None]
+    # A spike is far above the rest of its block's image, and alone in it.
+    ceilings = SPIKE_FACTOR * np.quantile(images, 0.99, axis=(1, 2)) + SPIKE_COUNTS
+    for image, ceiling in zip(images, ceilings, strict=True):
+        if image.max() > ceiling:
+            neighbours = ndimage.median_filter(image, 3, mode="mirror")
+            np.copyto(image, neighbours, where=image > ceiling + SPIKE_FACTOR * neighbours)
+    return images
 
 
 def region_probabilities(

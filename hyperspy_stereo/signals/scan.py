@@ -14,17 +14,12 @@ from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.provenance import record_of, sources_of
+from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
 from hyperspy_stereo.scan.light_field import LAYOUT
-from hyperspy_stereo.scan.regions import (
-    BestDetector,
-    Regions,
-    best_detector,
-    find_regions,
-    region_mean,
-)
+from hyperspy_stereo.scan.regions import BestDetector, Regions, best_detector, find_regions
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
@@ -87,6 +82,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         vacuum: BaseSignal | np.ndarray | None = None,
         descan: bool = True,
         show_progressbar: bool | None = None,
+        *,
+        clean: bool | None = None,
     ) -> Diffraction4DStereo:
         """Find the bright-field disc, and the faults of detector and scan, in one pass.
 
@@ -104,6 +101,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         descan : bool
             Also fit how the centre moves over the scan (a plane).
         show_progressbar : bool, optional
+        clean : bool, optional
+            False corrects no faults, and leaves out only the pixels that
+            ``metadata.Stereo.dead_pixels`` names already. By default as in the last call, or True.
 
         Returns
         -------
@@ -134,8 +134,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         angle = _semi_angle(convergence_angle)
         frames = None if vacuum is None else _vacuum(vacuum, self.data.shape[-2:])
         dead = scan_state.dead_pixels(self)
+        clean = scan_state.cleaning(self).enabled if clean is None else bool(clean)
         with checks.progress(show_progressbar):
-            scan = clean_scan(self.data, frames, dead, descan)
+            scan = clean_scan(self.data, frames, dead, descan, clean)
         disc = scan.disc
 
         axes = self.axes_manager.signal_axes
@@ -199,8 +200,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.metadata.Stereo.kikuchi_azimuth
         0.0
         """
-        log = WarningLog()
         scan_state.check_scan(self)
+        calibrating.renew_cleaning(self, show_progressbar)
+        log = WarningLog()
         if azimuth is not None and g is not None:
             raise ValueError("give the azimuth of the Kikuchi line or g, not both.")
         if g is not None:
@@ -281,9 +283,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> s.calibrate_rotation(rotation=-18).metadata.Stereo.scan_rotation
         -18.0
         """
-        log = WarningLog()
         scan_state.check_scan(self)
         scan_state.read(self)  # refuses a scan whose disc is not calibrated
+        calibrating.renew_cleaning(self, show_progressbar)
+        log = WarningLog()
         if scan_flip is not None and not isinstance(scan_flip, bool | np.bool_):
             raise TypeError(f"scan_flip must be True or False, got {scan_flip!r}.")
         source = scan_state.flip_source(self) if scan_flip is None else "given"
@@ -491,6 +494,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         if not self.metadata.has_item(scan_state.DISC):
             self._calibrate_disc_for("refocus", show_progressbar)
+        calibrating.renew_cleaning(self, show_progressbar)
         return log.added_to(refocused(self, depths, upsample, rows, show_progressbar), "refocus")
 
     def reconstruct(
@@ -575,6 +579,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
         if other_angle or not self.metadata.has_item(scan_state.DISC):
             self.calibrate_disc(convergence_angle, show_progressbar=show_progressbar)
+        else:
+            calibrating.renew_cleaning(self, show_progressbar)
         refusal = self._calibrate_missing_angles(defocus_sign, show_progressbar)
         # A foil without lines has little to calibrate by, and shows none at any angles.
         direction = 0.0 if known("Stereo.kikuchi_azimuth") is None else "auto"
@@ -642,6 +648,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         if not self.metadata.has_item(scan_state.DISC):
             self._calibrate_disc_for("refine", show_progressbar)
+        calibrating.renew_cleaning(self, show_progressbar)
         return log.added_to(refined_network(self, lines, foil, show_progressbar), "refine")
 
     def _calibrate_missing_angles(
@@ -740,6 +747,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         if masks is not None and np.ndim(masks) == 2:
             return projecting.single_image(self, np.asarray(masks))
+        calibrating.renew_cleaning(self, show_progressbar)
         if layout == LAYOUT:
             fixed = (n_views, radius, positions, segments, masks)
             if shape != "auto" or any(value is not None for value in fixed):
@@ -819,7 +827,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Parameters
         ----------
         gain : float, optional
-            Value that one electron adds to a pixel. By default the patterns are counts.
+            Value that one electron adds to a pixel. By default it is 1, unless the noise shows
+            another. A dark level is kept, and spikes are replaced.
         show_progressbar : bool, optional
 
         Returns
@@ -836,7 +845,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Warns
         -----
         ImageQualityWarning
-            If the patterns are much noisier than counts, and there is no `gain`.
+            If there is no `gain` and the noise is not that of counts, or if the work is expected
+            to take more than ten minutes.
 
         Examples
         --------
@@ -903,8 +913,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 f"regions are arrays of bool of the scan's shape {self.data.shape[:2]} with some "
                 f"positions in each; got {[(w.shape, int(w.sum())) for w in areas]}."
             )
+        camera = Camera.of(self.data)
         with checks.progress(show_progressbar, minimum=2.0):
-            one, two = (region_mean(self.data, where) for where in areas)
+            one, two = (camera.mean_electrons(self.data, where) for where in areas)
         disc = scan_state.read(self).disc if self.metadata.has_item("Stereo.Disc") else None
         height, width = one.shape
         centre = disc.centre if disc else ((width - 1) / 2, (height - 1) / 2)

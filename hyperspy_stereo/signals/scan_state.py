@@ -28,6 +28,7 @@ from hyperspy_stereo.warning_classes import withdraw_warnings
 BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
 ENERGY_LIMITS_KEV = (20.0, 3000.0)
 DISC, CLEANING, CRYSTAL = "Stereo.Disc", "Stereo.Cleaning", "Stereo.Crystal"
+MAPS_OF_CLEANING = ("dose", "reversed_rows", "bright_field", "vacuum")
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
 SERPENTINE_CUT = (
     "This is a serpentine scan that was cropped along x or binned, which mixes positions from both "
@@ -355,7 +356,7 @@ def _carry_cleaning(source, sliced, taken: tuple) -> None:
     """Cut the maps of the cleaning as the scan was cut; what is no scan has none."""
     found = cleaning(source)
     if len(taken) != 2 or not all(isinstance(index, slice) for index in taken):
-        write_cleaning(sliced, Cleaning(found.notes, found.dark_level, found.spike_ceiling))
+        write_cleaning(sliced, changed(found, **dict.fromkeys(MAPS_OF_CLEANING)))
         return
     write_cleaning(sliced, found.part(taken))
     columns = np.arange(source.data.shape[1])[taken[1]]

@@ -95,6 +95,81 @@ def test_a_flickering_current_is_divided_out(shape):
     assert total.std() / total.mean() < 0.025
 
 
+def rough_with_a_particle():
+    """Return a transmission (Ny, Nx) with a white roughness of 2 %, and a particle of 17 %."""
+    y, x = np.indices(SHAPE)
+    particle = 0.17 * np.exp(-((y - 18) ** 2 + (x - 20) ** 2) / 8)
+    return np.random.default_rng(6).normal(1, 0.02, SHAPE) - particle
+
+
+def test_a_rough_specimen_is_not_taken_for_flicker():
+    transmission = rough_with_a_particle()[..., None, None]
+    counts = np.random.default_rng(7).poisson(transmission * DISC + 20 * (1.15 - transmission))
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        assert "between positions" not in notes(calibrated(counts))
+
+
+def test_flicker_that_may_be_roughness_warns_and_spares_a_particle():
+    transmission = rough_with_a_particle()
+    counts = np.random.default_rng(7).poisson(transmission[..., None, None] * DISC)
+    with pytest.warns(UserWarning, match=r"rough specimen.*clean=False"):
+        scan = calibrated(counts)
+    total = scan.virtual_stereo("light field", direction=0.0, rotation=0.0).data.sum(axis=0)
+    assert 1 - total[17:20, 19:22].mean() / np.median(total) > 0.11  # of 0.14
+
+
+def test_a_current_that_jumps_within_rows_is_divided_out():
+    jumps = np.zeros(SHAPE)
+    jumps[[4, 5, 13, 20, 27], [11, 30, 22, 8, 17]] = -0.15, 0.15, -0.2, 0.2, -0.12
+    current = np.exp(np.cumsum(jumps)).reshape(*SHAPE, 1, 1)
+    counts = np.random.default_rng(4).poisson(current * EXPECTED.mean(axis=(0, 1)))
+    with pytest.warns(UserWarning, match="jumps within rows, 5 times"):
+        scan = calibrated(counts)
+    total = scan.virtual_stereo("light field", direction=0.0, rotation=0.0).data.sum(axis=0)
+    for axis in (0, 1):
+        assert np.abs(np.diff(np.log(total), axis=axis)).max() < 0.06
+
+
+def test_many_small_jumps_of_the_current_are_named():
+    rng = np.random.default_rng(8)
+    is_high = np.cumsum(rng.random(SHAPE) < 0.04) % 2 == 1
+    current = 1 + 0.04 * is_high.reshape(*SHAPE, 1, 1)
+    with pytest.warns(UserWarning, match="jumps? within rows"):
+        calibrated(rng.poisson(current * EXPECTED.mean(axis=(0, 1))))
+
+
+def test_cleaning_can_be_switched_off_and_stays_off():
+    counts = put(np.s_[:, 0], 4 * COUNTS[:, 0], FAULTS["spikes"][0]) + 500
+    scan = Diffraction4DStereo(counts).calibrate_disc(60, descan=False, clean=False)
+    assert notes(scan.calibrate_disc(50, descan=False)) == "The cleaning is switched off."
+    masks = np.array([np.indices((SIZE, SIZE))[1] > 25, DISTANCE < 30])
+    views = scan.virtual_stereo(masks=masks, rotation=0.0).data
+    np.testing.assert_array_equal(views[1], counts.sum(axis=(2, 3)))
+    assert "dark level" in notes(scan.calibrate_disc(60, clean=True))
+
+
+def subtracted_in_place(scan):
+    scan.data = scan.data - 500.0
+    return scan
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda scan: scan - 500.0,
+        lambda scan: scan / 6,
+        lambda scan: scan * 3.0,
+        subtracted_in_place,
+    ],
+    ids=["subtracted", "divided", "multiplied", "in place"],
+)
+@pytest.mark.parametrize("lazy", [False, True])
+def test_the_cleaning_follows_arithmetic(change, lazy):
+    scan = calibrated(FAULTS["spikes"][0] * 6 + 500)
+    assert contrast_error(change(scan.as_lazy() if lazy else scan))[0] < 0.05
+
+
 def test_faults_together_are_all_found():
     counts = dosed(np.random.default_rng(3).normal(1, 0.06, (36, 1, 1, 1)))
     counts[:, 0] *= 8

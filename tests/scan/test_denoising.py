@@ -7,6 +7,8 @@ from scipy import ndimage
 
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.scan.cleaning import denoising
+from hyperspy_stereo.scan.cleaning.camera import Camera
+from hyperspy_stereo.signals.steps.denoising import _warn_if_slow
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 SPOT_A, SPOT_B = (3, 4), (12, 10)
@@ -27,8 +29,8 @@ def two_grains_and_vacuum():
 
 def test_the_noise_tells_the_value_of_an_electron():
     counts = np.random.default_rng(0).poisson(3.0, (8, 8, 16, 16))
-    assert denoising.variance_over_mean(7 * counts) == pytest.approx(7, rel=0.1)
-    assert denoising.variance_over_mean(0 * counts) == 0
+    assert Camera.of(7 * counts).noise_gain == pytest.approx(7, rel=0.1)
+    assert Camera.of(0 * counts).noise_gain == 0
 
 
 def test_patterns_come_out_better_than_by_any_blur_and_gain_no_spots():
@@ -81,6 +83,58 @@ def test_values_that_are_not_counts_need_their_gain():
     np.testing.assert_allclose(4 * scaled.data, Diffraction4DStereo(counts).denoise().data)
     with pytest.raises(ValueError, match="denoised already"):
         scaled.denoise()
+
+
+def error_of(clean, truth):
+    return np.mean((clean - truth) ** 2)
+
+
+@pytest.mark.parametrize("dark_level", [3, 100, -20])
+def test_a_dark_level_is_kept_and_changes_nothing_else(dark_level):
+    _, counts = two_grains_and_vacuum()
+    clean = Diffraction4DStereo(counts + dark_level).denoise()
+    assert clean.metadata.Stereo.Denoising.dark_level == dark_level
+    expected = Diffraction4DStereo(counts).denoise().data
+    np.testing.assert_allclose(clean.data - dark_level, expected, atol=1e-3)
+
+
+def test_a_camera_with_read_noise_and_a_dark_level_is_denoised():
+    truth, counts = two_grains_and_vacuum()
+    recorded = np.rint(12 * counts + np.random.default_rng(1).normal(300, 1.5, counts.shape))
+    clean = Diffraction4DStereo(recorded).denoise(gain=12).data
+    assert error_of(clean, 12 * truth + 300) < 0.1 * error_of(recorded, 12 * truth + 300)
+
+
+def test_a_whole_gain_is_found():
+    _, counts = two_grains_and_vacuum()
+    with pytest.warns(ImageQualityWarning, match="multiples of 3"):
+        clean = Diffraction4DStereo(3 * counts + 50).denoise().data
+    np.testing.assert_allclose(
+        clean, 3 * Diffraction4DStereo(counts).denoise().data + 50, atol=1e-2
+    )
+
+
+def test_a_detector_that_spreads_its_electrons_is_denoised():
+    truth = 30 * two_grains_and_vacuum()[0]
+    blur = (0, 0, 0.8, 0.8)
+    recorded = np.rint(ndimage.gaussian_filter(1.0 * np.random.default_rng(1).poisson(truth), blur))
+    clean = Diffraction4DStereo(recorded).denoise()
+    assert clean.metadata.Stereo.Denoising.point_spread == pytest.approx(0.8, abs=0.25)
+    truth = ndimage.gaussian_filter(truth, blur)
+    assert error_of(clean.data, truth) < 0.2 * error_of(recorded, truth)
+
+
+def test_spikes_do_not_spread():
+    truth, counts = two_grains_and_vacuum()
+    spiked = counts.copy()
+    spiked[[2, 6, 9], [3, 9, 14], [1, 8, 14], [14, 8, 2]] = 60_000
+    error = error_of(Diffraction4DStereo(spiked).denoise().data, truth)
+    assert error < 1.1 * error_of(Diffraction4DStereo(counts).denoise().data, truth)
+
+
+def test_long_work_is_announced_before_it_begins():
+    with pytest.warns(UserWarning, match=r"will take about \d+ minutes"):
+        _warn_if_slow((2048, 2048, 256, 256))
 
 
 def test_bad_input_is_refused():

@@ -92,3 +92,18 @@ def test_descan_is_not_taken_for_a_grain():
     scan = Diffraction4DStereo(np.random.default_rng(0).poisson(patterns + 0.1))
     region = np.asarray(scan.regions(2, show_progressbar=False)[1])
     assert (region == is_left[..., 0, 0]).mean() > 0.97
+
+
+def test_a_dark_level_and_spikes_change_neither_regions_nor_detector():
+    left = np.indices((16, 16))[1] < 7
+    expected = np.full((16, 16, 16, 16), 0.5)
+    expected[left, :, :8] = 1.5
+    counts = np.random.default_rng(0).poisson(expected)
+    faulty = counts + 200
+    faulty[[2, 9, 12], [3, 11, 5], [1, 8, 14], [14, 8, 2]] = 60_000
+    scan = Diffraction4DStereo(faulty)
+    assert (scan.regions(2)[1] == left).all()
+    clean = Diffraction4DStereo(counts).best_detector(left, ~left)
+    for each in (scan, scan.as_lazy()):
+        detector = each.best_detector(left, ~left)
+        assert detector.contrast_to_noise == pytest.approx(clean.contrast_to_noise, rel=0.02)

@@ -195,6 +195,8 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
         "Lines were traced in the volume of the U-Net, and kept or discarded as a whole: a line "
         f"needed {' and '.join(limits)}"
     )
+    if "gain" in stereo.get("Denoising", {}):  # neither the halves nor the estimates hold
+        return [f"{traced}."]
     if "estimated_recall" in settings:
         return [
             f"{traced}.",

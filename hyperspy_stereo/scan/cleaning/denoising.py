@@ -9,6 +9,7 @@ the mixture is that with which one part predicts the other best (A. Krull et al.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -17,6 +18,7 @@ from scipy import linalg, ndimage
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.scan.cleaning.camera import Camera
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -27,6 +29,7 @@ TILE_VALUES = 12e6  # positions times pixels; larger patterns get smaller tiles
 STRIP_PIXELS = 1024  # of the detector, whose estimates are in memory at once
 MIN_POSITIONS = 16  # of a tile that are not empty; fewer are left as they are
 MIN_ELECTRONS = 10  # of the median pattern, above which an empty one is no matter of chance
+SECONDS_PER_VALUE = 5e-7  # of a tile with its margin, by ``benchmarks scans patterns --time``
 
 INPUT_FRACTION = 0.8  # of the electrons; the others are to be predicted
 MAX_COMPONENTS = 96
@@ -42,16 +45,14 @@ N_ESTIMATES = 10
 RIDGE = 10.0  # inverse of the variance that the weights of a mixture have a priori
 
 
-def denoise_patterns(stack: NDArray | Array, gain: float = 1.0) -> Array:
+def denoise_patterns(stack: NDArray | Array, gain: float, camera: Camera) -> Array:
     """Return the expected value of every pixel of a scan (Ny, Nx, H, W), as a lazy float32 array.
 
-    `gain` is the value that one electron adds to a pixel.
+    `gain` is the variance of a pixel over its mean: without a spread, the value of an electron.
     """
     import dask.array as da
 
-    n_pixels = stack.shape[2] * stack.shape[3]
-    side = int(np.clip(np.sqrt(TILE_VALUES / n_pixels) - 2 * TILE_MARGIN, *TILE_SIDES))
-    sides = [_tile_sides(size, side) for size in stack.shape[:2]]
+    sides = _tiling(stack.shape)
     chunks = (*sides, -1, -1)
     if isinstance(stack, np.ndarray):
         tiles = da.from_array(stack, chunks, name=False)  # a name would hash all the data
@@ -59,7 +60,21 @@ def denoise_patterns(stack: NDArray | Array, gain: float = 1.0) -> Array:
         tiles = da.rechunk(stack, chunks)
     margins = {axis: TILE_MARGIN if len(sides[axis]) > 1 else 0 for axis in (0, 1)}
     meta = np.empty((0, 0, 0, 0), np.float32)
-    return da.map_overlap(denoise_tile, tiles, depth=margins, boundary="none", meta=meta, gain=gain)
+    denoise = partial(denoise_tile, gain=gain, camera=camera)
+    return da.map_overlap(denoise, tiles, depth=margins, boundary="none", meta=meta)
+
+
+def expected_seconds(shape: tuple[int, ...]) -> float:
+    """Return the processor time that a scan of this shape takes, roughly."""
+    rows, columns = (sum(sides) + 2 * TILE_MARGIN * (len(sides) - 1) for sides in _tiling(shape))
+    return SECONDS_PER_VALUE * rows * columns * shape[2] * shape[3]
+
+
+def _tiling(shape: tuple[int, ...]) -> list[tuple[int, ...]]:
+    """Return the sizes of the tiles along both axes of a scan, without their margins."""
+    n_pixels = shape[2] * shape[3]
+    side = int(np.clip(np.sqrt(TILE_VALUES / n_pixels) - 2 * TILE_MARGIN, *TILE_SIDES))
+    return [_tile_sides(size, side) for size in shape[:2]]
 
 
 def _tile_sides(size: int, side: int) -> tuple[int, ...]:
@@ -68,38 +83,48 @@ def _tile_sides(size: int, side: int) -> tuple[int, ...]:
     return tuple(len(part) for part in np.array_split(np.arange(size), count))
 
 
-def denoise_tile(tile: NDArray, gain: float) -> NDArray:
+def denoise_tile(tile: NDArray, gain: float, camera: Camera) -> NDArray:
     """Return the expected value of every pixel of some patterns (Ny, Nx, H, W)."""
-    totals = np.asarray(tile.sum(axis=(2, 3), dtype=float)) / gain
-    if not np.isfinite(totals).all():
+    if not np.isfinite(tile.sum(dtype=float)):
         raise ValueError(
             "the scan contains pixels that are NaN or infinite: replace them first, for example "
             "by s.data = numpy.nan_to_num(s.data)."
         )
-    is_lit = np.asarray(tile.any(axis=(2, 3)))
-    if is_lit.any() and np.median(totals[is_lit]) < MIN_ELECTRONS:
+    counts = camera.counts(tile)
+    is_lit = np.asarray(tile.any(axis=(2, 3)) & counts.any(axis=(2, 3)))
+    if is_lit.any() and np.median(counts.sum(axis=(2, 3))[is_lit]) < MIN_ELECTRONS * gain:
         is_lit[:] = True
     if is_lit.sum() < MIN_POSITIONS:
         return tile.astype(np.float32)
-    patterns = np.divide(tile[is_lit], gain, dtype=np.float32)
+    patterns = counts[is_lit] / np.float32(gain)
+    del counts
     positions = np.argwhere(is_lit)
 
-    noise_level, weights = _learn_mixtures(patterns, positions)
-    result = np.zeros(tile.shape, np.float32)
+    noise_level, weights = _learn_mixtures(patterns, positions, camera.spread)
+    result = tile.astype(np.float32)
     for rows, estimates, classes in _estimates_by_strip(patterns, positions, noise_level):
-        result[is_lit, rows] = gain * _mix(estimates, classes, weights)
+        result[is_lit, rows] = gain * _mix(estimates, classes, weights) + camera.dark_level
     return result
 
 
-def _learn_mixtures(patterns: NDArray, positions: NDArray) -> tuple[float, NDArray]:
-    """Return the power of the strongest component of noise, and the weights for each class."""
+def _part_of_electrons(patterns: NDArray, spread: float) -> NDArray:
+    """Return a random `INPUT_FRACTION` of the electrons, each of which covers `spread` px."""
     rng = np.random.default_rng(0)
+    if spread:  # single electrons cannot be told apart, so their choice is imitated by noise
+        variance = INPUT_FRACTION * (1 - INPUT_FRACTION) * np.maximum(patterns, 0)
+        noise = _blur(rng.standard_normal(patterns.shape, np.float32), spread)
+        return INPUT_FRACTION * patterns + np.sqrt(variance) * noise / noise.std(axis=0)
     part = np.empty_like(patterns)
     for index, pattern in enumerate(patterns):
         electrons = np.rint(np.maximum(pattern, 0)).astype(np.int64)
         part[index] = rng.binomial(electrons, INPUT_FRACTION)
         part[index] += INPUT_FRACTION * (pattern - electrons)
+    return part
 
+
+def _learn_mixtures(patterns: NDArray, positions: NDArray, spread: float) -> tuple[float, NDArray]:
+    """Return the power of the strongest component of noise, and the weights for each class."""
+    part = _part_of_electrons(patterns, spread)
     # A part differs from its fraction of the whole by counting noise alone.
     noise = _gram_matrix(part - INPUT_FRACTION * patterns, patterns.mean(axis=0))
     noise_level = linalg.eigvalsh(noise)[-1] / (INPUT_FRACTION * (1 - INPUT_FRACTION))
@@ -228,15 +253,3 @@ def _mix(estimates: NDArray, classes: NDArray, weights: NDArray) -> NDArray:
     for estimate, weight in zip(estimates, weights.T, strict=True):
         mixture += estimate * weight.take(classes)
     return np.maximum(mixture, 0)
-
-
-def variance_over_mean(patterns: NDArray) -> float:
-    """Return the noise of patterns (Ny, Nx, H, W) as variance over mean: the value of an electron.
-
-    Contrast between adjacent positions raises it, and a detector that blurs lowers it.
-    """
-    patterns = np.asarray(patterns, np.float32)
-    longer_axis = int(patterns.shape[1] > patterns.shape[0])
-    variance = np.mean(np.diff(patterns, axis=longer_axis) ** 2, axis=(0, 1)) / 2
-    mean = patterns.mean(axis=(0, 1))
-    return float(np.median(variance[mean > 0] / mean[mean > 0])) if (mean > 0).any() else 0.0

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
-from hyperspy_stereo.scan.cleaning import detector_faults, scan_faults
+from hyperspy_stereo.scan.cleaning import detector_faults, dose, scan_faults
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
 from hyperspy_stereo.scan.cleaning.survey import Survey, survey_scan
 from hyperspy_stereo.scan.dead_pixels import (
@@ -29,6 +29,7 @@ MIN_DESCAN_SIDE = 8  # positions
 MAX_BRIGHT_PATTERNS = 0.2  # fraction of the scan above the ceiling; with more it was set too low
 MAX_HIDDEN_FRACTION = 0.02  # of the disc; more is worth a warning
 SCATTERING_RADIUS = 1.1  # disc radii
+SWITCH_OFF = "calibrate_disc(clean=False) leaves the data as they are."
 STACKLEVEL = 4  # of the caller of `calibrate_disc`, from a function that `clean_scan` calls
 
 
@@ -52,6 +53,8 @@ class Cleaning:
         Counts in the disc as they were recorded.
     vacuum : bool ndarray or None
         Positions without a specimen.
+    enabled : bool
+        False if the user has switched the cleaning off.
     """
 
     notes: tuple[str, ...] = ()
@@ -61,6 +64,7 @@ class Cleaning:
     reversed_rows: np.ndarray | None = None
     bright_field: np.ndarray | None = None
     vacuum: np.ndarray | None = None
+    enabled: bool = True
 
     def corrected(self, views: np.ndarray) -> np.ndarray:
         """Return views (..., Ny, Nx) with an even dose, in the order of the positions."""
@@ -102,8 +106,12 @@ def clean_scan(
     vacuum: np.ndarray | Array | None,
     known_bad: np.ndarray | None,
     descan: bool,
+    clean: bool = True,
 ) -> CleanScan:
-    """Find the disc and the faults of a scan in one pass; of a series or a pattern, its disc."""
+    """Find the disc and the faults of a scan in one pass; of a series or a pattern, its disc.
+
+    Without `clean`, the faults only serve to find the disc, and none is corrected or named.
+    """
     survey = survey_scan(stack) if stack.ndim == 4 else None
     mean = mean_pattern(stack) if survey is None else survey.mean
     source = mean if vacuum is None else mean_pattern(vacuum)
@@ -115,6 +123,7 @@ def clean_scan(
         )
     if known_bad is not None:
         bad |= known_bad
+    given_bad = bad.copy()
     notes: list[str] = []
     dark, ceiling = 0.0, None
     if survey is not None:
@@ -144,6 +153,8 @@ def clean_scan(
         notes.append(f"The disc is {excess:.0%} longer than wide; directions are corrected for it.")
 
     radii = disc_radii(mean.shape, disc, stretch)
+    if not clean:
+        return CleanScan(disc, None, plane, steady + dark, given_bad, _no_cleaning(survey, radii))
     hidden = detector_faults.shadows(mean, disc, radii)
     if survey is not None:
         hidden |= detector_faults.bright_seams(mean, radii, survey.n_above.size)
@@ -155,6 +166,15 @@ def clean_scan(
     if survey is not None:
         cleaning = _with_scan_faults(cleaning, survey, bad, radii, notes)
     return CleanScan(disc, stretch, plane, steady, bad, replace(cleaning, notes=tuple(notes)))
+
+
+def _no_cleaning(survey: Survey | None, radii: np.ndarray) -> Cleaning:
+    cleaning = Cleaning(notes=("The cleaning is switched off.",), enabled=False)
+    if survey is None:
+        return cleaning
+    in_disc = survey.reader.binned(radii < 1) > 0
+    bright_field = np.nansum(survey.thumbnails[:, :, in_disc], axis=2)
+    return replace(cleaning, bright_field=bright_field, dose=np.ones_like(bright_field))
 
 
 def _steady_pattern(
@@ -241,10 +261,16 @@ def _with_scan_faults(
     views = np.moveaxis(thumbnails, 2, 0)
     cleaning = replace(cleaning, dose=_dose_by_row(thumbnails[..., in_disc], notes))
     cleaning = _with_order(cleaning, cleaning.corrected(views[in_disc]), notes)
-    cleaning = _with_dose_by_position(cleaning, cleaning.corrected(views[in_disc]), notes)
-    views = cleaning.corrected(views)
     scattered = views[beyond].sum(axis=0) if beyond.any() else None
-    vacuum = scan_faults.find_vacuum(views[in_disc].sum(axis=0), scattered)
+    cleaning = _with_dose_by_position(cleaning, views[in_disc], scattered, notes)
+    even_bright_field = cleaning.corrected(bright_field)
+    if streaks := dose.streak_contrast(even_bright_field):
+        notes.append(f"Streaks of {streaks:.1%} remain along the rows.")
+        advice = "The current may jump within rows, and lines along x may be false; flash the tip."
+        warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL)
+    if scattered is not None:
+        scattered = cleaning.corrected(scattered)
+    vacuum = scan_faults.find_vacuum(even_bright_field, scattered)
     if not vacuum.any():
         return cleaning
     notes.append(f"{vacuum.mean():.0%} of the scan is vacuum, which does not count in a density.")
@@ -252,15 +278,21 @@ def _with_scan_faults(
 
 
 def _dose_by_row(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
-    """Return the dose (Ny, Nx) that flicker from row to row and flyback give."""
-    by_row = scan_faults.row_dose(thumbnails)[:, None].astype(np.float32)
+    """Return the dose (Ny, Nx) that jumps within rows, flicker between them and flyback give."""
+    within_rows = dose.dose_within_rows(thumbnails).astype(np.float32)
+    n_jumps = np.count_nonzero(np.diff(within_rows, axis=1))
+    if n_jumps:
+        thumbnails = thumbnails / within_rows[..., None]
+        notes.append(f"The current jumps within rows, {n_jumps} times; it is divided out.")
+        warnings.warn(f"{notes[-1]} {SWITCH_OFF}", ImageQualityWarning, stacklevel=STACKLEVEL + 1)
+    by_row = dose.row_dose(thumbnails, is_unsteady=n_jumps > 0)[:, None].astype(np.float32)
     if (by_row != 1).any():
         notes.append(f"The dose changes from row to row by {by_row.std():.1%}; it is divided out.")
-    is_flyback = scan_faults.flyback_columns(thumbnails.sum(axis=2) / by_row)
+    is_flyback = dose.flyback_columns(thumbnails.sum(axis=2) / by_row)
     if is_flyback.any():
         columns = ", ".join(str(column) for column in np.flatnonzero(is_flyback))
         notes.append(f"Flyback changes the dose of column {columns}, which copies its neighbour.")
-    return np.where(is_flyback, np.float32(np.nan), by_row)
+    return np.where(is_flyback, np.float32(np.nan), by_row * within_rows)
 
 
 def _with_order(cleaning: Cleaning, views: np.ndarray, notes: list[str]) -> Cleaning:
@@ -283,9 +315,25 @@ def _with_order(cleaning: Cleaning, views: np.ndarray, notes: list[str]) -> Clea
     return cleaning
 
 
-def _with_dose_by_position(cleaning: Cleaning, views: np.ndarray, notes: list[str]) -> Cleaning:
-    dose = scan_faults.position_dose(np.moveaxis(views, 0, 2)).astype(np.float32)
-    if (dose == 1).all():
+def _with_dose_by_position(
+    cleaning: Cleaning, views: np.ndarray, scattered: np.ndarray | None, notes: list[str]
+) -> Cleaning:
+    """Divide out the flicker of recorded views (K, Ny, Nx), unless it is the specimen's."""
+    thumbnails = np.moveaxis(cleaning.corrected(views), 0, 2)
+    flicker = dose.position_dose(thumbnails).astype(np.float32)
+    if (flicker == 1).all():
         return cleaning
-    notes.append(f"The dose changes between positions by {dose.std():.1%}; it is divided out.")
-    return replace(cleaning, dose=cleaning.dose * cleaning.in_order(dose))
+    is_current = dose.is_current(
+        flicker, None if scattered is None else cleaning.corrected(scattered)
+    )
+    if is_current is False:
+        return cleaning
+    notes.append(f"The dose changes between positions by {flicker.std():.1%}; it is divided out.")
+    if is_current is None:
+        warnings.warn(
+            f"{notes[-1]} A rough specimen would look the same, as too few electrons beyond the "
+            f"disc were recorded to tell it from a flickering current. {SWITCH_OFF}",
+            ImageQualityWarning,
+            stacklevel=STACKLEVEL + 1,
+        )
+    return replace(cleaning, dose=cleaning.dose * cleaning.in_order(flicker))

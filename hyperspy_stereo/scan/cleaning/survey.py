@@ -62,13 +62,8 @@ class Survey:
 
 def survey_scan(stack: np.ndarray | Array) -> Survey:
     """Read a scan once."""
-    middle = tuple(
-        slice(max((n - side) // 2, 0), (n + side) // 2)
-        for n, side in zip(stack.shape[:2], SAMPLE_SHAPE, strict=True)
-    )
     height, width = stack.shape[2:]
-    whole = FrameReader(range(height), range(width))
-    sample = read_patterns(stack[middle], whole, n_blocks=1).reshape(-1, height, width)
+    sample = sample_of(stack)
     ceiling = spike_ceiling(sample, is_counts=stack.dtype.kind != "f")
     n_stuck = int((sample > ceiling).all(axis=0).sum())
     reader = FrameReader(
@@ -85,6 +80,23 @@ def survey_scan(stack: np.ndarray | Array) -> Survey:
     for area, block in blocks:
         thumbnails[area], n_above[area] = block.patterns, block.n_spikes
     return Survey(_sums(blocks, stack.shape, BLOCKS_PER_SIDE), thumbnails, n_above, sample, reader)
+
+
+def middle_of_scan(shape: tuple[int, ...], sides: tuple[int, int] = SAMPLE_SHAPE) -> Area:
+    """Return so many rows and columns in the middle of a scan, or all that it has."""
+    rows, columns = (
+        slice(max((n - side) // 2, 0), min((n + side) // 2, n))
+        for n, side in zip(shape[:2], sides, strict=True)
+    )
+    return rows, columns
+
+
+def sample_of(stack: np.ndarray | Array, sides: tuple[int, int] = SAMPLE_SHAPE) -> np.ndarray:
+    """Return the patterns (n, H, W) in the `middle_of_scan` as they were recorded, in float32."""
+    height, width = stack.shape[2:]
+    whole = FrameReader(range(height), range(width))
+    middle = stack[middle_of_scan(stack.shape, sides)]
+    return read_patterns(middle, whole, n_blocks=1).reshape(-1, height, width)
 
 
 def block_sums(stack: np.ndarray | Array, n_blocks: int) -> np.ndarray:

@@ -10,6 +10,8 @@ import numpy as np
 
 from hyperspy_stereo.scan.bands import band_along, find_bands
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
+from hyperspy_stereo.scan.cleaning.stage import clean_scan
+from hyperspy_stereo.scan.cleaning.validity import levels_hold
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
 from hyperspy_stereo.scan.refocusing.flip import measure_flip
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
@@ -31,6 +33,19 @@ MAY_BE_MIRRORED = (
     "defocus_sign=1 if the specimen lies beyond the focus of the probe (overfocus), -1 if before "
     "it, or rotation=... from a calibration specimen."
 )
+
+
+def renew_cleaning(signal: Signal2D, show_progressbar: bool | None) -> None:
+    """Measure the faults of a calibrated scan again, if its values have changed since."""
+    if not signal.metadata.has_item(scan_state.CLEANING):
+        return
+    if levels_hold(signal.data, scan_state.clean_scan(signal)):
+        return
+    has_descan = signal.metadata.has_item("Stereo.Disc.descan")
+    with checks.progress(show_progressbar):
+        scan = clean_scan(signal.data, None, scan_state.dead_pixels(signal), has_descan)
+    scan_state.write(signal, scan_state.DISC, pattern=scan.pattern.astype(np.float32))
+    scan_state.write_cleaning(signal, scan.cleaning)
 
 
 def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float, dict]:

@@ -9,10 +9,11 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.denoising import denoised, image_noise
+from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.denoising import (
     MIN_POSITIONS,
     denoise_patterns,
-    variance_over_mean,
+    expected_seconds,
 )
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.detecting import plain
@@ -20,11 +21,13 @@ from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
 from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
 
 if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 PATTERN_GAIN = "Stereo.Denoising.gain"
-SAMPLE_SIDE = 8  # positions in the middle of a scan, whose values are checked at once
-MAX_EXCESS_NOISE = 5.0  # variance over that of counted electrons
+COUNTING_NOISE = (0.75, 2.0)  # variance over mean of counts, with some contrast between patterns
+MAX_QUIET_MINUTES = 10
 
 
 def denoised_views(
@@ -100,39 +103,72 @@ def denoised_scan(
             f"denoise() learns from {MIN_POSITIONS} patterns or more; this scan has {columns} x "
             f"{rows}. Give it a larger part of the scan."
         )
-    gain = _checked_gain(scan, gain)
-    tiles = denoise_patterns(scan.data, gain)
+    if gain is not None and checks.real_number(gain, "gain", "value of one electron") <= 0:
+        raise ValueError(f"gain is the value of one electron, and must be above 0; got {gain!r}.")
+    camera = Camera.of(scan.data)
+    gain = _gain_of(camera) if gain is None else float(gain)
+    _warn_if_slow(scan.data.shape)
+    tiles = denoise_patterns(scan.data, camera.noise_gain if camera.spread else gain, camera)
     clean = tiles if scan._lazy else np.empty(tiles.shape, tiles.dtype)
     if not scan._lazy:
         with checks.progress(show_progressbar, minimum=2.0):
             # Other processes would fill copies of the array.
             tiles.store(clean, lock=False, scheduler="threads")
     result = scan._deepcopy_with_new_data(clean)
-    result.metadata.set_item(PATTERN_GAIN, gain)
+    scan_state.write(result, "Stereo.Denoising", gain=gain, dark_level=camera.dark_level)
+    scan_state.write(result, "Stereo.Denoising", point_spread=camera.spread)
     return log.recorded_in(result, "denoise")
 
 
-def _checked_gain(scan: Diffraction4DStereo, gain: float | None) -> float:
-    """Return the value of one electron, after a comparison with the noise of a few patterns."""
-    if gain is not None and checks.real_number(gain, "gain", "value of one electron") <= 0:
-        raise ValueError(f"gain is the value of one electron, and must be above 0; got {gain!r}.")
-    top, left = (max((size - SAMPLE_SIDE) // 2, 0) for size in scan.data.shape[:2])
-    sample = np.asarray(scan.data[top : top + SAMPLE_SIDE, left : left + SAMPLE_SIDE], np.float32)
-    checks.finite_image(sample, "the middle of the scan")
-    apparent_gain = variance_over_mean(sample)
+def _gain_of(camera: Camera) -> float:
+    """Return the value of one electron as the noise shows it, and warn unless that is 1."""
     advice = (
-        f"Give the value of one electron; the noise suggests denoise(gain={apparent_gain:.2g})."
+        f"Give the value of one electron; the noise suggests denoise(gain={camera.noise_gain:.2g})."
     )
-    if gain is None and (sample.min() < 0 or (sample != np.rint(sample)).any()):
+    if camera.noise_gain and not camera.quantum:
         raise ValueError(
-            "the patterns are not counts of electrons: some values are negative or not whole. "
-            + advice
+            f"the patterns are not counts of electrons: values are not whole. {advice}"
         )
-    if gain is None and apparent_gain > MAX_EXCESS_NOISE:
+    lowest, highest = COUNTING_NOISE
+    if camera.quantum > 1 and camera.noise_gain > lowest * camera.quantum:
+        gain = camera.quantum
+        fact = f"All values are multiples of {gain:g}, which is taken as the gain."
+    elif camera.spread:
+        return camera.noise_gain
+    elif 0 < camera.noise_gain < lowest:
+        gain = camera.noise_gain
+        fact = f"The pixels have {gain:.2g} times the variance of counts, taken as their gain."
+    elif camera.noise_gain > highest:
+        gain = 1.0
+        fact = (
+            f"Adjacent patterns differ {camera.noise_gain:.2g} times as much (in variance) as "
+            "counted electrons would, and this is kept as contrast."
+        )
+    else:
+        return 1.0
+    warnings.warn(f"{fact} {advice}", ImageQualityWarning, stacklevel=4)
+    return gain
+
+
+def _warn_if_slow(shape: tuple[int, ...]) -> None:
+    from dask.system import CPU_COUNT
+
+    minutes = expected_seconds(shape) / CPU_COUNT / 60
+    if minutes > MAX_QUIET_MINUTES:
         warnings.warn(
-            f"Adjacent patterns differ {apparent_gain:.0f} times as much (in variance) as counted "
-            f"electrons would, and this is kept as contrast. {advice}",
+            f"Denoising this scan will take about {minutes:.0f} minutes on {CPU_COUNT} cores. Bin "
+            "the patterns by s.rebin(scale=(1, 1, 2, 2)), or take a part by s.inav[...].",
+            UserWarning,
+            stacklevel=4,
+        )
+
+
+def warn_if_denoised(signal: Signal2D, consequence: str) -> None:
+    """Warn if a scan or its views are of denoised patterns, which `consequence` explains."""
+    if signal.metadata.has_item(PATTERN_GAIN):
+        warnings.warn(
+            f"The patterns are denoised, and their noise is no longer independent: {consequence}. "
+            "Use the recorded scan.",
             ImageQualityWarning,
             stacklevel=4,
         )
-    return 1.0 if gain is None else float(gain)

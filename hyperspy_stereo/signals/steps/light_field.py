@@ -45,6 +45,7 @@ def detect_cores(
     from hyperspy_stereo.lines.light_field.views import Views
     from hyperspy_stereo.neural.device import device_for_volumes
     from hyperspy_stereo.signals.steps import core_networks
+    from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
 
     if unknown := sorted(set(settings) - {"weights", "device"}):
         raise TypeError(
@@ -64,6 +65,7 @@ def detect_cores(
             CalibrationWarning,
             stacklevel=5,
         )
+    warn_if_denoised(views, "the lines will seem surer than they are")
     device = device_for_volumes(settings.get("device"))
     weights = settings.get("weights", core_networks.DEFAULT_WEIGHTS)
     network, info = core_networks.load_network(weights, device)

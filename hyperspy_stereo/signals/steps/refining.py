@@ -27,6 +27,7 @@ from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, projecting
 from hyperspy_stereo.signals.steps.crystal import orienting
+from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ def refined_network(
 ) -> DislocationNetwork:
     """See `Diffraction4DStereo.refine`."""
     _check_inputs(scan, lines)
+    warn_if_denoised(scan, "the probabilities of the Burgers vectors do not hold")
     step, energy = _step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
     foil, is_checked = _orientation(scan, lines, foil)
