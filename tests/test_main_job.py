@@ -19,7 +19,8 @@ def test_the_truth_scores_in_full_and_a_wrong_depth_does_not():
         return truth.score(DislocationNetwork(points, line_index, pixel_size=truth.step))
 
     assert score(points)[:2] == (1, 1)
-    assert max(score(points + np.array([0, 0, 40]))[:2]) < 0.2
+    assert score(points + np.array([0, 0, 40])).offset == pytest.approx(40, abs=1)
+    assert max(score(points * (1, 1, -1))[:2]) < 0.5
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -32,6 +33,7 @@ def test_most_lines_are_found_at_their_depth_without_a_warning(seed):
     assert score.found > 0.7
     assert score.right > 0.87
     assert score.depth_error < 6.5  # nm
+    assert abs(score.offset) < 6.5
     assert scan.metadata.Stereo.scan_rotation == pytest.approx(truth.scan_rotation, abs=4)
 
 

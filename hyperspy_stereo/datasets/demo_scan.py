@@ -34,6 +34,7 @@ class Score(NamedTuple):
     found: float  # fraction of the visible length in the scan that is found at the right depth
     right: float  # fraction of the reported points that are on a true line, at its depth
     depth_error: float  # nm, median of the points that are on a true line in the image
+    offset: float  # nm by which all lines together are too deep; the others are without it
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,8 +57,9 @@ class TrueFoil:
         points = network.points_in_scan
         offsets = _depth_offsets(points, true_lines)
         if not np.isfinite(offsets).any():
-            return Score(0.0, 0.0, np.nan)
-        points = points - (0, 0, np.median(offsets[np.isfinite(offsets)]))
+            return Score(0.0, 0.0, np.nan, np.nan)
+        offset = float(np.median(offsets[np.isfinite(offsets)]))
+        points = points - (0, 0, offset)
         found_lines = [points[network.line_index == line] for line in range(network.n_lines)]
 
         missed_by = self.step * np.abs(_depth_offsets(true_points[in_scan], found_lines))
@@ -67,6 +69,7 @@ class TrueFoil:
             found=float(np.mean(missed_by < tolerance)),
             right=float(np.mean(errors < tolerance)),
             depth_error=float(np.median(errors[np.isfinite(errors)])),
+            offset=self.step * offset,
         )
 
 

@@ -193,12 +193,18 @@ def shared(runs: Runs, moves: NDArray) -> Delayed:
 
 
 def _sum_piece(file=None, masks=None, block_info=None) -> NDArray:
-    """Sums of the frames of one task under masks; only the rows under them are read."""
+    """Sums of the frames of one task under masks."""
     scan = file.shape[:-2]
     start, stop = block_info[None]["array-location"][1]
     frames = np.arange(np.prod(scan)).reshape(scan)[start:stop].ravel()
     runs, all_moves = masks
-    moves, out = all_moves.reshape(-1, 3)[frames], np.zeros((len(frames), runs.n_views))
+    sums = sum_frames(file, frames, runs, all_moves.reshape(-1, 3)[frames])
+    return sums.T.reshape(block_info[None]["chunk-shape"])
+
+
+def sum_frames(file: FrameFile, frames: NDArray, runs: Runs, moves: NDArray) -> NDArray:
+    """Return the sums (n, V) of frames, numbered row by row; only rows under masks are read."""
+    out = np.zeros((len(frames), runs.n_views))
     window = window_of(runs, moves, gap=_GAP_ROWS)
     rows = window.rows
     if file.flipped:
@@ -206,7 +212,7 @@ def _sum_piece(file=None, masks=None, block_info=None) -> NDArray:
     if window.spans:
         where = rows, -file.corner[1], file.shape[-1], runs.table, runs.weights, moves
         _sum_rows(file, frames, window.spans, *where, out)
-    return out.T.reshape(block_info[None]["chunk-shape"])
+    return out
 
 
 def _sum_rows(

@@ -68,7 +68,7 @@ def runs_of(masks: NDArray, fractions: ArrayLike = ((0.0, 0.0),)) -> Runs:
     )
 
 
-def _native(pixel, swap):
+def native(pixel, swap):
     # This and the next two are placeholders: compiled code calls their overloads.
     raise NotImplementedError
 
@@ -81,7 +81,7 @@ def _weighted_sum(row, weights, swap):
     raise NotImplementedError
 
 
-@overload(_native)
+@overload(native)
 def _native_typed(pixel, swap):
     """A pixel in the processor's byte order; `swap` is True, or None to compile no swap."""
     if isinstance(swap, types.NoneType) or pixel == types.uint8:
@@ -103,7 +103,7 @@ def _plain_sum_typed(row, swap):
     def summed(row, swap):
         total = kind(0)
         for i in range(row.size):
-            total = kind(total + kind(_native(row[i], swap)))
+            total = kind(total + kind(native(row[i], swap)))
         return float(total)
 
     return summed
@@ -117,7 +117,7 @@ def _weighted_sum_typed(row, weights, swap):
     def of_counts(row, weights, swap):
         total = kind(0)
         for i in range(row.size):
-            total += kind(_native(row[i], swap)) * weights[i]
+            total += kind(native(row[i], swap)) * weights[i]
         return float(total)
 
     def of_floats(row, weights, swap):
@@ -193,46 +193,6 @@ def sum_from_file(
         frames = buffer[:read]
         sum_under(frames, swap, rows, left, width, table, weights, moves[start:], out[start:])
     return positions.size
-
-
-@compiled(nogil=True, fastmath={"reassoc", "contract", "nsz"})
-def bin_frames(frames, swap, layout, limits, out, n_spikes, total):
-    """Bin frames and replace their spikes; see `FrameReader`.
-
-    They are also added to `total`, which may have a single row if it is not wanted.
-    """
-    left, flipped, binning = layout
-    ceiling, fill, max_spikes = limits
-    height, width = frames.shape[1], total.shape[1]
-    line = np.empty(width, np.float32)
-    for n in range(len(frames)):
-        count = 0
-        if ceiling < np.inf:
-            for y in range(height):
-                row = frames[n, y][left : left + width]
-                above = np.int32(0)
-                for x in range(width):
-                    above = np.int32(above + (np.float32(_native(row[x], swap)) > ceiling))
-                count += above
-        limit = ceiling if count <= max_spikes else np.float32(np.inf)
-        n_spikes[n] = count
-        for bin_y in range(out.shape[1]):
-            for x in range(width):
-                line[x] = 0
-            for y in range(bin_y * binning, min((bin_y + 1) * binning, height)):
-                row = frames[n, height - 1 - y if flipped else y][left : left + width]
-                sums = total[min(y, len(total) - 1)]
-                for x in range(width):
-                    value = np.float32(_native(row[x], swap))
-                    value = fill if value > limit else value
-                    line[x] += value
-                    sums[x] += value
-            bins = out[n, bin_y]
-            for bin_x in range(len(bins)):
-                bins[bin_x] = line[bin_x * binning]
-            for offset in range(1, binning):
-                for bin_x in range((width - offset + binning - 1) // binning):
-                    bins[bin_x] += line[bin_x * binning + offset]
 
 
 # A copy of this size stays in a core's second-level cache.

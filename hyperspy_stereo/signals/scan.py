@@ -154,7 +154,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.write_convergence_angle(self, angle)
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
         fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
-        scan_state.write(self, scan_state.DISC, vacuum=fitted_to)
+        scan_state.write(self, scan_state.DISC, vacuum=fitted_to, bin_origin=None)
         scan_state.write_disc(self, disc.centre, radius=disc.radius, edge_width=disc.edge_width)
         scan_state.write(self, scan_state.DISC, descan=scan.descan, stretch=scan.stretch)
         scan_state.write(self, scan_state.DISC, pattern=scan.pattern.astype(np.float32))
@@ -585,6 +585,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         # A foil without lines has little to calibrate by, and shows none at any angles.
         direction = 0.0 if known("Stereo.kikuchi_azimuth") is None else "auto"
         rotation = known("Stereo.scan_rotation", default=0.0)
+        with checks.progress(show_progressbar):
+            scan_state.disc_frames(self).keep_in_memory()
         views = projecting.light_field_views(self, direction, rotation, show_progressbar)
         if views._lazy:
             views = in_memory(views, show_progressbar)

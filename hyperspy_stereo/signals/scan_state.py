@@ -18,6 +18,7 @@ from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
+from hyperspy_stereo.scan.cleaning.kept_disc import follow_crop
 from hyperspy_stereo.scan.cleaning.stage import Cleaning, CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.descan import mean_pattern
@@ -28,7 +29,6 @@ from hyperspy_stereo.warning_classes import withdraw_warnings
 BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
 ENERGY_LIMITS_KEV = (20.0, 3000.0)
 DISC, CLEANING, CRYSTAL = "Stereo.Disc", "Stereo.Cleaning", "Stereo.Crystal"
-MAPS_OF_CLEANING = ("dose", "reversed_rows", "bright_field", "vacuum")
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
 SERPENTINE_CUT = (
     "This is a serpentine scan that was cropped along x or binned, which mixes positions from both "
@@ -267,7 +267,8 @@ def clean_scan(signal) -> CleanScan:
         )
     pattern = mean_pattern(signal.data) if state.pattern is None else state.pattern
     bad = np.zeros(pattern.shape, bool) if bad is None else bad
-    return CleanScan(state.disc, state.stretch, state.descan, pattern, bad, found)
+    x, y = (int(px) for px in signal.metadata.get_item(f"{DISC}.bin_origin", default=(0, 0)))
+    return CleanScan(state.disc, state.stretch, state.descan, pattern, bad, found, (x, y))
 
 
 def disc_frames(signal) -> DiscFrames:
@@ -349,14 +350,17 @@ def carry(source, sliced, taken: tuple) -> None:
         write(sliced, DISC, descan=plane * (*scan_steps[::-1], 1) if all(scan_steps) else None)
     top, left = (t.indices(n)[0] for t, n in zip(pattern, source.data.shape[-2:], strict=True))
     mean = None if mean is None else np.asarray(mean)[pattern].copy()
+    bin_origin = np.subtract(node.get_item("bin_origin", default=(0, 0)), (left, top)).tolist()
     write_disc(sliced, centre - (left, top), pattern=mean)
+    write(sliced, DISC, bin_origin=bin_origin if any(bin_origin) else None)
+    follow_crop(source.data, sliced.data, taken)
 
 
 def _carry_cleaning(source, sliced, taken: tuple) -> None:
     """Cut the maps of the cleaning as the scan was cut; what is no scan has none."""
     found = cleaning(source)
     if len(taken) != 2 or not all(isinstance(index, slice) for index in taken):
-        write_cleaning(sliced, changed(found, **dict.fromkeys(MAPS_OF_CLEANING)))
+        write_cleaning(sliced, found.without_maps())
         return
     write_cleaning(sliced, found.part(taken))
     columns = np.arange(source.data.shape[1])[taken[1]]
@@ -382,6 +386,8 @@ def _carry_binned_cleaning(source, binned, factors: np.ndarray) -> None:
             None if found.vacuum is None else resize_local_mean(1.0 * found.vacuum, shape) > 0.5
         )
         bright_field = resize_local_mean(found.bright_field, shape) * np.prod(factors[:-2])
+        if found.has_spikes is not None:
+            found = changed(found, has_spikes=resize_local_mean(1.0 * found.has_spikes, shape) > 0)
         found = changed(found, dose=dose, bright_field=bright_field, vacuum=vacuum)
     write_cleaning(binned, found)
 
@@ -427,3 +433,4 @@ def carry_binned(source, binned, crop: bool) -> None:
         write(binned, DISC, pattern=mean.data)
     radius, edge_width = float(known.radius) / px, float(known.edge_width) / px
     write_disc(binned, (centre + 0.5) / px - 0.5, radius=radius, edge_width=edge_width)
+    write(binned, DISC, bin_origin=None)

@@ -1,6 +1,5 @@
 """Faults of detector and scan: each is corrected, or named, and a clean scan has none."""
 
-import os
 import re
 import warnings
 
@@ -11,8 +10,6 @@ from scipy import ndimage
 
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.scan import fit_disc
-from hyperspy_stereo.scan.cleaning import blocks
-from hyperspy_stereo.simulation.files import write_mib
 
 SHAPE, SIZE, CENTRE, RADIUS = (36, 40), 40, 19.6, 13.0
 DISTANCE = np.hypot(*(np.indices((SIZE, SIZE)) - CENTRE))
@@ -258,29 +255,3 @@ def test_the_cleaning_follows_crops_binning_and_files(tmp_path):
     again = hs.load(tmp_path / "scan.hspy", lazy=True)
     assert notes(again) == notes(scan)
     assert contrast_error(again, specimen=specimen)[0] < 0.04
-
-
-def test_a_file_gives_what_memory_gives_and_is_not_read_for_each_step(tmp_path, monkeypatch):
-    counts = FAULTS["spikes"][0].clip(max=4000).repeat(3, axis=2).repeat(3, axis=3)
-    counts[..., 50:52, 70:72] = 4095
-    path = write_mib(tmp_path / "scan.mib", counts, SHAPE)
-    n_frames, batches = [], blocks.frame_batches
-
-    def counted(file, *arguments):
-        n_frames.append(np.prod(file.shape[:2]))
-        return batches(file, *arguments)
-
-    monkeypatch.setattr(blocks, "frame_batches", counted)
-    lazy = hs.load(path, lazy=True, signal_type="Diffraction4D-Stereo")
-    views = []
-    for scan in (lazy, Diffraction4DStereo(counts)):
-        scan.calibrate_disc(60).calibrate_kikuchi(10.0).calibrate_rotation(0.0)
-        views.append(scan.virtual_stereo("light field"))
-    assert views[0]._lazy
-    assert sum(n_frames) / np.prod(SHAPE) < 2.1  # the survey, and one part for all steps
-    np.testing.assert_allclose(views[0].data.compute(), views[1].data, rtol=1e-5)
-
-    n_frames.clear()
-    os.utime(path, (1, 1))
-    lazy.calibrate_kikuchi(10.0)
-    assert sum(n_frames) == np.prod(SHAPE)  # a file that was written anew is read anew

@@ -9,7 +9,8 @@ import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.cleaning import detector_faults
-from hyperspy_stereo.scan.cleaning.survey import max_spikes, sample_of, spike_ceiling
+from hyperspy_stereo.scan.cleaning.frame_reader import max_spikes
+from hyperspy_stereo.scan.cleaning.survey import sample_of, spike_ceiling
 
 if TYPE_CHECKING:
     from dask.array import Array

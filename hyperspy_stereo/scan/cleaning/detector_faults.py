@@ -60,6 +60,12 @@ def stuck_pixels(sample: np.ndarray, clipped_at: float = np.inf) -> np.ndarray:
     return (rate == 0) & (around > NOISY_RATE) & (sample[0] != clipped_at) & (differs | is_inside)
 
 
+def stuck_or_hot_pixels(sample: np.ndarray, ceiling: float) -> np.ndarray:
+    """Return the pixels (H, W) that are stuck, or above the ceiling in most patterns."""
+    is_hot = np.mean(sample > ceiling, axis=0) > 0.5
+    return is_hot | stuck_pixels(sample, clipped_at=saturation(sample)[0])
+
+
 def dark_level(sample: np.ndarray, mean: np.ndarray, bad: np.ndarray, ceiling: float) -> float:
     """Return what pixels read without electrons, or 0 if that is too little to matter.
 

@@ -2,87 +2,128 @@
 
 from __future__ import annotations
 
-from dataclasses import astuple, dataclass, replace
-from pathlib import Path
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, TypeVar
 
+import dask
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.scan.cleaning.blocks import (
-    Area,
-    FrameReader,
-    joined,
-    map_blocks,
-    part_of,
-    read_patterns,
-)
+from hyperspy_stereo.scan.cleaning.blocks import Area, joined, map_blocks, part_of
 from hyperspy_stereo.scan.cleaning.detector_faults import beyond_repair
-from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, rounding_matrix
+from hyperspy_stereo.scan.cleaning.disc_window import (
+    disc_binning,
+    fits_in_memory,
+    used_radius,
+    window_around,
+)
+from hyperspy_stereo.scan.cleaning.ellipse import rounding_matrix
+from hyperspy_stereo.scan.cleaning.frame_kernels import sum_small_masks
+from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader, read_patterns
+from hyperspy_stereo.scan.cleaning.kept_disc import (
+    KeptDisc,
+    assembled,
+    compact,
+    has_room_for,
+    keep,
+    kept_disc,
+)
 from hyperspy_stereo.scan.cleaning.stage import CleanScan
-from hyperspy_stereo.scan.cleaning.survey import max_spikes
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
-from hyperspy_stereo.scan.direct_reading import FrameFile, untouched_file
+from hyperspy_stereo.scan.direct_reading import FrameFile
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.kernels import Runs, sum_block
-from hyperspy_stereo.scan.projection import finished_views, placed_masks, project
+from hyperspy_stereo.scan.kernels import Runs
+from hyperspy_stereo.scan.projection import finished_views, placed_masks
+from hyperspy_stereo.threads import in_threads
 
 if TYPE_CHECKING:
     from dask.array import Array
+    from scipy.sparse import csr_array
 
-MAX_RADIUS_PX = 28.0  # larger discs are binned: no view is narrower than a pixel of this one
-USED_RADIUS = 0.96  # of the disc; no calibration looks further out
+Result = TypeVar("Result")
+
 # A calibration reads a scan whole up to the first side, and else a part of this fraction of each
 # side, within the limits.
 WHOLE_SIDE, PART_FRACTION, PART_LIMITS = 128, 0.375, (96, 144)
 
-_latest_part: dict[str, np.ndarray] = {}  # of a file: each step of a calibration asks for it
+
+@dataclass(frozen=True, eq=False)
+class BinCorrection:
+    """What is done to patterns once they are binned.
+
+    Attributes
+    ----------
+    dark : (h, w) ndarray or None
+        Dark level of each bin, which is subtracted.
+    rounding : sparse array or None
+        Resamples a flattened pattern so that its disc is round.
+    """
+
+    dark: np.ndarray | None
+    rounding: csr_array | None
+
+    def applied_to(self, patterns: np.ndarray) -> np.ndarray:
+        """Return the corrected patterns (..., h, w); these themselves if there is nothing to do."""
+        if self.dark is not None:
+            patterns = patterns - self.dark
+        if self.rounding is not None:
+            flat = patterns.reshape(-1, self.rounding.shape[1]).astype(np.float32)
+            patterns = np.ascontiguousarray(flat @ self.rounding.T).reshape(patterns.shape)
+        return patterns
 
 
 @dataclass(frozen=True, eq=False)
 class DiscFrames:
-    """A scan seen through a `FrameReader`; disc, descan, pattern and `dead` are in its pixels."""
+    """A scan seen through a `FrameReader`; disc, descan, pattern and `dead` are in its pixels.
+
+    Of a lazy scan, the patterns come from memory if they are kept, and are the same as if not.
+    """
 
     stack: np.ndarray | Array
     scan: CleanScan
     reader: FrameReader
+    correction: BinCorrection
+    is_needed: np.ndarray  # (H, W), the pixels of the detector that any view or calibration uses
     disc: Disc
     descan: np.ndarray | None
     pattern: np.ndarray
     dead: np.ndarray | None  # pixels of masks that meet a hidden pixel somewhere in the scan
 
     @classmethod
-    def of(
-        cls, stack: np.ndarray | Array, scan: CleanScan, max_radius: float = MAX_RADIUS_PX
-    ) -> DiscFrames:
-        """Describe the disc of a scan, binned to a radius of at most `max_radius` px."""
-        disc = scan.disc
-        binning = int(np.ceil(disc.radius / max_radius))
+    def of(cls, stack: np.ndarray | Array, scan: CleanScan) -> DiscFrames:
+        """Describe the disc of a scan."""
+        disc, cleaning = scan.disc, scan.cleaning
+        binning = disc_binning(disc.radius)
         stretch = np.eye(2) if scan.stretch is None else scan.stretch
         wander = np.zeros(2)
         if scan.descan is not None:
             wander = np.abs(scan.descan[:, :2]) @ stack.shape[1::-1] / 2
-        half_size = USED_RADIUS * disc.radius * max(np.linalg.norm(stretch, axis=1)) + wander + 1
-        first = np.floor(disc.centre - half_size).clip(min=0).astype(int)
-        n_bins = np.ceil((disc.centre + half_size + 1 - first) / binning).astype(int)
-        last = np.minimum(first + binning * n_bins, stack.shape[:1:-1])
-        rows, columns = range(first[1], last[1]), range(first[0], last[0])
-        reader = _repairing_reader(scan, rows, columns, binning)
+        half_size = used_radius(disc, scan.stretch) + wander
+        window = window_around(disc.centre, half_size, binning, stack.shape[2:], scan.bin_origin)
+        reader = FrameReader.repairing(*window, binning, scan.bad_pixels, cleaning.spike_ceiling)
+        rows, columns = np.indices(stack.shape[2:])
+        from_centre = np.hypot(columns - disc.centre[0], rows - disc.centre[1])
+        is_needed = from_centre < np.hypot(*wander) + half_size.max() + 2 * binning
+        is_needed &= np.isin(rows, reader.rows) & np.isin(columns, reader.columns)
 
-        x, y = (disc.centre - first + 0.5) / binning - 0.5
+        corner = reader.columns.start, reader.rows.start
+        x, y = (np.subtract(disc.centre, corner) + 0.5) / binning - 0.5
         binned_disc = Disc((x, y), disc.radius / binning, disc.edge_width / binning)
         descan = None if scan.descan is None else np.linalg.solve(stretch, scan.descan) / binning
         pattern = reader.binned(scan.pattern)
         hidden = reader.binned(beyond_repair(scan.bad_pixels, disc)) / reader.bin_area
+        rounding = None
         if scan.stretch is not None:
             rounding = rounding_matrix(reader.shape, binned_disc.centre, scan.stretch)
-            reader = replace(reader, rounding=rounding)
             pattern, hidden = ((rounding @ m.ravel()).reshape(m.shape) for m in (pattern, hidden))
+        dark = np.float32(cleaning.dark_level) * reader.bin_area if cleaning.dark_level else None
         dead = None
         if hidden.any():  # with the border of the shadow, whose copies would count twice
             shadow = ndimage.binary_dilation(hidden > 0.3)
             dead = dead_for_moving_masks(shadow, descan, stack.shape[:2])
-        return cls(stack, scan, reader, binned_disc, descan, pattern, dead)
+        correction = BinCorrection(dark, rounding)
+        return cls(stack, scan, reader, correction, is_needed, binned_disc, descan, pattern, dead)
 
     def on_detector(self, positions: np.ndarray) -> np.ndarray:
         """Return positions (n, 2) in these pixels as x and y on the detector."""
@@ -91,8 +132,52 @@ class DiscFrames:
         return offsets @ stretch.T + self.scan.disc.centre
 
     def views(self, masks: np.ndarray) -> np.ndarray | Array:
-        """Return the sums (V, Ny, Nx) under masks (V, h, w), before `Cleaning.corrected`."""
-        return _project_frames(self.stack, self.reader, masks, self.descan)
+        """Return the sums (V, Ny, Nx) under masks (V, h, w), before `Cleaning.corrected`.
+
+        Of a lazy scan they are lazy, unless its disc is kept.
+        """
+        like = np.broadcast_to(np.float32(0), (*self.stack.shape[:2], *self.reader.shape))
+        runs, moves, _ = placed_masks(masks, like, self.descan)
+        kept = self._kept(None)
+        if kept is None:
+            blocks = map_blocks(
+                self.stack, _sums_of_block, self.reader, self.correction, runs, moves
+            )
+            return joined(blocks, (len(masks),)).transpose(2, 0, 1)
+        views = np.empty((len(masks), *kept.shape[:2]), np.float32)
+
+        def sum_row(row: int) -> None:
+            views[:, row] = _sums_of_row(self.correction.applied_to(kept[row]), runs, moves[row])
+
+        in_threads(sum_row, range(len(kept)))
+        return views
+
+    def keep_in_memory(self) -> None:
+        """Read the disc of a lazy scan now, unless it is kept already or too large for that."""
+        if isinstance(self.stack, np.ndarray) or self._kept(None) is not None:
+            return
+        level = self.scan.cleaning.dark_level * self.reader.bin_area + self.pattern
+        typical_values = np.rint(level).clip(min=0) if self.stack.dtype.kind in "uib" else level
+        if fits_in_memory(self.stack, self.reader, typical_values):
+            rows = map_blocks(self.stack, _compact_patterns, self.reader)
+            areas, results = zip(*(block for row in rows for block in row), strict=True)
+            blocks = list(zip(areas, dask.compute(*results, traverse=False), strict=True))
+            keep(self.stack, KeptDisc(assembled(blocks), self.reader, has_spikes=True))
+
+    def remembered(self, kind: str, settings: tuple, make: Callable[[], Result]) -> Result:
+        """Return what `make` does; with a kept disc, it runs only once for the same `settings`."""
+        kept = kept_disc(self.stack)
+        if kept is None:
+            return make()
+        calibration = {**vars(self.scan), "cleaning": vars(self.scan.cleaning)}
+        key = dask.base.tokenize(settings, calibration)
+        if kind in kept.results and kept.results[kind][0] == key:
+            return kept.results[kind][1]
+        kept.results.pop(kind, None)  # before another takes its memory
+        result = make()
+        if has_room_for(result):
+            kept.results[kind] = key, result
+        return result
 
     def part(self) -> tuple[np.ndarray, np.ndarray | None]:
         """Return the clean patterns (ny, nx, h, w) of the part to calibrate on, and its descan."""
@@ -103,22 +188,25 @@ class DiscFrames:
                 (a.start + a.stop - n) / 2 for a, n in zip(area, self.stack.shape, strict=False)
             ]
             descan = np.column_stack([descan[:, :2], descan @ (*middle[::-1], 1)])
-        patterns = np.moveaxis(self._patterns_of(area), (0, 1), (2, 3))
-        patterns = self.scan.cleaning.part(area).corrected(patterns)
+        patterns = self.correction.applied_to(self._patterns_of(area).astype(np.float32))
+        patterns = self.scan.cleaning.part(area).corrected(np.moveaxis(patterns, (0, 1), (2, 3)))
         return np.ascontiguousarray(np.moveaxis(patterns, (2, 3), (0, 1))), descan
 
-    def _patterns_of(self, area: Area) -> np.ndarray:
-        from dask.base import tokenize
+    def _kept(self, area: Area | None) -> np.ndarray | None:
+        """Return the kept patterns of an area, or of the whole scan."""
+        kept = kept_disc(self.stack)
+        if kept is None or kept.area not in (None, area):
+            return None
+        patterns = kept.as_read_by(self.reader, self.is_needed)
+        return patterns if patterns is None or area == kept.area else patterns[area]
 
-        file = untouched_file(self.stack)
-        if file is None:
-            return read_patterns(self.stack[area], self.reader, n_blocks=4)
-        written = Path(file.path).stat().st_mtime_ns  # the same name may hold other data by now
-        key = tokenize(file, written, area, astuple(self.reader))
-        patterns = _latest_part.get(key)
+    def _patterns_of(self, area: Area) -> np.ndarray:
+        self.keep_in_memory()
+        patterns = self._kept(area)
         if patterns is None:
-            _latest_part.clear()
-            patterns = _latest_part[key] = read_patterns(self.stack[area], self.reader, n_blocks=4)
+            patterns = compact(read_patterns(self.stack[area], self.reader, n_blocks=4))
+            # Each step of a calibration asks for it.
+            keep(self.stack, KeptDisc(patterns, self.reader, has_spikes=True, area=area))
         return patterns
 
     def _clearest_area(self) -> Area:
@@ -144,48 +232,31 @@ class DiscFrames:
         return slice(top, top + height), slice(left, left + width)
 
 
-def detector_views(
-    stack: np.ndarray | Array, scan: CleanScan, masks: np.ndarray
-) -> np.ndarray | Array:
-    """Return the sums (V, Ny, Nx) under masks of the whole detector, as `DiscFrames.views` does."""
-    if not scan.cleaning.dark_level and scan.cleaning.spike_ceiling is None:
-        return project(stack, masks, scan.descan)  # reads only what lies under the masks
-    reader = _repairing_reader(scan, range(stack.shape[2]), range(stack.shape[3]), 1)
-    return _project_frames(stack, reader, masks, scan.descan)
+def _compact_patterns(block: np.ndarray | FrameFile, area: Area, reader: FrameReader) -> np.ndarray:
+    return compact(reader.read(block))
 
 
-def _repairing_reader(scan: CleanScan, rows: range, columns: range, binning: int) -> FrameReader:
-    bad = scan.bad_pixels[rows.start : rows.stop, columns.start : columns.stop]
-    nearest = ndimage.distance_transform_edt(bad, return_distances=False, return_indices=True)
-    inside = disc_radii(scan.pattern.shape, scan.disc, scan.stretch) < 1
-    cleaning = scan.cleaning
-    return FrameReader(
-        rows,
-        columns,
-        binning,
-        bad_pixels=np.array([np.nonzero(bad), nearest[:, bad]]),
-        ceiling=np.inf if cleaning.spike_ceiling is None else cleaning.spike_ceiling,
-        spike_fill=float(np.median(scan.pattern[inside])) + cleaning.dark_level,
-        max_spikes=max_spikes(scan.pattern.size),
-        dark_level=cleaning.dark_level,
-    )
-
-
-def _project_frames(
-    stack: np.ndarray | Array, reader: FrameReader, masks: np.ndarray, descan: np.ndarray | None
-) -> np.ndarray | Array:
-    like = np.broadcast_to(np.float32(0), (*stack.shape[:2], *reader.shape))
-    runs, moves, _ = placed_masks(masks, like, descan)
-    blocks = map_blocks(stack, _sums_under, reader, runs, moves)
-    return joined(blocks, (len(masks),)).transpose(2, 0, 1)
-
-
-def _sums_under(
-    block: np.ndarray | FrameFile, area: Area, reader: FrameReader, runs: Runs, moves: np.ndarray
+def _sums_of_block(
+    block: np.ndarray | FrameFile,
+    area: Area,
+    reader: FrameReader,
+    correction: BinCorrection,
+    runs: Runs,
+    moves: np.ndarray,
 ) -> np.ndarray:
     """Return the sums (ny, nx, V) of a block, which is read one row of positions at a time."""
-    sums = np.empty((*block.shape[:2], runs.n_views), np.float32)
+    sums = np.empty((block.shape[0], runs.n_views, block.shape[1]), np.float32)
     for row, row_moves in enumerate(moves[area]):
-        patterns = reader.read(part_of(block, np.s_[row : row + 1, 0 : block.shape[1]])).patterns
-        sums[row] = finished_views(sum_block(patterns[0], runs, row_moves).T, np.float32).T
-    return sums
+        patterns = reader.read(part_of(block, np.s_[row : row + 1, 0 : block.shape[1]]))
+        sums[row] = _sums_of_row(correction.applied_to(patterns[0]), runs, row_moves)
+    return sums.transpose(0, 2, 1)
+
+
+def _sums_of_row(patterns: np.ndarray, runs: Runs, moves: np.ndarray) -> np.ndarray:
+    """Return the sums (V, n) of patterns (n, h, w), the same whatever their type."""
+    weights = runs.weights
+    if weights is None:
+        weights = np.ones((1, np.diff(runs.table[:, 2:4]).sum()), np.float32)
+    sums = np.empty((runs.n_views, len(patterns)), np.float32)
+    sum_small_masks(patterns, runs.table, weights, np.ascontiguousarray(moves), sums)
+    return finished_views(sums, np.float32)

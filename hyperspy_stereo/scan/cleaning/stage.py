@@ -10,8 +10,9 @@ import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.cleaning import detector_faults, dose, scan_faults
+from hyperspy_stereo.scan.cleaning.disc_window import foretold_reader
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
-from hyperspy_stereo.scan.cleaning.survey import Survey, survey_scan
+from hyperspy_stereo.scan.cleaning.survey import Survey, sample_of, spike_ceiling, survey_scan
 from hyperspy_stereo.scan.dead_pixels import (
     describe_lost_frames,
     find_dead_pixels,
@@ -53,6 +54,8 @@ class Cleaning:
         Counts in the disc as they were recorded.
     vacuum : bool ndarray or None
         Positions without a specimen.
+    has_spikes : bool ndarray or None
+        Positions whose patterns have values above the ceiling.
     enabled : bool
         False if the user has switched the cleaning off.
     """
@@ -64,6 +67,7 @@ class Cleaning:
     reversed_rows: np.ndarray | None = None
     bright_field: np.ndarray | None = None
     vacuum: np.ndarray | None = None
+    has_spikes: np.ndarray | None = None
     enabled: bool = True
 
     def corrected(self, views: np.ndarray) -> np.ndarray:
@@ -82,6 +86,10 @@ class Cleaning:
             return views
         return np.where(self.reversed_rows[:, None], views[..., ::-1], views)
 
+    def without_maps(self) -> Cleaning:
+        """Return what still holds for patterns that are no longer a scan."""
+        return Cleaning(self.notes, self.dark_level, self.spike_ceiling, enabled=self.enabled)
+
     def part(self, area: tuple[slice, slice]) -> Cleaning:
         """Return the cleaning of some rows and columns of the scan."""
         maps = {name: value[area] for name, value in vars(self).items() if np.ndim(value) == 2}
@@ -99,6 +107,7 @@ class CleanScan:
     pattern: np.ndarray  # the mean, without dark level and descan
     bad_pixels: np.ndarray
     cleaning: Cleaning
+    bin_origin: tuple[int, int] = (0, 0)  # x, y of a corner of the bins, which follow a crop
 
 
 def clean_scan(
@@ -112,7 +121,7 @@ def clean_scan(
 
     Without `clean`, the faults only serve to find the disc, and none is corrected or named.
     """
-    survey = survey_scan(stack) if stack.ndim == 4 else None
+    survey = _survey(stack, known_bad, clean) if stack.ndim == 4 else None
     mean = mean_pattern(stack) if survey is None else survey.mean
     source = mean if vacuum is None else mean_pattern(vacuum)
     # A NaN, which often marks a dead pixel, is in the mean if it is in any pattern.
@@ -127,8 +136,9 @@ def clean_scan(
     notes: list[str] = []
     dark, ceiling = 0.0, None
     if survey is not None:
-        bad |= _stuck_pixels(survey, filled(mean, bad), notes)
+        _warn_of_saturation(survey, notes)
         limit = survey.reader.ceiling
+        bad |= detector_faults.stuck_or_hot_pixels(survey.sample, limit)
         dark = detector_faults.dark_level(survey.sample, filled(mean, bad), bad, limit)
         ceiling = _spike_ceiling(survey, notes)
     if dark:
@@ -165,7 +175,19 @@ def clean_scan(
     cleaning = Cleaning(dark_level=dark, spike_ceiling=ceiling)
     if survey is not None:
         cleaning = _with_scan_faults(cleaning, survey, bad, radii, notes)
+        if ceiling is not None:
+            cleaning = replace(cleaning, has_spikes=survey.n_above > _n_always_above(survey))
     return CleanScan(disc, stretch, plane, steady, bad, replace(cleaning, notes=tuple(notes)))
+
+
+def _survey(stack: np.ndarray | Array, known_bad: np.ndarray | None, clean: bool) -> Survey:
+    """Make the pass over a scan; of a lazy one it keeps the disc for all later steps."""
+    sample = sample_of(stack)
+    ceiling = spike_ceiling(sample, is_counts=stack.dtype.kind != "f")
+    disc_reader = None
+    if not isinstance(stack, np.ndarray):
+        disc_reader = foretold_reader(stack, sample, ceiling, known_bad, clean)
+    return survey_scan(stack, sample, ceiling, disc_reader)
 
 
 def _no_cleaning(survey: Survey | None, radii: np.ndarray) -> Cleaning:
@@ -196,8 +218,7 @@ def _refuse_missing_patterns(frames: np.ndarray | Array) -> None:
     )
 
 
-def _stuck_pixels(survey: Survey, mean: np.ndarray, notes: list[str]) -> np.ndarray:
-    """Return the pixels that are stuck, and warn of those that are merely saturated."""
+def _warn_of_saturation(survey: Survey, notes: list[str]) -> None:
     clipped_at, fraction = detector_faults.saturation(survey.sample)
     if fraction:
         notes.append(
@@ -206,8 +227,10 @@ def _stuck_pixels(survey: Survey, mean: np.ndarray, notes: list[str]) -> np.ndar
         )
         advice = "Record with a shorter exposure, a lower current or a deeper counter."
         warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL)
-    is_above = np.mean(survey.sample > survey.reader.ceiling, axis=0) > 0.5
-    return is_above | detector_faults.stuck_pixels(survey.sample, clipped_at)
+
+
+def _n_always_above(survey: Survey) -> int:
+    return int(np.all(survey.sample > survey.reader.ceiling, axis=0).sum())
 
 
 def _spike_ceiling(survey: Survey, notes: list[str]) -> float | None:
@@ -215,8 +238,7 @@ def _spike_ceiling(survey: Survey, notes: list[str]) -> float | None:
     if is_bright.mean() > MAX_BRIGHT_PATTERNS:
         return None
     n_above = survey.n_above[~is_bright]
-    n_stuck = np.all(survey.sample > survey.reader.ceiling, axis=0).sum()
-    n_spikes = int(np.maximum(n_above - n_stuck, 0).sum())
+    n_spikes = int(np.maximum(n_above - _n_always_above(survey), 0).sum())
     if not n_spikes:
         return None
     notes.append(f"Spikes above {survey.reader.ceiling:.4g} counts are replaced: {n_spikes}.")
@@ -280,7 +302,7 @@ def _with_scan_faults(
 def _dose_by_row(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
     """Return the dose (Ny, Nx) that jumps within rows, flicker between them and flyback give."""
     within_rows = dose.dose_within_rows(thumbnails).astype(np.float32)
-    n_jumps = np.count_nonzero(np.diff(within_rows, axis=1))
+    n_jumps = int(np.count_nonzero(np.diff(within_rows, axis=1)))
     if n_jumps:
         thumbnails = thumbnails / within_rows[..., None]
         notes.append(f"The current jumps within rows, {n_jumps} times; it is divided out.")

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import dask
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.scan.cleaning.blocks import (
-    BLOCKS_PER_SIDE,
-    Area,
-    Binned,
+from hyperspy_stereo.scan.cleaning.blocks import BLOCKS_PER_SIDE, Area, block_edges, map_blocks
+from hyperspy_stereo.scan.cleaning.frame_kernels import survey_frames
+from hyperspy_stereo.scan.cleaning.frame_reader import (
     FrameReader,
-    block_edges,
-    map_blocks,
+    batches_of,
+    max_spikes,
     read_patterns,
 )
+from hyperspy_stereo.scan.cleaning.kept_disc import KeptDisc, assembled, compact, keep
 from hyperspy_stereo.scan.direct_reading import FrameFile
 
 if TYPE_CHECKING:
@@ -27,7 +27,6 @@ SAMPLE_SHAPE = (8, 16)  # positions in the middle of the scan whose patterns are
 THUMBNAIL_PX = 12  # bins along the side of a pattern
 CEILING_FACTOR = 3.0  # times the brightest part of the sample's patterns
 CEILING_COUNTS = 10  # on top, for the shot noise of few electrons
-MAX_SPIKE_FRACTION, MIN_MAX_SPIKES = 0.002, 8  # of the pixels of a pattern
 
 
 @dataclass(frozen=True, eq=False)
@@ -60,26 +59,44 @@ class Survey:
         return self.sums.sum(axis=(0, 1)) / self.n_above.size
 
 
-def survey_scan(stack: np.ndarray | Array) -> Survey:
-    """Read a scan once."""
+class _Block(NamedTuple):
+    """What the pass makes of a block (ny, nx, H, W)."""
+
+    thumbnails: np.ndarray
+    n_above: np.ndarray
+    total: np.ndarray  # (H, W), the sum of its patterns
+    disc: np.ndarray | None  # (ny, nx, h, w)
+    disc_has_spikes: bool
+
+
+def survey_scan(
+    stack: np.ndarray | Array,
+    sample: np.ndarray,
+    ceiling: float,
+    disc_reader: FrameReader | None = None,
+) -> Survey:
+    """Read a scan once, and keep what `disc_reader` makes of it; `sample` is its `sample_of`."""
     height, width = stack.shape[2:]
-    sample = sample_of(stack)
-    ceiling = spike_ceiling(sample, is_counts=stack.dtype.kind != "f")
     n_stuck = int((sample > ceiling).all(axis=0).sum())
     reader = FrameReader(
         range(height),
         range(width),
         binning=-(-max(height, width) // THUMBNAIL_PX),
         ceiling=ceiling,
-        spike_fill=ceiling,
         max_spikes=n_stuck + max_spikes(height * width),
     )
-    blocks = _read_blocks(stack, reader, BLOCKS_PER_SIDE)
+    blocks = _read_blocks(stack, reader, disc_reader, BLOCKS_PER_SIDE)
     thumbnails = np.empty((*stack.shape[:2], *reader.shape), np.float32)
     n_above = np.empty(stack.shape[:2], int)
     for area, block in blocks:
-        thumbnails[area], n_above[area] = block.patterns, block.n_spikes
-    return Survey(_sums(blocks, stack.shape, BLOCKS_PER_SIDE), thumbnails, n_above, sample, reader)
+        thumbnails[area], n_above[area] = block.thumbnails, block.n_above
+    sums = _sums(blocks, stack.shape, BLOCKS_PER_SIDE)
+    if disc_reader is not None:
+        has_spikes = any(block.disc_has_spikes for _, block in blocks)
+        discs = [(area, block.disc) for area, block in blocks if block.disc is not None]
+        blocks.clear()
+        keep(stack, KeptDisc(assembled(discs), disc_reader, has_spikes))
+    return Survey(sums, thumbnails, n_above, sample, reader)
 
 
 def middle_of_scan(shape: tuple[int, ...], sides: tuple[int, int] = SAMPLE_SHAPE) -> Area:
@@ -103,12 +120,7 @@ def block_sums(stack: np.ndarray | Array, n_blocks: int) -> np.ndarray:
     """Return the sums (rows, columns, H, W) of the patterns over blocks of a scan."""
     height, width = stack.shape[2:]
     reader = FrameReader(range(height), range(width), binning=max(height, width))
-    return _sums(_read_blocks(stack, reader, n_blocks), stack.shape, n_blocks)
-
-
-def max_spikes(n_pixels: int) -> int:
-    """Return how many pixels of a pattern can be spikes."""
-    return max(int(MAX_SPIKE_FRACTION * n_pixels), MIN_MAX_SPIKES)
+    return _sums(_read_blocks(stack, reader, None, n_blocks), stack.shape, n_blocks)
 
 
 def spike_ceiling(sample: np.ndarray, is_counts: bool) -> float:
@@ -126,19 +138,41 @@ def spike_ceiling(sample: np.ndarray, is_counts: bool) -> float:
     return float(floor + CEILING_FACTOR * (brightest - floor) + CEILING_COUNTS * is_counts)
 
 
-def _with_total(block: np.ndarray | FrameFile, area: Area, reader: FrameReader) -> Binned:
-    return reader.read(block, with_total=True)
+def _read_block(
+    block: np.ndarray | FrameFile, area: Area, reader: FrameReader, disc_reader: FrameReader | None
+) -> _Block:
+    scan_shape, n_frames = block.shape[:2], block.shape[0] * block.shape[1]
+    thumbnails = np.empty((n_frames, *reader.shape), np.float32)
+    n_above = np.empty(n_frames, np.int32)
+    total = np.zeros(block.shape[2:], np.float32)
+    disc = np.empty((n_frames, *(disc_reader.shape if disc_reader else (0, 0))), np.float32)
+    limits = np.float32(reader.ceiling), reader.max_spikes
+    line = np.empty(reader.shape[1] * reader.binning, np.float32)
+    has_spikes = False
+    for numbers, batch in batches_of(block, reader.rows):
+        window = batch.swap, batch.layout(reader.rows, reader.columns), batch.flipped
+        results = thumbnails[numbers], n_above[numbers], total
+        survey_frames(batch.frames, *window, reader.binning, limits, line, *results)
+        if disc_reader is not None:  # last, as it repairs the batch
+            has_spikes |= disc_reader.bin_into(disc[numbers], batch, bool(n_above[numbers].any()))
+    return _Block(
+        thumbnails.reshape(*scan_shape, *reader.shape),
+        n_above.reshape(scan_shape),
+        total,
+        None if disc_reader is None else compact(disc).reshape(*scan_shape, *disc.shape[1:]),
+        has_spikes,
+    )
 
 
 def _read_blocks(
-    stack: np.ndarray | Array, reader: FrameReader, n_blocks: int
-) -> list[tuple[Area, Binned]]:
-    rows = map_blocks(stack, _with_total, reader, n_blocks=n_blocks)
+    stack: np.ndarray | Array, reader: FrameReader, disc_reader: FrameReader | None, n_blocks: int
+) -> list[tuple[Area, _Block]]:
+    rows = map_blocks(stack, _read_block, reader, disc_reader, n_blocks=n_blocks)
     areas, results = zip(*(block for row in rows for block in row), strict=True)
     return list(zip(areas, dask.compute(*results, traverse=False), strict=True))
 
 
-def _sums(blocks: list[tuple[Area, Binned]], shape: tuple[int, ...], n_blocks: int) -> np.ndarray:
+def _sums(blocks: list[tuple[Area, _Block]], shape: tuple[int, ...], n_blocks: int) -> np.ndarray:
     row_edges, column_edges = (block_edges(n, n_blocks) for n in shape[:2])
     sums = np.zeros((len(row_edges) - 1, len(column_edges) - 1, *shape[2:]))
     for (rows, columns), block in blocks:

@@ -9,6 +9,9 @@ from __future__ import annotations
 import numpy as np
 from scipy import fft
 
+from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.threads import in_threads
+
 MAX_DEPTH_PX = 40.0
 # Frequencies in cycles per px up to which sharpness is judged, and the steps of depth that suit.
 COARSE_CUTOFF, COARSE_STEP_PX = 0.1, 1.0
@@ -51,9 +54,19 @@ class FocalSeries:
             (self._margin, padded - n - self._margin)
             for padded, n in zip(size, self.shape, strict=True)
         ]
-        self._spectra = np.empty((len(views), *size), np.complex64)
-        for spectrum, view in zip(self._spectra, views, strict=True):
-            spectrum[:] = fft.fft2(np.pad(np.asarray(view, np.float32), padding, "edge"))
+        self._size = size[0], size[1]
+        self._spectra = np.empty((len(views), size[0], size[1] // 2 + 1), np.complex64)
+
+        def transform(index: int) -> None:
+            padded = np.pad(np.asarray(views[index], np.float32), padding, "edge")
+            self._spectra[index] = fft.rfft2(padded)
+
+        in_threads(transform, range(len(views)))
+
+    @property
+    def nbytes(self) -> int:
+        """Memory that the spectra of the views take."""
+        return self._spectra.nbytes
 
     def image(
         self, depth: float, upsample: int = 1, members: np.ndarray | None = None
@@ -63,7 +76,7 @@ class FocalSeries:
         Each position of the scan is divided into `upsample` x `upsample` pixels. `members` is
         True for the views to add, by default for all.
         """
-        height, width = self._spectra.shape[1:]
+        height, width = self._size
         ky = np.rint(fft.fftfreq(upsample * height) * upsample * height).astype(int)
         kx = np.arange(upsample * width // 2 + 1)
         first_pixel = 0.5 / upsample - 0.5
@@ -71,9 +84,7 @@ class FocalSeries:
         spectrum = np.zeros((len(ky), len(kx)), np.complex64)
         numbers = np.arange(len(shifts)) if members is None else np.flatnonzero(members)
         for some in np.array_split(numbers, -(-len(numbers) // VIEWS_AT_ONCE)):
-            spectra = (
-                self._spectra[some, :, : len(kx)] if upsample == 1 else self._tiled(some, ky, kx)
-            )
+            spectra = self._spectra[some] if upsample == 1 else self._tiled(some, ky, kx)
             spectrum += _shifted_sum(spectra, shifts[some], ky / height, kx / width)
         coherence = np.abs(np.exp(2j * np.pi * shifts[numbers]).mean(axis=0)).max()
         if upsample > 1:
@@ -100,14 +111,19 @@ class FocalSeries:
 
     def _tiled(self, views: np.ndarray, ky: np.ndarray, kx: np.ndarray) -> np.ndarray:
         """Return spectra beyond their Nyquist frequency, where they repeat."""
-        return self._spectra[views].take(ky, axis=1, mode="wrap").take(kx, axis=2, mode="wrap")
+        height, width = self._size
+        is_mirrored = kx % width > width // 2  # these columns are the conjugates of stored ones
+        sign = np.where(is_mirrored, -1, 1)
+        spectra = self._spectra[views][:, sign * ky[:, None] % height, sign * kx % width]
+        return np.conjugate(spectra, out=spectra, where=is_mirrored)
 
     def _sharpness(self, depths: np.ndarray, cutoff: float) -> np.ndarray:
-        ky, kx = (fft.fftfreq(n) for n in self._spectra.shape[1:])
+        ky, kx = fft.fftfreq(self._size[0]), fft.rfftfreq(self._size[1])
         # Without the axes: stripes along the scan are in all views alike, as if they were in focus.
         rows = np.flatnonzero((np.abs(ky) < cutoff) & (ky != 0))
         columns = np.flatnonzero((kx < cutoff) & (kx > 0))
-        spectra, ky, kx = self._spectra[:, rows[:, None], columns], ky[rows], kx[columns]
+        spectra = self._spectra.take(rows, axis=1).take(columns, axis=2)
+        ky, kx = ky[rows], kx[columns]
         k_squared = ky[:, None] ** 2 + kx**2
         weight = k_squared * np.exp(-2 * k_squared / cutoff**2)
         sums = (_shifted_sum(spectra, self._shifts(depth), ky, kx) for depth in depths)
@@ -120,7 +136,18 @@ def _shifted_sum(
     """Return the sum of spectra (V, ky, kx) whose images are moved by `shifts` (V, 2) px."""
     right = np.exp(-2j * np.pi * np.outer(shifts[:, 0], kx)).astype(np.complex64)
     down = np.exp(-2j * np.pi * np.outer(ky, shifts[:, 1])).astype(np.complex64)
-    return (down[:, None] @ (spectra * right[:, None]).transpose(1, 0, 2))[:, 0]
+    return _sum_with_phases(np.ascontiguousarray(spectra), down, right)
+
+
+@compiled(nogil=True, fastmath=True)
+def _sum_with_phases(spectra: np.ndarray, down: np.ndarray, right: np.ndarray) -> np.ndarray:
+    total = np.zeros(spectra.shape[1:], np.complex64)
+    for view in range(len(spectra)):
+        for y in range(spectra.shape[1]):
+            phase = down[y, view]
+            for x in range(spectra.shape[2]):
+                total[y, x] += phase * right[view, x] * spectra[view, y, x]
+    return total
 
 
 def _roll_off(frequencies: np.ndarray, cutoff: float) -> np.ndarray:

@@ -6,12 +6,14 @@ import warnings
 from collections.abc import Sequence
 from typing import Any
 
+import dask.array as da
 import numpy as np
 
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames, detector_views
+from hyperspy_stereo.scan.cleaning.detector_views import detector_views
+from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.stage import Cleaning
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames, without_lost_frames
 from hyperspy_stereo.scan.detectors import (
@@ -179,7 +181,7 @@ def virtual_views(
     state = scan_state.read(signal)
     dead = scan_state.dead_for_masks(signal, state.descan)
     if dead is not None and dead.any():
-        whole, masks = masks, np.where(dead, np.float32(0), masks)
+        whole, masks = masks, masks * ~dead
         if details.get("layout") in ("band", "disc"):  # drop small detectors that are half dead
             alive = masks.sum(axis=(1, 2)) > 0.5 * whole.sum(axis=(1, 2))
             if alive.sum() >= 2:
@@ -222,6 +224,8 @@ def _as_signal(
     to_scan, shape = rectified_frame(scan_shape, azimuth)
 
     many = details.get("layout") == LAYOUT
+    if signal._lazy and isinstance(views, np.ndarray):  # from a disc that is kept in memory
+        views = da.from_array(views, chunks=-1, name=False)
     if isinstance(views, np.ndarray):
         views = _rectified(views, cleaning, azimuth, many)
     else:

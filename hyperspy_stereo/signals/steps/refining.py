@@ -134,6 +134,7 @@ def read_band_views(
 
     is_used = masks.any(axis=(2, 3))
     with checks.progress(show_progressbar):
+        frames.keep_in_memory()
         sums = np.asarray(frames.views(masks[is_used]))
     counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
     counts[is_used] = projecting.cleaned_views(sums, scan_state.cleaning(scan))

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+from functools import cached_property
+
 import numpy as np
 from hyperspy.signals import Signal2D
 from numpy.typing import ArrayLike
@@ -50,29 +53,23 @@ def refocused(
     frames = scan_state.disc_frames(signal)
     band = calibrating.band_if_any(signal)
     line = calibrating.line_of_detectors(signal, "auto", show_progressbar) if rows else band
-    masks = (
-        np.zeros((0, *frames.reader.shape), np.float32)
-        if rows
-        else _cells(frames, largest, upsample)
-    )
-    groups, row_numbers = np.zeros(len(masks), int), None
-    if line is not None:  # in a crystal the lens is measured along the band
-        row_masks, grid = projecting.light_field_detectors(signal, frames, line)
-        masks, row_numbers = np.concatenate([masks, row_masks]), grid[:, 0]
-        groups = row_numbers if rows else groups
     with checks.progress(show_progressbar):
-        views = np.asarray(frames.views(masks))
-    views = projecting.cleaned_views(views, frames.scan.cleaning)
-    on_disc = incidence_of(masks, frames.disc) / frames.disc.radius
+        frames.keep_in_memory()
+    cells = None if rows else _cells(frames, largest, upsample)
+    detectors = _Detectors(signal, frames, cells, line, rotation, flip, show_progressbar)
+    lens = frames.remembered("lens", (line, rotation, flip, detectors.lens_setting), detectors.lens)
+    masks, groups = detectors.of_images()
+    on_disc = detectors.on_disc(masks)
     incidence = rotate_incidence(on_disc, rotation, flip=flip)
-    lens = _measured_lens(views, incidence, row_numbers)
-    views, incidence, on_disc = (each[: len(groups)] for each in (views, incidence, on_disc))
-    max_depth = MAX_DEPTH_PX if largest is None else largest
-    series = FocalSeries(views, incidence, max_depth, lens.shifts(incidence))
+    geometry = incidence, MAX_DEPTH_PX if largest is None else largest, lens.shifts(incidence)
+    series = frames.remembered(
+        "series", (masks, geometry), lambda: FocalSeries(detectors.image_views(), *geometry)
+    )
     if wanted is None:
         near = None if defocus is None else defocus * px_per_depth
         near = lens.defocus if lens.spherical else near
-        wanted = np.array(series.sharpest_depth(near) / px_per_depth)
+        sharpest = frames.remembered("depth", (geometry, near), lambda: series.sharpest_depth(near))
+        wanted = np.array(sharpest / px_per_depth)
 
     members = [groups == group for group in np.unique(groups)]
     steps = tqdm(wanted.ravel(), "Depths", delay=2.0, disable=not checks.wanted(show_progressbar))
@@ -102,14 +99,67 @@ def refocused(
     return result
 
 
-def _measured_lens(views: np.ndarray, incidence: np.ndarray, rows: np.ndarray | None) -> Lens:
-    """Measure the lens in all views, or in the last ones if those are `rows` along a band."""
-    if min(views.shape[1:]) < MIN_LENS_SIDE:
-        return Lens()
-    first = 0 if rows is None else len(views) - len(rows)
-    part = part_with_most_contrast(views[first:])
-    weights = np.sqrt(part.mean(axis=(1, 2), keepdims=True).clip(0))
-    return measure_lens((weights * contrast_of_views(part))[None], incidence[first:], rows)
+@dataclass
+class _Detectors:
+    """The views of a scan in cells of the disc, and in rows along its band; read when needed."""
+
+    signal: Signal2D
+    frames: DiscFrames
+    cells: np.ndarray | None  # masks; None if the images are those of the rows
+    line: calibrating.Line | None
+    rotation: float
+    flip: bool
+    show_progressbar: bool | None
+    _image_views: np.ndarray | None = None
+
+    @property
+    def lens_setting(self) -> object:
+        """What decides the views in which the lens is measured, besides the line."""
+        if self.line is None:
+            return self.cells
+        angle = self.signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
+        return angle, calibrating.band_of_line(self.signal, self.frames, self.line)
+
+    def lens(self) -> Lens:
+        """Measure the lens: in a crystal along the band, and else in the cells."""
+        if min(self.signal.data.shape[:2]) < MIN_LENS_SIDE:
+            return Lens()
+        masks, rows = (self.cells, None) if self.line is None else self._rows
+        assert masks is not None  # without a band the images are those of the cells
+        if self.cells is None or self.line is None:
+            views = self.image_views()
+        else:  # one pass for both, in case the disc is not kept
+            both = self._views(np.concatenate([self.cells, masks]))
+            self._image_views, views = np.split(both, [len(self.cells)])
+        part = part_with_most_contrast(views)
+        weights = np.sqrt(part.mean(axis=(1, 2), keepdims=True).clip(0))
+        incidence = rotate_incidence(self.on_disc(masks), self.rotation, flip=self.flip)
+        return measure_lens((weights * contrast_of_views(part))[None], incidence, rows)
+
+    def of_images(self) -> tuple[np.ndarray, np.ndarray]:
+        """Return the masks of the views to refocus, and the number of the image of each."""
+        return self._rows if self.cells is None else (self.cells, np.zeros(len(self.cells), int))
+
+    def image_views(self) -> np.ndarray:
+        """Return the views to refocus."""
+        if self._image_views is None:
+            self._image_views = self._views(self.of_images()[0])
+        return self._image_views
+
+    @cached_property
+    def _rows(self) -> tuple[np.ndarray, np.ndarray]:
+        assert self.line is not None  # rows are asked for only along a band
+        masks, grid = projecting.light_field_detectors(self.signal, self.frames, self.line)
+        return masks, grid[:, 0]
+
+    def on_disc(self, masks: np.ndarray) -> np.ndarray:
+        """Return where masks lie, in disc radii."""
+        return incidence_of(masks, self.frames.disc) / self.frames.disc.radius
+
+    def _views(self, masks: np.ndarray) -> np.ndarray:
+        with checks.progress(self.show_progressbar):
+            views = np.asarray(self.frames.views(masks))
+        return projecting.cleaned_views(views, self.frames.scan.cleaning)
 
 
 def _checked_depths(signal: Signal2D, depths: ArrayLike, px_per_depth: float) -> np.ndarray:

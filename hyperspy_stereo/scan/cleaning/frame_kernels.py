@@ -1,0 +1,162 @@
+"""Compiled loops that count, repair, bin and sum the patterns of a scan.
+
+A `layout` is top, height, left and width of a window in `frames`. Kernels that allocate nothing go
+without reference counts, which would cost as much for each row as its pixels do.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.scan.kernels import native
+
+FAST_SUMS = {"reassoc", "contract", "nsz"}
+VECTOR_PX = 32  # pixels that a compiled loop takes at once
+N_LANES = 64  # positions whose sums are made side by side
+
+
+@compiled(nogil=True, _nrt=False)
+def count_above(frames, swap, layout, ceiling, counts):
+    """Count the values above a ceiling in a window of each frame."""
+    top, height, left, width = layout
+    for n in range(len(frames)):
+        count = 0
+        for y in range(top, top + height):
+            row = frames[n, y][left : left + width]
+            above = np.int32(0)
+            for x in range(width):
+                above = np.int32(above + (np.float32(native(row[x], swap)) > ceiling))
+            count += above
+        counts[n] = count
+
+
+@compiled(nogil=True)
+def mend_spikes(frames, swap, layout, ceiling, has_spikes):
+    """Give the values above a ceiling that of the nearest pixel in their row that is not."""
+    top, height, left, width = layout
+    for n in np.flatnonzero(has_spikes):
+        for y in range(top, top + height):
+            row = frames[n, y][left : left + width]
+            for x in range(width):
+                distance = 1
+                while native(row[x], swap) > ceiling and distance < width:
+                    if x >= distance:
+                        row[x] = row[x - distance]
+                    elif x + distance < width:
+                        row[x] = row[x + distance]
+                    distance += 1
+
+
+@compiled(nogil=True, _nrt=False, inline="always")
+def _bin_line(line, binning, bins):
+    """Sum a line into bins; it is at least as long as all of them together."""
+    step = np.uint64(binning)  # an unsigned index needs no test for counting from the end
+    for index in range(np.uint64(len(bins))):
+        bins[index] = line[index * step]
+    for offset in range(np.uint64(1), step):
+        for index in range(np.uint64(len(bins))):
+            bins[index] += line[index * step + offset]
+
+
+@compiled(nogil=True, _nrt=False, fastmath=FAST_SUMS)
+def bin_frames(frames, swap, layout, flipped, binning, line, out):
+    """Bin a window of frames; `line` is a buffer for a row of a frame and one more bin."""
+    top, height, left, width = layout
+    # Pixels beyond the last whole vector take as long as all others, so a few more are added up.
+    n_summed = min(-(-width // VECTOR_PX) * VECTOR_PX, frames.shape[2])
+    first = min(left, frames.shape[2] - n_summed)
+    window = line[left - first :]
+    for n in range(len(frames)):
+        for bin_y in range(out.shape[1]):
+            for x in range(n_summed):
+                line[x] = 0
+            for y in range(bin_y * binning, min((bin_y + 1) * binning, height)):
+                row = frames[n, top + (height - 1 - y if flipped else y)][first : first + n_summed]
+                for x in range(n_summed):
+                    line[x] += np.float32(native(row[x], swap))
+            for x in range(width, out.shape[2] * binning):
+                window[x] = 0
+            _bin_line(window, binning, out[n, bin_y])
+
+
+@compiled(nogil=True, _nrt=False, fastmath=FAST_SUMS)
+def survey_frames(frames, swap, layout, flipped, binning, limits, line, out, n_above, total):
+    """Bin frames, add them to `total`, and count their values above a ceiling.
+
+    `limits` are that ceiling, at which values are clipped, and the most that a frame may have
+    above it: one with more is bright as a whole, and counts as it is.
+    """
+    top, height, left, width = layout
+    ceiling, max_spikes = limits
+    for n in range(len(frames)):
+        count = 0
+        for bin_y in range(out.shape[1]):
+            for x in range(len(line)):
+                line[x] = 0
+            for y in range(bin_y * binning, min((bin_y + 1) * binning, height)):
+                row = frames[n, top + (height - 1 - y if flipped else y)][left : left + width]
+                sums, above = total[y], np.int32(0)
+                for x in range(width):
+                    value = np.float32(native(row[x], swap))
+                    above = np.int32(above + (value > ceiling))
+                    value = ceiling if value > ceiling else value
+                    line[x] += value
+                    sums[x] += value
+                count += above
+            _bin_line(line, binning, out[n, bin_y])
+        n_above[n] = count
+        if count <= max_spikes:
+            continue
+        for y in range(height):
+            row = frames[n, top + (height - 1 - y if flipped else y)][left : left + width]
+            for x in range(width):
+                excess = np.float32(native(row[x], swap)) - ceiling
+                if excess > 0:
+                    out[n, y // binning, x // binning] += excess
+                    total[y, x] += excess
+
+
+@compiled(nogil=True, _nrt=False, fastmath={"contract"})
+def _sum_lanes(lanes, first, last, table, weights, move, sums):
+    """Add to `sums` (V, n) what lies under the runs in some `lanes` (h, w, n) of one move."""
+    height, width = lanes.shape[:2]
+    for k in range(len(table)):
+        y, start = table[k, 1] + move[1], table[k, 2] + move[0]
+        if y < 0 or y >= height:
+            continue
+        own = sums[table[k, 0]][first:last]
+        for x in range(max(start, 0), min(table[k, 3] + move[0], width)):
+            weight, values = weights[table[k, 4] + x - start], lanes[y, x][first:last]
+            for lane in range(last - first):
+                own[lane] += weight * values[lane]
+
+
+@compiled(nogil=True)
+def sum_small_masks(patterns, table, weights, moves, out):
+    """Write the sums (V, n) of patterns (n, h, w) under many masks of a few pixels; see `Runs`.
+
+    Runs so short cannot be vectorised along their pixels, so neighbouring positions go together.
+    """
+    height, width = patterns.shape[1:]
+    lanes = np.empty((height, width, N_LANES), np.float32)
+    sums = np.empty((len(out), N_LANES), np.float32)
+    for start in range(0, len(patterns), N_LANES):
+        n_lanes = min(N_LANES, len(patterns) - start)
+        for y in range(height):
+            for lane in range(n_lanes):
+                for x in range(width):
+                    lanes[y, x, lane] = patterns[start + lane, y, x]
+        sums[:] = 0
+        first = 0
+        for last in range(1, n_lanes + 1):
+            move = moves[start + first]
+            if last == n_lanes or not _is_same_move(move, moves[start + last]):
+                _sum_lanes(lanes, first, last, table, weights[move[2]], move, sums)
+                first = last
+        out[:, start : start + n_lanes] = sums[:, :n_lanes]
+
+
+@compiled(nogil=True, inline="always")
+def _is_same_move(one, other):
+    return one[0] == other[0] and one[1] == other[1] and one[2] == other[2]
