@@ -20,6 +20,7 @@ SUBJECTS = {
         "orientation",
         "refinement",
         "speed",
+        "peers",
         "large-scan",
         "patterns",
         "demo-scan",
