@@ -492,8 +492,9 @@ class StereoPair(ViewStack):
             By default HyperSpy's preference.
         window : int, optional
             For a specimen that changes while interleaved or repeated tilts are recorded: number of
-            consecutive views for each volume. The volumes are fitted together, so that what stays
-            the same is reconstructed from all views; `method` is not used.
+            consecutive views for each volume, or the nearest that divides all evenly. The volumes
+            are fitted together, so that what stays the same is reconstructed from all views;
+            `method` is not used.
 
         Returns
         -------

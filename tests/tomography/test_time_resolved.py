@@ -46,7 +46,7 @@ def test_time_is_the_middle_of_each_window_and_takes_the_unit_of_the_series():
     timed = series().deepcopy()
     timed.axes_manager[0].scale, timed.axes_manager[0].units = 2.0, "s"
     time = timed.tomogram(window=14, iterations=1).axes_manager["time"]
-    assert (time.axis.tolist(), time.units) == ([13, 41, 69, 97], "s")
+    assert (time.axis.tolist(), time.units) == ([14, 44, 74, 104], "s")  # four windows of 15
 
 
 def test_a_blocked_view_does_not_shift_the_windows():

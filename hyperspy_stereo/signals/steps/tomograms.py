@@ -93,9 +93,11 @@ def _windows(series: ViewStack, window: int) -> list[np.ndarray]:
             "window is the number of views for each volume, a whole number from 2 to half of the "
             f"{n_views} views; got {window!r}. Leave it out for one volume from all views."
         )
-    windows = np.split(np.arange(n_views), window * np.arange(1, round(n_views / window)))
+    # Views that are left over are shared out, so that the volumes are evenly spaced in time.
+    edges = np.linspace(0, n_views, round(n_views / window) + 1).round().astype(int)
+    windows = np.split(np.arange(n_views), edges[1:-1])
     tilts_deg = np.degrees(series.incidence[:, 0] / 1000)
-    covered_deg = min(np.ptp(tilts_deg[views]) for views in windows[:-1])
+    covered_deg = min(np.ptp(tilts_deg[views]) for views in windows)
     if covered_deg < MIN_WINDOW_COVERAGE * np.ptp(tilts_deg):
         warnings.warn(
             f"A window of {window} views covers only {covered_deg:.0f} of {np.ptp(tilts_deg):.0f} "
@@ -271,18 +273,19 @@ def _as_signal(series: ViewStack, values: np.ndarray, record: dict[str, Any]) ->
         for name, size, offset in zip("zyx", values.shape[-3:], offsets, strict=True)
     ]
     if "window" in record:
-        axes.insert(0, _time_axis(series, record["window"], len(values)))
+        axes.insert(0, _time_axis(series, len(values)))
     tomogram = Tomogram(values, axes=axes)
     tomogram.metadata.General.title = f"tomogram of {series.metadata.General.title or 'a series'}"
     tomogram.metadata.set_item("Stereo.Tomogram", record)
     return tomogram
 
 
-def _time_axis(series: ViewStack, window: int, size: int) -> dict[str, Any]:
+def _time_axis(series: ViewStack, size: int) -> dict[str, Any]:
     """Return the axis of the windows' middles: in views, unless the series' own axis is a time."""
     axis = series.axes_manager.navigation_axes[0]
     scale, offset, units = 1.0, 0.0, "views"
     if axis.is_uniform and axis.units in TIME_UNITS:
         scale, offset, units = axis.scale, axis.offset, axis.units
+    window = series.n_views / size
     offset += scale * (window - 1) / 2
     return {"name": "time", "size": size, "scale": scale * window, "offset": offset, "units": units}
