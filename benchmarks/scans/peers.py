@@ -2,7 +2,8 @@
 
     python -m benchmarks scans peers [--side 128] [--folder FOLDER] [--measured scan.npz]
 
-Install LiberTEM and py4DSTEM yourself; a peer that is missing is left out. The files are those of
+Install LiberTEM and py4DSTEM yourself; the parallax imaging of py4DSTEM 0.14 fails with NumPy 2.4.
+A peer that is missing is left out. The files are those of
 `speed`, in the system's cache: one clean, and one with descan, spikes and bad pixels. Only this
 package corrects these in the time that is given, which is the best of three calls, or of one for
 pyxem. LiberTEM has threads and sparse masks. Its sums are compared with masks that have followed
