@@ -86,15 +86,15 @@ def print_detectors(path: Path) -> None:
     scan = opened(path).calibrate_disc(ANGLE_MRAD)
     for number in (2, 8):
         masks, plain = ring_of_detectors(scan, number), plain_reading_seconds(path)
-        own = best_seconds(
+        ours = best_seconds(
             lambda m=masks: scan.virtual_stereo(masks=m, rotation=0.0).data.compute()
         )
-        row = f"{path.stem:8s}{number:10d}{plain:7.2f}{own:7.2f}"
+        row = f"{path.stem:8s}{number:10d}{plain:7.2f}{ours:7.2f}"
         seconds = with_pyxem(path, masks)
-        row += f"{seconds:7.1f} ({seconds / own:3.0f} x)"
+        row += f"{seconds:7.1f} ({seconds / ours:3.0f} x)"
         if find_spec("libertem"):
             seconds, difference = with_libertem(path, scan, masks)
-            row += f"{seconds:8.2f} ({seconds / own:3.1f} x){difference:13.0e}"
+            row += f"{seconds:8.2f} ({seconds / ours:3.1f} x){difference:13.0e}"
         print(row, flush=True)
 
 
@@ -108,8 +108,8 @@ def print_refocusing(path: Path) -> None:
             axis.scale, axis.units = MEASURED_STEP_NM, "nm"
         return scan.calibrate_disc(MEASURED_ANGLE_MRAD).calibrate_rotation(defocus_sign=1).refocus()
 
-    found, own = refocus().metadata.Stereo, best_seconds(refocus)
-    print(f"refocus()  {own:5.1f} s, {found.scan_rotation:.1f}°, {found.Refocus.depth:.0f} nm")
+    stereo, ours = refocus().metadata.Stereo, best_seconds(refocus)
+    print(f"refocus()  {ours:5.1f} s, {stereo.scan_rotation:.1f}°, {stereo.Refocus.depth:.0f} nm")
     if not find_spec("py4DSTEM"):
         return
     import py4DSTEM
@@ -130,7 +130,9 @@ def print_refocusing(path: Path) -> None:
         parallax.aberration_fit()
     seconds = time.perf_counter() - start
     rotation, defocus = np.degrees(parallax.rotation_Q_to_R_rads), parallax.aberration_C1 / 10
-    print(f"py4DSTEM   {seconds:5.1f} s ({seconds / own:.1f} x), {rotation:.1f}°, {defocus:.0f} nm")
+    print(
+        f"py4DSTEM   {seconds:5.1f} s ({seconds / ours:.1f} x), {rotation:.1f}°, {defocus:.0f} nm"
+    )
 
 
 def main() -> None:

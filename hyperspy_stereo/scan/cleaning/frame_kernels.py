@@ -125,11 +125,11 @@ def _sum_lanes(lanes, first, last, table, weights, move, sums):
         y, start = table[k, 1] + move[1], table[k, 2] + move[0]
         if y < 0 or y >= height:
             continue
-        own = sums[table[k, 0]][first:last]
+        view_sums = sums[table[k, 0]][first:last]
         for x in range(max(start, 0), min(table[k, 3] + move[0], width)):
             weight, values = weights[table[k, 4] + x - start], lanes[y, x][first:last]
             for lane in range(last - first):
-                own[lane] += weight * values[lane]
+                view_sums[lane] += weight * values[lane]
 
 
 @compiled(nogil=True)

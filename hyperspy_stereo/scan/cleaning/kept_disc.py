@@ -50,15 +50,15 @@ class KeptDisc:
 
         Only the pixels of the detector that `is_needed` (H, W) marks have to be repaired alike.
         """
-        own = self.reader
-        same_spikes = own.ceiling == reader.ceiling or (
+        kept = self.reader
+        same_spikes = kept.ceiling == reader.ceiling or (
             reader.ceiling == np.inf and not self.has_spikes
         )
-        rows = _bins_within(own.rows, reader.rows, reader.binning)
-        columns = _bins_within(own.columns, reader.columns, reader.binning)
-        if own.binning != reader.binning or rows is None or columns is None or not same_spikes:
+        rows = _bins_within(kept.rows, reader.rows, reader.binning)
+        columns = _bins_within(kept.columns, reader.columns, reader.binning)
+        if kept.binning != reader.binning or rows is None or columns is None or not same_spikes:
             return None
-        if not np.array_equal(_copies_to(own, is_needed), _copies_to(reader, is_needed)):
+        if not np.array_equal(_copies_to(kept, is_needed), _copies_to(reader, is_needed)):
             return None
         return self.patterns[:, :, rows, columns]
 
