@@ -25,6 +25,7 @@ SCAN_ONLY = (
     *("scan", "vacuum", "alpha", "defocus_sign", "shape", "rotation", "flip", "kikuchi"),
     *FOR_REFINING,
     "beam_energy",
+    "clean",
 )
 ENERGY_LIMITS_KEV = (10.0, 3000.0)
 YES, NO = ("yes", "true", "1"), ("no", "false", "0")
@@ -100,6 +101,7 @@ class Job:
     shape: tuple[int, int] | None = _option(
         _shape, "columns,rows of the scan, if the file lacks it"
     )
+    clean: bool | None = _option(_yes_or_no, '"no" to leave the faults of a scan uncorrected')
     rotation: float | None = _option(_number, "scan rotation in degrees, if it is calibrated")
     flip: bool | None = _option(_yes_or_no, '"yes" if the detector is mirrored against the scan')
     kikuchi: float | None = _option(_number, "azimuth of the Kikuchi band, in degrees")
@@ -261,9 +263,9 @@ def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
     foil = _foil(job, scan)
     matches_views = job.method == "ridge"  # in two views, in place of the light field
     sets_rotation = matches_views or job.rotation is not None or job.flip is not None
-    if job.vacuum or sets_rotation:
+    if job.vacuum or sets_rotation or job.clean is not None:
         vacuum = load(job.vacuum) if job.vacuum else None
-        scan.calibrate_disc(job.alpha, vacuum, show_progressbar=False)
+        scan.calibrate_disc(job.alpha, vacuum, show_progressbar=False, clean=job.clean)
     if job.kikuchi is not None:
         scan.calibrate_kikuchi(job.kikuchi, show_progressbar=False)
     if sets_rotation:

@@ -155,6 +155,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
         fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
         scan_state.write(self, scan_state.DISC, vacuum=fitted_to, bin_origin=None)
+        scan_state.write(self, scan_state.DISC, response=scan.response)
         scan_state.write_disc(self, disc.centre, radius=disc.radius, edge_width=disc.edge_width)
         scan_state.write(self, scan_state.DISC, descan=scan.descan, stretch=scan.stretch)
         scan_state.write(self, scan_state.DISC, pattern=scan.pattern.astype(np.float32))

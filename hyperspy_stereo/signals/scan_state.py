@@ -268,7 +268,9 @@ def clean_scan(signal) -> CleanScan:
     pattern = mean_pattern(signal.data) if state.pattern is None else state.pattern
     bad = np.zeros(pattern.shape, bool) if bad is None else bad
     x, y = (int(px) for px in signal.metadata.get_item(f"{DISC}.bin_origin", default=(0, 0)))
-    return CleanScan(state.disc, state.stretch, state.descan, pattern, bad, found, (x, y))
+    response = signal.metadata.get_item(f"{DISC}.response")
+    response = None if response is None else np.asarray(response)
+    return CleanScan(state.disc, state.stretch, state.descan, pattern, bad, found, (x, y), response)
 
 
 def disc_frames(signal) -> DiscFrames:
@@ -353,6 +355,8 @@ def carry(source, sliced, taken: tuple) -> None:
     bin_origin = np.subtract(node.get_item("bin_origin", default=(0, 0)), (left, top)).tolist()
     write_disc(sliced, centre - (left, top), pattern=mean)
     write(sliced, DISC, bin_origin=bin_origin if any(bin_origin) else None)
+    if node.has_item("response"):
+        write(sliced, DISC, response=np.asarray(node.response)[pattern].copy())
     follow_crop(source.data, sliced.data, taken)
 
 
@@ -433,4 +437,4 @@ def carry_binned(source, binned, crop: bool) -> None:
         write(binned, DISC, pattern=mean.data)
     radius, edge_width = float(known.radius) / px, float(known.edge_width) / px
     write_disc(binned, (centre + 0.5) / px - 0.5, radius=radius, edge_width=edge_width)
-    write(binned, DISC, bin_origin=None)
+    write(binned, DISC, bin_origin=None, response=None)

@@ -142,6 +142,15 @@ def test_a_foil_without_lines_is_a_result(counts, tmp_path, capsys, more):
     assert "scan rotation 0.0°" not in (tmp_path / "report.html").read_text("utf-8")
 
 
+@pytest.mark.usefixtures("reports_without_figures")
+def test_the_cleaning_can_be_switched_off(counts, tmp_path):
+    np.save(tmp_path / "scan.npy", counts + np.uint16(50))
+    options = ["--alpha", "60", "--defocus-sign", "1", "--clean", "no", "--out", str(tmp_path)]
+    assert main(["scan", str(tmp_path / "scan.npy"), *options]) == 0
+    page = (tmp_path / "report.html").read_text("utf-8")
+    assert "cleaning is switched off" in page and "dark level of" not in page
+
+
 def test_a_measured_scan_without_a_band_is_refocused_and_calibrated(shared_data, tmp_path, capsys):
     scan = shared_data / "real_scan" / "scan.npz"
     options = ["--alpha", "1.03", "--pixel", "3.125", "--defocus-sign", "1", "--out", str(tmp_path)]

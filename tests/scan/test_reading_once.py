@@ -13,6 +13,7 @@ from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.scan import project
 from hyperspy_stereo.scan.cleaning import frame_reader, kept_disc
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
+from hyperspy_stereo.scan.cleaning.survey import middle_of_scan
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.simulation.files import write_mib
 
@@ -73,6 +74,21 @@ def test_the_main_job_reads_a_file_once(path, frames_read):
     assert lines.n_lines > 0
     assert scan.virtual_stereo("light field")._lazy
     assert sum(frames_read) < 1.2 * N_PATTERNS
+
+
+def test_pixels_that_only_the_whole_scan_shows_to_be_weak_need_no_second_pass(
+    counts, tmp_path, frames_read
+):
+    weak = counts.copy()
+    is_outer = np.ones(SHAPE, bool)
+    is_outer[middle_of_scan(counts.shape)] = False
+    weak[is_outer, 40, 36:60:5] = 20 + (weak[is_outer, 40, 36:60:5] - 20) // 8
+    scan = calibrated(load(write_mib(tmp_path / "weak.mib", weak, SHAPE), lazy=True))
+    views = light_field(scan)
+    assert scan.metadata.Stereo.dead_pixels[40, 36:60:5].all()
+    assert sum(frames_read) < 1.2 * N_PATTERNS
+    expected = light_field(calibrated(Diffraction4DStereo(counts)))
+    np.testing.assert_allclose(views.mean(axis=(-2, -1)), expected.mean(axis=(-2, -1)), rtol=0.01)
 
 
 def test_results_do_not_depend_on_what_is_kept(counts, path, frames_read):

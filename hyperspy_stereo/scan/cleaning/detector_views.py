@@ -58,7 +58,8 @@ def _corrected_sums(
         sums = sum_frames(block, frames, runs, moves.reshape(-1, 3)).reshape(*moves.shape[:2], -1)
     else:
         sums = np.stack([sum_block(block[row], runs, moves[row]) for row in range(len(block))])
-    for row, is_spiked in enumerate(has_spikes[area]):
+    for row in np.flatnonzero(has_spikes[area].any(axis=1)).tolist():
+        is_spiked = has_spikes[area][row]
         pieces = [slice(column, column + 1) for column in np.flatnonzero(is_spiked).tolist()]
         if is_spiked.mean() > MAX_SINGLE_FRACTION:
             pieces = [slice(0, len(is_spiked))]

@@ -42,10 +42,12 @@ if TYPE_CHECKING:
     from scipy.sparse import csr_array
 
 Result = TypeVar("Result")
+Repairs = tuple[np.ndarray, np.ndarray, np.ndarray]
 
 # A calibration reads a scan whole up to the first side, and else a part of this fraction of each
 # side, within the limits.
 WHOLE_SIDE, PART_FRACTION, PART_LIMITS = 128, 0.375, (96, 144)
+MIN_BIN_RESPONSE = 0.5  # a bin that counts less than this fraction of its electrons copies another
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,17 +58,24 @@ class BinCorrection:
     ----------
     dark : (h, w) ndarray or None
         Dark level of each bin, which is subtracted.
+    repairs : tuple or None
+        What `_bin_repairs` returns.
     rounding : sparse array or None
         Resamples a flattened pattern so that its disc is round.
     """
 
     dark: np.ndarray | None
+    repairs: Repairs | None
     rounding: csr_array | None
 
     def applied_to(self, patterns: np.ndarray) -> np.ndarray:
         """Return the corrected patterns (..., h, w); these themselves if there is nothing to do."""
         if self.dark is not None:
             patterns = patterns - self.dark
+        if self.repairs is not None:
+            targets, sources, gains = self.repairs
+            patterns = patterns.astype(np.float32, copy=self.dark is None)
+            patterns[..., *targets] = gains * patterns[..., *sources]
         if self.rounding is not None:
             flat = patterns.reshape(-1, self.rounding.shape[1]).astype(np.float32)
             patterns = np.ascontiguousarray(flat @ self.rounding.T).reshape(patterns.shape)
@@ -101,7 +110,9 @@ class DiscFrames:
             wander = np.abs(scan.descan[:, :2]) @ stack.shape[1::-1] / 2
         half_size = used_radius(disc, scan.stretch) + wander
         window = window_around(disc.centre, half_size, binning, stack.shape[2:], scan.bin_origin)
-        reader = FrameReader.repairing(*window, binning, scan.bad_pixels, cleaning.spike_ceiling)
+        response = np.where(scan.bad_pixels, 1 if scan.response is None else scan.response, 1)
+        is_copied = scan.bad_pixels & (response == 1)
+        reader = FrameReader.repairing(*window, binning, is_copied, cleaning.spike_ceiling)
         rows, columns = np.indices(stack.shape[2:])
         from_centre = np.hypot(columns - disc.centre[0], rows - disc.centre[1])
         is_needed = from_centre < np.hypot(*wander) + half_size.max() + 2 * binning
@@ -122,7 +133,7 @@ class DiscFrames:
         if hidden.any():  # with the border of the shadow, whose copies would count twice
             shadow = ndimage.binary_dilation(hidden > 0.3)
             dead = dead_for_moving_masks(shadow, descan, stack.shape[:2])
-        correction = BinCorrection(dark, rounding)
+        correction = BinCorrection(dark, _bin_repairs(reader, response), rounding)
         return cls(stack, scan, reader, correction, is_needed, binned_disc, descan, pattern, dead)
 
     def on_detector(self, positions: np.ndarray) -> np.ndarray:
@@ -230,6 +241,22 @@ class DiscFrames:
             means = means[: n_rows - height + 1, : n_columns - width + 1]
             top, left = (int(index) for index in np.unravel_index(means.argmax(), means.shape))
         return slice(top, top + height), slice(left, left + width)
+
+
+def _bin_repairs(reader: FrameReader, response: np.ndarray) -> Repairs | None:
+    """Return the bins (2, n) with a wrong response, those (2, n) that they copy, and the factors.
+
+    A bin that has most of its electrons copies itself.
+    """
+    of_bins = reader.binned(response) / reader.bin_area
+    is_wrong = of_bins != 1
+    if not is_wrong.any():
+        return None
+    is_lost = (of_bins < MIN_BIN_RESPONSE) | (reader.binned(response == 1) == 0)
+    nearest = ndimage.distance_transform_edt(is_lost, return_distances=False, return_indices=True)
+    targets, sources = np.argwhere(is_wrong).T, nearest[:, is_wrong]
+    counted = (of_bins * reader.bin_area)[*sources].clip(min=MIN_BIN_RESPONSE)
+    return targets, sources, (reader.bin_area[*targets] / counted).astype(np.float32)
 
 
 def _compact_patterns(block: np.ndarray | FrameFile, area: Area, reader: FrameReader) -> np.ndarray:

@@ -13,7 +13,6 @@ from hyperspy_stereo.scan.cleaning import detector_faults
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader, read_patterns
 from hyperspy_stereo.scan.cleaning.kept_disc import memory_limit
-from hyperspy_stereo.scan.dead_pixels import find_dead_pixels
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc
 
@@ -65,7 +64,12 @@ def fits_in_memory(stack: Array, reader: FrameReader, sample: np.ndarray) -> boo
 
 
 def foretold_reader(
-    stack: Array, sample: np.ndarray, ceiling: float, known_bad: np.ndarray | None, clean: bool
+    stack: Array,
+    sample: np.ndarray,
+    ceiling: float,
+    known_bad: np.ndarray | None,
+    stuck: np.ndarray,
+    clean: bool,
 ) -> FrameReader | None:
     """Return a reader that is likely to contain the calibrated one, if its patterns may be kept.
 
@@ -75,16 +79,13 @@ def foretold_reader(
     given_bad = ~np.isfinite(mean) if known_bad is None else ~np.isfinite(mean) | known_bad
     if given_bad.mean() > 0.5:
         return None
-    bad = given_bad | detector_faults.stuck_or_hot_pixels(sample, ceiling)
+    bad = given_bad | stuck
     mean = filled(mean, bad)
     mean -= detector_faults.dark_level(sample, mean, bad, ceiling)
     try:
         disc, stretch = fit_ellipse(mean, fit_disc(mean))
     except ValueError:  # too few electrons; the whole scan may show a disc yet
         return None
-    radii = disc_radii(mean.shape, disc, stretch)
-    bad |= find_dead_pixels(mean) | detector_faults.shadows(mean, disc, radii)
-    bad |= detector_faults.bright_seams(mean, radii, len(sample))
 
     binning = disc_binning(disc.radius)
     margin = SAMPLE_ERROR * disc.radius + _wander(stack, mean, disc)

@@ -99,7 +99,12 @@ class Cleaning:
 
 @dataclass(frozen=True, eq=False)
 class CleanScan:
-    """The disc of a scan, and its cleaning."""
+    """The disc of a scan, and its cleaning.
+
+    Some `bad_pixels` are only too dark or too bright, and show in the mean of the whole scan. They
+    are known too late for the pass that keeps the disc, and are made up for by their `response`
+    (H, W) to electrons. It is 1 for good pixels, and for those that copy a neighbour when read.
+    """
 
     disc: Disc
     stretch: np.ndarray | None  # see `fit_ellipse`
@@ -108,6 +113,7 @@ class CleanScan:
     bad_pixels: np.ndarray
     cleaning: Cleaning
     bin_origin: tuple[int, int] = (0, 0)  # x, y of a corner of the bins, which follow a crop
+    response: np.ndarray | None = None
 
 
 def clean_scan(
@@ -121,7 +127,7 @@ def clean_scan(
 
     Without `clean`, the faults only serve to find the disc, and none is corrected or named.
     """
-    survey = _survey(stack, known_bad, clean) if stack.ndim == 4 else None
+    survey, stuck = _survey(stack, known_bad, clean) if stack.ndim == 4 else (None, None)
     mean = mean_pattern(stack) if survey is None else survey.mean
     source = mean if vacuum is None else mean_pattern(vacuum)
     # A NaN, which often marks a dead pixel, is in the mean if it is in any pattern.
@@ -137,12 +143,13 @@ def clean_scan(
     dark, ceiling = 0.0, None
     if survey is not None:
         _warn_of_saturation(survey, notes)
+        bad |= stuck
         limit = survey.reader.ceiling
-        bad |= detector_faults.stuck_or_hot_pixels(survey.sample, limit)
         dark = detector_faults.dark_level(survey.sample, filled(mean, bad), bad, limit)
         ceiling = _spike_ceiling(survey, notes)
     if dark:
         notes.append(f"A dark level of {dark:.4g} counts is subtracted.")
+    is_copied = bad.copy()
 
     # A vacuum pattern may have had its dark level subtracted already.
     source = filled(source, bad)
@@ -177,17 +184,33 @@ def clean_scan(
         cleaning = _with_scan_faults(cleaning, survey, bad, radii, notes)
         if ceiling is not None:
             cleaning = replace(cleaning, has_spikes=survey.n_above > _n_always_above(survey))
-    return CleanScan(disc, stretch, plane, steady, bad, replace(cleaning, notes=tuple(notes)))
+    cleaning = replace(cleaning, notes=tuple(notes))
+    response = _response(mean, bad, is_copied)
+    return CleanScan(disc, stretch, plane, steady, bad, cleaning, response=response)
 
 
-def _survey(stack: np.ndarray | Array, known_bad: np.ndarray | None, clean: bool) -> Survey:
-    """Make the pass over a scan; of a lazy one it keeps the disc for all later steps."""
+def _response(mean: np.ndarray, bad: np.ndarray, is_copied: np.ndarray) -> np.ndarray | None:
+    """Return what the bad pixels that are not copied count, relative to their neighbours."""
+    expected = filled(mean, bad)
+    is_scaled = bad & ~is_copied & (expected > 0)
+    if not is_scaled.any():
+        return None
+    response = np.ones(mean.shape, np.float32)
+    response[is_scaled] = (mean[is_scaled] / expected[is_scaled]).clip(min=0)
+    return response
+
+
+def _survey(
+    stack: np.ndarray | Array, known_bad: np.ndarray | None, clean: bool
+) -> tuple[Survey, np.ndarray]:
+    """Make the pass over a scan, which keeps the disc of a lazy one; also find its stuck pixels."""
     sample = sample_of(stack)
     ceiling = spike_ceiling(sample, is_counts=stack.dtype.kind != "f")
+    stuck = detector_faults.stuck_or_hot_pixels(sample, ceiling)
     disc_reader = None
     if not isinstance(stack, np.ndarray):
-        disc_reader = foretold_reader(stack, sample, ceiling, known_bad, clean)
-    return survey_scan(stack, sample, ceiling, disc_reader)
+        disc_reader = foretold_reader(stack, sample, ceiling, known_bad, stuck, clean)
+    return survey_scan(stack, sample, ceiling, disc_reader), stuck
 
 
 def _no_cleaning(survey: Survey | None, radii: np.ndarray) -> Cleaning:
