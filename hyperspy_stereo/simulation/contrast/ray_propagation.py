@@ -14,13 +14,13 @@ from hyperspy_stereo.simulation.contrast.row_propagation import (
     TILE,
     VECTORISED,
     add_intensity,
+    aligned_zeros,
     cross_slice,
     enter_foil,
     slice_tables,
 )
 from hyperspy_stereo.simulation.contrast.strain_volume import Rays, StrainVolume
 
-CACHE_LINE_BYTES = 64
 DITHER_STEPS = 0.7548776662, 0.5698402910  # their multiples fill a square evenly (M. Roberts, 2018)
 
 
@@ -93,10 +93,10 @@ def _propagate(beams, arrays, layout, rays, faces, components, tables, images):
     levels_of_faces, face_offset, face_factor = faces
     entering, matrices = tables
     n_rows, width = images.shape[2:]
-    phases = _aligned_zeros(indices.shape[1], 2 * TILE)
+    phases = aligned_zeros(indices.shape[1], 2 * TILE)
     crossed = np.zeros((2, TILE), np.float32)  # the levels at which a tile enters and leaves
-    work = _aligned_zeros(5, 2 * n_beams * TILE)
-    buffers, intensity = (work[:1], work[1], work[2], work[3]), work[4]
+    work = aligned_zeros(4, 2 * n_beams * TILE)
+    buffers, intensity = (work[:1], work[1], work[2]), work[3]
     for row in range(n_rows):
         for begin in range(0, width, TILE):
             for m in range(len(images)):
@@ -111,14 +111,6 @@ def _propagate(beams, arrays, layout, rays, faces, components, tables, images):
                     out = images[m, beam, row, begin:]
                     for i in range(min(TILE, width - begin)):
                         out[i] = intensity[beam * TILE + i]
-
-
-@compiled()
-def _aligned_zeros(n_rows, width):
-    """Return zeros that begin a cache line: vectors across two lines take half as long again."""
-    spare = np.zeros(n_rows * width + CACHE_LINE_BYTES // 4, np.float32)
-    start = (CACHE_LINE_BYTES - np.int64(spare.ctypes.data) % CACHE_LINE_BYTES) // 4
-    return spare[start : start + n_rows * width].reshape(n_rows, width)
 
 
 @compiled(_nrt=False, **VECTORISED)
@@ -143,7 +135,7 @@ def _read_phases(arrays, layout, row, begin, indices, slopes, phases):
 def _cross_foil(beams, crystal, phases, crossed, buffers, intensity):
     """Send one tile of rays from the entrance face to the exit face."""
     components, entering, matrices = crystal
-    waves, factors, shifted, weight = buffers
+    waves, factors, weight = buffers
     entries, exits = crossed[0], crossed[1]
     first_entry, last_entry, first_exit, last_exit = entries[0], entries[0], exits[0], exits[0]
     for i in range(TILE):
@@ -164,7 +156,7 @@ def _cross_foil(beams, crystal, phases, crossed, buffers, intensity):
             add_intensity(beams, waves[0], weight, intensity)
         if level < last_level:
             _set_factors(beams, components, phases[level], factors)
-            cross_slice(beams, matrices, factors, shifted, waves)
+            cross_slice(beams, matrices, factors, waves)
 
 
 @compiled(_nrt=False, **VECTORISED)

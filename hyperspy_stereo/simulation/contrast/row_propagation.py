@@ -6,12 +6,18 @@ apart; at each level the beams take up the phase of the strain around it.
 
 from __future__ import annotations
 
+from functools import partial
+
 import numpy as np
+from numba import types
+from numba.extending import intrinsic
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.simulation.contrast.lanes import LANES, FloatArray
 from hyperspy_stereo.simulation.contrast.propagation import rotations
 
-TILE = 32  # columns that cross the foil together: four vector registers
+TILE = 32  # columns that cross the foil together; a multiple of `LANES`
+CACHE_LINE_BYTES = 64
 VECTORISED = {"fastmath": True, "error_model": "numpy"}
 
 
@@ -73,6 +79,14 @@ def _real_pairs(values: np.ndarray) -> np.ndarray:
     return values.astype(np.complex64).reshape(len(values), -1).view(np.float32)
 
 
+@compiled()
+def aligned_zeros(n_rows, width):
+    """Return zeros that begin a cache line: vectors across two lines take half as long again."""
+    spare = np.zeros(n_rows * width + CACHE_LINE_BYTES // 4, np.float32)
+    start = (CACHE_LINE_BYTES - np.int64(spare.ctypes.data) % CACHE_LINE_BYTES) // 4
+    return spare[start : start + n_rows * width].reshape(n_rows, width)
+
+
 # In a tile, the real parts of beam n begin at 2 n TILE and its imaginary parts TILE later.
 
 
@@ -81,9 +95,8 @@ def _propagate(beams, phase, entries, exits, entering, matrices, images):
     n_rows, n_levels, _ = phase.shape
     n_beams, n_incidences = len(beams), len(matrices)
     sine = np.empty(phase.shape[1:], np.float32)
-    waves = np.zeros((n_incidences, 2 * n_beams * TILE), np.float32)
-    factors = np.empty(2 * n_beams * TILE, np.float32)
-    shifted = np.empty(2 * n_beams * TILE, np.float32)
+    waves = aligned_zeros(n_incidences, 2 * n_beams * TILE)
+    factors = aligned_zeros(1, 2 * n_beams * TILE)[0]
     intensity = np.empty((n_incidences, n_beams * TILE), np.float32)
     weight = np.zeros(TILE, np.float32)
     for row in range(n_rows):
@@ -111,7 +124,7 @@ def _propagate(beams, phase, entries, exits, entering, matrices, images):
                         add_intensity(beams, waves[m], weight, intensity[m])
                 if level < last_exit:
                     _set_powers(beams, cosine[level, begin:], sine[level, begin:], factors)
-                    cross_slice(beams, matrices, factors, shifted, waves)
+                    cross_slice(beams, matrices, factors, waves)
             for m in range(n_incidences):
                 for beam in range(n_beams):
                     image_row = images[m, beam, row, begin:]
@@ -147,31 +160,41 @@ def _set_powers(beams, cosine, sine, factors):
 
 
 @compiled(_nrt=False, **VECTORISED)
-def cross_slice(beams, matrices, factors, shifted, all_waves):
+def cross_slice(beams, matrices, factors, all_waves):
     """Shift the phases of the beams of every incidence, and scatter them by a perfect slice."""
-    n_beams = len(beams)
     for m in range(len(matrices)):
-        waves, matrix = all_waves[m], matrices[m]
-        for i in range(TILE):
-            shifted[i] = waves[i]
-            shifted[TILE + i] = waves[TILE + i]
-            for beam in range(1, n_beams):
-                real, imaginary = 2 * beam * TILE + i, (2 * beam + 1) * TILE + i
-                a, b = waves[real], waves[imaginary]
-                c, s = factors[real], factors[imaginary]
-                shifted[real] = a * c - b * s
-                shifted[imaginary] = a * s + b * c
-        for beam in range(n_beams):
-            row = matrix[2 * n_beams * beam :]
-            out = waves[2 * beam * TILE :]
-            for i in range(TILE):
-                real_part, imaginary_part = np.float32(0.0), np.float32(0.0)
-                for source in range(n_beams):
-                    a, b = shifted[2 * source * TILE + i], shifted[(2 * source + 1) * TILE + i]
-                    real_part += row[2 * source] * a - row[2 * source + 1] * b
-                    imaginary_part += row[2 * source] * b + row[2 * source + 1] * a
-                out[i] = real_part
-                out[TILE + i] = imaginary_part
+        _shift_and_scatter(beams, matrices[m], factors, all_waves[m])
+
+
+@intrinsic
+def _shift_and_scatter(typing_context, beams, matrix, factors, waves):
+    """Do that for one incidence, with all beams of some columns in the processor's registers.
+
+    Written as loops, it takes twice as long: the compiler keeps the beams in memory.
+    """
+
+    def generate(context, builder, signature, arguments):
+        matrix, factors, waves = map(
+            partial(FloatArray, context, builder), signature.args[1:], arguments[1:]
+        )
+        for lane in range(0, TILE, LANES):
+            starts = [part * TILE + lane for part in range(2 * len(beams))]
+            shifted = [(waves.lanes(starts[0]), waves.lanes(starts[1]))]
+            for real, imaginary in zip(starts[2::2], starts[3::2], strict=True):
+                a, b = waves.lanes(real), waves.lanes(imaginary)
+                c, s = factors.lanes(real), factors.lanes(imaginary)
+                shifted.append((a * c - b * s, a * s + b * c))
+            for beam in range(len(beams)):
+                real_part = imaginary_part = waves.zeros()
+                for source, (a, b) in enumerate(shifted):
+                    element = 2 * (len(beams) * beam + source)
+                    c, s = matrix.repeated(element), matrix.repeated(element + 1)
+                    real_part = real_part + a * c - b * s
+                    imaginary_part = imaginary_part + a * s + b * c
+                waves.store(starts[2 * beam], real_part)
+                waves.store(starts[2 * beam + 1], imaginary_part)
+
+    return types.void(beams, matrix, factors, waves), generate
 
 
 @compiled(_nrt=False, **VECTORISED)
