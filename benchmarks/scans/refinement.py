@@ -1,15 +1,16 @@
 """Lines refined against their scan: depths, Burgers vectors, what the match tells, and the time.
 
-    python -m benchmarks scans refinement [frozen development controls speed] [--scenes N]
+    python -m benchmarks scans refinement [frozen development controls rounding speed] [--scenes N]
     python -m benchmarks scans refinement --recorded FOLDER ...
 
 frozen    Before and after, on a half of the proving ground: `depth`, `right`, `whole` and `nm` of
           the study light-field. Then the points within two sigma, and the fraction explained. For
           g.b and b: the fraction of the visible true lines of 30 nm or more that get the right
           signed value, and the fraction of the given values that are right. Last, the relative
-          error of the thickness (root mean square).
+          error of the thickness, and then how often values of a stated probability are right.
 controls  How often a warning tells lines that do not belong to a scan.
-speed     Seconds and peak memory, by the size of the scan.
+rounding  How many lines keep their g.b and b when the start is changed by 1e-5 nm.
+speed     Seconds on all cores and on one, and peak memory, by the size of the scan.
 
 Recorded scans are those of another program, in the format of the proving ground.
 """
@@ -22,8 +23,10 @@ import warnings
 from dataclasses import replace
 from pathlib import Path
 
+import numba
 import numpy as np
 import pandas as pd
+import torch
 from scipy.spatial import cKDTree
 
 from benchmarks.scans.line_scores import TrueLines, aligned_points, line_scores
@@ -45,6 +48,8 @@ MIN_COVERAGE, MIN_RIGHT = 1 / 3, 0.7  # of a true line, and of a reported one
 PRESETS = {"steel": "CrMnFeCoNi"}
 ORIENTATION_ERROR_DEG = 1.5  # of what the refinement is told
 SPEED_SEED = 66_400
+PROBABILITY_BINS = (0.0, 0.3, 0.5, 0.7, 0.85, 0.95, 1.0)
+ROUNDING_NM = 1e-5
 
 
 def crystal_name(truth: dict) -> str:
@@ -66,6 +71,25 @@ def nominal_foil(truth: dict) -> FoilOrientation:
 
 def vector_counts(network: DislocationNetwork, truth: dict) -> np.ndarray:
     """Return for g.b and b (2, 4): true lines, those that get their value, values given, right."""
+    return _judged(network, truth, network.match.g_dot_b, network.burgers)[0]
+
+
+def stated_and_right(network: DislocationNetwork, truth: dict) -> np.ndarray:
+    """Return (lines, 2, 2): of the likeliest g.b and b, their probability and if they are right."""
+    match = network.match
+    likeliest = match.candidates[match.probability.argmax(axis=1)]
+    g_dot_b = likeliest @ truth["g_hkl"]
+    is_same = np.isclose(match.candidates @ truth["g_hkl"], g_dot_b[:, None])
+    stated = np.column_stack([(match.probability * is_same).sum(1), match.probability.max(1)])
+    first_points = np.searchsorted(network.line_index, range(network.n_lines))
+    is_right = _judged(network, truth, g_dot_b, likeliest)[1]
+    return np.stack([stated[first_points], is_right], axis=2)[match.support[first_points] != 0]
+
+
+def _judged(
+    network: DislocationNetwork, truth: dict, g_dot_b: np.ndarray, given: np.ndarray
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return `vector_counts` for some values at each point, and which (lines, 2) are right."""
     true, step = TrueLines.of(truth), truth["step_nm"]
     burgers = np.array(
         [line["burgers_uvw"] for line in truth["lines"] if len(line["points_nm"]) > 1]
@@ -77,19 +101,21 @@ def vector_counts(network: DislocationNetwork, truth: dict) -> np.ndarray:
     all_points, _ = aligned_points(network, truth)
 
     counts, covered = np.zeros((2, 4)), np.zeros((2, len(burgers)))
-    for path in network.split_by_line(np.arange(len(network.points))):
+    verdicts = np.zeros((network.n_lines, 2), bool)
+    for line, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         distance, nearest = tree.query(all_points[path] / scale)
         steps = np.gradient(all_points[path], axis=0)
         sense = np.sign((steps * tangents[nearest]).sum(axis=1))
         vectors = burgers[owner[nearest]] * sense[:, None]
         errors = (
-            np.abs(vectors @ truth["g_hkl"] - network.match.g_dot_b[path]),
-            np.abs(vectors - network.burgers[path]).max(axis=1),
+            np.abs(vectors @ truth["g_hkl"] - g_dot_b[path]),
+            np.abs(vectors - given[path]).max(axis=1),
         )
         for kind, error in enumerate(errors):
             if np.isfinite(error).all():
                 is_right = (error < 0.01) & (distance < 1)
-                counts[kind, 2:] += 1, is_right.mean() >= MIN_RIGHT
+                verdicts[line, kind] = is_right.mean() >= MIN_RIGHT
+                counts[kind, 2:] += 1, verdicts[line, kind]
                 along = np.bincount(
                     owner[nearest], is_right * np.linalg.norm(steps, axis=1), len(burgers)
                 )
@@ -97,7 +123,7 @@ def vector_counts(network: DislocationNetwork, truth: dict) -> np.ndarray:
     lengths = np.array([in_field.sum() for in_field in true.in_field])
     counts[:, 0] = true.is_wanted.sum()
     counts[:, 1] = (true.is_wanted & (covered >= MIN_COVERAGE * lengths)).sum(axis=1)
-    return counts
+    return counts, verdicts
 
 
 def print_accuracy(name: str, rows: list[tuple]) -> None:
@@ -115,14 +141,14 @@ def print_accuracy(name: str, rows: list[tuple]) -> None:
         f"{name:16s} {'  '.join(changes)}  nm {before['nm']:.1f} to {after['nm']:.1f}  2sig "
         f"{after['2sig']:.2f}  explained {np.mean(explained):.2f}  g.b {found[0]:.2f} "
         f"({right[0]:.2f})  b {found[1]:.2f} ({right[1]:.2f})  thickness "
-        f"{100 * np.sqrt(np.nanmean(np.square(thickness))):.0f} %",
+        f"{100 * np.nanmean(np.abs(thickness)):.0f} %",
         flush=True,
     )
 
 
 def accuracy(paths: list[Path]) -> None:
     """Print a row for each scan whose lines are refined, and their mean."""
-    rows = []
+    rows, stated = [], []
     for path in paths:
         signal, truth = load_scan(path)
         try:
@@ -138,8 +164,37 @@ def accuracy(paths: list[Path]) -> None:
         thickness_error = (refined.foil_thickness or np.nan) / truth["thickness_nm"] - 1
         counts = vector_counts(refined, truth)
         rows.append((*scores, refined.match.explained, counts, thickness_error))
+        stated.append(stated_and_right(refined, truth))
         print_accuracy(path.stem, rows[-1:])
     print_accuracy(f"mean of {len(rows)}", rows)
+    print_calibration(np.concatenate(stated))
+
+
+def print_calibration(stated: np.ndarray) -> None:
+    """Print the mean probability and the fraction that is right, for `stated_and_right` in bins."""
+    for name, (probability, is_right) in zip(("g.b", "b"), stated.transpose(1, 2, 0), strict=True):
+        groups = pd.DataFrame({"stated": probability, "right": is_right}).groupby(
+            pd.cut(probability, PROBABILITY_BINS), observed=True
+        )
+        cells = [f"{x.stated.mean():.2f}: {x.right.mean():.2f} of {len(x)}" for _, x in groups]
+        print(f"{name:3s} stated: right  {'  '.join(cells)}", flush=True)
+
+
+def rounding(paths: list[Path]) -> None:
+    """Print how many lines get the same g.b and b from a start that differs by rounding."""
+    n_lines, n_same, moves = 0, 0, []
+    for path in paths:
+        signal, truth = load_scan(path)
+        lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"])
+        noise = np.random.default_rng(0).normal(0, ROUNDING_NM, lines.points.shape)
+        starts = lines, lines.replaced(points=lines.points + noise)
+        results = [signal.refine(start, nominal_foil(truth)) for start in starts]
+        one, other = (each.line_table()[["g_dot_b", "burgers", "z"]].fillna(0) for each in results)
+        both = one.join(other, how="outer", rsuffix="_2")
+        n_lines += len(both)
+        n_same += ((both.g_dot_b == both.g_dot_b_2) & (both.burgers == both.burgers_2)).sum()
+        moves.append((both.z - both.z_2).abs().max())
+    print(f"{n_same} of {n_lines} lines keep g.b and b; none moves over {max(moves):.2f} nm")
 
 
 def controls(paths: list[Path]) -> None:
@@ -163,17 +218,26 @@ def controls(paths: list[Path]) -> None:
 def speed(sides: list[int]) -> None:
     """Print the time for nickel foils with the same density of lines, once the code is compiled."""
     kind = replace(KINDS["usual"], crystals=("Ni",), density=(1e-4, 1e-4))
+    all_threads = numba.get_num_threads()
     for number, side in enumerate([48, *sides]):
         counts, truth = simulated_scan(SPEED_SEED, kind, (side, side))
         signal = as_signal(counts, truth)
         lines = signal.reconstruct(truth["alpha_mrad"], defocus_sign=1)
-        wall, processor = time.perf_counter(), time.process_time()
-        refined = signal.refine(lines, nominal_foil(truth))
-        wall, processor = time.perf_counter() - wall, time.process_time() - processor
+        signal.calibrate_crystal("Ni", truth["g_hkl"], nominal_foil(truth).zone_axis)
+        seconds = []
+        for n_threads in (all_threads, 1)[: 1 + (number > 0)]:
+            numba.set_num_threads(n_threads)
+            torch.set_num_threads(n_threads)
+            start = time.perf_counter()
+            refined = signal.refine(lines)
+            seconds.append(time.perf_counter() - start)
+        numba.set_num_threads(all_threads)
+        torch.set_num_threads(all_threads)
         if number > 0:
             print(
                 f"{side} x {side}, {lines.n_lines} lines of {lines.total_length:.0f} nm: "
-                f"{wall:.0f} s, {processor:.0f} s of processor time, {peak_gigabytes():.1f} GB, "
+                f"{seconds[0]:.0f} s on {all_threads} cores, {seconds[1] / seconds[0]:.2f} times "
+                f"as fast as on one, {peak_gigabytes():.1f} GB, "
                 f"explained {refined.match.explained:.2f}",
                 flush=True,
             )
@@ -203,6 +267,8 @@ def main() -> None:
             speed(options.sides)
         elif subject == "controls":
             controls(scan_paths("frozen", options.folder, options.scenes))
+        elif subject == "rounding":
+            rounding(scan_paths("frozen", options.folder, options.scenes))
         else:
             accuracy(scan_paths(subject, options.folder, options.scenes))
 

@@ -10,7 +10,7 @@ import numpy as np
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-PER_POINT = ("support", "g_dot_b", "likelihood")
+PER_POINT = ("support", "g_dot_b", "likelihood", "probability", "next_g")
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -35,7 +35,11 @@ class Match:
     likelihood : (N, K) ndarray
         For each point, the likelihood of each of `candidates` by the contrast alone.
     candidates : (K, 3) ndarray
-        All perfect Burgers vectors [uvw] of the crystal, with both signs.
+        The perfect Burgers vectors [uvw] that the reflection shows, with both signs.
+    probability : (N, K) ndarray or None
+        For each point, the calibrated probability of each of them; older files lack it.
+    next_g : (N, 3) ndarray or None
+        For each point, the reflection (hkl) that tells its likeliest vectors apart; 0 for none.
     """
 
     explained: float
@@ -47,6 +51,8 @@ class Match:
     g_dot_b: np.ndarray
     likelihood: np.ndarray
     candidates: np.ndarray
+    probability: np.ndarray | None = None
+    next_g: np.ndarray | None = None
 
     @property
     def difference(self) -> np.ndarray:
@@ -65,13 +71,15 @@ class Match:
 
 def match_of_points(match: Match, chosen: np.ndarray) -> Match:
     """Return a match for some of its points; the images remain those of all."""
-    return replace(match, **{name: getattr(match, name)[chosen] for name in PER_POINT})
+    known = {name: getattr(match, name) for name in PER_POINT if getattr(match, name) is not None}
+    return replace(match, **{name: values[chosen] for name, values in known.items()})
 
 
 def match_arrays(match: Match, with_images: bool) -> dict[str, np.ndarray]:
     """Return a match as arrays for a file."""
-    arrays = {each.name: np.atleast_1d(getattr(match, each.name)) for each in fields(match)}
-    arrays["g_dot_b"] = np.nan_to_num(match.g_dot_b)  # a line with g.b = 0 is never fitted
+    known = {name: value for name, value in vars(match).items() if value is not None}
+    arrays = {name: np.atleast_1d(value) for name, value in known.items()}
+    arrays["g_dot_b"] = np.nan_to_num(match.g_dot_b)  # g.b = 0 is never stated
     arrays["shape"] = np.array(match.measured.shape)
     if not with_images:
         arrays["shape"][0] = 0
@@ -81,12 +89,16 @@ def match_arrays(match: Match, with_images: bool) -> dict[str, np.ndarray]:
 
 def match_from_arrays(arrays: dict[str, np.ndarray]) -> Match:
     """Return the match that `match_arrays` has written."""
-    values: dict[str, Any] = {each.name: arrays[f"match_{each.name}"] for each in fields(Match)}
+    names = [each.name for each in fields(Match) if f"match_{each.name}" in arrays]
+    values: dict[str, Any] = {name: arrays[f"match_{name}"] for name in names}
     for name in ("explained", "step"):
         values[name] = float(values[name][0])
     for name in ("measured", "simulated"):
         values[name] = values[name].reshape(arrays["match_shape"].astype(int))
     values["candidates"] = values["candidates"].reshape(-1, 3)
     values["likelihood"] = values["likelihood"].reshape(-1, len(values["candidates"]))
+    if "probability" in values:
+        values["probability"] = values["probability"].reshape(values["likelihood"].shape)
+        values["next_g"] = values["next_g"].reshape(-1, 3)
     values["g_dot_b"] = np.where(values["g_dot_b"] == 0, np.nan, values["g_dot_b"])
     return Match(**values)

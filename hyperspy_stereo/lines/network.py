@@ -458,7 +458,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         `direction` [uvw], `plane` (hkl), `plane_error`, `burgers` and `character` (0 for a screw).
         After ``s.refine()`` also `support`, the fraction of a line's simulated contrast that the
         scan confirms; the signed `g_dot_b`; and `loop`, "interstitial" or "vacancy" for a closed
-        line whose vector leaves its plane.
+        line whose vector leaves its plane. Where only g·b is known, `candidates` lists the vectors
+        with their probabilities, and `next_g` names the reflection that would decide.
         """
         from hyperspy_stereo.crystallography import line_table
 

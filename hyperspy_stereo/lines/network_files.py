@@ -151,8 +151,8 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
 SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
 # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan,
-# 4 no match, 5 no indexed pattern.
-VERSION = 6
+# 4 no match, 5 no indexed pattern, 6 no probabilities in the match.
+VERSION = 7
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 

@@ -22,7 +22,6 @@ N_STRONG_BEAMS = 4  # followed through the foil; superlattice beams between them
 MAX_ORDER = 7  # of the weak beams, which only correct the potential of the strong ones
 SUPERLATTICE_RATIO = 0.6  # a first reflection this much weaker than the second is one of order
 BETHE_DAMPING = 0.04  # 1/nm; keeps the correction by a beam near its Bragg angle finite
-DEPTHS_PER_EXTINCTION = 4.5  # at which a line or a face is tried, so that no fringe is missed
 SLICES_PER_EXTINCTION, SLICE_LIMITS_NM = 8.5, (2.5, 5.0)
 
 
@@ -90,17 +89,20 @@ class Row:
 
 @dataclass(frozen=True, eq=False)
 class Beams:
-    """The strong beams at m incidences; angles are in rad along g from the middle of the band."""
+    """The strong beams that are diffracted into each of m directions behind the foil.
 
-    tables: tuple[np.ndarray, np.ndarray]  # for `propagate_beams`
-    incidence: np.ndarray  # (m,)
-    directions: np.ndarray  # (m, n_beams) in which the beams leave
+    Angles are in rad along g from the middle of the band. By reciprocity, one wave that is sent
+    back up through the foil tells how much each incidence gives to its direction.
+    """
+
+    tables: tuple[np.ndarray, np.ndarray]  # for `propagate_beams`, from the exit face upwards
+    directions: np.ndarray  # (m,)
+    incidence: np.ndarray  # (m, n_beams)
     intensities: np.ndarray  # (m, n_beams), mean over the thickness of a perfect crystal
-    flow: np.ndarray  # (m,), mean direction of the electrons within the crystal
 
 
-def strong_beams(row: Row, incidence: np.ndarray, elastic: float, absorptive: float) -> Beams:
-    """Return the beams that carry most at each incidence, with Bethe's correction for the others.
+def strong_beams(row: Row, directions: np.ndarray, elastic: float, absorptive: float) -> Beams:
+    """Return the beams that carry most to each direction, with Bethe's correction for the others.
 
     `elastic` and `absorptive` are factors on the tabulated potentials.
     """
@@ -108,7 +110,7 @@ def strong_beams(row: Row, incidence: np.ndarray, elastic: float, absorptive: fl
     potential = elastic * row.potential[0], absorptive * row.potential[1]
     coupling = coupling_matrix(*potential, absorptive * row.mean_absorption, len(orders))
     scattering = (coupling + coupling.conj().T) / 2
-    excitation = excitation_errors(orders, incidence, row.g_length, row.wavelength)
+    excitation = excitation_errors(orders, directions, row.g_length, row.wavelength)
     on_diagonal = 2 * excitation[:, :, None] * np.eye(len(orders))
 
     bloch_waves = np.abs(np.linalg.eigh(scattering + on_diagonal)[1]) ** 2
@@ -117,7 +119,7 @@ def strong_beams(row: Row, incidence: np.ndarray, elastic: float, absorptive: fl
     choices = np.arange(MAX_ORDER - n_beams + 1, MAX_ORDER + 1)[:, None] + np.arange(n_beams)
     strong = choices[mean_intensity[:, choices].sum(axis=2).argmax(axis=1)]
 
-    index = np.arange(len(incidence))[:, None]
+    index = np.arange(len(directions))[:, None]
     response = excitation / (2 * (excitation**2 + BETHE_DAMPING**2))
     response[index, strong] = 0
     structure = coupling + on_diagonal - (scattering * response[:, None]) @ scattering
@@ -125,9 +127,8 @@ def strong_beams(row: Row, incidence: np.ndarray, elastic: float, absorptive: fl
     half_slices = expm(1j * np.pi * row.slice_height / 2 * structure)
     spacing = row.wavelength * row.g_length
     return Beams(
-        tables=slice_tables(half_slices, MAX_ORDER - strong[:, 0]),
-        incidence=incidence,
-        directions=incidence[:, None] + spacing * orders[strong],
+        tables=slice_tables(half_slices.swapaxes(1, 2), MAX_ORDER - strong[:, 0]),
+        directions=directions,
+        incidence=directions[:, None] + spacing * orders[strong],
         intensities=mean_intensity[index, strong],
-        flow=incidence + spacing * mean_intensity @ orders,
     )

@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 from tqdm import tqdm
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
 from hyperspy_stereo.lines.contrast_match import Match
-from hyperspy_stereo.refinement.assembly import Line, assemble
+from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.misfit import Fit
-from hyperspy_stereo.refinement.search import N_ROUNDS, Search
+from hyperspy_stereo.refinement.calibration import THICKNESS_FACTOR
+from hyperspy_stereo.refinement.lines import Line, refined_pieces
+from hyperspy_stereo.refinement.objective import State
+from hyperspy_stereo.refinement.search import Search
 from hyperspy_stereo.refinement.vectors import Vectors
 from hyperspy_stereo.refinement.views import BandViews
 
-# Below either of these, after the first steps, the lines are not those of the scan.
-MIN_EXPLAINED, MIN_GAIN = 0.15, 0.13
-MIRRORED_RATIO = 1.1  # by which the mirror image of the lines must fit better to refute them
-SURE_RATIO = 0.75  # a mirror image that begins worse than this is not followed further
+# Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
+# below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
+MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
+MIN_PROBABILITY = 0.85  # of a value that is given; nine in ten of those are then right
 
 
 @dataclass(frozen=True, eq=False)
@@ -30,101 +33,115 @@ class Refinement:
     Attributes
     ----------
     lines : list of Line
-        The refined lines; those of the start if the fit was not `applied`.
+        Those of the start in their order, and then the pieces that were cut off them.
+    origins : list of int
+        For each of these pieces, the number of the line that it was part of.
+    doubted_joins : list of int
+        Lines in which the scan contradicts a join that was made by hand.
     match : Match
         The images, and the evidence for each point of `lines`.
     burgers : (N, 3) ndarray
         Vector [uvw] at each point; NaN where it is unsure.
-    fit : Fit
-        The last state of the search.
-    split_width : float
-        Distance of the partials, nm; 0 if the lines are not dissociated.
+    state : State
+        The last one of the search.
     applied : bool
         Whether the fit was good enough to change the lines.
-    mirrored_explained : float or None
-        What the mirror image of the lines explains, if that is clearly more.
     """
 
     lines: list[Line]
+    origins: list[int]
+    doubted_joins: list[int]
     match: Match
     burgers: np.ndarray
-    fit: Fit
-    split_width: float
+    state: State
     applied: bool
-    mirrored_explained: float | None
+
+    @property
+    def thickness(self) -> float:
+        """Of the foil along the beam, nm. The entrance face shows too little to be fitted."""
+        return THICKNESS_FACTOR * self.state.problem.traced_foil.thickness
 
 
 def refine_lines(
     views: BandViews,
     start: Sequence[Line],
+    joins: np.ndarray,
+    cores: ScanCores,
     foil: FoilOrientation,
     row: Row,
     show_progressbar: bool = False,
 ) -> Refinement:
-    """Fit lines to the views, in whose frame and nm they are, like the `foil` and its `row`."""
+    """Fit lines to the views, in whose frame and nm they are, like all other arguments.
+
+    Lines are not cut near `joins` (k, 2), the positions at which a user has joined two.
+    """
     vectors = Vectors(foil, row)
-    with tqdm(total=N_ROUNDS + 3, desc="refining", disable=not show_progressbar) as progress:
-        search = Search(views, [line.points for line in start], vectors)
-        mirror = Search(views, [line.points * (1, 1, -1) for line in start], vectors)
-        search.begin()
-        mirror.begin()
-        progress.update()
-        is_open = mirror.fit.gained > SURE_RATIO * search.fit.gained
-        for each in (search, mirror) if is_open else (search,):
-            each.settle()
-        progress.update()
+    numbers = [number for number, line in enumerate(start) if np.ptp(line.points, axis=0).any()]
+    fitted = [start[number].densified(views.step) for number in numbers]
+    points, sigmas = [line.points for line in fitted], [line.sigma for line in fitted]
+    search = Search(views, points, sigmas, joins, cores, vectors)
+    for stage in tqdm(search.stages if fitted else [], "Refining", disable=not show_progressbar):
+        stage()
 
-        is_mirrored = (
-            _is_there(mirror.fit) and mirror.fit.gained > MIRRORED_RATIO * search.fit.gained
-        )
-        applied = _is_there(search.fit) and not is_mirrored
-        lines = list(start)
-        if applied:
-            for number in range(N_ROUNDS):
-                search.improve(number)
-                progress.update()
-            verdicts = search.conclude()
-            lines = assemble(search.fit, verdicts, start, vectors)
-        progress.update(progress.total - progress.n)
-
-    match, burgers = _match(search.fit, lines, vectors)
-    mirrored_explained = mirror.fit.explained if is_mirrored else None
-    return Refinement(
-        lines, match, burgers, search.fit, search.split_width, applied, mirrored_explained
-    )
+    state = search.state
+    min_explained = POOR_MATCH if cores.cores.is_mirrored else MIN_EXPLAINED
+    applied = bool(fitted) and state.fit.explained > min_explained
+    lines, origins, doubted_joins = list(start), [], []
+    if applied:
+        for index, comparisons in enumerate(search.compare_vectors()):
+            number, posterior = numbers[index], search.posteriors[index]
+            pieces = refined_pieces(fitted[index], state, index, posterior, comparisons)
+            lines[number], *cut_off = sorted(pieces, key=lambda piece: -len(piece.points))
+            lines += cut_off
+            origins += [number] * len(cut_off)
+            if posterior.jumps[state.tracks[index].is_joined].sum() > 0.5:
+                doubted_joins.append(number)
+    match, burgers = _match(state, lines, vectors)
+    return Refinement(lines, origins, doubted_joins, match, burgers, state, applied)
 
 
-def _is_there(fit: Fit) -> bool:
-    return bool(fit.curves) and fit.explained > MIN_EXPLAINED and fit.gain > MIN_GAIN
-
-
-def _match(fit: Fit, lines: list[Line], vectors: Vectors) -> tuple[Match, np.ndarray]:
+def _match(state: State, lines: list[Line], vectors: Vectors) -> tuple[Match, np.ndarray]:
     """Return the match of some lines, and the Burgers vectors of their points."""
-    views = fit.model.views
+    fit, views = state.fit, state.model.views
     uvw = np.array([candidate.uvw for candidate in vectors.candidates])
-    signed = np.vstack([uvw, -uvw])
-    sizes = [len(line.points) for line in lines]
+    signed = np.vstack([uvw, -uvw]) + 0.0
+    g_dot_b = np.round(signed @ vectors.foil.g, 6)[:, None]
+    even = np.full(len(signed), 1 / len(signed))
+    lines = [
+        replace(line, likelihood=even, probability=even) if line.probability is None else line
+        for line in lines
+    ]
+    further = FurtherReflections([vectors.foil], vectors.candidates)
 
-    def per_point(values: list[np.ndarray], width: int) -> np.ndarray:
-        return np.repeat(np.reshape(values, (len(lines), width)), sizes, axis=0)
+    def per_point(name: str, width: int) -> np.ndarray:
+        values = np.reshape([getattr(line, name) for line in lines], (len(lines), width))
+        return np.repeat(values, [len(line.points) for line in lines], axis=0)
 
     def by_row(images: np.ndarray) -> np.ndarray:
-        relative = (images * views.noise).reshape(*views.shape, *views.across.shape)
-        return np.moveaxis(relative.mean(axis=2), -1, 0).astype(np.float32)
+        return images.T.reshape(-1, *views.shape)[np.argsort(views.across)].astype(np.float32)
 
-    even = np.full(len(signed), 1 / len(signed))
-    likelihoods = [even if line.likelihood is None else line.likelihood for line in lines]
-    g_dot_b = np.round(signed @ vectors.foil.g, 6)
-    order = np.argsort(views.across.mean(axis=0))
+    probability = per_point("probability", len(signed))
+    distinct, index = np.unique(probability, axis=0, return_inverse=True)
+    deciding = [further.deciding_indices(each.reshape(2, -1).sum(axis=0)) for each in distinct]
     match = Match(
         explained=float(np.clip(fit.explained, 0, 1)),
-        measured=by_row(fit.measurement.data)[order],
-        simulated=by_row(fit.simulated / fit.boost)[order],
-        angles=(1e3 * views.across.mean(axis=0) - fit.model.foil.bending[0])[order],
+        measured=by_row(fit.measurement.data),
+        simulated=by_row(fit.simulated),
+        angles=1e3 * np.sort(views.across) - state.model.foil.bending[0],
         step=views.step,
-        support=np.concatenate([np.zeros(0), *(line.support for line in lines)]),
-        g_dot_b=per_point([line.determined(g_dot_b) for line in lines], 1)[:, 0],
-        likelihood=per_point(likelihoods, len(signed)).astype(np.float32),
-        candidates=signed + 0.0,
+        support=per_point("support", 1)[:, 0],
+        g_dot_b=_determined(probability, g_dot_b)[:, 0],
+        likelihood=per_point("likelihood", len(signed)).astype(np.float32),
+        candidates=signed,
+        probability=probability.astype(np.float32),
+        next_g=np.reshape(deciding, (-1, 3))[index.ravel()].astype(float),
     )
-    return match, per_point([line.determined(signed) for line in lines], 3)
+    return match, _determined(probability, signed)
+
+
+def _determined(probability: np.ndarray, values: np.ndarray) -> np.ndarray:
+    """Return for each point the one of the candidates' `values` (K, m) that is probable, or NaN."""
+    is_same = (values[:, None] == values).all(axis=2)
+    of_values = probability @ is_same
+    is_probable = of_values.max(axis=1, keepdims=True) >= MIN_PROBABILITY
+    return np.where(is_probable, values[of_values.argmax(axis=1)], np.nan)

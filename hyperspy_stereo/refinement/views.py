@@ -1,68 +1,79 @@
-"""The measurement that is fitted: views in rows along the Kikuchi band, refocused on the foil."""
+"""The measurement that is fitted: an image for each row of the disc along the Kikuchi band.
+
+Within a row, views differ by parallax alone, which the U-Net has read already. So they are merged,
+each position in focus at the depth of the lines near it. What is left is the rocking curve.
+"""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
 import numpy as np
-from scipy import fft
+from scipy import fft, ndimage
 
 from hyperspy_stereo.scan.disc import Disc
 
-BEYOND_BAND_MRAD = 7.5  # how far the rows reach past its edges; further out lines show faintly
-MIN_HALF_RANGE_MRAD = 13.0
-MIN_ROW_PITCH_MRAD = 2.4
+BEYOND_BAND_MRAD = 8.0  # how far the rows reach past its edges; further out lines show faintly
+MIN_ROW_PITCH_MRAD = 2.4  # a rocking curve has no finer detail, and more rows cost time
 USED_RADIUS = 0.93  # of the disc; its rim moves with every error of the descan
-# Each row is read in narrow parts, which are refocused and then merged into a few columns.
-N_COLUMNS, PARTS_PER_COLUMN = 3, 4
-MIN_VIEW_AREA = 0.25  # fraction of the largest view
-NOISE_FREQUENCIES = 0.5  # the finest fraction along x and y, where there is little but noise
-MIN_NOISE = 0.005  # relative; no model is better than this
+N_PARTS = 12  # of a row, so narrow that parallax does not blur one
+MIN_ROW_AREA = 0.25  # fraction of the largest row; less is mostly the rim
+FOCUS_STEP_PX = 0.5  # of parallax between the images that are blended; more would blur them
+SLOW_PX = 10.0  # standard deviation of a blur that parallax does not change
+MIN_NOISE = 0.003  # relative; no model is better than this
 
 
 @dataclass(frozen=True, eq=False)
 class BandViews:
-    """V = columns x rows views of N positions. Depths are in nm from the plane of refocusing.
+    """Images of N positions in R rows of the disc. Depths are in nm from a plane in the foil.
 
     Attributes
     ----------
-    contrast : (N, V) float32 ndarray
-        Each view relative to its mean, minus 1.
-    noise : (V,) ndarray
+    contrast : (N, R) float32 ndarray
+        Each image relative to its mean, minus 1.
+    noise : (R,) ndarray
         Standard deviation of the noise of `contrast`.
-    valid : (N, V) bool ndarray
-        False where refocusing has moved a view beyond the scan.
+    coverage : (N, R) float32 ndarray
+        Fraction of each row that refocusing has not moved beyond the scan; contrast fades with it.
     shape : (int, int)
         Rows and columns of the scan.
     step : float
         Distance of the positions, nm.
     normal : (2,) ndarray
         Unit vector across the band in the scan, along g.
-    slopes : (columns, 2) ndarray
-        Direction in the scan of the rays of each column at the middle of the band, rad.
-    across : (columns, rows) ndarray
-        Incidence of each view along `normal`, from the middle of the band, rad.
+    slope : (2,) ndarray
+        Direction in the scan of the rays at the middle of the band, rad.
+    across : (R,) ndarray
+        Incidence of each row along `normal`, from the middle of the band, rad.
     resolution : float
-        Standard deviation of a view's weights across the band, rad.
+        Standard deviation of a row's weights across the band, rad.
     defocus : float
-        Depth of the plane of refocusing below the focus, nm.
+        How far depth 0 lies below the focus, nm.
+    aperture : float
+        Convergence semi-angle, rad.
     """
 
     contrast: np.ndarray
     noise: np.ndarray
-    valid: np.ndarray
+    coverage: np.ndarray
     shape: tuple[int, int]
     step: float
     normal: np.ndarray
-    slopes: np.ndarray
+    slope: np.ndarray
     across: np.ndarray
     resolution: float
     defocus: float
+    aperture: float
 
     @property
     def size(self) -> np.ndarray:
         """Distance (2,) along x and y from the first position to the last, nm."""
         return self.step * (np.array(self.shape[::-1]) - 1)
+
+
+def scan_positions(shape: tuple[int, int], step: float) -> np.ndarray:
+    """Return x and y (N, 2) of all positions of a scan, row by row."""
+    return step * np.argwhere(np.ones(shape, bool))[:, ::-1]
 
 
 def row_pitch(mrad_per_px: float) -> float:
@@ -89,78 +100,99 @@ def band_masks(
     radius = USED_RADIUS * disc.radius
     inside = usable * np.clip(radius + 0.5 - np.hypot(x, y), 0, 1)
 
-    n_parts = N_COLUMNS * PARTS_PER_COLUMN
     half_chord = np.sqrt(max(radius**2 - band_centre**2, 1.0))
-    part = np.floor((along / half_chord + 1) / 2 * n_parts).clip(0, n_parts - 1)
+    part = np.floor((along / half_chord + 1) / 2 * N_PARTS).clip(0, N_PARTS - 1)
     pitch = row_pitch(mrad_per_px)
-    half_range = max(band_width / 2 + BEYOND_BAND_MRAD, MIN_HALF_RANGE_MRAD)
+    half_range = band_width / 2 + BEYOND_BAND_MRAD
     n_each_side = max(round(half_range / (pitch * mrad_per_px)), 2)
     middles = band_centre + pitch * np.arange(-n_each_side, n_each_side + 1)
     rows = np.maximum(1 - np.abs(across - middles[:, None, None]) / pitch, 0) * inside
-    masks = (part == np.arange(n_parts)[:, None, None, None]) * rows
+    masks = (part == np.arange(N_PARTS)[:, None, None, None]) * rows
 
-    areas = masks.reshape(N_COLUMNS, PARTS_PER_COLUMN, len(rows), -1).sum(axis=(1, 3))
-    return masks[:, areas.min(axis=0) > MIN_VIEW_AREA * areas.max()].astype(np.float32)
+    areas = masks.sum(axis=(0, 2, 3))
+    return masks[:, areas > MIN_ROW_AREA * areas.max()].astype(np.float32)
 
 
 def merge_views(
     counts: np.ndarray,
     incidence: np.ndarray,
+    depths: np.ndarray,
     normal: np.ndarray,
     band_centre: float,
     resolution: float,
     step: float,
     defocus: float,
+    aperture: float,
 ) -> BandViews:
-    """Refocus the views of `band_masks` on the depth `defocus`, and merge them into columns.
+    """Merge the views of `band_masks` into rows, in focus at the `depths` (H, W) of the lines.
 
     `counts` is (parts, rows, H, W) and `incidence` (parts, rows, 2), in rad in the scan. The middle
     of the band is at `band_centre` rad along `normal`. See `BandViews` for the rest.
     """
-    n_rows, height, width = counts.shape[1:]
-    grouped = (N_COLUMNS, PARTS_PER_COLUMN, n_rows)
-    levels = counts.mean(axis=(2, 3)).reshape(grouped)
-    weights = levels / levels.sum(axis=1, keepdims=True)
-    merged_incidence = (weights[..., None] * incidence.reshape(*grouped, 2)).sum(axis=1)
-
-    images = np.zeros((N_COLUMNS, n_rows, height, width), np.float32)
-    for part, (views, angles) in enumerate(zip(counts, incidence, strict=True)):
-        images[part // PARTS_PER_COLUMN] += _shifted(views, angles * defocus / step)
-    contrast = images / images.mean(axis=(2, 3), keepdims=True) - 1
-
-    source = np.indices((height, width))[::-1].T.swapaxes(0, 1).reshape(-1, 1, 2)
-    source = source - merged_incidence.reshape(-1, 2) * defocus / step
-    valid = ((source > 0) & (source < (width - 1, height - 1))).all(axis=2)
-
+    levels = counts.mean(axis=(2, 3))
+    weights = levels / levels.sum(axis=0)
     along = np.array([normal[1], -normal[0]])
-    slopes = np.outer((merged_incidence @ along).mean(axis=1), along) + band_centre * normal
+    parallax = np.multiply.outer(incidence @ along, along) / step * (weights > 0)[..., None]
+    shifts = incidence * defocus / step * (weights > 0)[..., None]
+
+    images, coverage = [], []
+    for row in range(counts.shape[1]):
+        excess = (counts[:, row] - levels[:, row, None, None]) / levels[:, row].sum()
+        # Slow changes stay where they are: moved, they would leave a step at the border.
+        slow = ndimage.gaussian_filter(excess, (0, SLOW_PX, SLOW_PX), mode="nearest")
+        detail = _focused_sum(excess - slow, shifts[:, row], parallax[:, row], depths)
+        images.append(detail + slow.sum(axis=0))
+        coverage.append(_coverage(weights[:, row], shifts[:, row], depths.shape))
+    contrast = np.array(images)
     return BandViews(
-        contrast=np.ascontiguousarray(contrast.reshape(-1, height * width).T),
-        noise=_noise(contrast).ravel(),
-        valid=valid,
-        shape=(height, width),
+        contrast=np.ascontiguousarray(contrast.reshape(len(images), -1).T, np.float32),
+        noise=_noise(contrast),
+        coverage=np.ascontiguousarray(np.transpose(coverage), np.float32),
+        shape=depths.shape,
         step=step,
         normal=normal,
-        slopes=slopes,
-        across=merged_incidence @ normal - band_centre,
+        slope=band_centre * normal,
+        across=(weights * (incidence @ normal)).sum(axis=0) - band_centre,
         resolution=resolution,
         defocus=defocus,
+        aperture=aperture,
     )
 
 
-def _shifted(images: np.ndarray, shifts: np.ndarray) -> np.ndarray:
-    """Move images (n, H, W) by x and y (n, 2) in px; unlike interpolation, without blur."""
-    margin = int(np.abs(shifts).max()) + 4
-    padded = np.pad(images, ((0, 0), (margin, margin), (margin, margin)), mode="symmetric")
-    size = padded.shape[1:]
-    along_x = np.exp(-2j * np.pi * shifts[:, :1] * fft.rfftfreq(size[1]))
-    along_y = np.exp(-2j * np.pi * shifts[:, 1:] * fft.fftfreq(size[0]))
-    spectrum = fft.rfft2(padded) * (along_y[:, :, None] * along_x[:, None]).astype(np.complex64)
-    return fft.irfft2(spectrum, s=size)[:, margin:-margin, margin:-margin]
+def _focused_sum(
+    images: np.ndarray, shifts: np.ndarray, parallax: np.ndarray, depths: np.ndarray
+) -> np.ndarray:
+    """Add images (n, H, W), moved by `shifts` (n, 2) px and `parallax` (n, 2) times the depths.
+
+    They are moved in Fourier space, as interpolation would blur them and their noise.
+    """
+    spacing = FOCUS_STEP_PX / np.abs(parallax).max()
+    planes = np.arange(np.floor(depths.min() / spacing), np.ceil(depths.max() / spacing) + 1)
+    margin = int(np.abs(shifts).max() + FOCUS_STEP_PX * np.abs(planes).max()) + 1
+    size = [fft.next_fast_len(side + margin, real=True) for side in depths.shape]
+    spectra = fft.rfft2(images.astype(np.float32), s=size)
+    total = np.zeros(depths.shape)
+    for plane in planes:
+        x, y = (shifts + plane * spacing * parallax).T
+        along_x = np.exp(-2j * np.pi * np.outer(x, fft.rfftfreq(size[1]))).astype(np.complex64)
+        along_y = np.exp(-2j * np.pi * np.outer(y, fft.fftfreq(size[0]))).astype(np.complex64)
+        spectrum = (spectra * along_y[:, :, None] * along_x[:, None]).sum(axis=0)
+        image = fft.irfft2(spectrum, s=size)[: depths.shape[0], : depths.shape[1]]
+        total += np.maximum(1 - np.abs(depths / spacing - plane), 0) * image
+    return total
+
+
+def _coverage(weights: np.ndarray, shifts: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+    """Return the weight (N,) of the images that still cover each position after their shifts."""
+    x, y = (
+        np.minimum(np.arange(side) - shift + 1, side - np.arange(side) + shift).clip(0, 1)
+        for side, shift in zip(shape[::-1], shifts.T[..., None], strict=True)
+    )
+    return ((weights * y.T) @ x).ravel()
 
 
 def _noise(contrast: np.ndarray) -> np.ndarray:
-    """Return the noise of images (..., H, W); the counts of one electron need not be known."""
-    height, width = (max(int(NOISE_FREQUENCIES * side), 1) for side in contrast.shape[-2:])
-    finest = fft.dctn(contrast, axes=(-2, -1), norm="ortho")[..., -height:, -width:]
-    return np.maximum(np.sqrt((finest**2).mean(axis=(-2, -1))), MIN_NOISE)
+    """Return the noise of images (R, H, W), from the finer half of their frequencies."""
+    height, width = contrast.shape[1:]
+    finest = fft.dctn(contrast, axes=(1, 2), norm="ortho")[:, height // 2 :, width // 2 :]
+    return np.maximum(np.sqrt((finest**2).mean(axis=(1, 2))), MIN_NOISE)

@@ -608,9 +608,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> DislocationNetwork:
         """Fit the dynamical contrast of lines to the scan: their proof, and their Burgers vectors.
 
-        Depths, positions, joins and ends are fitted together with the faces and the bending of the
-        foil. Where the fit is not clearly better, the lines stay as they are. The beam energy in
-        keV is read from ``metadata.Acquisition_instrument.TEM.beam_energy``.
+        Depths and positions are fitted together with the exit face and the bending of the foil.
+        Lines keep their numbers and their sense; a piece that is cut off one is added at the end.
+        The beam energy in keV is read from ``metadata.Acquisition_instrument.TEM.beam_energy``.
 
         Parameters
         ----------

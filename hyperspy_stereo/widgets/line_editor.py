@@ -14,6 +14,7 @@ import numpy as np
 from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.views import parallax_axis
 from hyperspy_stereo.lines.editing import EditedViews, line_at, with_drawn_line, with_joined_lines
 from hyperspy_stereo.lines.network import DislocationNetwork, drawn_along
@@ -164,7 +165,11 @@ class LineEditor(LastingPanel):
     def join(self, first: ArrayLike, second: ArrayLike) -> LineEditor:
         """Join two lines at the ends nearest to two positions."""
         new = with_joined_lines(self.lines, self._views, first, second)
-        return self._changed("join", new, first, second)
+        self._changed("join", new, first, second)
+        # In pixels of the scan, for its `refine`, which does not cut a line there.
+        middle = apply_affine(new.to_scan, np.add(first, second)[None] / 2)[0].tolist()
+        new.note(joins=[*new.provenance["Stereo"].get("joins", []), middle])
+        return self
 
     def cut(self, at: ArrayLike) -> LineEditor:
         """Split a line at the point nearest to a position."""

@@ -7,20 +7,14 @@ import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.refinement.beams import Row, strong_beams
-from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.displacement import add_line_phases, segment_table
-from hyperspy_stereo.refinement.foil import Foil
-from hyperspy_stereo.refinement.misfit import Fit, Measurement
-from hyperspy_stereo.refinement.model import Model, Rays
-from hyperspy_stereo.refinement.moves.relaxation import relax_all
-from hyperspy_stereo.refinement.vectors import Vectors
-from hyperspy_stereo.refinement.views import BandViews
-from hyperspy_stereo.simulation.contrast.row_propagation import TILE, propagate_beams
+from hyperspy_stereo.refinement.misfit import Fit, Window
+from hyperspy_stereo.refinement.rays import Rays
+from hyperspy_stereo.simulation.contrast.row_propagation import TILE, propagate_beams, slice_tables
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
 
 NICKEL = FoilOrientation("Ni", (0, 3, 2), (2, 0, 0), azimuth=90)
-SIDE, STEP = 32, 3.0
 
 
 @pytest.mark.parametrize(
@@ -34,7 +28,7 @@ SIDE, STEP = 32, 3.0
 def test_a_row_begins_at_its_first_allowed_reflection(crystal, zone, g, first, n_beams):
     row = Row.of_foil(FoilOrientation(crystal, zone, g), 200)
     assert row.hkl.tolist() == first
-    assert strong_beams(row, np.zeros(1), 1, 1).directions.shape == (1, n_beams)
+    assert strong_beams(row, np.zeros(1), 1, 1).incidence.shape == (1, n_beams)
 
 
 def test_the_phase_of_a_bent_line_is_that_of_the_exact_field():
@@ -62,71 +56,46 @@ def test_only_the_thickness_of_a_perfect_crystal_counts_and_no_electron_is_lost(
     assert np.ptp(images, axis=-1).max() < 0.05
 
 
-@pytest.fixture(scope="module")
-def scene():
-    """A model, a line in a slip plane, and its noisy views."""
-    vectors = Vectors(NICKEL, Row.of_foil(NICKEL, 200))
-    normal = max(vectors.candidates[0].glide_normals, key=lambda n: abs(n[2]))
-    along = np.linspace(-10, 103, 9)
-    xy = np.column_stack([along, 25 + 0.3 * along + 0.002 * along**2])
-    depth = 25 - (xy - xy.mean(axis=0)) @ normal[:2] / normal[2]
-    curve = Curve(np.column_stack([xy, depth]), vectors.vectors[0], tails=(True, True))
-
-    shape = (SIDE * SIDE, 27)
-    views = BandViews(
-        contrast=np.zeros(shape, np.float32),
-        noise=np.full(27, 0.04),
-        valid=np.ones(shape, bool),
-        shape=(SIDE, SIDE),
-        step=STEP,
-        normal=np.array([0.0, 1.0]),
-        slopes=np.array([[-0.036, 0], [0, 0], [0.036, 0]]),
-        across=np.tile(3.3e-3 * np.arange(-4, 5), (3, 1)),
-        resolution=2.2e-3,
-        defocus=150.0,
-    )
-    foil = Foil.flat(views.size, -70.0, 70.0)
-    model = Model(views, vectors.row, foil, 0.3, vectors.glide_normals, 2.1e-3)
-    (curve,) = foil.tidy([curve])
-    blank = Measurement(views)
-    image = blank.image(model, model.phase(blank.rays, [curve]), model.slices[0])
-    noise = np.random.default_rng(1).normal(0, 0.04, shape)
-    contrast = (0.5 * (image / image.mean(axis=0) - 1) + noise).astype(np.float32)
-    views = replace(views, contrast=contrast)
-    return Fit(Measurement(views), replace(model, views=views), [curve]), vectors
-
-
 def test_the_true_line_explains_all_at_the_true_gain(scene):
-    fit, _ = scene
+    fit = Fit(scene.measurement, scene.model, [scene.curve])
     assert fit.explained == pytest.approx(1, abs=0.06)
-    assert fit.gain == pytest.approx(0.5, abs=0.02)
-    assert fit.of([fit.curves[0].opposite()]).explained < 0.5
+    assert fit.gain == pytest.approx(scene.gain, abs=0.02)
+    opposite = replace(scene.curve, burgers=-scene.curve.burgers)
+    assert Fit(scene.measurement, scene.model, [opposite]).explained < 0.5
 
 
 def test_a_window_predicts_the_change_of_the_whole_misfit(scene):
-    fit, _ = scene
-    moved = fit.curves[0].moved(np.array([0, 1.0, 3.0]))
-    window = fit.window_of(fit.curves[0], radius=25)
-    whole = ((fit.measurement.data - fit.simulate(fit.model, [moved])) ** 2).sum()
-    change = whole - (fit.residual**2).sum()
-    assert window.trial([moved]).cost - window.current.cost == pytest.approx(change, rel=0.1)
+    fit = Fit(scene.measurement, scene.model, [scene.curve])
+    moved = replace(scene.curve, path=scene.curve.path + np.array([0, 1.0, 3.0]))
+    rays, _ = scene.search(scene.points).state.tracks[0].rays_around(scene.model.views, 25)
+    window = Window(fit, rays, [], [scene.curve])
+    before, after = window.misfits(np.array([window.present, window.contrast_of([moved])]))
 
-
-def test_a_displaced_line_relaxes_to_its_place(scene):
-    fit, _ = scene
-    (true,) = fit.curves
-    found = relax_all(relax_all(relax_all(fit.of([true.moved(np.array([0, 1.5, 5.0]))]))))
-    nodes = found.curves[0].nodes[1:-1]
-    distances = np.linalg.norm(nodes[:, None] - true.sampled(0.2), axis=2).min(axis=1)
-    assert np.median(distances) < 0.7
+    measurement = scene.measurement
+    image = measurement.image(scene.model, measurement.phases(scene.model, [moved]))
+    residual = fit.whitened(measurement.data - fit.gain * measurement.comparable(image))
+    change = (np.sum(residual**2) - np.sum(fit.residual**2)) / 2
+    assert np.sum(after - before) == pytest.approx(change, rel=0.1)
 
 
 def test_partials_and_their_fault_add_up_to_the_whole_line(scene):
     """Each ray gains the same phase but for whole turns, also between the partials."""
-    fit, vectors = scene
-    (whole,) = fit.curves
-    split = vectors.applied(whole, 0, 9.0)
-    rays = Rays.through(np.column_stack([np.arange(SIDE), np.full(SIDE, 16)]), fit.model.views)
-    turns = [fit.model.phase(rays, [curve]).sum(axis=2) for curve in (whole, split)]
+    model, split = scene.model, scene.vectors.curve(scene.curve.path, 1, 0, 9.0)
+    rays = Rays.through(np.column_stack([np.arange(40), np.full(40, 20)]), model.views)
+    slices = model.slices(rays)
+    turns = [model.phase(rays, [curve], slices).sum(axis=1) for curve in (scene.curve, split)]
     assert split.splitting is not None
     assert np.abs((turns[0] - turns[1] + 0.5) % 1 - 0.5).max() < 0.08
+
+
+def test_the_compiled_step_is_a_product_of_matrices():
+    rng = np.random.default_rng(0)
+    half = np.linalg.qr(rng.normal(size=(2, 5, 5)) + 1j * rng.normal(size=(2, 5, 5)))[0]
+    phase = rng.uniform(-0.5, 0.5, (1, 6, TILE)).astype(np.float32)
+    waves = np.zeros((2, 5, TILE), complex)
+    waves[:, 1] = 1
+    for turns in phase[0, :5]:
+        waves = half @ half @ (np.exp(2j * np.pi * np.outer(range(5), turns)) * waves)
+    entries = np.zeros((1, TILE), np.float32)
+    images = propagate_beams(phase, entries, entries + 5, slice_tables(half, np.ones(2, int)))
+    np.testing.assert_allclose(images[:, :, 0], np.abs(waves) ** 2, atol=1e-4)

@@ -1,6 +1,7 @@
 """``s.refine()`` on a part of the demo's scan, whose simulator has far more than the model."""
 
 import warnings
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -90,6 +91,54 @@ def test_depths_are_precise_and_the_match_confirms_the_lines(part, refined):
     assert refined.foil_thickness == pytest.approx(truth["thickness_nm"], rel=0.2)
     assert lines.match is None and lines.burgers is None
     assert "contrast explained" in repr(refined) and "fitted to the contrast" in repr(refined)
+
+
+def test_lines_keep_their_numbers_and_their_sense(part, refined):
+    lines = part[2]
+    origins = refined.provenance["Stereo"]["Refinement"]["cut_from"]
+    assert refined.n_lines == lines.n_lines + len(origins)
+    for number in set(range(lines.n_lines)) - set(origins):
+        moves = refined.lines[number] - lines.lines[number]
+        assert np.abs(moves[:, :2]).max() < 3 * lines.pixel_size
+
+
+def test_a_start_that_differs_by_rounding_gives_the_same_lines(part, refined):
+    scan, _, lines = part
+    noise = np.random.default_rng(0).normal(0, 1e-5, lines.points.shape)
+    again = scan.refine(lines.replaced(points=lines.points + noise), ORIENTATION)
+    np.testing.assert_array_equal(again.burgers, refined.burgers)
+    np.testing.assert_allclose(again.points, refined.points, atol=0.5)
+
+
+def test_a_line_without_a_vector_lists_its_candidates_and_what_decides(refined):
+    np.testing.assert_allclose(refined.match.probability.sum(axis=1), 1, atol=1e-5)
+    unsure = refined.replaced()
+    unsure.burgers = np.full(refined.points.shape, np.nan)
+    table = unsure.line_table().dropna(subset="g_dot_b")
+    assert table.candidates.str.fullmatch(r"(1/2\[.*\] \d+%(, )?)+").all()
+    assert table.next_g.str.startswith("(").any()
+    assert (refined.line_table().query("burgers != ''").candidates == "").all()
+
+
+def test_a_match_of_format_6_opens_without_probabilities(refined, tmp_path, monkeypatch):
+    earlier = refined.replaced()
+    earlier.match = replace(refined.match, probability=None, next_g=None)
+    with monkeypatch.context() as then:
+        then.setattr("hyperspy_stereo.lines.network_files.VERSION", 6)
+        path = earlier.save(tmp_path / "lines.npz")
+    again = DislocationNetwork.load(path).keep(refined.line_index == 0)
+    assert again.match.probability is None and again.line_table().candidates[0] == ""
+
+
+def test_a_join_by_hand_is_recorded_where_it_lies_in_the_scan(part):
+    scan, _, lines = part
+    pair = scan.virtual_stereo("light field")
+    longest = lines.reproject(lines.incidence.mean(axis=0))[lines.line_lengths.argmax()]
+    middle = len(longest) // 2
+    editor = lines.edit(pair).cut(longest[middle]).join(longest[middle - 2], longest[middle + 2])
+    (join,) = editor.lines.provenance["Stereo"]["joins"]
+    assert np.linalg.norm(editor.lines.points_in_scan[:, :2] - join, axis=1).min() < 4
+    assert "joins" not in editor.undo().lines.provenance["Stereo"]
 
 
 def test_a_thickness_that_the_user_sets_is_not_taken_for_the_fitted_one(refined):

@@ -33,15 +33,23 @@ class FurtherReflections:
                 if tilt <= MAX_FURTHER_TILT_DEG:
                     costs[hkl] = tilt / TILT_PER_LENGTH_DEG + length + (length < 0.8) * 2
         reflections = sorted(costs, key=costs.__getitem__)
-        self._labels = [plane_label(hkl, crystal.hexagonal) for hkl in reflections]
+        self._reflections, self._is_hexagonal = reflections, crystal.hexagonal
         uvw = np.array([candidate.uvw for candidate in candidates])
         self._shows = np.abs(np.reshape(reflections, (-1, 3)) @ uvw.T) > 0.34
 
     def deciding(self, probability: np.ndarray) -> str:
-        """Return the reflection that best splits the likely vectors into visible and invisible."""
-        first, second = np.argsort(-probability, kind="stable")[:2]
-        separates = self._shows[:, first] != self._shows[:, second]
+        """Return the label of `deciding_indices`; "" if there are none."""
+        hkl = self.deciding_indices(probability)
+        return plane_label(hkl, self._is_hexagonal) if any(hkl) else ""
+
+    def deciding_indices(self, probability: np.ndarray) -> tuple[int, int, int]:
+        """Return the reflection that best splits the likely vectors into visible and invisible.
+
+        It is (0, 0, 0) if none tells the two likeliest apart.
+        """
+        likeliest = self._shows[:, np.argsort(-probability, kind="stable")[:2]]
+        separates = likeliest[:, 0] != likeliest[:, -1]
         if not separates.any():
-            return ""
+            return 0, 0, 0
         imbalance = np.abs(self._shows @ probability - 0.5).round(1)
-        return self._labels[int(np.where(separates, imbalance, np.inf).argmin())]
+        return self._reflections[int(np.where(separates, imbalance, np.inf).argmin())]

@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.lines.contrast_match import Match
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -25,8 +27,9 @@ TABLE_COLUMNS = (
     *("azimuth", "inclination", "direction_error", "sigma", "confidence"),
 )
 CRYSTAL_COLUMNS = ("direction", "plane", "plane_error", "burgers", "character")
-MATCH_COLUMNS = ("g_dot_b", "support", "loop")
+MATCH_COLUMNS = ("g_dot_b", "support", "loop", "candidates", "next_g")
 ROTATED_COLUMNS = ("x", "y", "azimuth")  # which differ between a scan and its views
+MIN_LISTED_PROBABILITY = 0.05  # of a vector among the candidates of a line
 MIN_PRISMATIC_DEG = 25.0  # between the Burgers vector of a loop and its plane; less is glide
 
 
@@ -104,6 +107,8 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
             row["loop"] = (
                 "" if frame is None else loop_type(points, row["burgers_uvw"] @ frame.cell)
             )
+            choice = ("", "") if row.get("burgers") else _open_choice(match, path[0], frame)
+            row["candidates"], row["next_g"] = choice
         rows.append(row)
     columns = [*TABLE_COLUMNS, *(CRYSTAL_COLUMNS if frame else ())]
     columns += MATCH_COLUMNS if network.match else ()
@@ -114,6 +119,22 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     table = pd.DataFrame(rows, columns=columns)
     table.attrs["units"] = network.units
     return table
+
+
+def _open_choice(match: Match, point: int, frame: CrystalFrame | None) -> tuple[str, str]:
+    """Return the vectors that a line with a known g.b may have, and the reflection to decide."""
+    if frame is None or match.probability is None or match.next_g is None:
+        return "", ""
+    if np.isnan(match.g_dot_b[point]):
+        return "", ""
+    probability, hkl = match.probability[point], match.next_g[point]
+    likeliest = np.argsort(-probability, kind="stable")
+    labels = [
+        f"{frame.vector_label(match.candidates[k])} {probability[k]:.0%}"
+        for k in likeliest[probability[likeliest] >= MIN_LISTED_PROBABILITY]
+    ]
+    reflection = plane_label(hkl.astype(int).tolist(), frame.hexagonal) if hkl.any() else ""
+    return ", ".join(labels), reflection
 
 
 def loop_type(points: np.ndarray, burgers: np.ndarray) -> str:

@@ -225,12 +225,14 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
     if not fit["applied"]:
         return [f"{model} {explained}; the lines were therefore left as they were."]
     split = f", dissociated by {width:g} nm," if (width := fit["split_width_nm"]) else ""
+    n_cuts = len(fit.get("cut_from", []))
     unchecked = ["The orientation was given, and could not be checked against the mean pattern."]
     return [
         *([] if fit.get("orientation_checked", True) else unchecked),
         f"{model} was then fitted to the views along the Kikuchi band, and {explained}.",
-        f"The fit moved, joined and prolonged the lines{split} with a preference for slip planes, "
-        "and placed both faces of the foil; stretches that it did not confirm were kept as traced.",
+        f"The fit moved the lines{split} with a preference for slip planes, and placed the exit "
+        "face of the foil.",
+        *([f"Lines were cut where their depth or g·b jumps: {n_cuts} times."] if n_cuts else []),
         "Signed Burgers vectors (FS/RH) were assigned from that contrast and from glide planes, "
         f"where one had a probability of {fit['min_probability']:.0%} or more.",
     ]

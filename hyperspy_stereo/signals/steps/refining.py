@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import warnings
-from typing import TYPE_CHECKING
+from dataclasses import replace
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 from scipy.spatial.transform import Rotation
@@ -11,23 +12,30 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
-from hyperspy_stereo.crystallography.decision import MIN_PROBABILITY
-from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.lines.density import has_fitted_thickness
+from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.orientation_frames import in_scan
-from hyperspy_stereo.refinement.assembly import Line
 from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.result import Refinement, refine_lines
-from hyperspy_stereo.refinement.verdict import POOR_MATCH
-from hyperspy_stereo.refinement.views import BandViews, band_masks, merge_views, row_pitch
+from hyperspy_stereo.refinement.calibration import THICKNESS_ERROR
+from hyperspy_stereo.refinement.lines import Line
+from hyperspy_stereo.refinement.result import MIN_PROBABILITY, POOR_MATCH, Refinement, refine_lines
+from hyperspy_stereo.refinement.views import (
+    BandViews,
+    band_masks,
+    merge_views,
+    row_pitch,
+    scan_positions,
+)
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import calibrating, projecting
+from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
+from hyperspy_stereo.signals.steps.detecting import in_memory
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
@@ -42,8 +50,16 @@ DETECTOR_VARIANCE_PX = 0.25  # of the width of a pixel, and of its point spread
 AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
 MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
 # Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
-ANGULAR_SCALE_LIMITS = (0.86, 1.07)
-THICKNESS_ERROR = 0.16  # relative; covers the error in three of four scans of the benchmarks
+ANGULAR_SCALE_LIMITS = (0.84, 1.1)
+
+
+class _Band(NamedTuple):
+    """The Kikuchi band of g on the detector, and how the detector lies against the scan."""
+
+    line: calibrating.Line
+    direction: str | float  # as `virtual_stereo` takes it
+    rotation: float
+    flip: bool
 
 
 def refined_network(
@@ -61,26 +77,30 @@ def refined_network(
     nm_per_px = _nm_per_px(lines, step)
     points = lines.points_in_scan * nm_per_px
     nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
-    defocus = float(np.quantile(points[:, 2], [0.02, 0.98]).mean()) if len(points) else 0.0
-    per_point = points - (0, 0, defocus), lines.sigma * nm_per_unit, lines.confidence
-    start = [
-        Line(path, sigma, confidence, support=np.zeros(len(path)))
-        for path, sigma, confidence in zip(*map(lines.split_by_line, per_point), strict=True)
-        if len(path) > 1
-    ]
+    band = _band_of_g(scan, foil, show_progressbar)
+    cores = _cores_in_scan(scan, band, step, show_progressbar)
+    # Lines of two views, or of an earlier calibration, may count their depths from another plane.
+    nearby = cores.depth_of_nearby_lines(points[:, :2])
+    offset = float(np.median(points[:, 2] - nearby)) if len(points) else 0.0
+    defocus = float(cores.depths.mean())
+    cores = replace(cores, depths=cores.depths - defocus)
+    per_point = points - (0, 0, defocus + offset), lines.sigma * nm_per_unit, lines.confidence
+    start = [Line(*values) for values in zip(*map(lines.split_by_line, per_point), strict=True)]
+    joins = step * np.reshape(lines.provenance.get("Stereo", {}).get("joins", []), (-1, 2))
 
-    views = read_band_views(scan, foil, energy, step, defocus, show_progressbar)
+    views = read_band_views(scan, foil, band, cores, step, defocus, show_progressbar)
     foil = _along_band(foil, views, scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0)
     row = Row.of_foil(foil, energy)
-    result = refine_lines(views, start, foil, row, checks.wanted(show_progressbar))
-    _warn_of_poor_match(result, bool(start))
+    result = refine_lines(views, start, joins, cores, foil, row, checks.wanted(show_progressbar))
+    _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
     _warn_of_other_width(result, foil)
+    _warn_of_doubted_joins(result)
 
-    network = _in_frame_of(lines, result, defocus, nm_per_px)
+    network = _in_frame_of(lines, result, defocus + offset, nm_per_px)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
-    thickness = result.fit.model.foil.thickness
+    thickness = result.thickness
     is_good_fit = result.applied and result.match.explained >= POOR_MATCH
     if is_good_fit and (lines.foil_thickness_error is None or has_fitted_thickness(lines)):
         in_units = thickness / nm_per_unit
@@ -98,27 +118,49 @@ def refined_network(
             "applied": result.applied,
             "edits_before": len(lines.provenance.get("Stereo", {}).get("edits", [])),
             "thickness_nm": thickness,
-            "split_width_nm": result.split_width,
-            "extinction_nm": row.extinction / result.fit.model.foil.elastic,
+            "split_width_nm": result.state.split_width,
+            "cut_from": result.origins,
+            "extinction_nm": row.extinction / result.state.model.foil.elastic,
             "min_probability": MIN_PROBABILITY,
         }
     )
     return network
 
 
+def _band_of_g(scan: Signal2D, foil: FoilOrientation, show_progressbar: bool | None) -> _Band:
+    calibrated = calibrating.line_of_detectors(scan, "auto", show_progressbar)
+    rotation, flip = _scan_rotation(scan, foil, calibrated[0])
+    azimuth = (-1 if flip else 1) * (foil.azimuth - rotation) - 90
+    line = _line_of_g(scan, scan_state.disc_frames(scan), calibrated, azimuth)
+    return _Band(line, "auto" if line is calibrated else line[0], rotation, flip)
+
+
+def _cores_in_scan(
+    scan: Signal2D, band: _Band, step: float, show_progressbar: bool | None
+) -> ScanCores:
+    """Read the light field with the U-Net, for all depths that it allows, and the faces."""
+    with checks.progress(show_progressbar):
+        scan_state.disc_frames(scan).keep_in_memory()
+    views = projecting.light_field_views(scan, band.direction, band.rotation, show_progressbar)
+    if views._lazy:
+        views = in_memory(views, show_progressbar)
+    cores, _ = light_field.detect_cores(views, {}, show_progressbar)
+    angle = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    return ScanCores.of(cores, as_affine(views.view_geometry.to_scan), step, angle)
+
+
 def read_band_views(
     scan: Signal2D,
     foil: FoilOrientation,
-    energy: float,
+    of_g: _Band,
+    cores: ScanCores,
     step: float,
     defocus: float,
     show_progressbar: bool | None,
 ) -> BandViews:
-    """Read the scan once; `energy` is in keV, and lengths are in nm."""
-    frames = scan_state.disc_frames(scan)
-    line = calibrating.line_of_detectors(scan, "auto", show_progressbar)
-    rotation, flip = _scan_rotation(scan, foil, line[0])
-    line = _line_of_g(scan, frames, line, (-1 if flip else 1) * (foil.azimuth - rotation) - 90)
+    """Return the rows along the band, in focus on the `cores`; lengths are in nm."""
+    frames, energy = scan_state.disc_frames(scan), scan_state.beam_energy(scan)
+    line, _, rotation, flip = of_g
     band = calibrating.band_of_line(scan, frames, line)
     centre = float(np.mean(band.get("edges", band["w0"])))
     mrad_per_px = scan_state.read(scan).mrad_per_px * frames.reader.binning
@@ -134,7 +176,6 @@ def read_band_views(
 
     is_used = masks.any(axis=(2, 3))
     with checks.progress(show_progressbar):
-        frames.keep_in_memory()
         sums = np.asarray(frames.views(masks[is_used]))
     counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
     counts[is_used] = projecting.cleaned_views(sums, scan_state.cleaning(scan))
@@ -147,8 +188,17 @@ def read_band_views(
     sense = np.copysign(1.0, normal @ foil.g_vector()[:2])
     rad_per_px = 1e-3 * mrad_per_px
     resolution = rad_per_px * np.sqrt(row_pitch(mrad_per_px) ** 2 / 6 + DETECTOR_VARIANCE_PX)
+    shape = counts.shape[2], counts.shape[3]
     return merge_views(
-        counts, incidence, sense * normal, sense * centre * rad_per_px, resolution, step, defocus
+        counts,
+        incidence,
+        depths=cores.depth_of_nearby_lines(scan_positions(shape, step)).reshape(shape),
+        normal=sense * normal,
+        band_centre=sense * centre * rad_per_px,
+        resolution=resolution,
+        step=step,
+        defocus=defocus,
+        aperture=rad_per_px * frames.disc.radius,
     )
 
 
@@ -246,7 +296,7 @@ def _line_of_g(
 
 def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
     """Warn if the Kikuchi band is not as wide as g makes it."""
-    model = result.fit.model
+    model = result.state.model
     lowest, highest = ANGULAR_SCALE_LIMITS
     if result.applied and not lowest < model.foil.angular_scale < highest:
         expected = 1e3 * model.row.band_width
@@ -282,11 +332,11 @@ def _along_band(foil: FoilOrientation, views: BandViews, rotation_sigma: float) 
     foil = rotated_foil(foil, Rotation.from_euler("z", trust * error, degrees=True).as_matrix())
     # The middle of the band lies in the lattice planes.
     g = foil.g_vector() / np.linalg.norm(g)
-    excess = g[2] + float(views.slopes.mean(axis=0) @ views.normal)
+    excess = g[2] + float(views.slope @ views.normal)
     return rotated_foil(foil, Rotation.from_rotvec(excess * np.cross([0, 0, 1], g)).as_matrix())
 
 
-def _warn_of_poor_match(result: Refinement, has_lines: bool) -> None:
+def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) -> None:
     fact = f"The lines explain {result.match.explained:.0%} of the contrast above the noise"
     to_try = (
         "Look at match.plot(), and check that the lines are of this scan, and crystal, g and the "
@@ -294,10 +344,10 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool) -> None:
     )
     if not has_lines:
         message = "There are no lines to refine. match.plot() shows what contrast the scan has."
-    elif result.mirrored_explained is not None:
+    elif is_mirrored and not result.applied:
         message = (
-            f"{fact}, and with mirrored depths {result.mirrored_explained:.0%}: they are left as "
-            "they were. Reconstruct with the other defocus_sign, and refine again."
+            f"{fact}, and their depths seem to be mirrored: they are left as they were. "
+            "Reconstruct with the other defocus_sign, and refine again."
         )
     elif not result.applied:
         message = (
@@ -313,8 +363,19 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool) -> None:
     warnings.warn(message, ImageQualityWarning, stacklevel=4)
 
 
+def _warn_of_doubted_joins(result: Refinement) -> None:
+    if result.doubted_joins:
+        warnings.warn(
+            "The scan contradicts a join that was made by hand, in line "
+            f"{' and '.join(map(str, result.doubted_joins))}: its depth or its g·b jumps there. "
+            "The join is kept; undo it if the image shows two lines.",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+
+
 def _in_frame_of(
-    lines: DislocationNetwork, result: Refinement, defocus: float, nm_per_px: float
+    lines: DislocationNetwork, result: Refinement, zero_depth: float, nm_per_px: float
 ) -> DislocationNetwork:
     """Return the refined lines as a network in the frame and the unit of `lines`."""
 
@@ -326,7 +387,7 @@ def _in_frame_of(
     xy = apply_affine(invert_affine(lines.to_scan), points[:, :2] / nm_per_px) * lines.pixel_size
     sizes = [len(line.points) for line in result.lines]
     network = lines.replaced(
-        points=np.column_stack([xy, (points[:, 2] + defocus) / nm_per_unit]),
+        points=np.column_stack([xy, (points[:, 2] + zero_depth) / nm_per_unit]),
         line_index=np.repeat(np.arange(len(sizes)), sizes),
         sigma=joined("sigma") / nm_per_unit,
         confidence=joined("confidence"),

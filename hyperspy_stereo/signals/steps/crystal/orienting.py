@@ -15,7 +15,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.naming import foil_of_matrix, named_setting
-from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text
@@ -124,7 +124,7 @@ def warn_of_unknown_flip(scan: Signal2D) -> None:
 def checked_foil(
     scan: Signal2D, typed: FoilOrientation, rotation: float, flip: bool
 ) -> tuple[FoilOrientation, bool]:
-    """Return a typed orientation or what the pattern shows instead, and whether it was checked."""
+    """Return a typed orientation as the pattern corrects it, and whether it could be checked."""
     measured = _measured_orientations(scan, typed)
     if not measured:
         if typed.azimuth == 0 and typed.tilt == (0, 0):
@@ -141,7 +141,9 @@ def checked_foil(
         setting = nearest_setting(typed.crystal, matrix, typed.matrix)[0]
         error = Rotation.from_matrix(setting @ typed.matrix.T).as_rotvec(degrees=True)
         if np.hypot(*error[:2]) < MAX_TILT_ERROR_DEG and abs(error[2]) < MAX_AZIMUTH_ERROR_DEG:
-            return typed, True
+            # The pattern knows the tilt ten times better than a goniometer does.
+            tilt = Rotation.from_rotvec(error * (1, 1, 0), degrees=True)
+            return rotated_foil(typed, tilt.as_matrix()), True
 
     band_azimuth = scan.metadata.get_item("Stereo.kikuchi_azimuth")
     cause, foil = _undo_mistake(scan, typed, measured, to_scan, band_azimuth)

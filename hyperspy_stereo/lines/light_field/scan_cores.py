@@ -1,0 +1,99 @@
+"""The volume of cores as the scan has it: positions and depths in one unit of length."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.depths import Section
+from hyperspy_stereo.lines.light_field.tracing import directions_of
+
+SPREAD_PX = 3.0  # how far from its core a line's image reaches
+EMPTY_PRESENCE = 0.01  # below it, a pixel is taken to show the middle of the foil
+
+
+@dataclass(frozen=True, eq=False)
+class ScanCores:
+    """A `CoreVolume`, addressed by x and y in the scan and by depths.
+
+    Attributes
+    ----------
+    cores : CoreVolume
+        In the frame of the rotated views.
+    directions : ndarray
+        Its `directions_of`.
+    to_voxels : (2, 3) ndarray
+        Affine map from x and y to those of the volume.
+    depths : (bins,) ndarray
+        Depth of each bin, below the focus unless it is replaced.
+    """
+
+    cores: CoreVolume
+    directions: np.ndarray
+    to_voxels: np.ndarray
+    depths: np.ndarray
+
+    @classmethod
+    def of(
+        cls, cores: CoreVolume, to_scan: np.ndarray, step: float, convergence_angle: float
+    ) -> ScanCores:
+        """Place a volume by the map of its views' pixels to those of a scan, `step` apart."""
+        tan_angle = np.tan(convergence_angle / 1000)
+        to_voxels = invert_affine(to_scan) / (step, step, 1)
+        to_voxels[:, 2] += 0.5 - np.array(cores.origin)
+        to_voxels /= cores.binning
+        to_voxels[:, 2] -= 0.5
+        parallax = cores.first_depth + cores.bin_depth * np.arange(len(cores.probability))
+        depths = parallax * cores.binning * step * affine_scale(to_scan) / tan_angle
+        return cls(cores, directions_of(cores, tan_angle), to_voxels, depths)
+
+    @property
+    def bin_height(self) -> float:
+        """Distance of the bins."""
+        return float(self.depths[1] - self.depths[0])
+
+    @property
+    def voxel_size(self) -> float:
+        """Width of a voxel."""
+        return 1 / affine_scale(self.to_voxels)
+
+    @property
+    def across_band(self) -> np.ndarray:
+        """The unit vector (2,) in the scan along which the signs of a `Section` take g to point."""
+        return self.voxel_size * self.to_voxels[1, :2]
+
+    def depth_of(self, bins: np.ndarray) -> np.ndarray:
+        """Return the depths of some bins, which may be fractions."""
+        return self.depths[0] + self.bin_height * bins
+
+    def section(self, xy: np.ndarray) -> Section:
+        """Cut the volume along a path (n, 2) whose points are about a voxel apart."""
+        return Section.along(apply_affine(self.to_voxels, xy), self.cores, self.directions)
+
+    def faces(self, xy: np.ndarray) -> np.ndarray:
+        """Return the depths (2, n) of the entrance and the exit face at positions (n, 2)."""
+        cores = self.cores
+        assert cores.faces is not None  # only the earliest weights lack them
+        nearest = ndimage.distance_transform_edt(
+            ~cores.inside, return_distances=False, return_indices=True
+        )
+        bins = (cores.faces[:, *nearest] - cores.first_depth) / cores.bin_depth
+        return self.depth_of(np.array([self._read(face, xy) for face in bins]))
+
+    def depth_of_nearby_lines(self, xy: np.ndarray) -> np.ndarray:
+        """Return for positions (n, 2) the mean depth of the cores whose images reach there."""
+        probability = self.cores.probability
+        moments = probability.sum(axis=0), np.tensordot(self.depths, probability, axes=1)
+        presence, summed_depth = (
+            self._read(ndimage.gaussian_filter(moment, SPREAD_PX), xy) for moment in moments
+        )
+        middle = self.faces(xy).mean(axis=0)
+        return (summed_depth + EMPTY_PRESENCE * middle) / (presence + EMPTY_PRESENCE)
+
+    def _read(self, image: np.ndarray, xy: np.ndarray) -> np.ndarray:
+        voxels = apply_affine(self.to_voxels, xy)
+        return ndimage.map_coordinates(image, voxels.T[::-1], order=1, mode="nearest")

@@ -1,0 +1,106 @@
+"""From the fit to stated errors and probabilities, by regressions on the proving ground.
+
+The posterior of the fit is too sure, as the model lacks free faces, anisotropy, other bands and
+dirt. So its figures only enter regressions, which were fitted to the development half; see
+``python -m benchmarks scans refinement`` for how they hold on the frozen half. A value counts as
+right if it is so for 70 % of its line, at the line's true depth.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import numpy as np
+from scipy.special import expit, softmax
+
+from hyperspy_stereo.crystallography.likelihood import energy_likelihood, glide_likelihood
+from hyperspy_stereo.refinement.moves.burgers import Comparison
+from hyperspy_stereo.refinement.prior import SIDEWAYS_SIGMA_NM
+from hyperspy_stereo.refinement.vectors import Vectors
+
+SIGMA_FACTORS = (1.0, 0.75)  # of the posterior's and the traced sigma, which add in quadrature
+THICKNESS_FACTOR, THICKNESS_ERROR = 1.03, 0.15  # on that of the U-Net, and its relative sigma
+# Logistic regressions: a constant, and the factors of `order_features` and of `vector_features`.
+ORDER_FIT = (-6.22, 0.6, 2.62, -0.33, -1.41, 2.92)
+VECTOR_FIT = (-3.74, 1.92, 0.29, 0.96, 2.58)
+VECTOR_MODEL_ERROR = 0.02  # fraction of a line's contrast that changes a likelihood by a factor e
+
+
+class Evidence(NamedTuple):
+    """What the fit says of one piece of a line."""
+
+    comparison: Comparison
+    nodes: np.ndarray  # (m, 3), nm
+    sigma: np.ndarray  # (m,), nm
+    order: int  # its g.b
+    odds: float  # of that g.b against all others, in the posterior
+    thickness: float  # of the foil, nm
+    explained: float  # by all lines of the scan
+
+    @property
+    def support(self) -> float:
+        """The fraction of its simulated contrast that the scan confirms."""
+        totals = self.comparison.misfits.sum(axis=2)
+        return float(-totals.min() / (self.comparison.energies.flat[totals.argmin()] + 1e-9))
+
+
+def calibrated_sigma(of_posterior: np.ndarray, as_traced: np.ndarray) -> np.ndarray:
+    """Return the standard deviation of depths."""
+    return np.hypot(SIGMA_FACTORS[0] * of_posterior, SIGMA_FACTORS[1] * as_traced)
+
+
+def order_features(evidence: Evidence) -> np.ndarray:
+    """Return what tells whether the g.b of a piece is right."""
+    return np.array(
+        [
+            np.log1p(np.log1p(evidence.odds)),
+            np.clip(evidence.support, 0, 1),
+            np.log(len(evidence.nodes)),
+            np.log(evidence.sigma.mean() / evidence.thickness),
+            evidence.explained,
+        ]
+    )
+
+
+def vector_features(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, np.ndarray]:
+    """Return what tells whether its likeliest vector is right, and the odds of each."""
+    comparison = evidence.comparison
+    candidates = [vectors.candidates[number] for number in comparison.numbers]
+    is_loop = np.array_equal(*evidence.nodes[[0, -1]])
+    glide = glide_likelihood(candidates, evidence.nodes, evidence.sigma, SIDEWAYS_SIGMA_NM, is_loop)
+    odds = _by_contrast(comparison) * glide * energy_likelihood(candidates)
+    margin = np.log1p(np.log1p(odds.max() / (odds.sum() - odds.max() + 1e-12 * odds.max())))
+    # A line that runs through a junction has two vectors, and its two ends then disagree.
+    by_half = np.array([half.sum(axis=2) for half in np.array_split(comparison.misfits, 2, axis=2)])
+    is_best = by_half.min(axis=1).argmin(axis=1) == odds.argmax()
+    support = np.clip(evidence.support, 0, 1)
+    return np.array([margin, is_best.all(), support, evidence.explained]), odds
+
+
+def probabilities(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, np.ndarray]:
+    """Return (2 K,) for the K candidates and their opposites: by contrast alone, and by all."""
+    of_order = expit(np.dot(ORDER_FIT, [1, *order_features(evidence)]))
+    features, odds = vector_features(evidence, vectors)
+    # The regression may doubt the likeliest vector, but does not rank it below the others.
+    of_best = max(expit(np.dot(VECTOR_FIT, [1, *features])), 1 / len(odds))
+    is_best = np.arange(len(odds)) == odds.argmax()
+    rivals = (1 - of_best) * _normalised(np.sqrt(odds / odds.max() + 1e-12) * ~is_best)
+    among_same = np.where(is_best, of_best, np.minimum(rivals, of_best))
+
+    n_candidates = len(vectors.candidates)
+    has_order = np.zeros(2 * n_candidates, bool)
+    has_order[evidence.comparison.numbers + n_candidates * (evidence.order < 0)] = True
+    results = np.full((2, 2 * n_candidates), (1 - of_order) / np.count_nonzero(~has_order))
+    results[0, has_order] = of_order * _by_contrast(evidence.comparison)
+    results[1, has_order] = of_order * _normalised(among_same)
+    return results[0], results[1]
+
+
+def _by_contrast(comparison: Comparison) -> np.ndarray:
+    """Return the likelihood of each vector, at whichever width of dissociation."""
+    scale = 1 + VECTOR_MODEL_ERROR * comparison.energies.mean()
+    return softmax(-comparison.misfits.sum(axis=2) / scale).sum(axis=0)
+
+
+def _normalised(values: np.ndarray) -> np.ndarray:
+    return values / (values.sum() or 1.0)

@@ -1,0 +1,84 @@
+"""Lines as they enter the refinement and leave it: the points that were traced, moved."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import numpy as np
+from scipy.interpolate import PchipInterpolator
+
+from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.refinement.calibration import Evidence, calibrated_sigma, probabilities
+from hyperspy_stereo.refinement.chain import Posterior
+from hyperspy_stereo.refinement.moves.burgers import Comparison
+from hyperspy_stereo.refinement.objective import State
+from hyperspy_stereo.refinement.tracks import stations_of
+
+MAX_STEP_PX = 2.0  # in the image; traced lines have about 1, and the volume is read at each point
+
+
+@dataclass(frozen=True, eq=False)
+class Line:
+    """A line with values for each of its points (n, 3); lengths are in nm.
+
+    `likelihood` (2 K,) is that of the `Vectors.candidates` and then of their opposites by the
+    contrast, and `probability` what follows with all other evidence. Both are None if unknown.
+    """
+
+    points: np.ndarray
+    sigma: np.ndarray
+    confidence: np.ndarray
+    support: float = 0.0
+    likelihood: np.ndarray | None = None
+    probability: np.ndarray | None = None
+
+    def densified(self, step: float) -> Line:
+        """Return the line with points a scan `step` apart, unless it has about that many."""
+        if np.hypot(*np.diff(self.points, axis=0).T[:2]).max() <= MAX_STEP_PX * step:
+            return self
+        arc = arc_length(self.points)
+        stations = np.linspace(0, arc[-1], int(arc[-1] / step) + 2)
+        columns = *self.points.T, self.sigma, self.confidence
+        *xyz, sigma, confidence = (np.interp(stations, arc, values) for values in columns)
+        return Line(np.column_stack(xyz), sigma, confidence)
+
+
+def refined_pieces(
+    line: Line, state: State, number: int, posterior: Posterior, comparisons: Sequence[Comparison]
+) -> list[Line]:
+    """Return a traced line as its track has moved and cut it."""
+    track, prior = state.tracks[number], state.problem.priors[number]
+    stations, numbers = stations_of(line.points), np.arange(len(track.depths))
+    squares = (prior.levels - track.depths[:, None]) ** 2
+    of_posterior = np.sqrt(np.sum(posterior.states.sum(axis=1) * squares, axis=1))
+    as_traced = np.maximum(np.interp(numbers, stations, line.sigma), prior.spacing)
+    sigma = calibrated_sigma(of_posterior, as_traced)
+    by_start = {comparison.piece.start: comparison for comparison in comparisons}
+
+    pieces = []
+    for piece in track.pieces:
+        is_own = (stations >= piece.start - 0.5) & (stations < piece.stop - 0.5)
+        at, nodes = stations[is_own], track.nodes[piece]
+        moves = PchipInterpolator(numbers[piece], nodes - track.traced[piece])
+        points = line.points[is_own] + moves(at.clip(piece.start, piece.stop - 1))
+        if track.is_loop and not track.is_cut.any():
+            points[-1] = points[0]
+        verdict: tuple = ()
+        if piece.start in by_start:
+            order = int(track.orders[piece.start])
+            by_order = posterior.states[piece].sum(axis=(0, 2))
+            is_order = prior.orders == order
+            evidence = Evidence(
+                comparison=by_start[piece.start],
+                nodes=nodes,
+                sigma=sigma[piece],
+                order=order,
+                odds=by_order[is_order].sum() / (by_order[~is_order].sum() + 1e-9),
+                thickness=state.model.foil.thickness,
+                explained=state.fit.explained,
+            )
+            verdict = evidence.support, *probabilities(evidence, state.problem.vectors)
+        own_sigma = np.interp(at, numbers[piece], sigma[piece])
+        pieces.append(Line(points, own_sigma, line.confidence[is_own], *verdict))
+    return [piece for piece in pieces if len(piece.points) > 1]

@@ -1,0 +1,80 @@
+"""Positions of the scan in the tiles in which they are simulated, and images made of them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+
+from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.refinement.views import BandViews
+from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED
+
+TILE_ROWS = 4  # of the scan in a tile; a compact one is far from most segments as a whole
+
+
+@dataclass(frozen=True, eq=False)
+class Rays:
+    """The rays through some positions of the scan, in tiles; the last tile repeats its last ray."""
+
+    pixels: np.ndarray  # (n,) flat indices of the positions
+    xy: np.ndarray  # (2, tiles, TILE) float32, nm
+    row_column: np.ndarray  # (n, 2)
+    corner: np.ndarray  # (2,) of `index`, in the scan
+    index: np.ndarray  # image of the number of each ray; -1 between them
+
+    @classmethod
+    def through(cls, row_column: np.ndarray, views: BandViews) -> Rays:
+        """Return the rays through positions (n, 2), ordered so that each tile is compact."""
+        rows, columns = row_column.T
+        row_column = row_column[np.lexsort((rows, columns, rows // TILE_ROWS))]
+        padded = np.pad(row_column, ((0, -len(row_column) % TILE), (0, 0)), mode="edge")
+        xy = (views.step * padded.T[::-1]).reshape(2, -1, TILE)
+        corner = row_column.min(axis=0)
+        index = np.full(row_column.max(axis=0) - corner + 1, -1, np.int32)
+        index[tuple((row_column - corner).T)] = np.arange(len(row_column))
+        pixels = row_column @ (views.shape[1], 1)
+        return cls(pixels, np.ascontiguousarray(xy, np.float32), row_column, corner, index)
+
+    @property
+    def positions(self) -> np.ndarray:
+        """x and y (n, 2) in nm."""
+        return self.xy.reshape(2, -1).T[: len(self.pixels)]
+
+    def shifted_sum(
+        self, images: np.ndarray, shifts: np.ndarray, blur: float, scan_shape: tuple[int, int]
+    ) -> np.ndarray:
+        """Add up images (B, rays, K, R) along K, each read `shifts` (K, 2) px away along x and y.
+
+        The sums (B, n, R) are blurred by a variance of `blur` px squared, over 3 x 3 px. Positions
+        without a ray count as dark, and those beyond the scan as its border.
+        """
+        whole = np.rint(shifts[:, ::-1]).astype(int)
+        mean = shifts[:, ::-1] - whole
+        moment = blur + mean**2
+        taps = np.stack([(moment - mean) / 2, 1 - moment, (moment + mean) / 2], axis=2)
+        frame = self.row_column, self.corner, self.index, scan_shape
+        return _shifted_sum(images, whole, taps.astype(np.float32), *frame)
+
+
+@compiled(nogil=True, **VECTORISED)
+def _shifted_sum(images, whole, taps, row_column, corner, index, scan_shape):
+    n_images, _, n_shifts, n_views = images.shape
+    sums = np.zeros((n_images, len(row_column), n_views), np.float32)
+    for ray in range(len(row_column)):
+        for k in range(n_shifts):
+            for j in range(3):
+                row = min(max(row_column[ray, 0] + whole[k, 0] + j - 1, 0), scan_shape[0] - 1)
+                for i in range(3):
+                    column = row_column[ray, 1] + whole[k, 1] + i - 1
+                    y, x = row - corner[0], min(max(column, 0), scan_shape[1] - 1) - corner[1]
+                    if 0 <= y < index.shape[0] and 0 <= x < index.shape[1] and index[y, x] >= 0:
+                        _add_ray(images, index[y, x], k, taps[k, 0, j] * taps[k, 1, i], sums, ray)
+    return sums
+
+
+@compiled(inline="always", **VECTORISED)
+def _add_ray(images, source, k, weight, sums, target):
+    for image in range(len(sums)):
+        for view in range(sums.shape[2]):
+            sums[image, target, view] += weight * images[image, source, k, view]
