@@ -23,7 +23,7 @@ from hyperspy_stereo.refinement.views import BandViews
 # Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
 # below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
 MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
-MIN_PROBABILITY = 0.85  # of a value that is given; nine in ten of those are then right
+MIN_PROBABILITY = 0.85  # of a value that is given; hardly any whole vector reaches 0.95
 
 
 @dataclass(frozen=True, eq=False)
