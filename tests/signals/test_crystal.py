@@ -128,9 +128,13 @@ def test_a_typed_mistake_is_named_and_undone(scan, zone_axis, azimuth, cause):
     assert foil.g == (0, 0, 2) and degrees_from(foil, scan.foil_orientation.matrix) < 0.01
 
 
-def test_a_typed_orientation_that_fits_is_kept(scan):
+def test_a_typed_orientation_that_fits_keeps_its_indices_and_gets_the_measured_tilt(scan):
     rotation = scan.metadata.Stereo.scan_rotation
-    assert orienting.checked_foil(scan, ORIENTATION, rotation, False) == (ORIENTATION, True)
+    typed = FoilOrientation("Ni", ORIENTATION.zone_axis, ORIENTATION.g, ORIENTATION.azimuth, (2, 0))
+    foil, is_checked = orienting.checked_foil(scan, typed, rotation, False)
+    assert is_checked and (foil.zone_axis, foil.g) == (typed.zone_axis, typed.g)
+    assert degrees_from(typed, ORIENTATION.matrix) > 1.5
+    assert degrees_from(foil, ORIENTATION.matrix) < 0.5
 
 
 def test_signs_come_with_a_warning_until_the_flip_is_known(scan):
