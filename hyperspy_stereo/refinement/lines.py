@@ -58,10 +58,10 @@ def refined_pieces(
 
     pieces = []
     for piece in track.pieces:
-        is_own = (stations >= piece.start - 0.5) & (stations < piece.stop - 0.5)
-        at, nodes = stations[is_own], track.nodes[piece]
+        in_piece = (stations >= piece.start - 0.5) & (stations < piece.stop - 0.5)
+        at, nodes = stations[in_piece], track.nodes[piece]
         moves = PchipInterpolator(numbers[piece], nodes - track.traced[piece])
-        points = line.points[is_own] + moves(at.clip(piece.start, piece.stop - 1))
+        points = line.points[in_piece] + moves(at.clip(piece.start, piece.stop - 1))
         if track.is_loop and not track.is_cut.any():
             points[-1] = points[0]
         verdict: tuple = ()
@@ -79,6 +79,6 @@ def refined_pieces(
                 explained=state.fit.explained,
             )
             verdict = evidence.support, *probabilities(evidence, state.problem.vectors)
-        own_sigma = np.interp(at, numbers[piece], sigma[piece])
-        pieces.append(Line(points, own_sigma, line.confidence[is_own], *verdict))
+        point_sigma = np.interp(at, numbers[piece], sigma[piece])
+        pieces.append(Line(points, point_sigma, line.confidence[in_piece], *verdict))
     return [piece for piece in pieces if len(piece.points) > 1]

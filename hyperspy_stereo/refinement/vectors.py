@@ -65,10 +65,10 @@ class Vectors:
     def curves(self, tracks: Sequence[Track], width: float, order: int = 0) -> list[Curve]:
         """Return the visible pieces of some tracks; if an `order` is given, all have that g.b."""
         return [
-            self.curve(track.path_of(piece), own, track.vector_of(piece), width)
+            self.curve(track.path_of(piece), g_dot_b, track.vector_of(piece), width)
             for track in tracks
             for piece in track.pieces
-            if (own := order or track.orders[piece.start])
+            if (g_dot_b := order or track.orders[piece.start])
         ]
 
     def _leading_partials(self, candidate: Candidate) -> list[tuple[np.ndarray, np.ndarray]]:

@@ -60,14 +60,14 @@ def compare_vectors(state: State, number: int, widths: Sequence[float]) -> list[
     model, comparisons = state.model, []
     pieces = [piece for piece in track.pieces if track.orders[piece.start]]
     present = [model.phase(window.rays, [curve], window.slices) for curve in state.curves_of(track)]
-    for piece, own_phase in zip(pieces, present, strict=True):
+    for piece, piece_phase in zip(pieces, present, strict=True):
         order, path = int(track.orders[piece.start]), track.path_of(piece)
         numbers = np.flatnonzero(vectors.orders == abs(order))
         curves = [
             vectors.curve(path, order, k, width) for width in widths for k in numbers.tolist()
         ]
         phases = np.array([model.phase(window.rays, [curve], window.slices) for curve in curves])
-        contrasts = window.contrasts(phases + (sum(present) - own_phase))
+        contrasts = window.contrasts(phases + (sum(present) - piece_phase))
         misfits = np.array([node_misfits(contrast)[piece] for contrast in contrasts])
         energies = (np.square(contrasts).sum(axis=2) @ pooling)[:, piece].sum(axis=1)
         shape = len(widths), len(numbers)

@@ -91,8 +91,8 @@ def likeliest_track(
     states = posterior_of(log_density, prior.steps._replace(jump=1.0 * is_cut)).states
     depths = _likeliest_depths(states, prior.levels)
     orders = prior.orders[states.sum(axis=2).argmax(axis=1)]
-    found = replace(track, depths=depths, orders=orders, is_cut=is_cut).moved()
-    return found, Posterior(states, jumps)
+    moved = replace(track, depths=depths, orders=orders, is_cut=is_cut).moved()
+    return moved, Posterior(states, jumps)
 
 
 def _likeliest_depths(states: np.ndarray, levels: np.ndarray) -> np.ndarray:
