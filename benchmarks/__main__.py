@@ -19,6 +19,7 @@ SUBJECTS = {
         "light-field",
         "orientation",
         "refinement",
+        "inspector",
         "speed",
         "peers",
         "large-scan",

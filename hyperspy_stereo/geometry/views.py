@@ -566,11 +566,16 @@ class ViewGeometry:
         """Whether these are views of one scan, which were rotated against it."""
         return self.kind == "tiltless" and self.scan_shape is not None and self.scan_angle != 0
 
+    @property
+    def scan_step(self) -> float:
+        """Distance of the positions of the scan in `units`; without a scan, that of the pixels."""
+        return self.pixel_size / affine_scale(as_affine(self.to_scan))
+
     def upright(self, points: np.ndarray) -> np.ndarray:
         """Return points (..., 2 or 3) in `units` as the scan stands, from its first position."""
         moved = np.array(points, float)
         in_scan = apply_affine(self.to_scan, moved[..., :2] / self.pixel_size)
-        moved[..., :2] = in_scan * self.pixel_size / affine_scale(as_affine(self.to_scan))
+        moved[..., :2] = in_scan * self.scan_step
         return moved
 
     @property

@@ -28,7 +28,7 @@ class Match:
     step : float
         Distance of the pixels of these images in nm.
     support : (N,) ndarray
-        For each point of the lines, the fraction of its simulated contrast that the scan confirms:
+        For each point of the lines, its measured contrast over its simulated one:
         about 1 for a line that is there, and 0 or less for one that is not.
     g_dot_b : (N,) ndarray
         For each point, FS/RH along the points; NaN where it is unsure.
@@ -37,7 +37,7 @@ class Match:
     candidates : (K, 3) ndarray
         The perfect Burgers vectors [uvw] that the reflection shows, with both signs.
     probability : (N, K) ndarray or None
-        For each point, the calibrated probability of each of them; older files lack it.
+        For each point, the probability of each of them; older files lack it.
     next_g : (N, 3) ndarray or None
         For each point, the reflection (hkl) that tells its likeliest vectors apart; 0 for none.
     """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Sequence
 from numbers import Integral
 from pathlib import Path
@@ -29,11 +30,12 @@ from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.provenance import WithProvenance, note_rescaling
-from hyperspy_stereo.warning_classes import WarningLog
+from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
 
 if TYPE_CHECKING:
     import networkx as nx
     import pandas as pd
+    from matplotlib.axes import Axes
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
@@ -375,11 +377,26 @@ class DislocationNetwork(Calibrated, WithProvenance):
         part.note_edit(f"keep: {len(part.points)} of {len(self.points)} points")
         return part
 
-    def edit(self, pair: ViewStack, path: str | Path | None = None) -> LineEditor:
-        """Correct the lines by hand over the `pair` that they were found in, as ``maps.edit()``."""
+    def edit(self, pair: ViewStack | None = None, path: str | Path | None = None) -> LineEditor:
+        """Correct the lines by hand over the `pair` that they were found in, as ``maps.edit()``.
+
+        For the lines of a scan, use ``s.inspect(lines)``.
+        """
         from hyperspy_stereo.widgets.cell_output import variable_name
         from hyperspy_stereo.widgets.line_editor import line_editor
 
+        if pair is None or hasattr(pair, "inspect"):
+            raise TypeError(
+                "edit() takes the StereoPair that the lines were found in. The lines of a scan are "
+                "corrected with s.inspect(lines)."
+            )
+        if self.refocused_image is not None:
+            warnings.warn(
+                "This editor shows two views of the light field, and takes the depth of a drawn "
+                "line from them alone. s.inspect(lines) uses the whole scan.",
+                ImageQualityWarning,
+                stacklevel=2,
+            )
         own, other = variable_name(self, "lines"), variable_name(pair, "pair")
         return line_editor(self, pair, f"{own}.edit({other})", path)
 
@@ -456,10 +473,11 @@ class DislocationNetwork(Calibrated, WithProvenance):
         `scan_azimuth`, as its images show them; `x`, `y` and `azimuth` are those in its rotated
         views. With a `foil`, or after ``calibrate_crystal`` or ``combine_reflections``, also
         `direction` [uvw], `plane` (hkl), `plane_error`, `burgers` and `character` (0 for a screw).
-        After ``s.refine()`` also `support`, the fraction of a line's simulated contrast that the
-        scan confirms; the signed `g_dot_b`; and `loop`, "interstitial" or "vacancy" for a closed
-        line whose vector leaves its plane. Where only g·b is known, `candidates` lists the vectors
-        with their probabilities, and `next_g` names the reflection that would decide.
+        After ``s.refine()`` also `support`, a line's measured contrast over its simulated one,
+        which is about 1 if it is there; the signed `g_dot_b`; and `loop`, "interstitial" or
+        "vacancy" for a closed line whose vector leaves its plane. Where only g·b is known,
+        `candidates` lists the vectors with their probabilities, and `next_g` names the reflection
+        that would decide. A notebook shows the most important columns first, with their units.
         """
         from hyperspy_stereo.crystallography import line_table
 
@@ -556,13 +574,18 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def refine(
         self,
         views: ArrayLike,
-        incidence: ArrayLike,
+        incidence: ArrayLike | None = None,
         azimuth: float = 0.0,
         show_progressbar: bool = False,
     ) -> DislocationNetwork:
         """Fit the depths to `views`: `lines.fit.refined_network.refine_network`."""
         from hyperspy_stereo.lines.fit.refined_network import refine_network
 
+        if hasattr(views, "inspect") or incidence is None:
+            raise TypeError(
+                "lines.refine() takes images and their incidences. To fit lines to their scan, "
+                "call s.refine(lines)."
+            )
         return refine_network(self, views, incidence, azimuth, show_progressbar)
 
     def compare(self, tomogram: Any) -> pd.DataFrame:
@@ -708,13 +731,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Parameters
         ----------
-        colour : {"depth", "sigma", "confidence", "line", "burgers"}
-            What the colours mean; "burgers" needs ``crystal``.
+        colour : {"depth", "sigma", "confidence", "line", "burgers", "support"}
+            What the colours mean; "burgers" needs ``crystal``, and "support" refined lines.
         backend : {"ipyvolume", "matplotlib", "k3d"}
             Figures for a notebook (k3d is optional), or a static picture.
         **kwargs
-            ``images``, ``crystal``, ``volume`` (a tomogram), ``planes``; for matplotlib ``ax``,
-            ``figsize`` and ``cmap``; and others of
+            ``images``, ``crystal``, ``volume`` (a tomogram), ``planes``, ``numbers``; for
+            matplotlib ``ax``, ``figsize`` and ``cmap``; and others of
             :func:`hyperspy_stereo.plotting.network_scene.plot_network`.
 
         Returns
@@ -725,6 +748,32 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.plotting.network_scene import plot_network
 
         return plot_network(self, colour=colour, backend=backend, **kwargs)
+
+    def plot_overlay(
+        self, ax: Axes | None = None, colour: str = "depth", vectors: bool = True
+    ) -> Axes:
+        """Draw the numbered lines on their image, with arrows for their sense and for g.
+
+        The image is the refocused one of a scan, or the left one of a pair. All else is vector
+        graphics in the style of ``rcParams``: ``ax.figure.savefig("lines.pdf")``.
+
+        Parameters
+        ----------
+        ax : matplotlib.axes.Axes, optional
+            Axes to draw into; by default those of a new figure.
+        colour : str
+            "depth", with a colour bar, or one colour such as "orange".
+        vectors : bool
+            Whether a label includes the Burgers vector, which holds for the sense of the arrow.
+
+        Raises
+        ------
+        ValueError
+            If the lines keep no image, as after reading ``.csv`` or ``.vtp``.
+        """
+        from hyperspy_stereo.plotting.annotated.lines import plot_overlay
+
+        return plot_overlay(self, ax, colour, vectors)
 
     def __len__(self) -> int:
         return self.n_lines

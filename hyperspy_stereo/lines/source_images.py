@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 import numpy as np
@@ -113,14 +114,22 @@ def refocused_image(
     depth_map[y, x] = depths
     nearest = ndimage.distance_transform_edt(np.isnan(depth_map), None, False, True)
     depth_map = ndimage.gaussian_filter(depth_map[tuple(nearest)], BLEND_SIGMA_PX)
+    return image_in_focus(series, depth_map, float(np.median(depths)))
 
-    step = max(PLANE_STEP_PX, np.ptp(depths) / MAX_PLANES)
-    middle = np.median(depths)
+
+def image_in_focus(
+    series: FocalSeries, depth_map: np.ndarray, middle: float, members: np.ndarray | None = None
+) -> np.ndarray:
+    """Return the sum of some views with each pixel in focus at its own depth (H, W).
+
+    It is blended from planes, one of which lies at the depth `middle`.
+    """
+    step = max(PLANE_STEP_PX, np.ptp(depth_map) / MAX_PLANES)
     plane_map = (depth_map - middle) / step
-    image = np.zeros(views.shape[1:], np.float32)
+    image = np.zeros(series.shape, np.float32)
     for plane in range(int(np.floor(plane_map.min())), int(np.ceil(plane_map.max())) + 1):
         weight = np.maximum(1 - np.abs(plane_map - plane), 0)
-        image += weight * series.image(middle + step * plane)
+        image += weight * series.image(middle + step * plane, members=members)
     return image
 
 
@@ -148,6 +157,13 @@ def views_with_dark_lines(
     if darkness.max() <= 0:
         return np.ones(len(views), bool)
     return darkness[row_index] >= MIN_ROW_DARKNESS * darkness.max()
+
+
+def rows_with_dark_lines(images: Sequence[np.ndarray], xy: np.ndarray) -> np.ndarray:
+    """Return `views_with_dark_lines` for one refocused image of each row, and points (N, 2)."""
+    points = np.column_stack([xy, np.zeros(len(xy))])
+    rows = np.arange(len(images))
+    return views_with_dark_lines(np.array(images), np.zeros((len(rows), 2)), rows, points)
 
 
 def in_scan_frame(

@@ -15,10 +15,12 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.geometry.affine import apply_affine, identity_affine, invert_affine
 from hyperspy_stereo.geometry.views import projection_matrices
+from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.overlay import (
     REFOCUSED_PERCENTILES,
     reprojection_png,
+    show_refocused,
     shows_refocused,
     stretch,
     views_of,
@@ -37,7 +39,14 @@ from hyperspy_stereo.plotting.scene import (
     rectangle,
     slab,
 )
-from hyperspy_stereo.plotting.style import colour_limits, either_spelling
+from hyperspy_stereo.plotting.style import (
+    OKABE_ITO,
+    colour_limits,
+    either_spelling,
+    new_figure,
+    plain_style,
+    png_of,
+)
 from hyperspy_stereo.scan.groups import outer_views
 
 if TYPE_CHECKING:
@@ -51,6 +60,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.view3d import View3D
 
 DEFAULT_SIZE = (640, 480)  # px
+MAX_NUMBERED_LINES = 60
 PICTURE_PX = 512  # a browser draws the images about 700 px wide
 
 
@@ -73,8 +83,8 @@ def plot_network(
     ----------
     network : DislocationNetwork
         May be empty.
-    colour : {"depth", "sigma", "confidence", "line", "burgers"}
-        What the colours show; "burgers" needs `crystal`.
+    colour : {"depth", "sigma", "confidence", "line", "burgers", "support"}
+        What the colours show; "burgers" needs `crystal`, and "support" refined lines.
     backend : {"ipyvolume", "matplotlib", "k3d"}
         An interactive figure for a notebook, vector graphics for print in the style of
         ``rcParams``, or a k3d figure (optional extra).
@@ -89,7 +99,7 @@ def plot_network(
     cmap : str or Colormap, optional
         Colour map for depth, sigma or confidence.
     **scene
-        images, crystal, planes, volume, threshold, radius, axes, axis_vectors, camera,
+        images, crystal, planes, numbers, volume, threshold, radius, axes, axis_vectors, camera,
         depth_limits; see :func:`hyperspy_stereo.plotting.network_scene.network_scene`.
 
     Returns
@@ -112,10 +122,13 @@ def plot_network(
     'Figure'
     """
     checks = {}
-    if scene.get("images") is not None and shows_refocused(network, scene["images"]):
-        views = scene["images"] = views_of(scene["images"])
-        limits = scene.get("depth_limits")
-        checks["refocused"] = partial(reprojection_png, network, views, None, size[0], limits)
+    if scene.get("images") is None and network.refocused_image is not None:
+        checks["refocused"] = partial(_check_png, network, size[0])
+    elif _is_image_of_scan(network, scene.get("images")):
+        checks["refocused"] = partial(_check_png, network, size[0], scene["images"].data)
+    elif scene.get("images") is not None and shows_refocused(network, scene["images"]):
+        scene["images"] = views_of(scene["images"])
+        checks["refocused"] = partial(_check_png, network, size[0])
     elif scene.get("images") is not None:
         views = views_of(scene["images"])
         if views.incidence is not None and len(views.images) != len(network.incidence):
@@ -129,6 +142,26 @@ def plot_network(
     described = network_scene(network, colour, **scene).with_cmap(cmap)
     described = upright(described, network.view_geometry)
     return rendered(described, backend, size, show, checks, ax, figsize)
+
+
+def _is_image_of_scan(network: DislocationNetwork, images: Any) -> bool:
+    """Return whether `images` is one signal that covers the scan, such as ``s.refocus()``."""
+    shape = np.shape(images.data) if hasattr(images, "axes_manager") else ()
+    if len(shape) != 2 or network.scan_shape is None:
+        return False
+    return tuple(shape) == tuple(network.scan_shape)
+
+
+@plain_style
+def _check_png(network: DislocationNetwork, width: int, image: np.ndarray | None = None) -> bytes:
+    """Return an image of the scan, bare and under its lines, as PNG bytes; width in px."""
+    rows, columns = np.asarray(network.refocused_image if image is None else image).shape
+    height = float(np.clip(0.5 * width * rows / columns, 80, width))
+    figure = new_figure(width / 100, height / 100, layout="constrained")
+    bare, drawn = figure.subplots(1, 2)
+    show_refocused(bare, network, image=image)
+    plot_overlay(network, drawn, OKABE_ITO["orange"], False, image)
+    return png_of(figure)
 
 
 def rendered(
@@ -176,6 +209,7 @@ def network_scene(
     volume: Any = None,
     threshold: float | None = None,
     planes: bool = False,
+    numbers: bool | None = None,
 ) -> Scene:
     """Describe a network as a scene: tubes in a transparent foil, axes, a scale bar.
 
@@ -196,7 +230,7 @@ def network_scene(
         Ends of the colour bar, in the unit of the network; the range of the points by default.
     images : StereoPair, DislocationMap or array of shape (V, H, W), optional
         Views to lay on the surfaces of the foil; see :func:`face_pictures`. A light field is shown
-        by its refocused image.
+        by its refocused image, or by the one given from ``s.refocus()``.
     crystal : CrystalLines or FoilOrientation, optional
         Orientation of the crystal: gives the axes and the Burgers vectors.
     volume : signal, optional
@@ -205,6 +239,8 @@ def network_scene(
         Value of the tomogram at that surface; the interactive view has a slider for it.
     planes : bool
         Whether to draw the boundaries that ``network.planes()`` finds.
+    numbers : bool, optional
+        Whether the lines show their numbers; by default for up to 60 lines of a light field.
 
     Raises
     ------
@@ -227,6 +263,8 @@ def network_scene(
         "confidence": Scalar(network.confidence, "confidence", "cividis", (0.0, 1.0)),
         "line": Scalar(line, "line", "lines", (0.0, float(len(network)))),
     }
+    if network.match is not None:
+        scalars["support"] = Scalar(network.match.support, "support", "cividis", (0.0, 1.0))
     if network.burgers is not None and network.crystal_frame is not None:
         scalars["burgers"] = _known_burgers(network.burgers, network.crystal_frame)
         if axis_vectors is None and axes == ("x", "y", "z"):
@@ -253,13 +291,17 @@ def network_scene(
     bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors)
     if images is None:
         pictures: tuple[Picture, ...] = ()
+    elif _is_image_of_scan(network, images):
+        pictures = _refocused_pictures(network, foil, np.asarray(images.data))
     elif shows_refocused(network, images):
-        pictures = _refocused_pictures(network, foil)
+        pictures = _refocused_pictures(network, foil, np.asarray(network.refocused_image))
     else:
         pictures = face_pictures(network, foil, *views_of(images))
+    if numbers is None:
+        numbers = network.refocused_image is not None and network.n_lines <= MAX_NUMBERED_LINES
     scene = Scene(
         foil=foil,
-        lines=Lines(network.points, network.line_index, scalars, radius, errors),
+        lines=Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers)),
         bars=bars,
         labels=labels,
         pictures=pictures,
@@ -316,9 +358,10 @@ def network_foil(network: DislocationNetwork) -> Foil:
     return slab(corners, top, bottom)
 
 
-def _refocused_pictures(network: DislocationNetwork, foil: Foil) -> tuple[Picture, ...]:
+def _refocused_pictures(
+    network: DislocationNetwork, foil: Foil, image: np.ndarray
+) -> tuple[Picture, ...]:
     """Lay the refocused image on both surfaces: seen along the beam, each line covers its image."""
-    image = np.asarray(network.refocused_image)
     layers = stretch(image, REFOCUSED_PERCENTILES), np.isfinite(image).astype(float)
     shape = [min(side * PICTURE_PX // max(image.shape), 4 * side) for side in image.shape]
     grey, opacity = (resize(layer, shape, order=3, mode="edge") for layer in layers)

@@ -17,6 +17,7 @@ from mpl_toolkits.axes_grid1.anchored_artists import AnchoredSizeBar
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale
+from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (
@@ -402,9 +403,14 @@ def plot_lines(
     return ax
 
 
-def show_refocused(ax: Axes | None, result: Any, width: float = 6.0) -> Axes:
-    """Draw the refocused image of a network or a cloud, in px of its scan, with a scale bar."""
-    image = result.refocused_image
+def show_refocused(
+    ax: Axes | None, result: Any, width: float = 6.0, image: np.ndarray | None = None
+) -> Axes:
+    """Draw the refocused image of a network or a cloud, in px of its scan, with a scale bar.
+
+    Another `image` of the scan may stand in for it.
+    """
+    image = result.refocused_image if image is None else image
     has_data = np.isfinite(image)
     rows, columns = (np.flatnonzero(has_data.any(axis=axis)) for axis in (1, 0))
     shape = int(np.ptp(rows)) + 1, int(np.ptp(columns)) + 1
@@ -432,7 +438,7 @@ def plot_on_refocused(
     ax = show_refocused(ax, result, 6.9 if has_bar else 6.0)
     xy, depth = result.points_in_scan[:, :2], result.points[:, 2]
     if hasattr(result, "line_index"):
-        drawn = _lines_by_depth(ax, xy, result, width, numbers)
+        drawn = lines_by_depth(ax, xy, result, width, numbers)
     else:
         radius = result.radius * affine_scale(result.to_scan) / result.pixel_size
         drawn = circles(ax, xy, 1.2 * radius + CIRCLE_GAP_PX, facecolor="none", lw=width)
@@ -440,26 +446,26 @@ def plot_on_refocused(
         drawn.set(array=depth, cmap="viridis", edgecolor=None, path_effects=[rim])
     drawn.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
     if has_bar:
-        _depth_bar(ax, drawn, result.units)
+        depth_bar(ax, drawn, result.units)
     return ax
 
 
-def _lines_by_depth(
-    ax: Axes, xy: np.ndarray, network: DislocationNetwork, width: float, numbers: bool
+def lines_by_depth(
+    ax: Axes, xy: np.ndarray, network: DislocationNetwork, width: float, numbers: bool = False
 ) -> Collection:
     """Draw the lines of a network, whose points are at `xy` (N, 2) in the image."""
     ends = segments(xy, network.line_index)
     pieces = LineCollection(list(ends), cmap="viridis", lw=width, capstyle="round")
     pieces.set_array(segments(network.points[:, 2], network.line_index)[:, 0])
-    halo = [withStroke(linewidth=2.5, foreground="white")]
-    for number in range(network.n_lines if numbers else 0):
-        line = xy[network.line_index == number]
-        text = ax.annotate(str(number), line[len(line) // 2], (5, 5), textcoords="offset points")
-        text.set(fontsize=9, color="black", annotation_clip=True, path_effects=halo)
+    if numbers:
+        ax.set_autoscale_on(False)
+        texts = [str(number) for number in range(network.n_lines)]
+        LineLabels(ax, network.split_by_line(xy), texts, 9, ax.artists[-1:])
     return ax.add_collection(pieces, autolim=False)
 
 
-def _depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
+def depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
+    """Draw the colour bar of the depths beside some axes."""
     ax.figure.colorbar(drawn, ax=ax, label=f"depth z ({literal(units)})", shrink=0.85, pad=0.02)
 
 
@@ -560,18 +566,18 @@ def plot_reprojection(
     has_bar = colour_bar and len(network.points) > 0
     ax = show_image(ax, image, 6.6 if has_bar else 6.0)
     xy = np.vstack([*network.reproject(incidence), np.zeros((0, 2))])
-    pieces = _lines_by_depth(ax, xy, network, width, numbers)
+    pieces = lines_by_depth(ax, xy, network, width, numbers)
     depth = network.points[:, 2]
     pieces.set_clim(*(colour_limits(depth) if depth_limits is None else depth_limits))
     if has_bar:
-        _depth_bar(ax, pieces, network.units)
+        depth_bar(ax, pieces, network.units)
     scale_bar(ax, image.shape, network.pixel_size, network.units)
     return ax
 
 
 @plain_style
 def reprojection_png(
-    network: DislocationNetwork, views: Views, view: int | None, width: int, limits: tuple | None
+    network: DislocationNetwork, views: Views, view: int, width: int, limits: tuple | None
 ) -> bytes:
     """:func:`plot_reprojection` next to the bare view, as PNG bytes; width in px."""
     rows, columns = views.images.shape[1:]
@@ -579,8 +585,5 @@ def reprojection_png(
     figure = new_figure(width / 100, height / 100, layout="constrained")
     bare, drawn = figure.subplots(1, 2)
     plot_reprojection(network, views, view, ax=drawn, depth_limits=limits, colour_bar=False)
-    if view is None:
-        show_refocused(bare, network)
-    else:
-        show_grey(image_axes(bare, (rows, columns)), drawn.images[0].get_array())
+    show_grey(image_axes(bare, (rows, columns)), drawn.images[0].get_array())
     return png_of(figure)

@@ -138,6 +138,8 @@ LINE_COLOURS = [
 # For more names than six: wine, olive and indigo of P. Tol's muted scheme (SRON/EPS/TN/09-002).
 NAME_COLOURS = [*LINE_COLOURS, "#882255", "#999933", "#332288"]
 UNNAMED = "#9a9a9a"
+NUMBER_LIFT = 0.025  # of the size of the foil, between a line and its number
+MAX_NUMBERS = 256  # more could not be read
 
 
 def rgb_of(values: ArrayLike, cmap: str, limits: tuple[float, float]) -> np.ndarray:
@@ -201,6 +203,8 @@ class Lines:
     radius: float
     # (N, 3), 1-sigma of x, y, z, for measurements between points.
     sigma: np.ndarray | None = None
+    # Whether each line shows its number.
+    is_numbered: bool = False
 
 
 @dataclass(frozen=True)
@@ -373,6 +377,19 @@ class Scene:
     def scalar(self) -> Scalar:
         """The quantity that the colours show now."""
         return self.scalars[self.colour]
+
+    @property
+    def numbers(self) -> list[Label]:
+        """The numbers of the lines, each just above the highest point of its line."""
+        lines = self.lines
+        if lines is None or not lines.is_numbered or len(lines.points) == 0:
+            return []
+        paths = np.split(lines.points, np.flatnonzero(np.diff(lines.line_index)) + 1)
+        lift = np.array([0, 0, -NUMBER_LIFT * self.foil.size])
+        return [
+            Label(path[path[:, 2].argmin()] + lift, str(number))
+            for number, path in enumerate(paths[:MAX_NUMBERS])
+        ]
 
     @property
     def extent(self) -> np.ndarray:

@@ -31,6 +31,21 @@ OKABE_ITO = {
 # Colours of the left and the right view, as in the glasses: the left eye looks through red.
 EYES = (OKABE_ITO["vermilion"], OKABE_ITO["sky"])
 KIKUCHI = OKABE_ITO["orange"]
+SELECTED = "#C8006E"  # in none of the colour maps
+
+
+def shows_stills() -> bool:
+    """Return whether figures become still pictures below the cells of a notebook."""
+    return "inline" in plt.get_backend()
+
+
+class CellFigure(Figure):
+    """A pyplot figure that a notebook shows once, also when it is the result of its cell."""
+
+    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
+        if shows_stills():
+            plt.close(self)  # what is still open is shown again after the cell
+        return {}
 
 
 def plain_style(draw: Callable[P, T]) -> Callable[P, T]:

@@ -181,8 +181,7 @@ def _read_volume(
     section = cores.section(points[:, :2])
     nearest = np.rint(stations_of(points)).astype(int)
     depths = levels + (points[:, 2] - nodes[nearest, 2])[:, None]
-    bins = (depths - cores.depths[0]) / cores.bin_height
-    voxels = np.broadcast_arrays(np.arange(len(points))[:, None], bins)
+    voxels = np.broadcast_arrays(np.arange(len(points))[:, None], cores.bins_of(depths))
     relative = ndimage.map_coordinates(section.profiles, voxels, order=1) * len(cores.depths)
     signs = ndimage.map_coordinates(section.signs, voxels, order=1, mode="nearest")
     lengths = np.linalg.norm(np.gradient(section.xy, axis=0), axis=1)  # voxels

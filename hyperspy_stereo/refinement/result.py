@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
-from tqdm import tqdm
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import THICKNESS_FACTOR
 from hyperspy_stereo.refinement.lines import Line, refined_pieces
@@ -69,7 +69,6 @@ def refine_lines(
     cores: ScanCores,
     foil: FoilOrientation,
     row: Row,
-    show_progressbar: bool = False,
 ) -> Refinement:
     """Fit lines to the views, in whose frame and nm they are, like all other arguments.
 
@@ -80,7 +79,7 @@ def refine_lines(
     fitted = [start[number].densified(views.step) for number in numbers]
     points, sigmas = [line.points for line in fitted], [line.sigma for line in fitted]
     search = Search(views, points, sigmas, joins, cores, vectors)
-    for stage in tqdm(search.stages if fitted else [], "Refining", disable=not show_progressbar):
+    for stage in counted(search.stages if fitted else [], "Refining", show=False):
         stage()
 
     state = search.state

@@ -10,6 +10,7 @@ from numbers import Real
 import numpy as np
 
 from hyperspy_stereo.geometry.views import check_stereo_angle
+from hyperspy_stereo.progress import following_dask
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
@@ -150,6 +151,8 @@ def progress(show: bool | None, minimum: float = 0.0) -> AbstractContextManager:
     """Show a bar while dask computes inside the context, once that took `minimum` seconds."""
     from dask.diagnostics import ProgressBar
 
+    if (of_job := following_dask()) is not None:
+        return of_job
     return ProgressBar(minimum=minimum) if wanted(show) else nullcontext()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Sequence
-from functools import wraps
+from functools import partial, wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -13,6 +13,7 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import record_of, sources_of
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
@@ -24,7 +25,6 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
-from hyperspy_stereo.signals.steps.detecting import in_memory
 from hyperspy_stereo.signals.steps.overview import describe_scan, scan_overview
 from hyperspy_stereo.signals.steps.refocusing import refocused
 from hyperspy_stereo.signals.stereo_pair import StereoPair
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystal.structure import Crystal
     from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.widgets.inspector.inspector import Inspector
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
@@ -49,6 +50,14 @@ with warnings.catch_warnings():
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
     from pyxem.signals import ElectronDiffraction2D
+
+RECONSTRUCTION_STAGES = (
+    "Reading the scan",
+    "Finding band and rotation",
+    "Summing the views",
+    "Detecting the cores",
+    "Tracing the lines",
+)
 
 
 class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
@@ -578,21 +587,22 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
         log, known = WarningLog(), self.metadata.get_item
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
-        if other_angle or not self.metadata.has_item(scan_state.DISC):
-            self.calibrate_disc(convergence_angle, show_progressbar=show_progressbar)
-        else:
-            calibrating.renew_cleaning(self, show_progressbar)
-        refusal = self._calibrate_missing_angles(defocus_sign, show_progressbar)
-        # A foil without lines has little to calibrate by, and shows none at any angles.
-        direction = 0.0 if known("Stereo.kikuchi_azimuth") is None else "auto"
-        rotation = known("Stereo.scan_rotation", default=0.0)
-        with checks.progress(show_progressbar):
-            scan_state.disc_frames(self).keep_in_memory()
-        views = projecting.light_field_views(self, direction, rotation, show_progressbar)
-        if views._lazy:
-            views = in_memory(views, show_progressbar)
-        cores, detection = light_field.detect_cores(views, options, show_progressbar)
-        lines, settings = light_field.traced_network(views, cores, confidence, min_length)
+        with stages(RECONSTRUCTION_STAGES, "Reconstructed", checks.wanted(show_progressbar)) as job:
+            if other_angle or not self.metadata.has_item(scan_state.DISC):
+                self.calibrate_disc(convergence_angle, show_progressbar=False)
+            else:
+                calibrating.renew_cleaning(self, False)
+            job.begin("Finding band and rotation")
+            refusal = self._calibrate_missing_angles(defocus_sign)
+            job.begin("Summing the views")
+            # A foil without lines has little to calibrate by, and shows none at any angles.
+            direction = 0.0 if known("Stereo.kikuchi_azimuth") is None else "auto"
+            rotation = known("Stereo.scan_rotation", default=0.0)
+            views = light_field.views_in_memory(self, direction, rotation)
+            job.begin("Detecting the cores")
+            cores, detection = light_field.detect_cores(views, options, False)
+            job.begin("Tracing the lines")
+            lines, settings = light_field.traced_network(views, cores, confidence, min_length)
         if refusal is not None:
             lines = light_field.without_calibration(self, views, lines, refusal)
         describe_scan(views, lines)
@@ -645,31 +655,83 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> lines = s.reconstruct(60, defocus_sign=1)  # doctest: +SKIP
         >>> s.calibrate_crystal("Ni").refine(lines).match.plot()  # doctest: +SKIP
         """
-        from hyperspy_stereo.signals.steps.refining import refined_network
+        from hyperspy_stereo.signals.steps.refining import STAGES, refined_network
 
         log = WarningLog(self)
         scan_state.check_scan(self)
-        if not self.metadata.has_item(scan_state.DISC):
-            self._calibrate_disc_for("refine", show_progressbar)
-        calibrating.renew_cleaning(self, show_progressbar)
-        return log.added_to(refined_network(self, lines, foil, show_progressbar), "refine")
+        with stages(STAGES, "Refined", checks.wanted(show_progressbar)) as job:
+            if not self.metadata.has_item(scan_state.DISC):
+                self._calibrate_disc_for("refine", False)
+            calibrating.renew_cleaning(self, False)
+            return log.added_to(refined_network(self, lines, foil, job), "refine")
 
-    def _calibrate_missing_angles(
-        self, defocus_sign: int | None, show_progressbar: bool | None
-    ) -> ValueError | None:
+    def inspect(
+        self,
+        lines: DislocationNetwork | None = None,
+        path: str | Path | None = None,
+        foil: FoilOrientation | None = None,
+        show_progressbar: bool | None = None,
+    ) -> Inspector:
+        """See the lines on the refocused image, in a section and in 3D, and correct them.
+
+        Parameters
+        ----------
+        lines : DislocationNetwork, optional
+            Lines of this scan, traced or refined. By default those of :meth:`reconstruct`.
+        path : str or Path, optional
+            A ``.json`` file that receives each correction; those in it are repeated first.
+        foil : FoilOrientation, optional
+            For the button that refines, as in :meth:`refine`.
+        show_progressbar : bool, optional
+
+        Returns
+        -------
+        Inspector
+            Shown at the end of a cell. Its `lines` are the result, and its `code` repeats it.
+
+        Raises
+        ------
+        ValueError
+            If the lines are not those of this scan, or it is not calibrated.
+
+        Examples
+        --------
+        >>> lines = s.inspect(s.reconstruct(60, 1), "edits.json").lines  # doctest: +SKIP
+        """
+        from hyperspy_stereo.widgets.inspector.inspector import Inspector
+
+        scan_state.check_scan(self)
+        return Inspector(self, lines, path, foil, show_progressbar)
+
+    def gui(self) -> Inspector:
+        """Reconstruct the lines and inspect them, as :meth:`inspect` does without arguments."""
+        return self.inspect()
+
+    def plot(self, *args: Any, **kwargs: Any) -> None:
+        """Show the scan, as HyperSpy's ``Signal2D.plot`` does.
+
+        In a notebook with still pictures, and without arguments, this is the mean pattern with disc
+        and Kikuchi band beside the refocused image. It needs no calibration, and writes none.
+        After ``%matplotlib widget``, or with any argument, it is HyperSpy's plot.
+        """
+        from hyperspy_stereo.signals.steps.first_look import plot_scan
+
+        plot_scan(self, partial(super().plot, *args, **kwargs), is_plain=not (args or kwargs))
+
+    def _calibrate_missing_angles(self, defocus_sign: int | None) -> ValueError | None:
         """Find the band and the rotation where they are unknown; return why that failed."""
         known = self.metadata.get_item
         refusal = None
         if known("Stereo.kikuchi_azimuth") is None:
             try:
-                calibrating.measure_kikuchi(self, show_progressbar)
+                calibrating.measure_kikuchi(self, False)
             except ValueError as no_band:
                 refusal = no_band
         other_sign = (defocus_sign or 0) * known("Stereo.defocus", default=0.0) < 0
         is_given = known("Stereo.scan_rotation_sigma") is None
         if known("Stereo.scan_rotation") is None or (other_sign and not is_given):
             try:
-                self.calibrate_rotation(None, None, defocus_sign, show_progressbar)
+                self.calibrate_rotation(None, None, defocus_sign, False)
             except ValueError as no_parallax:
                 return no_parallax
         else:

@@ -22,10 +22,12 @@ DRAG_PX = 4.0  # on the screen: a press that moves farther pans, and is no click
 class EditorCanvas:
     """Shows one of two `images` with lines on it, and reports clicks in px of the image."""
 
-    def __init__(self, images: np.ndarray, pixel_size: float, units: str) -> None:
+    def __init__(
+        self, images: np.ndarray, pixel_size: float, units: str, inches: float = WIDTH_INCH
+    ) -> None:
         self._images, self._calibration = images, (pixel_size, units)
         height, width = images.shape[1:]
-        self.figure = new_figure(WIDTH_INCH, float(np.clip(WIDTH_INCH * height / width, 1.5, 6.5)))
+        self.figure = new_figure(inches, float(np.clip(inches * height / width, 1.5, 6.5)))
         self.ax = show_image(self.figure.add_axes((0, 0, 1, 1)), images[0])
         self._whole = np.array([self.ax.get_xlim(), self.ax.get_ylim()])
         self._bar = scale_bar(self.ax, (height, width), pixel_size, units)
@@ -68,7 +70,8 @@ class EditorCanvas:
 
     def show_view(self, view: int) -> None:
         """Show the left (0) or the right (1) image, at the same zoom."""
-        self.ax.images[0].set_data(np.nan_to_num(stretch(self._images[view]), nan=1.0))
+        image = self._images[view]
+        self.ax.images[0].set_data(np.where(np.isfinite(image), stretch(image), 1.0))
 
     def zoom(self, factor: float, at: tuple[float, float] | None = None) -> None:
         """Enlarge by a factor about a position, by default the middle."""
@@ -102,7 +105,7 @@ class EditorCanvas:
     def _released(self, _: Any) -> None:
         press, self._press = self._press, None
         if press is not None and press.button == 1 and not self._is_dragging:
-            self._on_click((round(press.xdata), round(press.ydata)))
+            self._on_click((press.xdata, press.ydata))
 
     def _moved(self, event: Any) -> None:
         if event.inaxes is not self.ax:

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-import base64
-import warnings
-from collections.abc import Callable, Sequence
-from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import ipywidgets as widgets
 import numpy as np
-from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import apply_affine
@@ -23,39 +18,32 @@ from hyperspy_stereo.plotting.overlay import views_of
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import png_of
 from hyperspy_stereo.warning_classes import (
-    AlignmentWarning,
-    ImageQualityWarning,
     WarningLog,
 )
-from hyperspy_stereo.widgets.canvas import Latest
 from hyperspy_stereo.widgets.cell_output import (
-    AGAIN,
-    COPY,
-    PICTURE,
-    LastingPanel,
     in_red,
-    running_cell,
 )
-from hyperspy_stereo.widgets.edit_file import Edit, EditFile
+from hyperspy_stereo.widgets.edit_file import EditFile
+from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
     from hyperspy_stereo.signals.view_stack import ViewStack
 
-COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew
-# What a tool does, by its name, and how many clicks it takes.
 TOOLS = {
-    "delete": ("Click a false line.", 1),
-    "clear": ("Click both ends of a band, then its edge: the lines in it are deleted.", 3),
-    "draw": ("Click where a line begins and where it ends: it follows what the image shows.", 2),
-    "join": ("Click the two ends that belong together.", 2),
-    "cut": ("Click where a line is to be split.", 1),
-    "boundary": ("Click a line that is a boundary, a fault or a step.", 1),
+    "delete": Tool("Click a false line.", 1),
+    "clear": Tool("Click both ends of a band, then its edge: the lines in it are deleted.", 3),
+    "draw": Tool(
+        "Click where a line begins and where it ends: it follows what the image shows.", 2
+    ),
+    "join": Tool("Click the two ends that belong together.", 2),
+    "cut": Tool("Click where a line is to be split.", 1),
+    "boundary": Tool("Click a line that is a boundary, a fault or a step.", 1),
 }
 
 
-class LineEditor(LastingPanel):
+class LineEditor(Editor):
     """Corrects lines by clicks on a view, or by the same calls in a script.
 
     Made by ``maps.edit()`` or ``lines.edit(pair)``. Positions are x, y in px of the left view.
@@ -65,8 +53,6 @@ class LineEditor(LastingPanel):
     ----------
     lines : DislocationNetwork
         As corrected so far.
-    boundaries : list of (n, 3) ndarray
-        Lines marked as boundaries, in the unit of the network.
     widget : ipywidgets.VBox
         The left view with its tools, and the lines in 3D.
 
@@ -78,6 +64,8 @@ class LineEditor(LastingPanel):
     -1
     """
 
+    _tools = TOOLS
+
     def __init__(
         self,
         lines: DislocationNetwork,
@@ -86,50 +74,15 @@ class LineEditor(LastingPanel):
         maker: str,
         path: str | Path | None = None,
     ) -> None:
-        self.lines = lines
-        self.boundaries: list[np.ndarray] = []
-        self._pair, self._views, self._maker = pair, views, maker
-        self._edits: list[Edit] = []
-        self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
-        self._before: list[tuple[DislocationNetwork, list[np.ndarray]]] = []
+        super().__init__(lines, maker)
+        self._pair, self._views = pair, views
         self._clicks: list[tuple[float, float]] = []
         self._shown_view = 0
-        self._copies: list[DisplayHandle] = []
-        self._later = Latest()
         self._canvas = EditorCanvas(views.images, lines.pixel_size, lines.units)
         self.figure = self._canvas.figure
-        self._file: EditFile | None = None
         if path is not None:
             self._take_up(EditFile(path, views.images[0]))
         self._refresh()
-
-    def _take_up(self, file: EditFile) -> None:
-        """Repeat the corrections of a file, and write to it from then on."""
-        edits, is_same_image = file.read()
-        for edit in edits:
-            if len(edit.positions) != TOOLS.get(edit.tool, ("", -1))[1]:
-                raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
-            try:
-                getattr(self, edit.tool)(*edit.positions)
-            except ValueError:
-                self._unused.append(edit)
-        problems = [] if is_same_image else ["were made on another image, or before it was changed"]
-        if self._unused:
-            problems.append(
-                f"include {len(self._unused)} that fit no line now, and stay in the file"
-            )
-        log = WarningLog()
-        if problems:
-            warnings.warn(
-                f"The corrections in {file.path.name} {'; they '.join(problems)}. Check the "
-                "result, or give each pair a file of its own.",
-                AlignmentWarning,
-                stacklevel=5,
-            )
-        log.added_to(self.lines, "edit")
-        self._file = file
-        if not edits:
-            file.write([])  # a folder that cannot be written shows now, and not after the work
 
     # Corrections -----------------------------------------------------------------------------
 
@@ -181,46 +134,19 @@ class LineEditor(LastingPanel):
         """Mark the line at a position as a boundary: not a dislocation, but a training label."""
         number, _ = line_at(self.lines, self._views, at)
         others = self.lines.keep(self.lines.line_index != number)
-        return self._changed("boundary", others, at, marked=[self.lines.lines[number]])
+        return self._changed("boundary", others, at)
 
-    def undo(self) -> LineEditor:
-        """Undo the last correction."""
-        if not self._before:
-            raise ValueError("There is nothing to undo.")
-        self._keep(self._edits[:-1])
-        self.lines, self.boundaries = self._before.pop()
-        self._refresh()
-        return self
-
-    def _changed(
-        self, tool: str, lines: DislocationNetwork, *positions: ArrayLike, marked: Sequence = ()
-    ) -> LineEditor:
-        edit = Edit(tool, tuple((x, y) for x, y in np.array(positions, float).tolist()))
-        self._keep([*self._edits, edit])
+    def _changed(self, tool: str, lines: DislocationNetwork, *positions: ArrayLike) -> LineEditor:
         lines.provenance = self.lines.provenance
-        lines.note_edit(edit.code)
-        self._before.append((self.lines, self.boundaries))
-        self.lines, self.boundaries = lines, [*self.boundaries, *marked]
-        self._refresh()
-        return self
-
-    def _keep(self, edits: list[Edit]) -> None:
-        """Write the corrections first: one that is shown is then never lost."""
-        if self._file is not None:
-            self._file.write([*edits, *self._unused])
-        self._edits = edits
+        return super()._changed(tool, lines, *positions)
 
     # Results ---------------------------------------------------------------------------------
 
     @property
-    def history(self) -> list[str]:
-        """The calls made so far."""
-        return [edit.code for edit in self._edits]
-
-    @property
-    def code(self) -> str:
-        """Code that repeats the corrections."""
-        return "\n".join([f"editor = {self._maker}", *self.history])
+    def boundaries(self) -> list[np.ndarray]:
+        """Lines marked as boundaries, each (n, 3) in the unit of the network."""
+        marked = self._uses_of("boundary")
+        return [lines.lines[line_at(lines, self._views, at)[0]] for lines, at in marked]
 
     @property
     def maps(self) -> DislocationMap:
@@ -254,7 +180,7 @@ class LineEditor(LastingPanel):
         )
         undo = widgets.Button(description="Undo", icon="undo", layout={"width": "84px"})
         undo.on_click(lambda _: self._try(self.undo))
-        self._status = widgets.HTML(TOOLS["delete"][0])
+        self._status = widgets.HTML(TOOLS["delete"].hint)
         self._tool.observe(self._chosen, "value")
         other = widgets.ToggleButton(description="Right view", layout={"width": "96px"})
         other.observe(lambda change: self._show_view(int(change["new"])), "value")
@@ -279,35 +205,19 @@ class LineEditor(LastingPanel):
     def _chosen(self, _: Any) -> None:
         self._clicks = []
         self._refresh()
-        self._status.value = TOOLS[self._tool.value][0]
+        self._status.value = TOOLS[self._tool.value].hint
 
     def _clicked(self, position: tuple[float, float]) -> None:
         if self._shown_view:
             self._status.value = in_red("Corrections are made in the left view: switch back to it.")
             return
-        self._clicks.append(position)
+        self._clicks.append((round(position[0]), round(position[1])))
         tool = self._tool.value
-        if len(self._clicks) < TOOLS[tool][1]:
+        if len(self._clicks) < TOOLS[tool].n_positions:
             self._refresh()
             return
         positions, self._clicks = self._clicks, []
         self._try(getattr(self, tool), *positions)
-
-    def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
-        """Apply a correction; errors go to the status line, where the user sees them."""
-        try:
-            with warnings.catch_warnings(record=True) as caught:
-                warnings.simplefilter("always", ImageQualityWarning)
-                correct(*positions)
-        except (ValueError, OSError) as error:
-            self._refresh()
-            self._status.value = in_red(error)
-        else:
-            last = f"<code>{escape(self.history[-1])}</code>" if self.history else "as detected"
-            doubts = [
-                in_red(each.message) for each in caught if each.category is ImageQualityWarning
-            ]
-            self._status.value = "<br>".join([f"{self.lines.n_lines} lines; {last}", *doubts])
 
     def _refresh(self) -> None:
         """Redraw the lines and the pending clicks; in 3D too, if the lines have changed."""
@@ -321,37 +231,13 @@ class LineEditor(LastingPanel):
         scene = upright(network_scene(self.lines, radius=shown.lines.radius), geometry)
         assert scene.lines is not None  # the scene of a network has them
         self._view._show_lines(scene.lines)
-        if self._copies:
-            self._later.after_pause(self._update_copies, COPY_PAUSE_SECONDS)
-
-    def show(self) -> None:
-        """Show the editor, and a copy for the saved notebook that follows the corrections."""
-        self._shown_in = running_cell()
-        self._copies.append(display(self._copy(), raw=True, display_id=True))
-        display(self.widget._repr_mimebundle_() | {"text/plain": repr(self)}, raw=True)
-
-    def _copy(self) -> dict[str, str]:
-        picture = base64.b64encode(self._picture()).decode("ascii")
-        content = PICTURE.format(title=escape(repr(self)), picture=picture)
-        if self._file is None and self._edits:
-            content += f"<p>This code repeats the corrections:</p><pre>{escape(self.code)}</pre>"
-        else:
-            content += AGAIN
-        return {"text/html": COPY.format(figure="panel", content=content), "text/plain": ""}
-
-    def _update_copies(self) -> None:
-        copy = self._copy()
-        for handle in filter(None, self._copies):
-            handle.update(copy, raw=True)
+        self._update_copies_later()
 
     def _picture(self) -> bytes:
         """Return the whole left view with the lines, whatever part of it is on the screen."""
         canvas = EditorCanvas(self._views.images, self.lines.pixel_size, self.lines.units)
         canvas.show(self.lines.reproject(self._views.incidence[0]), [], [])
         return png_of(canvas.figure, compress_level=3)
-
-    def __repr__(self) -> str:
-        return f"<LineEditor: {self.lines.n_lines} lines, {len(self.history)} corrections>"
 
 
 def line_editor(

@@ -48,7 +48,9 @@ class TomogramSlider(LastingPanel):
 
         self.figure = Figure(figsize=(8, 2.9), dpi=90, layout="constrained")
         self._images = {}
-        for ax, (cut, rows, columns) in zip(self.figure.subplots(1, 3), SECTIONS, strict=True):
+        widths = [abs(np.diff(self._edges(columns))[0]) for _, _, columns in SECTIONS]
+        axes = self.figure.subplots(1, 3, width_ratios=widths)  # all at one scale
+        for ax, (cut, rows, columns) in zip(axes, SECTIONS, strict=True):
             extent = (*self._edges(columns), *self._edges(rows)[::-1])
             self._images[cut] = ax.imshow([[low]], "gray", vmin=low, vmax=high, extent=extent)
             ax.set_xlabel(f"{columns} ({self._units[columns]})")
@@ -63,6 +65,10 @@ class TomogramSlider(LastingPanel):
         if running_cell() is not None:
             self.show()
 
+    def _label(self, name: str) -> str:
+        slider = self.sliders[name]
+        return slider.options[slider.index][0]  # its own label is unset while it is at the start
+
     def _edges(self, name: str) -> tuple[float, float]:
         axis = self._coordinates[name]
         half_step = (axis[1] - axis[0]) / 2 if len(axis) > 1 else 0.5
@@ -75,7 +81,7 @@ class TomogramSlider(LastingPanel):
                 for name, slider in self.sliders.items()
             ]
             image.set_data(np.asarray(self._values[tuple(index)]))
-            image.axes.set_title(f"{cut} = {self.sliders[cut].label}", fontsize="medium")
+            image.axes.set_title(f"{cut} = {self._label(cut)}", fontsize="medium")
         self._canvas.value = png_of(self.figure)
 
     def _assemble(self) -> ipywidgets.VBox:
@@ -86,5 +92,5 @@ class TomogramSlider(LastingPanel):
         return bytes(self._canvas.value)
 
     def __repr__(self) -> str:
-        position = ", ".join(f"{name} = {slider.label}" for name, slider in self.sliders.items())
+        position = ", ".join(f"{name} = {self._label(name)}" for name in self.sliders)
         return f"<TomogramSlider: {position}>"

@@ -20,7 +20,7 @@ from hyperspy_stereo.plotting.isosurface import at_threshold
 from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png, figure_of
 from hyperspy_stereo.plotting.renderers.page import scene_html
 from hyperspy_stereo.plotting.scene import Camera, Label, Lines, Scene, Segment, Tomogram, from_y_up
-from hyperspy_stereo.plotting.style import png_of
+from hyperspy_stereo.plotting.style import SELECTED, png_of
 from hyperspy_stereo.widgets.cell_output import COPY, LastingPanel, running_cell
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 PAGE = """<iframe title="{title}" loading="lazy" srcdoc="{page}" style="display: block; border: 0;
 width: 100%; max-width: {width}px; height: {height}px"></iframe>"""
-RULER = "#C8006E"  # in none of the colour maps
+RULER = SELECTED
 # The surfaces of the foil that can show a view; the one at low depth is on top, as the beam runs
 # downwards.
 FACES = {"none": "none", "upper": "low", "lower": "high", "both": "both"}
@@ -394,7 +394,7 @@ class View3D(LastingPanel):
         toggle.tooltip = "The lines drawn over the views that they were found in"
         options = list(self._checks)
         if len(options) <= 6:  # a button each
-            names = widgets.ToggleButtons(options=options, style={"button_width": "80px"})
+            names = widgets.ToggleButtons(options=options, style={"button_width": "96px"})
         else:
             names = widgets.Dropdown(options=options, layout={"width": "140px"})
         picture = widgets.Image(format="png", layout={"align_self": "flex-start"})

@@ -72,7 +72,7 @@ class Lab:
             metadata={"kernelspec": {"name": "python3", "display_name": "Python 3"}},
         )
         nbformat.write(notebook, self.folder / name)
-        self._show(page, name)
+        self.reopen(page, name)
 
     def open_copy(self, page, path: Path) -> None:
         """Open a copy of a notebook, without what it printed before, and wait for its kernel."""
@@ -81,9 +81,10 @@ class Lab:
             if cell.cell_type == "code":
                 cell.outputs, cell.execution_count = [], None
         nbformat.write(notebook, self.folder / path.name)
-        self._show(page, path.name)
+        self.reopen(page, path.name)
 
-    def _show(self, page, name: str) -> None:
+    def reopen(self, page, name: str) -> None:
+        """Open a notebook of the served folder as it was saved, and wait for its kernel."""
         page.open(f"{self.address}/doc/tree/{name}")
         page.until(f"window.jupyterapp && (window.book = {FIND})", 60)
         page.until("book.sessionContext?.session?.kernel?.status === 'idle'", 60)

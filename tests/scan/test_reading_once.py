@@ -69,6 +69,7 @@ def test_the_main_job_reads_a_file_once(path, frames_read):
     scan = calibrated(load(path, lazy=True))
     lines = scan.reconstruct()
     scan.refocus()
+    scan.inspect(lines).widget.close()
     part = scan.inav[:24, :24]
     part.refine(part.reconstruct(), ORIENTATION)
     assert lines.n_lines > 0

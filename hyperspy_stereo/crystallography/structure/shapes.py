@@ -82,7 +82,7 @@ def path_vector(network: DislocationNetwork, path: np.ndarray) -> np.ndarray:
 
 def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.DataFrame:
     """See `DislocationNetwork.line_table`."""
-    import pandas as pd
+    from hyperspy_stereo.crystallography.structure.table_display import LineTable
 
     rows, geometry = [], network.view_geometry
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
@@ -116,7 +116,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
         # What a person compares with an image comes first.
         columns = [f"scan_{name}" if name in ROTATED_COLUMNS else name for name in columns]
         columns += ROTATED_COLUMNS
-    table = pd.DataFrame(rows, columns=columns)
+    table = LineTable(rows, columns=columns)
     table.attrs["units"] = network.units
     return table
 

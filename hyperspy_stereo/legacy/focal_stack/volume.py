@@ -9,7 +9,6 @@ import numpy as np
 import torch
 from torch import Tensor
 from torch.nn import functional
-from tqdm import tqdm
 
 from hyperspy_stereo.legacy.focal_stack.core_net import (
     BINS_PER_PLANE,
@@ -33,6 +32,7 @@ from hyperspy_stereo.lines.light_field.views import (
     survey_windows,
 )
 from hyperspy_stereo.lines.light_field.volume import MIRRORS, SMALL_SCAN_PIXELS
+from hyperspy_stereo.progress import counted
 
 TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees beyond on each side
 HALF_WEIGHT = 0.5  # of a reading of half the electrons, in the mean of all readings
@@ -101,7 +101,7 @@ def _read_in_tiles(
     margin = 2 * math.ceil(float(depths.abs().max()) / 2)
     border = overlap + margin
     corners = list(product(range(0, field.shape[0], height), range(0, field.shape[1], width)))
-    for top, left in tqdm(corners, desc="Tiles", delay=2.0, disable=not show_progressbar):
+    for top, left in counted(corners, "Tiles", show_progressbar):
         area = np.s_[..., top : top + height, left : left + width]
         inside = field.inside[area]
         if not inside.any():

@@ -152,7 +152,7 @@ def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
 
 def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) -> list[np.ndarray]:
     """Trace the ridges, cut them wherever they may have strayed, and link the pieces anew."""
-    paths = [_smoothed(path[:, :2]) for path in trace_ridges(cores.probability, directions)]
+    paths = [smoothed_path(path[:, :2]) for path in trace_ridges(cores.probability, directions)]
     pieces = []
     for path, shared in zip(paths, linking.is_shared(paths), strict=True):
         jumps = Section.along(path, cores, directions).jumps()
@@ -165,10 +165,11 @@ def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) 
                 linking.Piece(voxels, section.sigma(depth), section.sign(depth), *trimmed)
             )
     paths = linking.linked(pieces, cores.probability.sum(axis=0))
-    return [_smoothed(path) for path in paths if len(path) >= MIN_POINTS]
+    return [smoothed_path(path) for path in paths if len(path) >= MIN_POINTS]
 
 
-def _smoothed(path: np.ndarray) -> np.ndarray:
+def smoothed_path(path: np.ndarray) -> np.ndarray:
+    """Return a path (n, 2) without its steps from pixel to pixel."""
     # Continued straight beyond its ends, a line does not shrink when it is smoothed.
     padded = np.pad(path, ((6, 6), (0, 0)), mode="reflect", reflect_type="odd")
     return ndimage.gaussian_filter1d(padded, PATH_SIGMA_PX, axis=0)[6:-6]

@@ -70,6 +70,10 @@ class ScanCores:
         """Return the depths of some bins, which may be fractions."""
         return self.depths[0] + self.bin_height * bins
 
+    def bins_of(self, depths: np.ndarray | float) -> np.ndarray:
+        """Undo `depth_of`."""
+        return (np.asarray(depths) - self.depths[0]) / self.bin_height
+
     def section(self, xy: np.ndarray) -> Section:
         """Cut the volume along a path (n, 2) whose points are about a voxel apart."""
         return Section.along(apply_affine(self.to_voxels, xy), self.cores, self.directions)

@@ -11,7 +11,6 @@ import numpy as np
 import torch
 from torch import Tensor
 from torch.nn import functional
-from tqdm import tqdm
 
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.features import SIDE_PLANE_PX, Optics, network_input
@@ -25,6 +24,7 @@ from hyperspy_stereo.lines.light_field.views import (
     focused_field,
     survey_windows,
 )
+from hyperspy_stereo.progress import counted
 from hyperspy_stereo.scan.light_field import N_ROWS
 from hyperspy_stereo.threads import in_threads
 
@@ -76,7 +76,7 @@ def find_cores(
     if is_mirrored:  # the network knows foils as they lie in a microscope
         field, binned_optics = field.inverted(), binned_optics.inverted()
     areas = [area for area in _tile_areas(field.shape) if field.inside[area].any()]
-    progress = tqdm(areas, desc="Tiles", delay=2.0, disable=not show_progressbar)
+    progress = counted(areas, "Tiles", show_progressbar)
     tiles = [_read_tile(field, network, binned_optics, area, middle) for area in progress]
     cores = _volume_of(tiles, field, binned_optics.defocus)
     central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -18,6 +19,7 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.plotting.renderers.meshes import ball_mesh, fan, halves, tube_mesh
 from hyperspy_stereo.plotting.scene import (
+    MAX_NUMBERS,
     Camera,
     Lines,
     Mesh,
@@ -43,6 +45,9 @@ except ImportError as error:
 
 # A text is drawn on a square whose side is this many line heights.
 TEXT_SIDE = 6.0
+# The numbers of all lines are one mesh, whose texture has a cell for each number.
+ATLAS_CELLS, CELL_PX = math.isqrt(MAX_NUMBERS), 64
+NUMBER_SIDE = 0.085  # of a cell, as a fraction of the size of the foil
 SHADOW_COLOUR, SHADOW_OPACITY = "#1c2536", 0.13
 
 # These shaders replace ipyvolume's own, which darken every unlit mesh, textures included, by its
@@ -83,7 +88,8 @@ void main() {
 #endif
 #ifdef USE_TEXTURE
     vertex_uv = vec2(u, v);
-    if (color_current.a < 0.9) place.xy += TEXT_SIDE * (vertex_uv - 0.5);
+    if (color_current.a < 0.4) place.xy += NUMBER_SIDE * (fract(ATLAS_CELLS * vertex_uv) - 0.5);
+    else if (color_current.a < 0.9) place.xy += TEXT_SIDE * (vertex_uv - 0.5);
 #endif
     gl_Position = projectionMatrix * place;
 }
@@ -163,7 +169,12 @@ class IpyvolumeFigure:
             text.u, text.v = rectangle(0, 0, 1, 1).astype(np.float32).T
             text.texture = texture
             meshes.append(text)
-        text_side = 0.05 * TEXT_SIDE * foil.size / self._unit
+        constants = {
+            "TEXT_SIDE": 0.05 * TEXT_SIDE * foil.size / self._unit,
+            "NUMBER_SIDE": NUMBER_SIDE * foil.size / self._unit,
+            "ATLAS_CELLS": ATLAS_CELLS,
+        }
+        definitions = "".join(f"#define {name} {value:f}\n" for name, value in constants.items())
 
         # ipyvolume shows the range of its scales as a unit cube around the origin, which is where
         # its camera looks.
@@ -194,12 +205,14 @@ class IpyvolumeFigure:
             pixel_ratio=2,  # smooth edges on every screen
             lights=[three.AmbientLight(color="white", intensity=0.55), lamp],
             _shaders={
-                "mesh-vertex": VERTEX_SHADER.replace("TEXT_SIDE", f"{text_side:f}"),
+                "mesh-vertex": definitions + VERTEX_SHADER,
                 "mesh-fragment": FRAGMENT_SHADER,
             },
         )
         self.show_images(scene.faces)
         self.figure.meshes = meshes
+        self._numbers: ipyvolume.Mesh | None = None
+        self._show_numbers()
         self.figure.observe(self._fit_stereo, "stereo")
         self.clicks = FigureClicks(figure=self.figure)
         self.clicks.on_msg(self._clicked)
@@ -231,6 +244,27 @@ class IpyvolumeFigure:
         for mesh in (self._mesh, self._shadow):
             if mesh is not None:
                 mesh.visible = not is_empty
+        self._show_numbers()
+
+    def _show_numbers(self) -> None:
+        """Show the numbers that the lines of the scene have now."""
+        labels = self.scene.numbers
+        if self._numbers is not None:
+            self._numbers.visible = bool(labels)
+        if not labels:
+            return
+        vertices = np.repeat([label.position for label in labels], 4, axis=0)
+        triangles = halves(np.arange(len(vertices)).reshape(-1, 4))
+        rows, columns = np.divmod(np.arange(len(labels)), ATLAS_CELLS)
+        cells = np.column_stack([columns, ATLAS_CELLS - 1 - rows])  # textures start at the bottom
+        corners = (cells[:, None] + rectangle(0.01, 0.01, 0.99, 0.99)) / ATLAS_CELLS
+        mesh = self._numbers or _mesh(vertices, triangles, labels[0].colour, 0.3)
+        with mesh.hold_sync():
+            _reshape(mesh, vertices, triangles, to_rgba_array(labels[0].colour, 0.3))
+            mesh.u, mesh.v = corners.reshape(-1, 2).astype(np.float32).T
+        if self._numbers is None:
+            self._numbers, mesh.texture = mesh, _number_atlas()
+            self.figure.meshes = [*self.figure.meshes, mesh]
 
     def colour_by(self, scalar: Scalar) -> None:
         """Show another scalar."""
@@ -317,6 +351,16 @@ class IpyvolumeFigure:
         index = clicked_point(visible, content["at"], content["size"], matrix)
         if index is not None:
             self.on_click(index)
+
+
+def _number_atlas() -> Image.Image:
+    """Return a texture with the numbers from 0, in rows of cells."""
+    atlas = Image.new("RGB", (ATLAS_CELLS * CELL_PX,) * 2)
+    font = ImageFont.truetype(findfont(FontProperties(weight="bold")), round(0.45 * CELL_PX))
+    for number in range(ATLAS_CELLS**2):
+        y, x = CELL_PX * (np.array(divmod(number, ATLAS_CELLS)) + 0.5)
+        ImageDraw.Draw(atlas).text((x, y), str(number), "white", font, "mm")
+    return atlas
 
 
 def _mesh(

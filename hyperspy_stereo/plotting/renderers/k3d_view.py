@@ -95,14 +95,14 @@ def plot_k3d(scene: Scene, size: tuple[int, int] = (640, 480)) -> k3d.plot.Plot:
         ends, colour = placed(np.stack([bar.start, bar.end])), packed(bar.colour)
         width = 0.0014 * bar.width * foil.size
         plot += k3d.line(ends, shader="mesh", color=colour, width=width, name=f"bar {number}")
-    for label in scene.labels:
+    for label in (*scene.labels, *scene.numbers):
         plot += k3d.texture_text(
             label.text,
             position=placed(label.position),
             color=packed(label.colour),
             font_weight=700,
             font_size=60,
-            size=0.07 * foil.size,
+            size=(0.04 if label.text.isdigit() else 0.07) * foil.size,
             name=label.text,
         )
     target, distance = scene.camera.fit(scene.extent, size[0] / size[1])

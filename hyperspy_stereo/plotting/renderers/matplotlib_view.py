@@ -172,6 +172,10 @@ def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
             x, y, literal(label.text), color=label.colour, fontsize=11, fontweight="bold"
         )
         text.set(ha="center", va="center", zorder=7, path_effects=halo)
+    for label in scene.numbers:
+        x, y = project(label.position)[:2]
+        text = ax.text(x, y, label.text, color=label.colour, fontsize=8)
+        text.set(ha="center", va="center", zorder=7, path_effects=halo)
 
 
 def draw_colours(scene: Scene, ax: Axes, label_size: float = 10.0) -> None:

@@ -133,6 +133,7 @@ function render() {
 const tags = data.labels.map((label) => {
   const tag = document.createElement("div");
   tag.textContent = label.text;
+  if (/^\d+$/.test(label.text)) tag.style.font = "11px sans-serif"; // the number of a line
   byId("labels").appendChild(tag);
   return tag;
 });

@@ -94,7 +94,7 @@ def scene_data(scene: Scene) -> dict[str, Any]:
         "bars": [{**vars(b), "start": listed(b.start), "end": listed(b.end)} for b in scene.bars],
         "labels": [
             {"at": listed(label.position), "text": label.text, "colour": label.colour}
-            for label in scene.labels
+            for label in (*scene.labels, *scene.numbers)
         ],
         "lines": tubes,
         "balls": spheres,

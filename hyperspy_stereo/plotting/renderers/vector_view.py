@@ -141,14 +141,14 @@ def _draw_axes(scene: Scene, ax: Axes, project: Projection, width: float, size: 
                 solid_capstyle="butt",
             )
         )
-    for label in scene.labels:  # the last is that of the scale bar
+    for label in (*scene.numbers, *scene.labels):  # the last is that of the scale bar
         x, y = project(label.position)[:2]
         ax.text(
             x,
             y,
             literal(label.text),
             color=styled(label.colour),
-            size=size,
+            size=0.8 * size if label.text.isdigit() else size,
             ha="center",
             va="top" if label is scene.labels[-1] else "center",
             zorder=7,

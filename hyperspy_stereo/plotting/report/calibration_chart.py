@@ -8,9 +8,9 @@ import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib.collections import LineCollection
 
-from hyperspy_stereo.plotting.overlay import show_image, show_tint
+from hyperspy_stereo.plotting.overlay import scale_bar, show_image, show_tint
 from hyperspy_stereo.plotting.report.miller import plane_text
-from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, plain_style
+from hyperspy_stereo.plotting.style import KIKUCHI, OKABE_ITO, CellFigure, plain_style
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -27,7 +27,8 @@ LABEL_FRACTIONS = (0.0, 1.0, 0.15, 0.85, 0.3, 0.7)  # of a line, at which its la
 @plain_style
 def calibration_figure(overview: ScanOverview, indexed: IndexedPattern | None) -> Figure:
     """Return a new pyplot figure of a scan's overview, above its indexed pattern if it has one."""
-    figure = plt.figure(figsize=(8.0, 3.4 if indexed is None else 6.4), layout="constrained")
+    size = 8.0, 3.4 if indexed is None else 6.4
+    figure = plt.figure(figsize=size, FigureClass=CellFigure, layout="constrained")
     if indexed is None:
         draw_overview(figure, overview)
         return figure
@@ -37,9 +38,23 @@ def calibration_figure(overview: ScanOverview, indexed: IndexedPattern | None) -
     return figure
 
 
-def draw_overview(figure: Figure | SubFigure, overview: ScanOverview) -> None:
-    """Draw the mean pattern with disc and band, beside the counts in the disc over the scan."""
+@plain_style
+def first_look_figure(
+    overview: ScanOverview, image: np.ndarray, title: str, step: float, units: str
+) -> Figure:
+    """Return a new pyplot figure of the mean pattern, beside an image of the scan."""
+    figure = plt.figure(figsize=(8.0, 4.1), layout="constrained")
     detector, scan = figure.subplots(1, 2)
+    _draw_pattern(detector, overview)
+    parts = "disc and Kikuchi band" if len(overview.band_edges) else "disc"
+    detector.set_title(f"mean pattern, with {parts}", fontsize=10)
+    show_image(scan, image).set_title(title, fontsize=10)
+    scan.images[0].set_interpolation("lanczos")
+    scale_bar(scan, image.shape, step, units)
+    return figure
+
+
+def _draw_pattern(detector: Axes, overview: ScanOverview) -> None:
     mask = overview.mask.astype(bool)
     show_image(detector, np.where(mask, np.nan, overview.pattern))
     show_tint(detector, "purple", mask.astype(float))
@@ -48,6 +63,11 @@ def draw_overview(figure: Figure | SubFigure, overview: ScanOverview) -> None:
     detector.add_collection(LineCollection(list(overview.band_edges), color=KIKUCHI, lw=1.2))
     detector.set_title("mean pattern", fontsize=10)
 
+
+def draw_overview(figure: Figure | SubFigure, overview: ScanOverview) -> None:
+    """Draw the mean pattern with disc and band, beside the counts in the disc over the scan."""
+    detector, scan = figure.subplots(1, 2)
+    _draw_pattern(detector, overview)
     deviation = float(np.nanquantile(np.abs(overview.dose - 1), 0.98))
     deviation = min(max(deviation, MIN_DOSE_RANGE), 1.0)
     dose = scan.imshow(overview.dose, cmap="gray", vmin=1 - deviation, vmax=1 + deviation)

@@ -8,6 +8,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+from matplotlib import rc_context
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
 DPI = 150
 WIDTH_INCH = 7.0
 N_MATCH_ROWS = 4
+OVERLAY_FONT_PT = 7.5
 
 
 @plain_style
@@ -43,7 +45,7 @@ def figures_html(result: Any) -> str:
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
         figures.append((by_vector, "The same, coloured by Burgers vector."))
     if getattr(result, "refocused_image", None) is not None:
-        things = "lines" if is_network else "particles"
+        things = "numbered lines with their sense" if is_network else "particles"
         caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
         figures.append((_refocused(result), caption))
     elif is_network and result.source_images is not None:
@@ -112,7 +114,11 @@ def _refocused(result: Any) -> Figure:
     figure = new_figure(WIDTH_INCH, max(figure_height, 1.5), layout="constrained")
     bare, drawn = figure.subplots(1, 2)
     show_refocused(bare, result)
-    plot_on_refocused(result, drawn, width=0.9)
+    if hasattr(result, "line_index"):
+        with rc_context({"font.size": OVERLAY_FONT_PT}):
+            result.plot_overlay(drawn)
+    else:
+        plot_on_refocused(result, drawn, width=0.9)
     return figure
 
 

@@ -8,7 +8,7 @@ import numpy as np
 from scipy.ndimage import gaussian_filter
 
 from hyperspy_stereo.plotting.overlay import scale_bar
-from hyperspy_stereo.plotting.style import plain_style
+from hyperspy_stereo.plotting.style import CellFigure, plain_style
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -38,7 +38,7 @@ def plot_match(match: Match, n_rows: int, figure: Figure | None = None) -> Figur
     if figure is None:
         import matplotlib.pyplot as plt
 
-        figure = plt.figure(layout="constrained")
+        figure = plt.figure(FigureClass=CellFigure, layout="constrained")
     panel_height = PANEL_INCH * np.clip(height / width, 0.4, 2.0)
     figure.set_size_inches(PANEL_INCH * len(rows) + 0.3, 3 * panel_height + 0.7)
     axes = figure.subplots(3, len(rows), squeeze=False)

@@ -10,6 +10,13 @@ def plane_text(label: str) -> str:
     return f"${_with_bars(label.strip('()'))}$"
 
 
+def vector_text(label: str) -> str:
+    """Return a label such as 1/2[1-10] as matplotlib's mathtext."""
+    factor, _, indices = label.rstrip("]").partition("[")
+    factor = re.sub(r"(\d+)/(\d+)", r"\\frac{\1}{\2}", factor)
+    return f"${factor}[{_with_bars(indices)}]$"
+
+
 def _with_bars(indices: str) -> str:
     digits = r"\d+" if " " in indices else r"\d"
     return re.sub(rf"-({digits})", r"\\overline{\1}", indices).replace(" ", r"\;")

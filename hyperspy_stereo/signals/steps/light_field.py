@@ -9,14 +9,18 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import source_images
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE, write
+from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE, disc_frames, write
+from hyperspy_stereo.signals.steps import projecting
+from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
@@ -101,12 +105,28 @@ def detect_cores(
     return cores, record
 
 
+def views_in_memory(scan: Signal2D, direction: str | float, rotation: float | None) -> ViewStack:
+    """Return the light field of a scan, whose disc is kept for the steps that follow."""
+    with checks.progress(False):
+        disc_frames(scan).keep_in_memory()
+    views = projecting.light_field_views(scan, direction, rotation, False)
+    return in_memory(views, False) if views._lazy else views
+
+
+def scan_cores(
+    scan: Signal2D, direction: str | float, rotation: float | None, step: float
+) -> ScanCores:
+    """Read the light field with the U-Net, for all depths that it allows, and the faces."""
+    views = views_in_memory(scan, direction, rotation)
+    cores, _ = detect_cores(views, {}, False)
+    angle = float(scan.metadata.get_item(CONVERGENCE_ANGLE))
+    return ScanCores.of(cores, as_affine(views.view_geometry.to_scan), step, angle)
+
+
 def detected_map(
     views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
 ) -> ViewStack:
     """Return the map of a light field: its cores in each view, and their volume."""
-    from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
-
     if views._lazy:
         views = in_memory(views, show_progressbar)
     cores, record = detect_cores(views, settings, show_progressbar)

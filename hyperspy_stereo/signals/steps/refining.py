@@ -12,7 +12,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
-from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine, invert_affine
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.lines.density import has_fitted_thickness
@@ -35,14 +35,15 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
-from hyperspy_stereo.signals.steps.detecting import in_memory
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.progress import Stages
     from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 
+STAGES = ("Checking the orientation", "Reading the light field", "Fitting the contrast")
 STEP_LIMITS_NM = (0.5, 10.0)
 MIN_SCAN_PX = 16
 MIN_ROWS = 3
@@ -66,19 +67,20 @@ def refined_network(
     scan: Signal2D,
     lines: DislocationNetwork,
     foil: FoilOrientation | None,
-    show_progressbar: bool | None,
+    job: Stages,
 ) -> DislocationNetwork:
-    """See `Diffraction4DStereo.refine`."""
+    """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`."""
     _check_inputs(scan, lines)
     warn_if_denoised(scan, "the probabilities of the Burgers vectors do not hold")
     step, energy = _step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
     foil, is_checked = _orientation(scan, lines, foil)
+    job.begin("Reading the light field")
     nm_per_px = _nm_per_px(lines, step)
     points = lines.points_in_scan * nm_per_px
     nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
-    band = _band_of_g(scan, foil, show_progressbar)
-    cores = _cores_in_scan(scan, band, step, show_progressbar)
+    band = _band_of_g(scan, foil)
+    cores = light_field.scan_cores(scan, band.direction, band.rotation, step)
     # Lines of two views, or of an earlier calibration, may count their depths from another plane.
     nearby = cores.depth_of_nearby_lines(points[:, :2])
     offset = float(np.median(points[:, 2] - nearby)) if len(points) else 0.0
@@ -88,10 +90,11 @@ def refined_network(
     start = [Line(*values) for values in zip(*map(lines.split_by_line, per_point), strict=True)]
     joins = step * np.reshape(lines.provenance.get("Stereo", {}).get("joins", []), (-1, 2))
 
-    views = read_band_views(scan, foil, band, cores, step, defocus, show_progressbar)
+    views = read_band_views(scan, foil, band, cores, step, defocus)
     foil = _along_band(foil, views, scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0)
     row = Row.of_foil(foil, energy)
-    result = refine_lines(views, start, joins, cores, foil, row, checks.wanted(show_progressbar))
+    job.begin("Fitting the contrast")
+    result = refine_lines(views, start, joins, cores, foil, row)
     _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
     _warn_of_other_width(result, foil)
     _warn_of_doubted_joins(result)
@@ -127,26 +130,12 @@ def refined_network(
     return network
 
 
-def _band_of_g(scan: Signal2D, foil: FoilOrientation, show_progressbar: bool | None) -> _Band:
-    calibrated = calibrating.line_of_detectors(scan, "auto", show_progressbar)
+def _band_of_g(scan: Signal2D, foil: FoilOrientation) -> _Band:
+    calibrated = calibrating.line_of_detectors(scan, "auto", False)
     rotation, flip = _scan_rotation(scan, foil, calibrated[0])
     azimuth = (-1 if flip else 1) * (foil.azimuth - rotation) - 90
     line = _line_of_g(scan, scan_state.disc_frames(scan), calibrated, azimuth)
     return _Band(line, "auto" if line is calibrated else line[0], rotation, flip)
-
-
-def _cores_in_scan(
-    scan: Signal2D, band: _Band, step: float, show_progressbar: bool | None
-) -> ScanCores:
-    """Read the light field with the U-Net, for all depths that it allows, and the faces."""
-    with checks.progress(show_progressbar):
-        scan_state.disc_frames(scan).keep_in_memory()
-    views = projecting.light_field_views(scan, band.direction, band.rotation, show_progressbar)
-    if views._lazy:
-        views = in_memory(views, show_progressbar)
-    cores, _ = light_field.detect_cores(views, {}, show_progressbar)
-    angle = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
-    return ScanCores.of(cores, as_affine(views.view_geometry.to_scan), step, angle)
 
 
 def read_band_views(
@@ -156,7 +145,6 @@ def read_band_views(
     cores: ScanCores,
     step: float,
     defocus: float,
-    show_progressbar: bool | None,
 ) -> BandViews:
     """Return the rows along the band, in focus on the `cores`; lengths are in nm."""
     frames, energy = scan_state.disc_frames(scan), scan_state.beam_energy(scan)
@@ -175,7 +163,7 @@ def read_band_views(
         )
 
     is_used = masks.any(axis=(2, 3))
-    with checks.progress(show_progressbar):
+    with checks.progress(False):
         sums = np.asarray(frames.views(masks[is_used]))
     counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
     counts[is_used] = projecting.cleaned_views(sums, scan_state.cleaning(scan))

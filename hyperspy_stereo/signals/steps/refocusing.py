@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
 
 import numpy as np
 from hyperspy.signals import Signal2D
 from numpy.typing import ArrayLike
-from tqdm import tqdm
 
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.progress import counted
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.kikuchi import square_cells
@@ -45,10 +46,74 @@ def refocused(
         )
     axes, px_per_depth = projecting.image_axes(signal), calibrating.parallax_per_depth(signal)
     wanted = None if depths is None else _checked_depths(signal, depths, px_per_depth)
-    rotation, flip, defocus = _orientation(signal, wanted is None, show_progressbar)
+    focus = focused_views(signal, wanted, upsample, rows, show_progressbar)
+    if wanted is None:
+        wanted = np.array(focus.sharpest_depth() / px_per_depth)
+
+    series, members = focus.series, focus.members
+    steps = counted(wanted.ravel().tolist(), "Depths", checks.wanted(show_progressbar))
+    images = np.array(
+        [[series.image(z * px_per_depth, upsample, some) for some in members] for z in steps]
+    )
+    for axis, size in zip(axes, images.shape[2:], strict=True):
+        axis["offset"] += axis["scale"] * (0.5 / upsample - 0.5)
+        axis.update(size=size, scale=axis["scale"] / upsample, navigate=False)
+    if rows:
+        axes.insert(0, _row_axis(focus.row_incidence))
+    if wanted.ndim:
+        axes.insert(0, _depth_axis(wanted, axes[-1]["units"]))
+    shape = (*wanted.shape, *([len(members)] if rows else []), *images.shape[2:])
+    result = Signal2D(images.reshape(shape), axes=axes)
+    projecting.hand_on_description(signal, result)
+    result.metadata.General.title = f"{signal.metadata.General.title or 'scan'}, refocused"
+    scan_state.write(result, scan_rotation=focus.rotation, scan_flip=focus.flip)
+    scan_state.write(result, "Stereo.Refocus", depth=wanted.tolist(), upsample=int(upsample))
+    angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    aberrations = focus.lens.in_units(np.tan(angle / 1000) / px_per_depth, angle)
+    scan_state.write(result, "Stereo.Lens", **aberrations)
+    if rows:
+        scan_state.write(result, "Stereo.Refocus", row_incidence=focus.row_incidence)
+    return result
+
+
+@dataclass(frozen=True, eq=False)
+class FocusedViews:
+    """The views of a scan, ready to be summed at any depth.
+
+    Attributes
+    ----------
+    series : FocalSeries
+        In the frame of the scan, which has the `rotation` and the `flip`, corrected for the `lens`.
+    members : list of (V,) bool ndarray
+        The views of each row along the band; without rows, all at once.
+    row_incidence : list of float
+        Of each row across the band, mrad.
+    sharpest_depth : callable
+        Returns the depth of the sharpest image, in px of parallax.
+    """
+
+    series: FocalSeries
+    members: list[np.ndarray]
+    row_incidence: list[float]
+    lens: Lens
+    rotation: float
+    flip: bool
+    sharpest_depth: Callable[[], float]
+
+
+def focused_views(
+    signal: Signal2D,
+    depths: np.ndarray | None,
+    upsample: int,
+    rows: bool,
+    show_progressbar: bool | None,
+) -> FocusedViews:
+    """Read the views that refocus a scan at some `depths`; by default around its sharpest."""
+    px_per_depth = calibrating.parallax_per_depth(signal)
+    rotation, flip, defocus = _orientation(signal, depths is None, show_progressbar)
     largest = None if defocus is None else abs(defocus) * px_per_depth + 2
-    if wanted is not None:
-        largest = float(np.abs(wanted).max()) * px_per_depth
+    if depths is not None:
+        largest = float(np.abs(depths).max()) * px_per_depth
 
     frames = scan_state.disc_frames(signal)
     band = calibrating.band_if_any(signal)
@@ -65,38 +130,18 @@ def refocused(
     series = frames.remembered(
         "series", (masks, geometry), lambda: FocalSeries(detectors.image_views(), *geometry)
     )
-    if wanted is None:
+
+    def sharpest_depth() -> float:
         near = None if defocus is None else defocus * px_per_depth
         near = lens.defocus if lens.spherical else near
-        sharpest = frames.remembered("depth", (geometry, near), lambda: series.sharpest_depth(near))
-        wanted = np.array(sharpest / px_per_depth)
+        return frames.remembered("depth", (geometry, near), lambda: series.sharpest_depth(near))
 
-    members = [groups == group for group in np.unique(groups)]
-    steps = tqdm(wanted.ravel(), "Depths", delay=2.0, disable=not checks.wanted(show_progressbar))
-    images = np.array(
-        [[series.image(z * px_per_depth, upsample, some) for some in members] for z in steps]
-    )
-    for axis, size in zip(axes, images.shape[2:], strict=True):
-        axis["offset"] += axis["scale"] * (0.5 / upsample - 0.5)
-        axis.update(size=size, scale=axis["scale"] / upsample, navigate=False)
-    if rows:
-        axes.insert(0, {"name": "row", "size": len(members), "navigate": True})
-    if wanted.ndim:
-        axes.insert(0, _depth_axis(wanted, axes[-1]["units"]))
-    shape = (*wanted.shape, *([len(members)] if rows else []), *images.shape[2:])
-    result = Signal2D(images.reshape(shape), axes=axes)
-    projecting.hand_on_description(signal, result)
-    scan_state.write(result, scan_rotation=rotation, scan_flip=flip)
-    scan_state.write(result, "Stereo.Refocus", depth=wanted.tolist(), upsample=int(upsample))
-    angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
-    scan_state.write(
-        result, "Stereo.Lens", **lens.in_units(np.tan(angle / 1000) / px_per_depth, angle)
-    )
+    members, across = [groups == group for group in np.unique(groups)], []
     if rows and line is not None:
+        angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
         normal = -np.sin(np.deg2rad(line[0])), np.cos(np.deg2rad(line[0]))
         across = [angle * float(np.mean(on_disc[some] @ normal)) for some in members]
-        scan_state.write(result, "Stereo.Refocus", row_incidence=across)
-    return result
+    return FocusedViews(series, members, across, lens, rotation, flip, sharpest_depth)
 
 
 @dataclass
@@ -197,6 +242,15 @@ def _cells(frames: DiscFrames, largest: float | None, upsample: int) -> np.ndarr
     across = int(max(min(across, fitting), MIN_CELLS))
     labels, _ = square_cells(frames.disc, frames.reader.shape, across, frames.dead)
     return (labels == np.arange(labels.max() + 1)[:, None, None]).astype(np.float32)
+
+
+def _row_axis(incidence: list[float]) -> dict:
+    """Return the axis of rows that are evenly spaced, up to the pixels of the detector."""
+    axis = {"name": "row", "size": len(incidence), "navigate": True}
+    if len(incidence) < 2:
+        return axis
+    scale, offset = np.polyfit(np.arange(len(incidence)), incidence, 1)
+    return axis | {"units": "mrad", "scale": float(scale), "offset": float(offset)}
 
 
 def _depth_axis(depths: np.ndarray, units: str) -> dict:

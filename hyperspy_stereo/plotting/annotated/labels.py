@@ -1,0 +1,144 @@
+"""Labels of lines that keep clear of each other, whatever the size and the zoom of the figure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import numpy as np
+from matplotlib.artist import Artist
+from matplotlib.axes import Axes
+from matplotlib.text import Text
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.geometry.polyline import evenly
+
+ANCHOR_FRACTIONS = np.array([0.5, 0.35, 0.65, 0.2, 0.8, 0.05, 0.95])  # of a line's visible part
+N_DIRECTIONS = 12
+GAPS_PT = np.array([2.5, 9.0, 20.0, 36.0, 60.0])  # between a line and its label
+PADDING_PT = 2.0  # around a text
+# Costs of a position, in points of distance from the line.
+COVERED_LINE_COST, COVERED_LABEL_COST = 30.0, 1e4
+CROWDED_COST, CROWDED_RADIUS_PT = 14.0, 9.0  # of pointing at a spot that another line passes
+OFF_CENTRE_COST = 6.0  # of the end of a line against its middle
+
+
+class LineLabels(Artist):
+    """A text for each of some `paths` (n, 2) in data units, placed when the axes are drawn.
+
+    The labels also avoid the `obstacles`, such as a scale bar.
+    """
+
+    zorder = -1  # before the texts are drawn
+
+    def __init__(
+        self,
+        ax: Axes,
+        paths: Sequence[np.ndarray],
+        texts: Sequence[str],
+        size: float,
+        obstacles: Sequence[Artist] = (),
+    ) -> None:
+        super().__init__()
+        self._ax, self._paths, self.obstacles = ax, paths, obstacles
+        self._placed_for: tuple | None = None
+        style: dict[str, Any] = {"size": size, "color": "black", "ha": "center", "va": "center"}
+        box = {"boxstyle": "round,pad=0.14", "fc": "white", "ec": "none", "alpha": 0.82}
+        self.texts = [ax.text(0, 0, text, bbox=box, zorder=7, **style) for text in texts]
+        (self._leaders,) = ax.plot([], [], color="black", lw=0.6, zorder=6)
+        for artist in (self, self._leaders, *self.texts):
+            artist.set_in_layout(False)
+        ax.add_artist(self)
+
+    @property
+    def parts(self) -> list[Artist]:
+        """This artist, and all that it places."""
+        return [self, self._leaders, *self.texts]
+
+    def draw(self, renderer: Any) -> None:
+        """Move the texts to their positions; matplotlib draws them afterwards."""
+        ax = self._ax
+        state = ax.bbox.bounds, ax.get_xlim(), ax.get_ylim(), ax.figure.dpi
+        if state == self._placed_for:
+            return
+        self._placed_for = state
+        px_per_pt = renderer.points_to_pixels(1.0)
+        centres, anchors = place_labels(
+            [ax.transData.transform(path) / px_per_pt for path in self._paths],
+            np.array([_size_px(text, renderer) for text in self.texts]) / px_per_pt,
+            ax.bbox.get_points() / px_per_pt,
+            [each.get_window_extent(renderer).get_points() / px_per_pt for each in self.obstacles],
+        )
+        to_data = ax.transData.inverted().transform
+        leaders = []
+        for text, centre, anchor in zip(self.texts, centres, anchors, strict=True):
+            text.set_visible(bool(np.isfinite(centre).all()))
+            if text.get_visible():
+                text.set_position(tuple(to_data(centre * px_per_pt)))
+                edge = _edge_towards(anchor, centre, _size_px(text, renderer) / px_per_pt)
+                leaders += [*to_data(np.array([anchor, edge]) * px_per_pt), (np.nan, np.nan)]
+        self._leaders.set_data(*np.reshape(leaders, (-1, 2)).T)
+
+
+def place_labels(
+    paths: Sequence[np.ndarray],
+    sizes: np.ndarray,
+    frame: np.ndarray,
+    obstacles: Sequence[np.ndarray] = (),
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return the centre (L, 2) of the label of each path, and the point that it refers to.
+
+    All lengths are in points: the `sizes` (L, 2) of the labels, and the lower and the upper corner
+    (2, 2) of the `frame` and of the `obstacles`. Both results are NaN for a path outside the frame,
+    and where no room is left.
+    """
+    visible = [_visible_points(path, frame) for path in paths]
+    centres, anchors = np.full((2, len(paths), 2), np.nan)
+    points = np.vstack([np.zeros((0, 2)), *visible])
+    owners = np.repeat(np.arange(len(paths)), [len(path) for path in visible])
+    boxes = np.reshape(obstacles, (-1, 2, 2))
+    # A short line has the fewest positions to choose from, and chooses first.
+    for number in sorted(np.unique(owners), key=lambda number: len(visible[number])):
+        half_size = sizes[number] / 2 + PADDING_PT
+        candidates, spots, costs = _candidates(visible[number], half_size)
+        low, high = candidates - half_size, candidates + half_size
+        covered, _ = cKDTree(points / half_size).query(candidates / half_size, p=np.inf)
+        costs += COVERED_LINE_COST * (covered < 1)
+        crossing, _ = cKDTree(points[owners != number]).query(spots)
+        costs += CROWDED_COST * np.maximum(1 - crossing / CROWDED_RADIUS_PT, 0)
+        overlaps = ((low[:, None] < boxes[:, 1]) & (high[:, None] > boxes[:, 0])).all(axis=2)
+        is_outside = ((low < frame[0]) | (high > frame[1])).any(axis=1)
+        costs += COVERED_LABEL_COST * (overlaps.any(axis=1) | is_outside)
+        best = int(costs.argmin())
+        if costs[best] < COVERED_LABEL_COST:
+            centres[number], anchors[number] = candidates[best], spots[best]
+            boxes = np.concatenate([boxes, [[low[best], high[best]]]])
+    return centres, anchors
+
+
+def _visible_points(path: np.ndarray, frame: np.ndarray) -> np.ndarray:
+    points = evenly(path, PADDING_PT) if np.ptp(path, axis=0).max() > PADDING_PT else path
+    return points[((points >= frame[0]) & (points <= frame[1])).all(axis=1)]
+
+
+def _candidates(
+    path: np.ndarray, half_size: np.ndarray
+) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+    """Return centres (K, 2) for a label, the points of the path they are next to, and costs."""
+    angles = 2 * np.pi * np.arange(N_DIRECTIONS) / N_DIRECTIONS
+    fractions, gaps, angles = map(np.ravel, np.meshgrid(ANCHOR_FRACTIONS, GAPS_PT, angles))
+    directions = np.column_stack([np.cos(angles), np.sin(angles)])
+    to_edge = 1 / np.abs(directions / half_size).max(axis=1)
+    spots = path[np.rint(fractions * (len(path) - 1)).astype(int)]
+    centres = spots + (to_edge + gaps)[:, None] * directions
+    return centres, spots, gaps + 2 * OFF_CENTRE_COST * np.abs(fractions - 0.5)
+
+
+def _size_px(text: Text, renderer: Any) -> np.ndarray:
+    text.set_visible(True)  # a hidden text has no size
+    return np.array(text.get_window_extent(renderer).size)
+
+
+def _edge_towards(point: np.ndarray, centre: np.ndarray, size: np.ndarray) -> np.ndarray:
+    """Return where the line from the centre of a box to a point leaves the box."""
+    return centre + (point - centre) / max(np.abs(2 * (point - centre) / size).max(), 1)

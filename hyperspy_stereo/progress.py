@@ -1,0 +1,83 @@
+"""One progress bar for a job of several stages, whatever runs inside them."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from contextvars import ContextVar
+from typing import Any, TypeVar
+
+from tqdm import tqdm
+
+Item = TypeVar("Item")
+BAR_FORMAT = "{desc:<28}{percentage:3.0f} % |{bar:24}| {elapsed}"
+DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
+
+_running: ContextVar[Stages | None] = ContextVar("stages", default=None)
+
+
+class Stages:
+    """The bar of a job, which names the stage that is running."""
+
+    def __init__(self, names: Sequence[str], show: bool) -> None:
+        self._names, self._stage = names, 0
+        # Notebooks show the standard error in red, as if something had failed.
+        self._bar = tqdm(
+            total=len(names),
+            desc=names[0],
+            bar_format=BAR_FORMAT,
+            file=sys.stdout,
+            disable=not show,
+        )
+
+    def begin(self, name: str) -> None:
+        """Go on to the stage of a name."""
+        self._stage = self._names.index(name)
+        self._bar.n = self._stage
+        self._bar.set_description_str(name)
+
+    def advance(self, fraction: float) -> None:
+        """Show that a fraction of the running stage is done, unless more was shown already."""
+        self._bar.update(max(self._stage + fraction - self._bar.n, 0))
+
+
+@contextmanager
+def stages(names: Sequence[str], result: str, show: bool) -> Iterator[Stages]:
+    """Show a bar for the stages of some names, which ends with the name of their `result`."""
+    job = Stages(names, show)
+    token = _running.set(job)
+    try:
+        yield job
+        job._bar.n = len(names)
+        job._bar.set_description_str(result, refresh=False)
+    finally:
+        _running.reset(token)
+        job._bar.close()
+
+
+def counted(items: Sequence[Item], name: str, show: bool) -> Iterator[Item]:
+    """Yield items, and advance the bar of the running job; without one, show a bar of a name."""
+    job = _running.get()
+    if job is None:
+        yield from tqdm(items, name, delay=DELAY_SECONDS, disable=not show)
+        return
+    for number, item in enumerate(items, start=1):
+        yield item
+        job.advance(number / len(items))
+
+
+def following_dask() -> AbstractContextManager | None:
+    """Return a context in which dask advances the bar of the running job; None without one."""
+    from dask.callbacks import Callback
+
+    job = _running.get()
+    if job is None:
+        return None
+
+    def after_task(key: Any, result: Any, graph: Any, state: dict, worker: Any) -> None:
+        n_done = len(state["finished"])
+        n_left = sum(len(state[name]) for name in ("ready", "waiting", "running"))
+        job.advance(n_done / (n_done + n_left))
+
+    return Callback(posttask=after_task)

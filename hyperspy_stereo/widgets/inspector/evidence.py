@@ -1,0 +1,119 @@
+"""What a scan shows of its lines: the volume of cores, and the image at any depth and row."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.source_images import image_in_focus, rows_with_dark_lines
+from hyperspy_stereo.progress import stages
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.steps import calibrating, light_field
+from hyperspy_stereo.signals.steps.refocusing import focused_views
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+
+STAGES = ("Reading the scan", "Detecting the cores", "Refocusing")
+# Lines of two views may count their depths from another plane. Less than this fraction of the
+# volume's depth is taken for an error of the lines, which the section is there to show.
+MIN_DEPTH_OFFSET = 0.1
+
+
+class Evidence:
+    """A scan, read once. Lengths are in the unit of the `lines`, and images in its frame.
+
+    Attributes
+    ----------
+    cores : ScanCores
+        The volume in which the lines were traced.
+    row_incidence : list of float
+        Of each row of the disc across the Kikuchi band, mrad.
+    """
+
+    def __init__(
+        self, scan: Diffraction4DStereo, lines: DislocationNetwork, show_progressbar: bool | None
+    ) -> None:
+        _check_lines(scan, lines)
+        step = lines.view_geometry.scan_step
+        points = lines.view_geometry.upright(lines.points)
+        with stages(STAGES, "Ready to inspect", checks.wanted(show_progressbar)) as job:
+            _calibrate_as(scan, lines)
+            job.begin("Detecting the cores")
+            cores = light_field.scan_cores(scan, "auto", None, step)
+            job.begin("Refocusing")
+            scan_units = abs(scan.axes_manager.navigation_axes[0].scale) / step
+            focus = focused_views(scan, cores.depths[[0, -1]] * scan_units, 1, True, False)
+        self._series, self._rows = focus.series, focus.members
+        self.row_incidence = focus.row_incidence
+        self._px_per_depth = calibrating.parallax_per_depth(scan) * scan_units
+        self._offset = _depth_offset(cores, points)
+        self.cores = replace(cores, depths=cores.depths + self._offset)
+
+        positions = step * np.indices(self._series.shape)[::-1].reshape(2, -1).T
+        depth_map = cores.depth_of_nearby_lines(positions).reshape(self._series.shape)
+        self._depth_map = depth_map * self._px_per_depth
+        self._in_focus: dict[int, np.ndarray] = {}
+        row_images = [self.image(None, row) for row in range(len(self._rows))]
+        self._clearest = np.flatnonzero(rows_with_dark_lines(row_images, points[:, :2] / step))
+
+    def image(self, depth: float | None, row: int | None) -> np.ndarray:
+        """Return the image (Ny, Nx) of a row at a depth.
+
+        Without a `depth`, each line is in focus. Without a `row`, those are added in which lines
+        are darkest.
+        """
+        rows = self._clearest if row is None else [row]
+        if depth is None:
+            return np.sum([self._row_in_focus(int(each)) for each in rows], axis=0)
+        members = np.any([self._rows[each] for each in rows], axis=0)
+        return self._series.image((depth - self._offset) * self._px_per_depth, members=members)
+
+    def _row_in_focus(self, row: int) -> np.ndarray:
+        if row not in self._in_focus:
+            depths, views = self._depth_map, self._rows[row]
+            self._in_focus[row] = image_in_focus(self._series, depths, np.median(depths), views)
+        return self._in_focus[row]
+
+
+def _check_lines(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
+    if not isinstance(lines, DislocationNetwork):
+        raise TypeError(f"lines is a {type(lines).__name__}: give what s.reconstruct() returns.")
+    if lines.geometry != "tiltless" or lines.scan_shape is None:
+        raise ValueError(
+            "These lines do not come from a scan: give what s.reconstruct() returns, or correct "
+            "those of a pair with lines.edit(pair)."
+        )
+    if tuple(lines.scan_shape) != scan.data.shape[:2]:
+        raise ValueError(
+            f"The lines were found in a scan of {tuple(lines.scan_shape)} positions, and this one "
+            f"has {scan.data.shape[:2]}. Call reconstruct() on this scan, after any cropping."
+        )
+
+
+def _calibrate_as(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
+    """Calibrate a scan that was loaded anew, with what its lines recorded of it."""
+    recorded, has = lines.metadata.get_item, scan.metadata.has_item
+    if not has(scan_state.DISC):
+        angle = (
+            None if has(scan_state.CONVERGENCE_ANGLE) else recorded(scan_state.CONVERGENCE_ANGLE)
+        )
+        scan.calibrate_disc(angle, show_progressbar=False)
+    calibrating.renew_cleaning(scan, False)
+    if not has("Stereo.kikuchi_azimuth"):
+        calibrating.measure_kikuchi(scan, False)
+    if not has("Stereo.scan_rotation"):
+        rotation, flip = recorded("Stereo.scan_rotation"), recorded("Stereo.scan_flip")
+        scan.calibrate_rotation(rotation, flip, show_progressbar=False)
+
+
+def _depth_offset(cores: ScanCores, points: np.ndarray) -> float:
+    """Return by how much the depths of some points (N, 3) exceed those of the volume."""
+    if len(points) == 0:
+        return 0.0
+    offset = float(np.median(points[:, 2] - cores.depth_of_nearby_lines(points[:, :2])))
+    return offset if abs(offset) > MIN_DEPTH_OFFSET * np.ptp(cores.depths) else 0.0

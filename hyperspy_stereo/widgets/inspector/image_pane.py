@@ -1,0 +1,102 @@
+"""The inspector's image: numbered lines over a picture that sliders change."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+from matplotlib.artist import Artist
+from matplotlib.backends.backend_agg import RendererAgg
+
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.plotting.annotated.labels import LineLabels
+from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
+from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
+from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
+from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
+
+WIDTH_INCH = 4.6
+LABEL_SIZE_PT = 8.0
+
+
+class ImagePane(EditorCanvas):
+    """An image of a scan with its lines; positions are in pixels of the scan."""
+
+    def __init__(self, image: np.ndarray, lines: DislocationNetwork) -> None:
+        super().__init__(image[None], lines.view_geometry.scan_step, lines.units, WIDTH_INCH)
+        self.ax.images[0].set_interpolation("bicubic")
+        self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
+        self._lines.set_linewidth(1.1)
+        (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
+        self._labels: LineLabels | None = None
+        self._corner: list[Artist] = []
+        self._notes = _Layer()
+        self.ax.add_artist(self._notes)
+        self.show_image(image)
+
+    def show_image(self, image: np.ndarray) -> None:
+        """Show another image under the same lines."""
+        self.ax.images[0].set_data(stretch(image, REFOCUSED_PERCENTILES))
+        self._redraw()
+
+    def show_lines(self, lines: DislocationNetwork) -> None:
+        """Show lines with their numbers and their sense."""
+        paths = lines.split_by_line(lines.points_in_scan[:, :2])
+        arrows = sense_arrows(self.ax, paths)
+        arrows.set_facecolor(OKABE_ITO["orange"])
+        self._corner = g_arrow(self.ax, lines, 9.0)
+        numbers = [str(number) for number in range(len(paths))]
+        obstacles = [self._bar, *self._corner]
+        self._labels = LineLabels(self.ax, paths, numbers, LABEL_SIZE_PT, obstacles)
+        self._notes.take_over([arrows, *self._corner, *self._labels.parts])
+        self.show(paths, [], [])
+
+    def mark(self, number: int | None, clicks: list[np.ndarray]) -> None:
+        """Mark the selected line, and the clicks that wait for another."""
+        path = np.zeros((0, 2)) if number is None else self._paths[number]
+        self._selected.set(data=tuple(path.T), markevery=[0, len(path) - 1] if len(path) else None)
+        self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
+        self._redraw()
+
+    def set_lines_visible(self, is_visible: bool) -> None:
+        """Show the lines, or the bare image."""
+        for artist in (self._lines, self._selected, self._notes, self.highlight):
+            artist.set_visible(is_visible)
+        self._redraw()
+
+    def _set_limits(self, limits: np.ndarray) -> None:
+        super()._set_limits(limits)
+        if self._labels is not None:
+            self._labels.obstacles = [self._bar, *self._corner]
+
+
+class _Layer(Artist):
+    """Artists that are rendered once for each zoom: texts are too slow for a slider."""
+
+    zorder = 5
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._artists: list[Artist] = []
+        self._rendered_for: tuple | None = None
+        self._pixels = np.zeros((0, 0, 4), np.uint8)
+
+    def take_over(self, artists: list[Artist]) -> None:
+        """Draw some artists of the same axes in place of them, and no longer the earlier ones."""
+        for artist in artists:
+            artist.remove()
+            artist.axes = self.axes
+            artist.set_figure(self.figure)
+        self._artists, self._rendered_for = artists, None
+
+    def draw(self, renderer: Any) -> None:
+        if not self.get_visible() or self.axes is None:
+            return
+        size = int(renderer.width), int(renderer.height), renderer.dpi
+        state = size, self.axes.get_xlim(), self.axes.get_ylim()
+        if state != self._rendered_for:
+            layer = RendererAgg(*size)
+            for artist in sorted(self._artists, key=Artist.get_zorder):
+                artist.draw(layer)
+            self._pixels, self._rendered_for = np.array(layer.buffer_rgba())[::-1], state
+        renderer.draw_image(renderer.new_gc(), 0, 0, self._pixels)

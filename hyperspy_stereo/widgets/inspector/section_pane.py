@@ -1,0 +1,92 @@
+"""The inspector's section: clicks in it point at the selected line, which can be dragged."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.lines.light_field.corrections import dragged_depths
+from hyperspy_stereo.lines.light_field.drawing import Trace
+from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.plotting.annotated.section import draw_section
+from hyperspy_stereo.plotting.style import new_figure, plain_style
+from hyperspy_stereo.widgets.canvas import Latest, live_canvas
+from hyperspy_stereo.widgets.editor_canvas import DRAG_PX
+
+SIZE_INCH = (4.4, 2.3)
+GRAB_PX = 14.0  # on the screen, from the line
+
+
+class SectionPane:
+    """The section along one line; positions are x, y and z in the frame and unit of the scan."""
+
+    @plain_style
+    def __init__(self, cores: ScanCores, step: float, units: str) -> None:
+        self._cores, self._step, self._units = cores, step, units
+        self.figure = new_figure(*SIZE_INCH)
+        self.ax = self.figure.add_axes((0.135, 0.18, 0.85, 0.8))
+        self._trace: Trace | None = None
+        self._grabbed: tuple[Any, int] | None = None  # the press, and the point of the line
+        self._is_live = self._is_dragging = False
+        self._latest = Latest()
+
+    def live(
+        self,
+        on_click: Callable[[np.ndarray], None],
+        on_drag: Callable[[np.ndarray, np.ndarray], None],
+    ) -> Any:
+        """Return the widget, which reports a clicked point, or a dragged one and its goal."""
+        self._on_click, self._on_drag, self._is_live = on_click, on_drag, True
+        canvas = live_canvas(self.figure)
+        canvas.layout.width, canvas.layout.flex = f"{self.figure.bbox.width:.0f}px", "0 0 auto"
+        canvas.mpl_connect("button_press_event", self._pressed)
+        canvas.mpl_connect("motion_notify_event", self._moved)
+        canvas.mpl_connect("button_release_event", self._released)
+        return canvas
+
+    @plain_style
+    def show(self, traces: Sequence[Trace], number: int | None) -> None:
+        """Show the section along the line of a number, or none."""
+        self.ax.clear()
+        self._trace = None if number is None else traces[number]
+        if number is None:
+            self.ax.set_axis_off()
+            self.ax.text(0.5, 0.5, "Select a line to see its section.", ha="center", color="0.4")
+        else:
+            self._curve = draw_section(self.ax, self._cores, traces, number, self._units)
+        self._redraw()
+
+    def _redraw(self) -> None:
+        if self._is_live:
+            self._latest.soon(self.figure.canvas.draw_idle)
+
+    def _pressed(self, event: Any) -> None:
+        if self._trace is None or event.inaxes is not self.ax or event.button != 1:
+            return
+        along = arc_length(self._trace.points[:, :2])
+        self._grabbed, self._is_dragging = (event, int(np.abs(along - event.xdata).argmin())), False
+
+    def _moved(self, event: Any) -> None:
+        if self._grabbed is None or self._trace is None or event.inaxes is not self.ax:
+            return
+        press, point = self._grabbed
+        on_screen = self.ax.transData.transform((0, self._trace.points[point, 2]))[1]
+        if abs(press.y - on_screen) < GRAB_PX and abs(event.y - press.y) > DRAG_PX:
+            self._is_dragging = True
+        if self._is_dragging:
+            self._curve.set_ydata(dragged_depths(self._trace, point, event.ydata, self._step))
+            self._redraw()
+
+    def _released(self, _: Any) -> None:
+        grabbed, self._grabbed = self._grabbed, None
+        if grabbed is None or self._trace is None:
+            return
+        position = self._trace.points[grabbed[1]]
+        if self._is_dragging:
+            depth = np.asarray(self._curve.get_ydata())[grabbed[1]]
+            self._on_drag(position, np.append(position[:2], depth))
+        else:
+            self._on_click(position)

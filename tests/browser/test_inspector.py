@@ -1,0 +1,153 @@
+"""A false join is found and cut by mouse, a line extended and refined, the notebook reopened."""
+
+import json
+
+import numpy as np
+from headless_chromium import difference, first_coloured, settled
+from served_lab import CELL, run
+
+LAPTOP = (1280, 1100)
+# The traced lines of the demo scan, spoilt in two ways: two lines that cross at different depths
+# have exchanged their halves, and a third one has lost its last quarter.
+START = """
+import json
+import numpy as np
+from scipy.spatial import cKDTree
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+s, truth = load_demo_scan()
+traced = s.calibrate_disc().reconstruct(defocus_sign=1, show_progressbar=False)
+s.calibrate_crystal("Ni")
+def nearest(x, y):
+    distances = np.hypot(*(traced.view_geometry.upright(traced.points)[:, :2] - (x, y)).T)
+    return np.flatnonzero(traced.line_index == traced.line_index[distances.argmin()])
+first, second, third = nearest(105, 290), nearest(50, 280), nearest(300, 170)
+distances, partners = cKDTree(traced.points[second, :2]).query(traced.points[first, :2])
+i, j = distances.argmin(), partners[distances.argmin()]
+parts = [np.r_[second[:j], first[i:]], first[: i - 1], second[j + 1 :]]
+parts.append(third[: 3 * len(third) // 4])
+taken = traced.line_index[[first[0], second[0], third[0]]]
+parts += [np.flatnonzero(traced.line_index == n) for n in range(len(traced)) if n not in taken]
+order = np.concatenate(parts)
+lines = traced.replaced(
+    points=traced.points[order], sigma=traced.sigma[order], confidence=traced.confidence[order],
+    line_index=np.repeat(np.arange(len(parts)), [len(part) for part in parts]),
+)
+editor = s.inspect(lines, "edits.json", show_progressbar=False)
+editor
+"""
+# Where things are, as fractions of the two canvases.
+PLACES = """
+def on_canvas(pane, position):
+    x, y = pane.ax.transData.transform(position) / pane.figure.bbox.size
+    return x, 1 - y
+image, section, in_scan = editor._panel.image, editor._panel.section, traced.points_in_scan[:, :2]
+jumps = [text.get_position()[0] for text in section.ax.texts if "jump" in text.get_text()]
+along, depths = section._curve.get_data()
+print(json.dumps({
+    "selected": editor.selected,
+    "jumps": [on_canvas(section, (x, np.mean(section.ax.get_ylim()))) for x in jumps],
+    "on_curve": on_canvas(section, (along[len(along) // 2], depths[len(along) // 2])),
+    "joined": on_canvas(image, in_scan[second[j // 2]]),
+    "short_end": on_canvas(image, in_scan[parts[3][-1]]),
+    "true_end": on_canvas(image, in_scan[third[-1]]),
+}))
+"""
+STATE = """
+print(json.dumps({
+    "tools": [call[7 : call.index("(")] for call in editor.history],
+    "is_unchanged": editor.lines is lines,
+    "added": editor.lines.n_lines - lines.n_lines,
+    "gained": editor.lines.line_lengths[3] / lines.line_lengths[3],
+    "is_refined": editor.lines.match is not None,
+    "points": editor.lines.points.tolist(),
+}))
+"""
+CELLS = [START, PLACES, STATE]
+IMAGE, SECTION = (
+    f"document.querySelectorAll('.jupyter-matplotlib-canvas-div')[{n}]" for n in (0, 1)
+)
+SCENE = "window.last_figure?.renderer?.domElement"
+TEXTS = "[...document.querySelectorAll('.widget-html-content')]"
+
+
+def printed(page, cell):
+    number = CELLS.index(cell)
+    page.ask(f"{CELL}[{number}].model.clearExecution()")
+    run(page, number)
+    return json.loads(
+        page.ask(f"[].concat({CELL}[{number}].model.sharedModel.outputs[0].text).join('')")
+    )
+
+
+def on_screen(page, element, fractions=(0.5, 0.5)):
+    box = np.array(page.box(element))
+    return tuple(box[:2] + np.array(fractions) * box[2:])
+
+
+def press(page, name):
+    buttons = "[...document.querySelectorAll('.jupyter-widgets button')]"
+    page.click(on_screen(page, f"{buttons}.find(b => b.textContent.trim() === {name!r})"))
+
+
+def wait_for_text(page, text, seconds=60):
+    page.until(f"{TEXTS}.some(e => e.textContent.includes({text!r}))", seconds)
+
+
+def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser, pictures):
+    page = browser.page(LAPTOP)
+    lab.open(page, CELLS, "inspector.ipynb")
+    run(page, 0, 400)
+    page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}")
+    first_coloured(page, page.box(SCENE))
+    places, before = printed(page, PLACES), settled(page, page.box(SCENE))
+    assert places["selected"] != 0
+    assert page.box(SECTION)[0] > sum(page.box(IMAGE)[::2]) - 1  # side by side on a laptop
+
+    page.click(on_screen(page, IMAGE, places["joined"]))
+    wait_for_text(page, "Line 0:")
+    assert difference(before, settled(page, page.box(SCENE))) > 0.001
+    page.picture(None, pictures / "inspector_false_join.png")
+    (jump,) = printed(page, PLACES)["jumps"]
+    assert printed(page, STATE)["is_unchanged"]
+
+    press(page, "Cut")
+    page.click(on_screen(page, SECTION, jump))
+    wait_for_text(page, "editor.cut(")
+    x, y = on_screen(page, SECTION, printed(page, PLACES)["on_curve"])
+    page.drag((x, y), (x, y + 25))
+    wait_for_text(page, "editor.drag(")
+    press(page, "Undo")
+    wait_for_text(page, "editor.cut(")
+    press(page, "Extend")
+    for name in ("short_end", "true_end"):
+        page.click(on_screen(page, IMAGE, places[name]))
+    wait_for_text(page, "editor.extend(")
+    state = printed(page, STATE)
+    assert state["added"] == 1
+    assert 1.2 < state["gained"] < 1.5
+
+    press(page, "Refine")
+    wait_for_text(page, "editor.refine()", 400)
+    state = printed(page, STATE)
+    assert state["tools"] == ["cut", "extend", "refine"]
+    assert state["is_refined"]
+    copy = f"{CELL}[0].model.outputs.get(0).data['text/html']"
+    page.until(f"{copy}.includes('3 corrections')")
+    settled(page, page.box(SCENE))
+    page.picture(None, pictures / "inspector_refined.png")
+
+    # Without a kernel, the saved notebook shows a picture in place of the widgets.
+    page.ask("book.context.save().then(() => book.sessionContext.shutdown()).then(() => 0)")
+    page.close()
+    page = browser.page(LAPTOP)
+    lab.reopen(page, "inspector.ipynb")
+    page.until("document.querySelector('.stereo-copy img')?.getBoundingClientRect().width > 300")
+    page.picture(None, pictures / "inspector_reopened.png")
+
+    page.ask(f"{CELL}[0].model.clearExecution()")
+    run(page, 0, 600)
+    again = printed(page, STATE)
+    assert again["tools"] == state["tools"]
+    np.testing.assert_allclose(again["points"], state["points"], atol=1e-3)
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    page.close()

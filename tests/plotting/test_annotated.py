@@ -1,0 +1,135 @@
+"""Numbered lines on their image, the first look at a scan, its progress, and its table."""
+
+import itertools
+
+import matplotlib.pyplot as plt
+import numpy as np
+import pandas as pd
+import pytest
+from hyperspy.utils.markers import Points
+
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.lines.source_images import SourceImages
+from hyperspy_stereo.plotting import style
+from hyperspy_stereo.plotting.annotated.labels import place_labels
+from hyperspy_stereo.plotting.report.miller import vector_text
+from hyperspy_stereo.signals.steps import first_look
+
+SIDE = 128
+
+
+def network(n_lines):
+    rng = np.random.default_rng(0)
+    ends = rng.uniform(0, 2 * SIDE - 2, (n_lines, 2, 3))
+    points = np.vstack([np.zeros((0, 3)), *(np.linspace(*pair, 40) for pair in ends)])
+    frame = {
+        "image_shape": (SIDE, SIDE),
+        "scan_shape": (SIDE, SIDE),
+        "pixel_size": 2,
+        "units": "nm",
+    }
+    lines = DislocationNetwork(points, np.repeat(np.arange(n_lines), 40), **frame)
+    nothing, image = np.zeros((2, 1, 1)), rng.random((SIDE, SIDE))
+    lines.source_images = SourceImages(nothing, nothing, nothing, np.zeros((2, 2)), image)
+    lines.crystal_frame = CrystalFrame.of_foil(FoilOrientation("Ni", (0, 1, 1), (1, -1, 1)))
+    lines.burgers = np.tile([0.5, -0.5, 0], (len(points), 1))
+    lines.note(Refinement={"g": "(1-11)", "azimuth": 30.0})
+    return lines
+
+
+@pytest.mark.parametrize(("n_lines", "inches", "vectors"), [(25, 6, True), (60, 3.4, False)])
+def test_labels_neither_cover_each_other_nor_leave_the_image(n_lines, inches, vectors):
+    ax = network(n_lines).plot_overlay(plt.subplots(figsize=(inches, inches))[1], "orange", vectors)
+    ax.figure.canvas.draw()
+    assert [text.get_visible() for text in ax.texts] == [True] * n_lines
+    boxes = [text.get_window_extent() for text in ax.texts]
+    assert not any(one.overlaps(other) for one, other in itertools.combinations(boxes, 2))
+    assert all(ax.bbox.contains(*corner) for box in boxes for corner in box.get_points())
+
+
+def test_a_line_outside_the_frame_gets_no_label():
+    paths = [np.array([[10.0, 50], [90, 50]]), np.array([[110.0, 50], [190, 50]])]
+    centres, anchors = place_labels(paths, np.full((2, 2), 8.0), np.array([[0, 0], [100, 100]]))
+    assert anchors[0] == pytest.approx((50, 50), abs=2)
+    assert np.isnan(centres[1]).all()
+
+
+def test_arrows_show_the_sense_and_g_and_all_but_the_image_is_vector_graphics(tmp_path):
+    lines = network(3)
+    ax = lines.plot_overlay(colour="orange")
+    for head, line in zip(ax.collections[1].get_paths(), lines.lines, strict=True):
+        assert head.vertices[0] * (1, -1) @ (line[-1] - line[0])[:2] > 0
+    with plt.rc_context({"svg.fonttype": "path"}):
+        ax.figure.savefig(tmp_path / "lines.svg")
+    text = (tmp_path / "lines.svg").read_text()
+    assert text.count("<image") == 1
+    assert r"$\mathbf{g}$ = $1\overline{1}1$" in text
+    assert r"2: $\frac{1}{2}[1\overline{1}0]$" in text
+
+
+def test_indices_of_several_digits_get_one_bar():
+    assert vector_text("[1 -12 0]") == r"$[1\;\overline{12}\;0]$"
+
+
+def test_an_overlay_needs_an_image_but_no_lines():
+    assert len(network(0).plot_overlay().texts) == 0
+    with pytest.raises(ValueError, match="keep no image"):
+        DislocationNetwork([[0, 0, 0], [9, 9, 9]], [0, 0]).plot_overlay()
+    with pytest.raises(ValueError, match="colour is"):
+        network(1).plot_overlay(colour="sigma")
+
+
+def test_the_3d_view_has_the_same_numbers_and_a_check():
+    view = network(5).plot(show=False)
+    assert [label.text for label in view.scene.numbers] == list("01234")
+    assert view._checks["refocused"]()[:4] == b"\x89PNG"
+    assert network(5).plot(show=False, numbers=False).scene.numbers == []
+
+
+def test_the_table_is_shown_with_units_and_stays_a_plain_one():
+    table = network(3).line_table()
+    html = table.round(1)._repr_html_()
+    assert html.index("length (nm)") < html.index("burgers") < html.index("inclination (°)")
+    assert isinstance(table, pd.DataFrame)
+    assert list(table.columns[:3]) == ["line", "length", "x"]
+    assert "length (nm)" not in table[["z", "length"]]._repr_html_()
+
+
+def test_the_first_look_needs_no_calibration_and_leaves_none(monkeypatch):
+    monkeypatch.setattr(first_look, "shows_stills", lambda: True)
+    scan, truth = load_demo_scan()
+    del scan.metadata.Acquisition_instrument
+    before = scan.metadata.as_dictionary()
+    n_figures = len(plt.get_fignums())
+    scan.plot()
+    assert len(plt.get_fignums()) == n_figures + 1
+    pattern, image = plt.gcf().axes
+    assert "Kikuchi band" in pattern.get_title()
+    assert scan.metadata.as_dictionary() == before
+    grey = np.asarray(image.images[0].get_array())
+    visible = np.vstack(list(itertools.compress(truth.lines, truth.is_visible)))
+    x, y = np.rint(visible[:, :2] / truth.step).astype(int).clip(0, len(grey) - 1).T
+    assert grey[y, x].mean() < grey.mean() - grey.std()
+
+    scan.add_marker(Points([[4, 4]]))  # onto HyperSpy's figure, which is then shown too
+    assert len(plt.get_fignums()) == n_figures + 2
+
+
+def test_a_figure_that_a_cell_returns_is_not_left_open_to_be_shown_again(monkeypatch):
+    monkeypatch.setattr(style, "shows_stills", lambda: True)
+    figure = plt.figure(FigureClass=style.CellFigure)
+    figure._repr_mimebundle_()
+    assert not plt.fignum_exists(figure.number)
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_reconstruction_has_one_bar_with_named_stages(capsys):
+    load_demo_scan()[0].inav[:40, 60:100].as_lazy().reconstruct(show_progressbar=True)
+    printed = capsys.readouterr()
+    assert printed.err == ""
+    assert printed.out.count("\n") == 1
+    assert printed.out.index("Reading the scan") < printed.out.index("Tracing the lines")
+    assert "Reconstructed" in printed.out

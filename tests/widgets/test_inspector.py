@@ -1,0 +1,216 @@
+"""The inspector of a scan: corrections by script and by clicks, their file, and what it shows."""
+
+import json
+import warnings
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.lines.light_field.corrections import traces_of
+from hyperspy_stereo.plotting.annotated.section import depth_jumps
+from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+PART = np.s_[:64, 48:]
+
+
+@pytest.fixture(scope="module")
+def scan():
+    return load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1).inav[PART]
+
+
+@pytest.fixture(scope="module")
+def lines(scan):
+    return scan.reconstruct()
+
+
+@pytest.fixture(scope="module")
+def shared(scan, lines):
+    return scan.inspect(lines)
+
+
+@pytest.fixture
+def editor(shared):
+    yield shared
+    while shared.history:
+        shared.undo()
+
+
+@pytest.fixture(scope="module")
+def longest(lines):
+    return int(np.bincount(lines.line_index).argmax())
+
+
+def points_of(editor, number):
+    return traces_of(editor.lines)[number].points
+
+
+def test_looking_changes_nothing(editor, lines):
+    record, points = lines.provenance, lines.points.copy()
+    assert editor.widget is not None
+    panel, images = editor._panel, []
+    for depth, row in ((0, 0), (10, 0), (30, 0), (30, 2)):
+        panel.depth.index, panel.row.index = depth, row
+        images.append(np.array(panel.image.ax.images[0].get_array()).tobytes())
+    editor.select(1).select(None)
+    assert len(set(images)) == 4
+    assert editor.lines is lines
+    assert lines.provenance == record
+    np.testing.assert_array_equal(lines.points, points)
+
+
+def test_a_line_is_darkest_when_its_depth_is_in_focus(editor, longest):
+    x, y, z = points_of(editor, longest)[20]
+    column, row = np.rint(np.array([x, y]) / editor.lines.view_geometry.scan_step).astype(int)
+    near, sharp, far = (editor._evidence.image(z + dz, None)[row, column] for dz in (-250, 0, 250))
+    assert sharp < min(near, far)
+
+
+def test_a_cut_and_a_join_restore_the_line_and_keep_all_numbers(editor, lines, longest):
+    points = points_of(editor, longest)
+    at = points[len(points) // 3]
+    editor.cut(at)
+    assert editor.lines.n_lines == lines.n_lines + 1
+    assert editor.selected == longest
+    editor.join(at, at)
+    np.testing.assert_allclose(editor.lines.line_lengths, lines.line_lengths, rtol=0.02)
+    assert len(editor.lines.metadata.Stereo.joins) == 1
+    assert editor.lines.metadata.Stereo.edits == editor.history
+    assert editor.cut(at).lines.metadata.Stereo.joins == []
+
+
+def test_an_extension_finds_the_depths_of_the_part_that_was_removed(editor, longest):
+    whole = traces_of(editor.lines)[longest]
+    editor.cut(whole.points[-15]).delete(whole.points[-5])
+    editor.extend(whole.points[-16], whole.points[-1, :2])
+    new = traces_of(editor.lines)[longest][-12:]
+    distances, _ = cKDTree(whole.points).query(new.points)
+    assert (distances < 2 * new.sigma).all()
+
+
+def test_a_line_that_is_drawn_again_comes_back_or_warns(editor, lines):
+    n_silent = 0
+    for trace in traces_of(lines):
+        editor.delete(trace.points[len(trace) // 2])
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            drawn = traces_of(editor.draw(trace.points[0, :2], trace.points[-1, :2]).lines)[-1]
+        distances, _ = cKDTree(trace.points).query(drawn.points)
+        assert caught or (distances < 2 * drawn.sigma).all()
+        n_silent += not caught
+        editor.undo().undo()
+    assert n_silent > lines.n_lines / 2
+
+
+def test_a_line_drawn_where_there_is_none_warns_and_says_so_in_the_record(editor):
+    with pytest.warns(ImageQualityWarning, match="hardly shows a line"):
+        editor.draw((10, 40), (12, 90))
+    assert any("hardly shows" in message for message in editor.lines.metadata.Stereo.warnings)
+
+
+def test_a_dragged_point_takes_only_its_neighbours_along_and_gets_unsure(editor, longest):
+    before = traces_of(editor.lines)[longest]
+    at = before.points[25]
+    after = traces_of(editor.drag(at, at + np.array([0, 0, 30])).lines)[longest]
+    moves = after.points[:, 2] - before.points[:, 2]
+    assert moves[25] == pytest.approx(30)
+    assert moves[[0, -1]] == pytest.approx(0, abs=1e-6)
+    assert after.sigma[25] > 1.5 * before.sigma[25]
+
+
+def test_a_step_in_depth_is_marked_as_a_jump(editor, longest):
+    trace, cores = traces_of(editor.lines)[longest], editor._evidence.cores
+    assert len(depth_jumps(cores, trace)) == 0
+    trace.points[30:, 2] += 40
+    assert depth_jumps(cores, trace) == pytest.approx([30 * cores.voxel_size], abs=8)
+
+
+def test_clicks_select_and_correct_and_the_code_repeats_them(editor, scan, lines, longest):
+    assert editor.widget is not None
+    panel = editor.select(None)._panel
+    pixel = tuple(lines.points_in_scan[lines.line_index == longest][18, :2] + 0.4)
+    panel.tool.value = "select"
+    panel._clicked_image(pixel)
+    assert editor.selected == panel.number.value == longest
+    assert np.isnan(panel.view.scene.scalar.values[lines.line_index == longest]).all()
+    panel.tool.value = "cut"
+    panel._clicked_image(pixel)
+    assert len(panel.view.scene.numbers) == lines.n_lines + 1
+
+    along, depths = panel.section._curve.get_data()
+    for handle, depth in (("_pressed", depths[9]), ("_moved", depths[9] + 20), ("_released", 0)):
+        x, y = panel.section.ax.transData.transform((along[9], depth))
+        event = {"x": x, "y": y, "xdata": along[9], "ydata": depth, "button": 1}
+        getattr(panel.section, handle)(SimpleNamespace(inaxes=panel.section.ax, **event))
+    assert points_of(editor, longest)[9, 2] == pytest.approx(depths[9] + 20, abs=0.1)
+
+    names = {"s": scan, "lines": lines}
+    exec(editor.code, names)
+    np.testing.assert_array_equal(names["editor"].lines.points, editor.lines.points)
+    panel._clicked_image((0.0, 0.0))
+    assert "No line lies within" in panel.status.value
+
+
+def test_the_file_repeats_corrections_and_the_refinement(scan, lines, longest, tmp_path):
+    path, foil = tmp_path / "edits.json", scan.deepcopy().calibrate_crystal("Ni").foil_orientation
+    first = scan.inspect(lines, path, foil)
+    first.cut(points_of(first, longest)[-12]).refine()
+    assert json.loads(path.read_text())["version"] == 2
+    assert first.lines.metadata.Stereo.edits == first.history[:1]
+    assert first.widget is not None
+    assert first._panel.proof.value[:4] == b"\x89PNG"
+
+    second = scan.inspect(lines, path, foil)
+    np.testing.assert_allclose(second.lines.points, first.lines.points, atol=1e-6)
+    assert second.delete(points_of(second, 0)[5]).lines.match is None
+    assert second.undo().lines.match is not None
+    with pytest.warns(AlignmentWarning, match="give each scan a file"):
+        scan.inspect(lines.keep(lines.line_index != longest), path)
+
+
+def test_the_file_of_a_pair_is_refused_and_left_alone(scan, lines, tmp_path):
+    edits = [{"tool": "delete", "positions": [[20, 30]]}]
+    text = json.dumps(
+        {"format": "hyperspy_stereo edits", "version": 1, "image": "", "edits": edits}
+    )
+    (path := tmp_path / "edits.json").write_text(text)
+    with pytest.raises(ValueError, match="not made on a scan"):
+        scan.inspect(lines, path)
+    assert path.read_text() == text
+
+
+def test_saved_lines_are_inspected_on_a_scan_that_is_loaded_anew(editor, lines, tmp_path):
+    saved = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
+    anew = load_demo_scan()[0].inav[PART].inspect(saved)
+    images = [each._evidence.image(None, None).ravel() for each in (anew, editor)]
+    assert np.corrcoef(images)[0, 1] > 0.9
+
+
+def test_a_scan_without_lines_can_be_drawn_on(scan, lines, longest):
+    editor = scan.inspect(lines.keep(np.zeros(len(lines.points), bool)))
+    assert editor.widget is not None
+    assert editor._picture()[:4] == b"\x89PNG"
+    assert editor.draw(*traces_of(lines)[longest].points[[0, -1], :2]).selected == 0
+
+
+@pytest.mark.parametrize(
+    ("call", "error", "message"),
+    [
+        (lambda s, lines, editor: s.inav[:40].inspect(lines), ValueError, "after any cropping"),
+        (lambda s, lines, editor: s.inspect("lines.npz"), TypeError, "lines is a str"),
+        (lambda s, lines, editor: editor.cut(3), ValueError, r"is \(x, y\)"),
+        (lambda s, lines, editor: editor.draw((9, 9), (900, 9)), ValueError, "outside the scan"),
+        (lambda s, lines, editor: editor.select(99), ValueError, "numbered from 0"),
+        (lambda s, lines, editor: editor.undo(), ValueError, "nothing to undo"),
+        (lambda s, lines, editor: lines.edit(s), TypeError, r"s\.inspect\(lines\)"),
+        (lambda s, lines, editor: lines.edit(), TypeError, r"s\.inspect\(lines\)"),
+        (lambda s, lines, editor: lines.refine(s), TypeError, r"s\.refine\(lines\)"),
+    ],
+)
+def test_mistakes_are_explained(scan, lines, editor, call, error, message):
+    with pytest.raises(error, match=message):
+        call(scan, lines, editor)
