@@ -39,6 +39,11 @@ from hyperspy_stereo.datasets import stereo_pair
 editor = stereo_pair().detect_dislocations(show_progressbar=False).edit()
 editor
 """
+INSPECT = """
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+s = load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1).calibrate_crystal("Ni")
+editor = s.inspect(s.refine(s.reconstruct())).select(4)
+"""
 SCENES = (
     "[...document.querySelectorAll('canvas')]"
     ".filter(c => c.closest('.jupyter-widgets') && c.width > 300)"
@@ -56,15 +61,16 @@ def save(picture: np.ndarray, name: str) -> None:
     (HERE / "pictures" / name).write_bytes(buffer.getvalue())
 
 
-def editor(browser: Browser, lab: Lab) -> None:
+def editor(browser: Browser, lab: Lab, cells: list[str], name: str) -> None:
     """Lines under the tools that correct them."""
-    page = browser.page((1180, 980))
-    lab.open(page, [EDIT])
-    run(page, 0, 100)
+    page = browser.page((1130, 1080))
+    lab.open(page, cells, f"{name}.ipynb")
+    for number in range(len(cells)):
+        run(page, number, 300)
     output = "document.querySelector('.jupyter-matplotlib')?.closest('.jp-OutputArea-output')"
     page.until(output)
     time.sleep(6)
-    save(settled(page, page.box(output)), "editor.png")
+    save(settled(page, page.box(output)), f"{name}.png")
 
 
 def main() -> None:
@@ -96,7 +102,8 @@ def main() -> None:
             box = page.box("document.querySelector('.widget-tab').parentElement")
             save(settled(page, box), "panel_crystal.png")
             page.close()
-            editor(browser, lab)
+            editor(browser, lab, [EDIT], "editor")
+            editor(browser, lab, [INSPECT, "editor"], "inspector")
         finally:
             lab.close()
             browser.close()

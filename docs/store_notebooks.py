@@ -9,6 +9,7 @@ import io
 import os
 import re
 import tempfile
+from itertools import pairwise
 from pathlib import Path
 
 import nbformat
@@ -18,7 +19,9 @@ from PIL import Image
 WIDGET = "application/vnd.jupyter.widget-view+json"
 COPY_OF_A_WIDGET = "stereo-copy"  # the class of the page that stands in for a live view
 SOURCE_OF_A_WARNING = re.compile(r"^\S+\.py:\d+: (?=\w*Warning: )", re.MULTILINE)
+PICTURE = re.compile(r'<img [^>]*src="data:image/png;base64,([^"]+)"')
 MAX_PNG_BYTES = 24_000
+OVERWRITTEN = re.compile(r"[^\n]*\r(?!\n)")  # earlier states of a progress bar
 MAX_SIZE_PX = (960, 560)
 JPEG_QUALITY = 68
 CELL_TIMEOUT_S = 600
@@ -29,7 +32,9 @@ def execute(notebook: nbformat.NotebookNode) -> None:
     os.environ.pop("MPLBACKEND", None)  # the kernel then shows figures inline
     with tempfile.TemporaryDirectory() as folder:
         resources = {"metadata": {"path": folder}}
-        NotebookClient(notebook, timeout=CELL_TIMEOUT_S, resources=resources).execute()
+        NotebookClient(
+            notebook, timeout=CELL_TIMEOUT_S, resources=resources, coalesce_streams=True
+        ).execute()
 
 
 def compress_picture(output: nbformat.NotebookNode) -> None:
@@ -53,6 +58,18 @@ def is_embedded_page(output: nbformat.NotebookNode) -> bool:
     return COPY_OF_A_WIDGET in output.get("data", {}).get("text/html", "")
 
 
+def is_progress_widget(output: nbformat.NotebookNode) -> bool:
+    """Tell whether an output is a live progress bar, of which only the empty state is stored."""
+    return output.get("data", {}).get("text/plain", "").lstrip().startswith("0%|")
+
+
+def keep_pictures_of_editors(outputs: list[nbformat.NotebookNode]) -> None:
+    """Give a live view without a picture that of its copy, which is the output before it."""
+    for copy, view in pairwise(outputs):
+        if is_embedded_page(copy) and (picture := PICTURE.search(copy.data["text/html"])):
+            view.data.setdefault("image/png", picture[1])
+
+
 def lighten(notebook: nbformat.NotebookNode) -> None:
     """Remove embedded pages, widgets, times and paths of this run, and compress the pictures."""
     notebook.metadata.pop("widgets", None)
@@ -60,10 +77,14 @@ def lighten(notebook: nbformat.NotebookNode) -> None:
         cell.metadata.pop("execution", None)
         if cell.cell_type != "code":
             continue
+        keep_pictures_of_editors(cell.outputs)
         cell.outputs = [output for output in cell.outputs if not is_embedded_page(output)]
+        cell.outputs = [output for output in cell.outputs if not is_progress_widget(output)]
         for output in cell.outputs:
             if output.get("name") == "stderr":
                 output.text = SOURCE_OF_A_WARNING.sub("", output.text)
+            if output.get("name") == "stdout":
+                output.text = OVERWRITTEN.sub("", output.text)
             if "data" in output:
                 output.data.pop(WIDGET, None)
                 compress_picture(output)

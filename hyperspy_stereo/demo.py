@@ -80,7 +80,7 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
     )
     if result.network.match is None:
         sys.stdout.write(
-            "To prove the lines by their contrast and get Burgers vectors, in a few minutes:\n"
+            "To prove the lines by their contrast and get Burgers vectors:\n"
             f"hyperspy-stereo demo --crystal {demo_scan.ORIENTATION.crystal.name}\n"
         )
 

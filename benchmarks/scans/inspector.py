@@ -34,8 +34,7 @@ def answer_seconds(inspector: Inspector, move: Callable[[int], object], steps: I
     for step in steps:
         start = time.perf_counter()
         move(step)
-        canvas.draw()
-        canvas.get_diff_image()
+        canvas.draw()  # which also compresses and sends it
         seconds.append(time.perf_counter() - start)
     return f"{np.median(seconds):.3f} s in the median, {max(seconds):.3f} s at most"
 
@@ -45,7 +44,7 @@ def print_speed(side: int) -> None:
         path = Path(folder) / "scan.mib"
         record(path, side, DETECTOR_PX)
         lines = opened(path).reconstruct(ANGLE_MRAD, 1)
-        before = bytes_read()
+        before = bytes_read()  # the scan is opened anew, and keeps nothing of that reading
         inspector = opened(path).inspect(lines)
         assert inspector.widget is not None  # builds the panes
         panel = inspector._panel

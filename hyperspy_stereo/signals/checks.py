@@ -147,7 +147,7 @@ def wanted(show: bool | None) -> bool:
     return bool(hs.preferences.General.show_progressbar if show is None else show)
 
 
-def progress(show: bool | None, minimum: float = 0.0) -> AbstractContextManager:
+def progress(show: bool | None, minimum: float = 1.0) -> AbstractContextManager:
     """Show a bar while dask computes inside the context, once that took `minimum` seconds."""
     from dask.diagnostics import ProgressBar
 

@@ -1104,3 +1104,9 @@ for _name in ("flip_diffraction_x", "flip_diffraction_y", "rollaxis", "swap_axes
 
 class LazyDiffraction4DStereo(LazySignal2D, Diffraction4DStereo):
     """Lazy twin of :class:`Diffraction4DStereo`: patterns stay on disk until computed."""
+
+    def plot(self, *args: Any, **kwargs: Any) -> None:
+        """Show the scan: see :meth:`Diffraction4DStereo.plot`."""
+        from hyperspy_stereo.signals.steps.first_look import plot_scan
+
+        plot_scan(self, partial(super().plot, *args, **kwargs), is_plain=not (args or kwargs))

@@ -45,6 +45,7 @@ def live_canvas(figure: Figure) -> Any:
     canvas = QuickCanvas(figure)
     canvas.header_visible = canvas.footer_visible = canvas.resizable = False
     canvas.toolbar_visible = False
+    canvas.syncing_data_url = False  # a second compression, for a copy that the panels make anyway
     FigureManager(canvas, 0)  # binds itself to the canvas, which sends nothing without one
     return canvas
 

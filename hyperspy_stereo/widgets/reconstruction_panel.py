@@ -15,6 +15,7 @@ from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.plotting.style import png_of
+from hyperspy_stereo.signals.light_field import LightField
 from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
 from hyperspy_stereo.widgets.reconstruction_pictures import (
@@ -32,6 +33,10 @@ if TYPE_CHECKING:
 
 
 # Title of each step, and the message shown while it runs.
+FOR_SCANS = (
+    "This panel is made for pairs. To check, correct and refine the lines of a scan, call "
+    "<code>s.inspect(lines)</code>."
+)
 PAGES = {
     "align": ("1 Align", "registering the views"),
     "detect": ("2 Detect", "looking for lines in every view"),
@@ -371,7 +376,9 @@ class ReconstructionPanel(LastingPanel):
         copied = widgets.Accordion([self._code], titles=["Copy as code"], selected_index=0)
         self._show_knobs()
         top = widgets.HBox([everything, self._bar, self._status])
-        return widgets.VBox([top, self._tabs, copied], layout={"max_width": "1180px"})
+        is_light_field = isinstance(self.steps._pair, LightField)
+        notice = [widgets.HTML(FOR_SCANS)] if is_light_field else []
+        return widgets.VBox([*notice, top, self._tabs, copied], layout={"max_width": "1180px"})
 
     def _read_knobs(self, _: dict) -> None:
         """Read all fields; the code follows."""

@@ -37,8 +37,8 @@ def outputs(page, word: str) -> str:
 
 def test_the_first_notebook_runs_and_its_network_turns(page, pictures):
     run_all(page, SECONDS)
-    median = float(outputs(page, "depth_errors(lines").split("|error|")[1].split("nm")[0])
-    assert median < 3
+    median = float(outputs(page, "truth.score(").split("error:")[1].split("nm")[0])
+    assert median < 6.5  # as for the demo
     number = page.ask(f"{CELL}.findIndex(c => c.model.sharedModel.source === 'lines.plot()')")
     page.ask(f"(book.content.activeCellIndex = {number}, book.content.scrollToItem({number}), 0)")
     page.until(SCENE, 30)

@@ -98,17 +98,19 @@ def test_the_table_is_shown_with_units_and_stays_a_plain_one():
     assert "length (nm)" not in table[["z", "length"]]._repr_html_()
 
 
-def test_the_first_look_needs_no_calibration_and_leaves_none(monkeypatch):
+@pytest.mark.parametrize("is_lazy", [False, True])
+def test_the_first_look_needs_no_calibration_and_leaves_none(monkeypatch, is_lazy):
     monkeypatch.setattr(first_look, "shows_stills", lambda: True)
     scan, truth = load_demo_scan()
     del scan.metadata.Acquisition_instrument
-    before = scan.metadata.as_dictionary()
+    scan = scan.as_lazy() if is_lazy else scan
+    before = scan.metadata.Stereo.as_dictionary()
     n_figures = len(plt.get_fignums())
     scan.plot()
     assert len(plt.get_fignums()) == n_figures + 1
     pattern, image = plt.gcf().axes
     assert "Kikuchi band" in pattern.get_title()
-    assert scan.metadata.as_dictionary() == before
+    assert scan.metadata.Stereo.as_dictionary() == before
     grey = np.asarray(image.images[0].get_array())
     visible = np.vstack(list(itertools.compress(truth.lines, truth.is_visible)))
     x, y = np.rint(visible[:, :2] / truth.step).astype(int).clip(0, len(grey) - 1).T

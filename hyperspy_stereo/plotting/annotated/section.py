@@ -70,6 +70,8 @@ def depth_jumps(cores: ScanCores, trace: Trace) -> np.ndarray:
     unexpected = np.abs(steps - ndimage.median_filter(steps, SLOPE_WINDOW_PX, mode="mirror"))
     own_jumps = np.flatnonzero(unexpected > JUMP_BINS * cores.bin_height) + 1
     points = np.union1d(own_jumps, cores.section(path).jumps())
+    # The last pixels of a line that ends on another one show that one's depth.
+    points = points[np.minimum(points, len(path) - points) > SLOPE_WINDOW_PX // 2 + 1]
     return lengths[points[np.diff(points, prepend=-SLOPE_WINDOW_PX) >= SLOPE_WINDOW_PX]]
 
 

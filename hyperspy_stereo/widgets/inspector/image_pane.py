@@ -16,6 +16,7 @@ from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
 WIDTH_INCH = 4.6
+MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
 LABEL_SIZE_PT = 8.0
 
 
@@ -24,7 +25,8 @@ class ImagePane(EditorCanvas):
 
     def __init__(self, image: np.ndarray, lines: DislocationNetwork) -> None:
         super().__init__(image[None], lines.view_geometry.scan_step, lines.units, WIDTH_INCH)
-        self.ax.images[0].set_interpolation("bicubic")
+        is_coarse = max(image.shape) <= MAX_BICUBIC_PX
+        self.ax.images[0].set_interpolation("bicubic" if is_coarse else "bilinear")
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
         self._lines.set_linewidth(1.1)
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")

@@ -51,6 +51,10 @@ class Inspector(Editor):
         As corrected so far. Lines keep their numbers; a number that becomes free goes to the last.
     selected : int or None
         The number of the line that all panes show.
+
+    Examples
+    --------
+    >>> editor = s.inspect(lines).cut((120, 105)).extend((30, 60), (45, 20))  # doctest: +SKIP
     """
 
     _tools = TOOLS

@@ -231,7 +231,7 @@ def _facts_of(lines: DislocationNetwork, number: int) -> str:
     depths = lines.points[own, 2]
     facts = (
         f"<b>Line {number}</b>: {lines.line_lengths[number]:.4g} {units} long, at depths of "
-        f"{depths.min():.4g} to {depths.max():.4g} {units}, σ {np.median(lines.sigma[own]):.2g} "
+        f"{depths.min():.3g} to {depths.max():.3g} {units}, σ {np.median(lines.sigma[own]):.2g} "
         f"{units}, confidence {lines.confidence[own].mean():.2f}."
     )
     if lines.match is None:
