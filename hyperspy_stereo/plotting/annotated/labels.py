@@ -44,7 +44,12 @@ class LineLabels(Artist):
         self._placed_for: tuple | None = None
         style: dict[str, Any] = {"size": size, "color": "black", "ha": "center", "va": "center"}
         box = {"boxstyle": "round,pad=0.14", "fc": "white", "ec": "none", "alpha": 0.82}
-        self.texts = [ax.text(0, 0, text, bbox=box, zorder=7, **style) for text in texts]
+        style |= {"bbox": box, "zorder": 7, "annotation_clip": False}
+        middles = [tuple(path[len(path) // 2]) for path in paths]
+        self.texts = [
+            ax.annotate(text, middle, middle, **style)
+            for text, middle in zip(texts, middles, strict=True)
+        ]
         (self._leaders,) = ax.plot([], [], color="black", lw=0.6, zorder=6)
         for artist in (self, self._leaders, *self.texts):
             artist.set_in_layout(False)
