@@ -42,7 +42,7 @@ editor
 INSPECT = """
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 s = load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1).calibrate_crystal("Ni")
-editor = s.inspect(s.refine(s.reconstruct())).select(4)
+editor = s.inspect(s.refine(s.reconstruct())).select(6)
 """
 SCENES = (
     "[...document.querySelectorAll('canvas')]"
@@ -70,7 +70,9 @@ def editor(browser: Browser, lab: Lab, cells: list[str], name: str) -> None:
     output = "document.querySelector('.jupyter-matplotlib')?.closest('.jp-OutputArea-output')"
     page.until(output)
     time.sleep(6)
-    save(settled(page, page.box(output)), f"{name}.png")
+    # A palette would lose the greys of the image among the colours of the lines.
+    pixels = np.rint(255 * settled(page, page.box(output))).astype(np.uint8)
+    Image.fromarray(pixels).save(HERE / "pictures" / f"{name}.png", optimize=True)
 
 
 def main() -> None:

@@ -37,7 +37,8 @@ class Match:
     candidates : (K, 3) ndarray
         The perfect Burgers vectors [uvw] that the reflection shows, with both signs.
     probability : (N, K) ndarray or None
-        For each point, the probability of each of them; older files lack it.
+        For each point, the probability of each of them; they add up to less than 1 if the line
+        itself is doubtful. Older files lack it.
     next_g : (N, 3) ndarray or None
         For each point, the reflection (hkl) that tells its likeliest vectors apart; 0 for none.
     """

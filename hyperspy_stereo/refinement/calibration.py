@@ -1,9 +1,9 @@
 """From the fit to stated errors and probabilities, by regressions on the proving ground.
 
 The posterior of the fit is too sure, as the model lacks free faces, anisotropy, other bands and
-dirt. So its figures only enter regressions, which were fitted to the development half; see
-``python -m benchmarks scans refinement`` for how they hold on the frozen half. A value counts as
-right if it is so for 70 % of its line, at the line's true depth.
+dirt. So its figures only enter regressions, which ``python -m benchmarks scans refinement
+calibration`` fits to the development half; its subject ``frozen`` shows how they hold on the other.
+A value counts as right if it is so for 70 % of its line, at the line's true depth.
 """
 
 from __future__ import annotations
@@ -11,9 +11,10 @@ from __future__ import annotations
 from typing import NamedTuple
 
 import numpy as np
-from scipy.special import expit, softmax
+from scipy.special import expit, logit, softmax
 
 from hyperspy_stereo.crystallography.likelihood import energy_likelihood, glide_likelihood
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.refinement.moves.burgers import Comparison
 from hyperspy_stereo.refinement.prior import SIDEWAYS_SIGMA_NM
 from hyperspy_stereo.refinement.vectors import Vectors
@@ -21,8 +22,9 @@ from hyperspy_stereo.refinement.vectors import Vectors
 SIGMA_FACTORS = (1.0, 0.75)  # of the posterior's and the traced sigma, which add in quadrature
 THICKNESS_FACTOR, THICKNESS_ERROR = 1.03, 0.15  # on that of the U-Net, and its relative sigma
 # Logistic regressions: a constant, and the factors of `order_features` and of `vector_features`.
-ORDER_FIT = (-6.22, 0.6, 2.62, -0.33, -1.41, 2.92)
-VECTOR_FIT = (-3.74, 1.92, 0.29, 0.96, 2.58)
+ORDER_FIT = (-9.53, 0.5, 3.65, -0.95, -2.69, 3.18, 0.21)
+VECTOR_FIT = (-8.98, 1.99, 0.55, 1.37, 2.93, 4.74)
+MIN_SIGN_PROBABILITY = 1e-4  # the U-Net is never surer of a sign
 VECTOR_MODEL_ERROR = 0.02  # fraction of a line's contrast that changes a likelihood by a factor e
 
 
@@ -34,6 +36,7 @@ class Evidence(NamedTuple):
     sigma: np.ndarray  # (m,), nm
     order: int  # its g.b
     odds: float  # of that g.b against all others, in the posterior
+    sign_probability: float  # of its sign, by the U-Net alone
     thickness: float  # of the foil, nm
     explained: float  # by all lines of the scan
 
@@ -58,6 +61,9 @@ def order_features(evidence: Evidence) -> np.ndarray:
             np.log(len(evidence.nodes)),
             np.log(evidence.sigma.mean() / evidence.thickness),
             evidence.explained,
+            logit(
+                np.clip(evidence.sign_probability, MIN_SIGN_PROBABILITY, 1 - MIN_SIGN_PROBABILITY)
+            ),
         ]
     )
 
@@ -74,11 +80,16 @@ def vector_features(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, n
     by_half = np.array([half.sum(axis=2) for half in np.array_split(comparison.misfits, 2, axis=2)])
     is_best = by_half.min(axis=1).argmin(axis=1) == odds.argmax()
     support = np.clip(evidence.support, 0, 1)
-    return np.array([margin, is_best.all(), support, evidence.explained]), odds
+    chord = np.linalg.norm(evidence.nodes[-1] - evidence.nodes[0])
+    straightness = chord / arc_length(evidence.nodes)[-1]  # such a line is mostly bent, too
+    return np.array([margin, is_best.all(), support, evidence.explained, straightness]), odds
 
 
 def probabilities(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, np.ndarray]:
-    """Return (2 K,) for the K candidates and their opposites: by contrast alone, and by all."""
+    """Return (2 K,) for the K candidates and their opposites: by contrast alone, and by all.
+
+    What the second lacks of 1 is the probability that the line itself is wrong.
+    """
     of_order = expit(np.dot(ORDER_FIT, [1, *order_features(evidence)]))
     features, odds = vector_features(evidence, vectors)
     # The regression may doubt the likeliest vector, but does not rank it below the others.
@@ -90,10 +101,12 @@ def probabilities(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, np.
     n_candidates = len(vectors.candidates)
     has_order = np.zeros(2 * n_candidates, bool)
     has_order[evidence.comparison.numbers + n_candidates * (evidence.order < 0)] = True
-    results = np.full((2, 2 * n_candidates), (1 - of_order) / np.count_nonzero(~has_order))
+    # Doubt of one g.b is no evidence for another: mostly the line is false, or at a wrong depth.
+    of_other = min((1 - of_order) / np.sum(~has_order), of_order / np.sum(has_order))
+    results = np.full((2, 2 * n_candidates), of_other)
     results[0, has_order] = of_order * _by_contrast(evidence.comparison)
     results[1, has_order] = of_order * _normalised(among_same)
-    return results[0], results[1]
+    return _normalised(results[0]), results[1]
 
 
 def _by_contrast(comparison: Comparison) -> np.ndarray:

@@ -10,7 +10,7 @@ from scipy.interpolate import PchipInterpolator
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.refinement.calibration import Evidence, calibrated_sigma, probabilities
-from hyperspy_stereo.refinement.chain import Posterior
+from hyperspy_stereo.refinement.chain import Posterior, posterior_of
 from hyperspy_stereo.refinement.moves.burgers import Comparison
 from hyperspy_stereo.refinement.objective import State
 from hyperspy_stereo.refinement.tracks import stations_of
@@ -23,7 +23,7 @@ class Line:
     """A line with values for each of its points (n, 3); lengths are in nm.
 
     `likelihood` (2 K,) is that of the `Vectors.candidates` and then of their opposites by the
-    contrast, and `probability` what follows with all other evidence. Both are None if unknown.
+    contrast, and `probability` what follows with all other `evidence`. They are None if unknown.
     """
 
     points: np.ndarray
@@ -32,6 +32,7 @@ class Line:
     support: float = 0.0
     likelihood: np.ndarray | None = None
     probability: np.ndarray | None = None
+    evidence: Evidence | None = None
 
     def densified(self, step: float) -> Line:
         """Return the line with points a scan `step` apart, unless it has about that many."""
@@ -56,6 +57,8 @@ def refined_pieces(
     sigma = calibrated_sigma(of_posterior, as_traced)
     by_start = {comparison.piece.start: comparison for comparison in comparisons}
 
+    by_prior = posterior_of(prior.at_nodes(state.model.foil.bottom), prior.steps).states
+
     pieces = []
     for piece in track.pieces:
         in_piece = (stations >= piece.start - 0.5) & (stations < piece.stop - 0.5)
@@ -69,16 +72,19 @@ def refined_pieces(
             order = int(track.orders[piece.start])
             by_order = posterior.states[piece].sum(axis=(0, 2))
             is_order = prior.orders == order
+            by_sign = by_prior[piece].sum(axis=(0, 2))
+            same_sign = by_sign[np.sign(prior.orders) == np.sign(order)].sum()
             evidence = Evidence(
                 comparison=by_start[piece.start],
                 nodes=nodes,
                 sigma=sigma[piece],
                 order=order,
                 odds=by_order[is_order].sum() / (by_order[~is_order].sum() + 1e-9),
+                sign_probability=same_sign / (by_sign[prior.orders != 0].sum() + 1e-30),
                 thickness=state.model.foil.thickness,
                 explained=state.fit.explained,
             )
-            verdict = evidence.support, *probabilities(evidence, state.problem.vectors)
+            verdict = evidence.support, *probabilities(evidence, state.problem.vectors), evidence
         point_sigma = np.interp(at, numbers[piece], sigma[piece])
         pieces.append(Line(points, point_sigma, line.confidence[in_piece], *verdict))
     return [piece for piece in pieces if len(piece.points) > 1]

@@ -113,7 +113,8 @@ def test_a_start_that_differs_by_rounding_gives_the_same_lines(part, refined):
 
 
 def test_a_line_without_a_vector_lists_its_candidates_and_what_decides(refined):
-    np.testing.assert_allclose(refined.match.probability.sum(axis=1), 1, atol=1e-5)
+    np.testing.assert_allclose(refined.match.likelihood.sum(axis=1), 1, atol=1e-5)
+    assert (refined.match.probability.sum(axis=1) < 1 + 1e-5).all()
     unsure = refined.replaced()
     unsure.burgers = np.full(refined.points.shape, np.nan)
     table = unsure.line_table().dropna(subset="g_dot_b")

@@ -1,0 +1,44 @@
+"""The probabilities that the regressions give to the vectors of a line."""
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.refinement.beams import Row
+from hyperspy_stereo.refinement.calibration import Evidence, probabilities
+from hyperspy_stereo.refinement.moves.burgers import Comparison
+from hyperspy_stereo.refinement.vectors import Vectors
+
+N_NODES = 12
+NICKEL = FoilOrientation("Ni", (0, 3, 2), (2, 0, 0))  # g.b is +1 or -1 for all that it shows
+
+
+def of_both_signs(support, sign_probability):
+    """Return the probabilities of the fitted g.b and of its opposite."""
+    vectors = Vectors(NICKEL, Row.of_foil(NICKEL, 200))
+    numbers = np.arange(len(vectors.candidates))
+    energies = np.full((1, len(numbers)), 50.0)
+    misfits = np.repeat(-support * energies[..., None] / N_NODES, N_NODES, axis=2)
+    evidence = Evidence(
+        comparison=Comparison(slice(0, N_NODES), numbers, misfits, energies),
+        nodes=np.linspace((0, 0, 0), (90, 20, 60), N_NODES),
+        sigma=np.full(N_NODES, 8.0),
+        order=1,
+        odds=100.0,
+        sign_probability=sign_probability,
+        thickness=150.0,
+        explained=0.6,
+    )
+    return probabilities(evidence, vectors)[1].reshape(2, -1).sum(axis=1)
+
+
+def test_a_line_that_the_scan_doubts_does_not_get_the_opposite_sign():
+    fitted, opposite = of_both_signs(support=0.05, sign_probability=0.01)
+    assert fitted < 0.15
+    assert opposite <= fitted + 1e-9
+
+
+def test_a_sign_is_surer_if_the_network_has_seen_it_too():
+    agreed, disputed = of_both_signs(1.0, 0.999), of_both_signs(1.0, 0.01)
+    assert agreed[0] > 0.9 > disputed[0]
+    assert agreed.sum() == pytest.approx(1)
