@@ -20,6 +20,7 @@ from hyperspy_stereo.training.recipe.painted import painted_scene
 from hyperspy_stereo.training.recipe.physical import physical_scene
 from hyperspy_stereo.training.recipe.real_grounds import Ground, emptied
 from hyperspy_stereo.training.recipe.scene import Scene
+from hyperspy_stereo.training.recipe.strained import strained_scene
 
 SHARD_SCENES = 16  #: scenes in a shard
 #: arrays of a scene, and how they are stored
@@ -32,7 +33,9 @@ def renderer_of(name: str, grounds: Sequence[Ground] = ()) -> Callable[[int, int
         return physical_scene
     if name == "painted":
         return partial(painted_scene, grounds=grounds)
-    raise ValueError(f"renderer is {name!r}: choose 'physical' or 'painted'.")
+    if name == "strained":
+        return strained_scene
+    raise ValueError(f"renderer is {name!r}: choose 'physical' or 'painted', or 'strained'.")
 
 
 def write_shard(shard: Path, scenes: Sequence[Scene]) -> None:
@@ -72,8 +75,8 @@ def write_shards(
     ----------
     folder : str or Path
         Folder of the store.
-    renderer : {"physical", "painted"}
-        What draws the scenes.
+    renderer : {"physical", "painted", "strained"}
+        What draws the scenes. "strained" paints pile-ups and what resembles dislocations.
     first, count : int
         Seeds ``first`` to ``first + count - 1``; `count` is rounded up to whole shards.
     side : int
