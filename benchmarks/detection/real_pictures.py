@@ -13,7 +13,7 @@ from pathlib import Path
 
 import numpy as np
 
-from hyperspy_stereo import StereoPair
+from hyperspy_stereo import Micrograph
 from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelme_scene
 
@@ -29,7 +29,7 @@ def main() -> None:
     for path in sorted(options.folder.glob("*.json")):
         scene = labelme_scene(path)
         start = time.perf_counter()
-        maps = StereoPair(scene.clean[:1]).detect_dislocations(
+        maps = Micrograph(scene.clean[0]).detect_dislocations(
             weights=options.weights, show_progressbar=False
         )
         took = (time.perf_counter() - start) / scene.clean[0].size * 1e6

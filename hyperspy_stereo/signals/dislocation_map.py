@@ -197,6 +197,28 @@ class DislocationMap(ViewStack):
         self._check_images(1)
         return _probabilities(np.asarray(self._views_array())) > level
 
+    def doubtful_mask(self) -> np.ndarray:
+        """Pixels of :meth:`mask` whose length should not be trusted, (V, H, W) bool.
+
+        These are lines in fine arrays, where faint neighbours are missed, and lines that may be
+        slip traces or fringes. The second kind is marked well only after the second look that a
+        :class:`Micrograph` gets.
+
+        Examples
+        --------
+        >>> array = np.zeros((64, 64))
+        >>> array[8:56:6, 8:56] = 1
+        >>> bool(DislocationMap(array).doubtful_mask()[0, 32, 32])
+        True
+        """
+        from hyperspy_stereo.lines.detection.trust import find_doubtful
+
+        masks, boundaries = self.mask(), self.attached("boundary")
+        if boundaries is None:
+            boundaries = np.zeros(masks.shape)
+        views = zip(masks, boundaries, strict=True)
+        return np.array([np.logical_or(*find_doubtful(*view, threshold=0.5)) for view in views])
+
     def reconstruct(
         self,
         disparity_range: tuple[float, float] | None = None,

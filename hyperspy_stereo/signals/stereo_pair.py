@@ -341,8 +341,9 @@ class StereoPair(ViewStack):
             Whether to show a bar after two seconds. By default HyperSpy's preference.
         **settings
             "unet", to :func:`hyperspy_stereo.lines.detection.neural_detector.unet_probability`:
-            ``augment=True`` makes more passes, slower and a little better; ``scales``,
-            ``device``. "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
+            ``augment=True`` makes more passes, slower and a little better; ``second_look=True``
+            traces pile-ups and removes slip traces; ``scales``, ``device``.
+            "ridge", to :func:`hyperspy_stereo.image.ridge_detector.ridge_probability`:
             ``polarity="bright"`` for dark-field images, ``sensitivity``, ``sigmas``.
 
         Returns

@@ -62,7 +62,7 @@ def _parser() -> argparse.ArgumentParser:
 
     add = command("shards", "recipe.shards.write_shards", "draw scenes to train on into shards")
     add("--out", dest="folder", required=True, help="folder of the store of scenes")
-    add("--renderer", choices=("physical", "painted"), required=True)
+    add("--renderer", choices=("physical", "painted", "strained"), required=True)
     add("--first", type=int, required=True, help="seed of the first scene")
     add("--count", type=_count, required=True, help="number of scenes")
     add("--side", type=_count, default=384, help="side of a scene, px")
@@ -116,6 +116,7 @@ def _parser() -> argparse.ArgumentParser:
         if name == "export":
             add("--data", **drawn)
             add("--blend", metavar="WEIGHTS", help="weights that make up a third of the result")
+            add("--second-look", action="store_true", help="calibrate it on strained foils")
     add = command(
         "calibrate-detector",
         "export.calibrate_detector",

@@ -23,7 +23,7 @@ from hyperspy_stereo.training.columns.train import build as build_columns
 from hyperspy_stereo.training.config import CONFIGS, EngineSettings, config_from, load_config
 from hyperspy_stereo.training.detector.config import DetectorConfig
 from hyperspy_stereo.training.detector.train import build as build_detector
-from hyperspy_stereo.training.detector.validation import calibration_of
+from hyperspy_stereo.training.detector.validation import calibrate_second_look, calibration_of
 from hyperspy_stereo.training.engine import load_state
 from hyperspy_stereo.training.light_field.train import LightFieldConfig, run_folders
 from hyperspy_stereo.training.matcher.train import MatcherConfig
@@ -42,6 +42,7 @@ def export_detector(
     data: str | Path = "training_data",
     scenes: int = 24,
     blend: str | Path | None = None,
+    second_look: bool = False,
 ) -> Path:
     """Turn a snapshot of a detector's run into weights with a JSON file and a model card.
 
@@ -63,6 +64,8 @@ def export_detector(
     blend : str or Path, optional
         Weights that the run began with. They make up a third of the result, which then forgets
         less of what they knew.
+    second_look : bool
+        Calibrate the network for the second look at single images, on strained foils.
 
     Returns
     -------
@@ -90,7 +93,10 @@ def export_detector(
     info["training"]["curve"] = curve
     info["data"] = _read(folder, "data.json")
     picture = folder / "reliability.png"
-    info |= calibration_of(state, info, config.validation, data, scenes, picture)
+    if second_look:
+        info |= {"second_look": True, **calibrate_second_look(state, info)}
+    else:
+        info |= calibration_of(state, info, config.validation, data, scenes, picture)
     return _write_detector(to, state, info)
 
 
@@ -108,7 +114,10 @@ def calibrate_detector(
             "`python -m hyperspy_stereo.training export` can be calibrated."
         )
     settings = config_from(info["config"], DetectorConfig).validation
-    info |= calibration_of(state, info, settings, data, scenes)
+    if info.get("second_look"):
+        info |= calibrate_second_look(state, info)
+    else:
+        info |= calibration_of(state, info, settings, data, scenes)
     return _write_detector(to or file_of(weights, "detector").parent, state, info)
 
 

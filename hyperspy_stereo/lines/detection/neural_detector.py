@@ -24,6 +24,12 @@ from hyperspy_stereo.lines.detection.detector_weights import (
     weights_name,
 )
 from hyperspy_stereo.lines.detection.line_width import line_width
+from hyperspy_stereo.lines.detection.second_look import (
+    ENLARGEMENT,
+    SECOND_WEIGHTS,
+    equalise_contrast,
+    merge_looks,
+)
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 
@@ -175,6 +181,7 @@ def unet_probability(
     device: str | None = None,
     straight_boundaries: bool = True,
     bundles: bool = True,
+    second_look: bool = False,
 ) -> Maps:
     """Calibrated probabilities of dislocation lines and of boundaries in one view.
 
@@ -208,6 +215,10 @@ def unet_probability(
     bundles : bool, default True
         Look once more, enlarged, at what may be the fringes of a fault, in case it is a bundle of
         lines. Only with ``scales="auto"``. Takes up to half of the time where there are many.
+    second_look : bool, default False
+        Let a second network, trained on strained foils, see the view enlarged. It traces fine
+        arrays such as pile-ups, and removes lines that are slip traces or fringes. Only with
+        ``scales="auto"``. A ``Micrograph`` turns it on by default.
 
     Returns
     -------
@@ -323,13 +334,26 @@ def unet_probability(
         )
         if bundles:
             line, boundary = with_bundles(line, boundary, closer)
-    line = np.where(live, calibrated(line, tables[0]), 0).astype(np.float32)
-    boundary = np.where(live, calibrated(boundary, tables[1]), 0).astype(np.float32)
+    line, boundary = calibrated(line, tables[0]), calibrated(boundary, tables[1])
+    if second_look and factors is None:
+        enlarged = resized(image, shape_at(factor * ENLARGEMENT))
+        line, boundary = merge_looks((line, boundary), look_again(enlarged, SECOND_WEIGHTS, device))
+    line = np.where(live, line, 0).astype(np.float32)
+    boundary = np.where(live, boundary, 0).astype(np.float32)
     if straight_boundaries:
         through = through_lines(line, boundary)
         boundary = np.where(through, np.maximum(line, boundary), boundary)
         line = np.where(through, 0, line)
     return line, boundary
+
+
+def look_again(image: np.ndarray, weights: str | os.PathLike, device: str | None = None) -> Maps:
+    """Return the calibrated probabilities of lines and boundaries from a second look's network."""
+    network, info = _detector(weights, device)
+    channels = normalised(equalise_contrast(image))
+    line, boundary = in_tiles(network, channels, multiple=network.multiple)
+    line_table, boundary_table = _calibrations(info)
+    return calibrated(line, line_table), calibrated(boundary, boundary_table)
 
 
 def detector_info(

@@ -10,6 +10,7 @@ from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.lines.detection.line_width import line_width
+from hyperspy_stereo.lines.detection.second_look import parallel_density
 
 
 @dataclass(frozen=True)
@@ -27,6 +28,14 @@ class TrustLimits:
 
 
 LIMITS = TrustLimits()
+
+MIN_BOUNDARY_PROBABILITY = 0.3  # from which a line may be a trace or a fringe
+ARRAY_SIGMA_PX = 8.0
+MIN_ARRAY_DENSITY = 0.09  # 1/px: parallel lines closer than 11 px
+MAX_DOUBTFUL_FRACTION = 0.3  # of the length of lines
+# Lower than `least_certainty`, which the mottle of most real foils fails on its own.
+MIN_MICROGRAPH_CERTAINTY = 0.4
+CLUSTER_GAP_PX = 15
 
 
 @dataclass(frozen=True)
@@ -118,8 +127,31 @@ def line_statistics(
     )
 
 
-def warnings_for(image: ArrayLike, probability: ArrayLike, threshold: float = 0.5) -> list[str]:
-    """Reasons not to trust the detection in a view; the arguments are those of `line_statistics`.
+def find_doubtful(
+    probability: np.ndarray, boundary: np.ndarray, threshold: float
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return the pixels of lines that are in fine arrays, and those that may be look-alikes."""
+    is_line = probability > threshold
+    density = parallel_density(is_line.astype(np.float32), ARRAY_SIGMA_PX)
+    in_array = is_line & (density > MIN_ARRAY_DENSITY)
+    return in_array, is_line & ~in_array & (boundary > MIN_BOUNDARY_PROBABILITY)
+
+
+def warnings_for(
+    image: ArrayLike,
+    probability: ArrayLike,
+    threshold: float = 0.5,
+    boundary: ArrayLike | None = None,
+) -> list[str]:
+    """Reasons not to trust the detection in a view.
+
+    Parameters
+    ----------
+    image, probability, threshold
+        As in `line_statistics`.
+    boundary : (H, W) array_like, optional
+        Probability of boundaries after a second look. With it, pile-ups and lines that may be
+        slip traces or fringes are reported, with their position.
 
     Returns
     -------
@@ -158,13 +190,39 @@ def warnings_for(image: ArrayLike, probability: ArrayLike, threshold: float = 0.
             f"{100 * found.covered:.0f} % of the view lies within 4 px of a line: lines that lie "
             "so densely merge, and their matches are uncertain. Magnify more, or look at a part."
         )
-    if found.certainty < LIMITS.least_certainty:
+    min_certainty = LIMITS.least_certainty
+    if boundary is not None:
+        min_certainty = MIN_MICROGRAPH_CERTAINTY
+        messages += _doubtful_parts(np.asarray(probability), np.asarray(boundary), threshold)
+    if found.certainty < min_certainty:
         messages.append(
             f"the detection is uncertain (expected F1 of pixels {found.certainty:.2f}, "
-            f"{LIMITS.least_certainty:g} are needed): check the map with plot_overlay() before it "
+            f"{min_certainty:g} are needed): check the map with plot_overlay() before it "
             "is used."
         )
     return messages
+
+
+def _doubtful_parts(probability: np.ndarray, boundary: np.ndarray, threshold: float) -> list[str]:
+    """Say where the density cannot be trusted, if that concerns much of the length."""
+    centre = skeletonize(probability > threshold)
+    in_array, look_alike = find_doubtful(probability, boundary, threshold)
+    doubtful = centre & (in_array | look_alike)
+    if doubtful.sum() <= MAX_DOUBTFUL_FRACTION * centre.sum():
+        return []
+    clusters, _ = ndi.label(ndi.maximum_filter(doubtful, CLUSTER_GAP_PX))
+    largest = np.bincount(clusters[doubtful]).argmax()
+    y, x = np.nonzero(doubtful & (clusters == largest))
+    causes = (
+        (in_array[centre].mean(), "is in fine arrays, whose faint lines are missed"),
+        (look_alike[centre].mean(), "may be slip traces or fringes"),
+    )
+    facts = [f"{100 * part:.0f} % of the length {cause}" for part, cause in causes if part >= 0.01]
+    return [
+        f"the detection is uncertain, above all at x {x.min()} to {x.max()} and y {y.min()} to "
+        f"{y.max()} px: {', and '.join(facts)}. The density can be off by half. doubtful_mask() "
+        "marks these lines; crop them off, or count them by eye."
+    ]
 
 
 def _lost_lines(image: np.ndarray) -> list[str]:

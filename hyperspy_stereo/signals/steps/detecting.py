@@ -34,7 +34,15 @@ if TYPE_CHECKING:
 
 DEFAULT_METHOD = "unet"
 OPTIONS = {
-    "unet": ("augment", "bundles", "device", "scales", "straight_boundaries", "weights"),
+    "unet": (
+        "augment",
+        "bundles",
+        "device",
+        "scales",
+        "second_look",
+        "straight_boundaries",
+        "weights",
+    ),
     "ridge": ("polarity", "sensitivity", "sigmas"),
 }
 SHORT = 2.0  # s, below which no progress is shown
@@ -84,7 +92,8 @@ def detected(
             maps = np.stack(dask.compute(*tasks, scheduler="threads", num_workers=workers), axis=1)
         rows = slice(None) if len(compared) == 1 else rows_without_strips(looked_at)
         if method == "unet":  # what the limits are read from are calibrated probabilities
-            _warn(looked_at[:, rows], maps[0][:, rows], record["threshold"], groups)
+            boundaries = maps[1][:, rows] if _looked_twice(record) else None
+            _warn(looked_at[:, rows], maps[0][:, rows], boundaries, record["threshold"], groups)
     if groups is not None:
         maps = maps[:, groups.nearest]
         record = {**record, "seen_from": groups.means(pair.incidence)[groups.nearest]}
@@ -168,13 +177,24 @@ def warn_of_views(maps: ViewStack) -> None:
     groups = dense_groups(maps)
     if groups is not None:
         images, lines = groups.means(images), lines[np.unique(groups.nearest, return_index=True)[1]]
-    level = float(maps.metadata.Stereo.Detection.threshold)
-    _warn(images, lines, level, groups, stacklevel=5)
+    detection = dict(maps.metadata.Stereo.Detection)
+    level = float(detection["threshold"])
+    boundaries = maps.attached("boundary")
+    if boundaries is None or groups is not None or not _looked_twice(detection):
+        _warn(images, lines, None, level, groups, stacklevel=5)
+    else:
+        _warn(images, lines, boundaries[:, rows], level, groups, stacklevel=5)
+
+
+def _looked_twice(settings: dict) -> bool:
+    """Whether a detection with these settings had a second look."""
+    return bool(settings.get("second_look")) and isinstance(settings.get("scales", "auto"), str)
 
 
 def _warn(
     views: np.ndarray,
     lines: np.ndarray,
+    boundaries: np.ndarray | None,
     threshold: float,
     groups: ViewGroups | None,
     stacklevel: int = 4,
@@ -186,9 +206,10 @@ def _warn(
 
     reasons: dict[str, list[int]] = {}
     for number, (view, probability) in enumerate(zip(views, lines, strict=True)):
+        boundary = None if boundaries is None else boundaries[number]
         if groups is not None:
             number = int((groups.nearest == number).argmax())
-        for reason in warnings_for(view, probability, threshold):
+        for reason in warnings_for(view, probability, threshold, boundary):
             reasons.setdefault(reason, []).append(number)
     for reason, numbers in reasons.items():
         named = ", ".join(str(number) for number in numbers)
