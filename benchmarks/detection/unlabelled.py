@@ -13,7 +13,7 @@ import warnings
 from pathlib import Path
 
 from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights, thresholds
-from hyperspy_stereo.lines.detection.neural_detector import unet_probability
+from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelme_scene
 
@@ -21,7 +21,7 @@ N_LABELLED = 5
 
 
 def print_scores(title, weights, files):
-    strict, _ = thresholds(DetectorWeights.DEFAULT.info)  # adapting keeps the thresholds
+    strict, _ = thresholds(detector_info(weights)[1])
     scores = []
     for scene in map(labelme_scene, files):
         line, _ = unet_probability(scene.clean[0], weights)

@@ -25,6 +25,7 @@ from hyperspy_stereo.training.detector.masking import (
     model_labelled,
     unlabelled_images,
 )
+from hyperspy_stereo.training.detector.refitting import add_mottle, refit_levels
 from hyperspy_stereo.training.detector.train import batches_of, inventory, loss_of, started
 from hyperspy_stereo.training.engine import Batch, load_state, train
 from hyperspy_stereo.training.evaluation.scores import line_scores
@@ -36,11 +37,14 @@ from hyperspy_stereo.training.recipe.shards import write_shard
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
 
-SHARE = 0.5  # of the user's pictures; painted ones keep what the network knew
+SHARE = 0.5  # of the user's pictures; on painted ones the network is to answer as before
 #: Unlabelled images stay in the training, lest a few labels undo what they taught.
 SHARES_WITH_UNLABELLED = {"mine": 0.35, "unlabelled": 0.35, "painted": 0.3}
 PAINTED = 64  # scenes
-LOSS = LossWeights(line_bce=0.5, line_dice=1.0, boundary_bce=0.5)
+CROP_PX = 160
+#: Of the way from the starting weights to the trained ones (M. Wortsman et al., CVPR 2022).
+ADAPTED_FRACTION = 0.5
+LOSS = LossWeights(line_bce=0.5, line_dice=1.0, boundary_bce=0.5, rehearsal=20.0)
 
 
 @dataclass(frozen=True)
@@ -81,8 +85,10 @@ def adapt(
 ) -> AdaptedDetector:
     """Fine-tune a detector on labelled pictures from one's own microscope.
 
-    The last picture is held out at first, to measure how much the others have helped; then it is
-    trained on, too.
+    The last picture is held out at first, to measure how much the others have helped; then the
+    training is repeated with all. On simulated images the network is held to its earlier answers,
+    and the result is averaged with the starting weights. Calibration and threshold are fitted
+    anew, so that simulated images of other kinds show the same lines as before.
 
     Parameters
     ----------
@@ -94,7 +100,7 @@ def adapt(
     weights : DetectorWeights, str or path, optional
         Weights to start from; by default the shipped detector.
     steps : int
-        Steps of 8 crops, both before and after the test: about two minutes each time on two cores.
+        Steps of 8 crops, both before and after the test: about a minute each time.
     show_progressbar : bool
     unlabelled : sequence of arrays, signals or paths, optional
         Further images of the same microscope. The detector is first trained for `steps` more
@@ -118,7 +124,7 @@ def adapt(
     scenes = [_scene(label) for label in labels]
     images = [] if unlabelled is None else unlabelled_images(unlabelled)
     name = weights_name(weights)
-    _, info = load_weights(name, "detector")
+    start_state, info = load_weights(name, "detector")
     same = ("architecture", "calibration", "thresholds")
     about: dict[str, Any] = {key: info[key] for key in same if key in info}
     about |= {"name": Path(to).stem, "version": "1", "kind": "detector"}
@@ -132,7 +138,9 @@ def adapt(
             validate_every=steps,
         ),
         model=ModelSettings(tuple(info["architecture"]["widths"])),
-        data=DataSettings({"mine": SHARE, "painted": 1 - SHARE}),
+        data=DataSettings(
+            {"mine": SHARE, "painted": 1 - SHARE}, size=CROP_PX, rehearsed=("painted",)
+        ),
         loss=LOSS,
         start=name,
         keep_norms=True,
@@ -145,7 +153,7 @@ def adapt(
         tqdm(total=n_steps, unit="step", disable=not show_progressbar) as bar,
     ):
         folder = Path(temporary)
-        painted = [painted_scene(training_seed(5_400_000 + n)) for n in range(PAINTED)]
+        painted = [_rehearsal_scene(training_seed(5_400_000 + n)) for n in range(PAINTED)]
         guessed: list[Scene] = []
         if images:
             shown = tqdm(images, "Unlabelled images", leave=False, disable=not show_progressbar)
@@ -159,11 +167,25 @@ def adapt(
             mine = [_at_detection_scale(scene) for scene in used]
             stores = {"mine": mine, "painted": painted, "unlabelled": guessed}
             state = _trained(config, stores, folder / f"round{number}", number, bar)
-            path = save_weights(to, state, about)
+            state = _blend(start_state, state)
+            refitted = refit_levels(state, about, used, name)
+            path = save_weights(to, state, about | refitted)
             if len(rounds) == 2 and number == 0:
                 before, after = (_f1(scenes[-1], each) for each in (name, path))
-                config = replace(config, start=str(path))
     return AdaptedDetector(path, before, after)
+
+
+def _blend(start: dict[str, Any], trained: dict[str, Any]) -> dict[str, Any]:
+    """Return weights between two sets, which keep most of what either does well."""
+    return {
+        key: start[key].lerp(tensor, ADAPTED_FRACTION) if tensor.is_floating_point() else tensor
+        for key, tensor in trained.items()
+    }
+
+
+def _rehearsal_scene(seed: int) -> Scene:
+    scene = painted_scene(seed)
+    return replace(scene, clean=add_mottle(scene.clean, np.random.default_rng(seed)))
 
 
 def _trained(

@@ -1,6 +1,7 @@
 """A few labelled pictures improve a detector, and a held-out one says by how much."""
 
 import json
+from functools import partial
 
 import numpy as np
 import pytest
@@ -8,9 +9,11 @@ from safetensors.numpy import load_file
 from skimage.io import imsave
 
 from hyperspy_stereo import StereoPair
-from hyperspy_stereo.training.detector import adapting, masking
+from hyperspy_stereo.training.config import CRUDE
+from hyperspy_stereo.training.detector import adapting, masking, refitting
 from hyperspy_stereo.training.recipe.labels import labelled_pair
 from hyperspy_stereo.training.recipe.painted import painted_scene
+from hyperspy_stereo.weights import load_weights, save_weights
 
 
 def picture(seed):
@@ -27,10 +30,9 @@ def quick(monkeypatch):
     monkeypatch.setattr(adapting, "PAINTED", 2)
     monkeypatch.setattr(adapting.os, "cpu_count", lambda: 1)  # threads slow a tiny network down
     monkeypatch.setattr(adapting, "painted_scene", lambda seed: painted_scene(seed, side=96))
-    monkeypatch.setattr(adapting, "DataSettings", lambda shares: DATA(shares, batch=2, size=64))
-
-
-DATA = adapting.DataSettings
+    monkeypatch.setattr(adapting, "DataSettings", partial(adapting.DataSettings, batch=2))
+    monkeypatch.setattr(adapting, "CROP_PX", 64)
+    monkeypatch.setattr(refitting, "N_OTHER_IMAGES", 2)
 
 
 def test_wide_lines_are_learned_at_the_size_at_which_they_are_detected():
@@ -106,3 +108,23 @@ def test_unlabelled_images_are_checked_before_any_training():
     ):
         with pytest.raises(ValueError, match=message):
             masking.unlabelled_images(bad)
+
+
+def test_the_refitted_threshold_undoes_a_general_eagerness(tmp_path, monkeypatch):
+    monkeypatch.setattr(refitting, "N_OTHER_IMAGES", 3)
+    state, info = load_weights("detector-lines-2", "detector")
+    about = {key: info[key] for key in ("name", "version", "kind", "architecture")}
+    levels = {key: info[key] for key in ("calibration", "thresholds")}
+    eager = state | {"head.0.bias": state["head.0.bias"] + 2}
+    scene = painted_scene(5_400_100, side=192)
+    refitted = refitting.refit_levels(eager, about | levels, [scene], "detector-lines-2")
+    views = np.stack([refitting._simulate_other_image(seed)[0] for seed in CRUDE[350:356]])
+
+    def length(weights):
+        maps = StereoPair(views).detect_dislocations(weights=weights, show_progressbar=False)
+        return sum(maps.measure(view=view).total_length for view in range(len(views)))
+
+    stale = save_weights(tmp_path / "stale.safetensors", eager, about | levels)
+    fresh = save_weights(tmp_path / "fresh.safetensors", eager, about | refitted)
+    shipped = length(None)
+    assert abs(length(fresh) - shipped) < 0.5 * abs(length(stale) - shipped)
