@@ -26,7 +26,7 @@ SUBJECTS = {
         "patterns",
         "demo-scan",
     ],
-    "detection": ["real-pictures", "unlabelled"],
+    "detection": ["real-pictures", "people-labels", "adapting", "unlabelled"],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
     "columns": ["accuracy", "real-images", "regions", "interstitials", "shapes", "platinum"],
     "topology": [],
