@@ -94,7 +94,7 @@ def test_default_method_is_the_one_constant(pair, tiny_detector):
         (
             {"method": "unet", "colour": 1},
             TypeError,
-            "there are augment, bundles, device, scales, straight_boundaries, weights",
+            "there are augment, bundles, device, scales, second_look, straight_boundaries, weights",
         ),
         ({"method": "unet", "weights": "no-such-weights"}, ValueError, "no weights named"),
         ({"method": "unet", "weights": "model.pt"}, ValueError, "pickle"),
