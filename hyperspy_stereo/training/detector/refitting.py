@@ -45,7 +45,7 @@ def refit_levels(
     others = [_simulate_other_image(seed) for seed in CRUDE[300 : 300 + N_OTHER_IMAGES]]
     labelled = [(scene.clean[0], scene.label[0]) for scene in scenes]
     with tempfile.TemporaryDirectory() as folder:
-        uncalibrated = info | {"calibration": {}}
+        uncalibrated: dict[str, Any] = info | {"calibration": {}}
         weights = save_weights(Path(folder) / "raw.safetensors", state, uncalibrated)
         raw_labelled = _detect(labelled, weights)
         raw_others = _detect(others, weights)

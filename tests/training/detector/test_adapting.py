@@ -122,7 +122,9 @@ def test_refitting_brings_a_biased_network_nearer_to_its_earlier_lines(bias, tmp
     views = np.stack([refitting._simulate_other_image(seed)[0] for seed in CRUDE[350:356]])
 
     def length(weights):
-        maps = StereoPair(views).detect_dislocations(weights=weights, show_progressbar=False)
+        # The bias moves the boundaries too, which are not refitted.
+        settings = {"straight_boundaries": False, "show_progressbar": False}
+        maps = StereoPair(views).detect_dislocations(weights=weights, **settings)
         return sum(maps.measure(view=view).total_length for view in range(len(views)))
 
     stale = save_weights(tmp_path / "stale.safetensors", biased, about | levels)
