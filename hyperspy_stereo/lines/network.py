@@ -755,7 +755,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Draw the numbered lines on their image, with arrows for their sense and for g.
 
         The image is the refocused one of a scan, or the left one of a pair. All else is vector
-        graphics in the style of ``rcParams``: ``ax.figure.savefig("lines.pdf")``.
+        graphics in the style of ``rcParams``, when ``ax.figure`` is saved as PDF or SVG.
 
         Parameters
         ----------
