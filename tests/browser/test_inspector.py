@@ -32,7 +32,7 @@ lines = traced.replaced(
     points=traced.points[order], sigma=traced.sigma[order], confidence=traced.confidence[order],
     line_index=np.repeat(np.arange(len(parts)), [len(part) for part in parts]),
 )
-editor = s.inspect(lines, "edits.json", show_progressbar=False)
+editor = s.inspect(lines, "scan_edits.json", show_progressbar=False)
 editor
 """
 # Where things are, as fractions of the two canvases.
