@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import subprocess
@@ -108,6 +109,15 @@ def run(page, number: int, seconds: float = 60.0) -> None:
         ".map(o => o.ename + ': ' + o.evalue)[0]"
     )
     assert not failed, failed
+
+
+def printed(page, number: int):
+    """Run one cell again, and return the JSON that it prints."""
+    page.ask(f"{CELL}[{number}].model.clearExecution()")
+    run(page, number)
+    return json.loads(
+        page.ask(f"[].concat({CELL}[{number}].model.sharedModel.outputs[0].text).join('')")
+    )
 
 
 def run_all(page, seconds: float) -> None:

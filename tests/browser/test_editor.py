@@ -5,7 +5,7 @@ import json
 import numpy as np
 import pytest
 from headless_chromium import difference, first_coloured, settled
-from served_lab import CELL, run
+from served_lab import CELL, printed, run
 
 START = """
 import json, time, warnings
@@ -49,15 +49,6 @@ CAMERA = "[...last_figure.camera.position.toArray(), ...last_figure.camera.quate
 STATUS = "[...document.querySelectorAll('.widget-html-content')]"
 
 
-def printed(page, cell):
-    number = CELLS.index(cell)
-    page.ask(f"{CELL}[{number}].model.clearExecution()")
-    run(page, number)
-    return json.loads(
-        page.ask(f"[].concat({CELL}[{number}].model.sharedModel.outputs[0].text).join('')")
-    )
-
-
 def test_thirty_corrections_keep_the_camera_and_outlive_the_kernel(lab, browser, pictures):
     page = browser.page()
     lab.open(page, CELLS, "editor.ipynb")
@@ -74,7 +65,7 @@ def test_thirty_corrections_keep_the_camera_and_outlive_the_kernel(lab, browser,
     page.send("Input.dispatchMouseEvent", type="mouseWheel", x=x, y=y, deltaX=0, deltaY=-120)
     page.drag((x, y), (x + 30, y + 20))
     settled(page, tuple(box))
-    places = np.array(printed(page, PLACES))
+    places = np.array(printed(page, CELLS.index(PLACES)))
     assert 30 < len(places) < 90
 
     copy = f"{CELL}[0].model.outputs.get(0).data['text/html']"
@@ -89,7 +80,7 @@ def test_thirty_corrections_keep_the_camera_and_outlive_the_kernel(lab, browser,
     assert difference(before, after) > 0.002
     assert page.ask(f"first_canvas === {SCENE} && first_canvas.isConnected")
     assert page.ask(CAMERA) == pytest.approx(camera, abs=1e-3)
-    *counts, lit, seconds = printed(page, STATE)
+    *counts, lit, seconds = printed(page, CELLS.index(STATE))
     assert counts == [114, 30] and lit == 70
     (pictures / "editor_seconds.json").write_text(json.dumps(seconds))
     page.until(f"{copy}.includes('30 corrections')")
@@ -99,6 +90,6 @@ def test_thirty_corrections_keep_the_camera_and_outlive_the_kernel(lab, browser,
     page.until("book.sessionContext.session.kernel.status === 'idle'", 60)
     page.ask(f"{CELL}[0].model.clearExecution()")
     run(page, 0, 180)
-    assert printed(page, STATE)[:2] == [114, 30]
+    assert printed(page, CELLS.index(STATE))[:2] == [114, 30]
     page.ask("book.sessionContext.shutdown().then(() => 0)")
     page.close()

@@ -1,10 +1,8 @@
 """A false join is found and cut by mouse, a line extended and refined, the notebook reopened."""
 
-import json
-
 import numpy as np
 from headless_chromium import difference, first_coloured, settled
-from served_lab import CELL, run
+from served_lab import CELL, printed, run
 
 LAPTOP = (1280, 1100)
 # The traced lines of the demo scan, spoilt in two ways: two lines that cross at different depths
@@ -70,15 +68,6 @@ SCENE = "window.last_figure?.renderer?.domElement"
 TEXTS = "[...document.querySelectorAll('.widget-html-content')]"
 
 
-def printed(page, cell):
-    number = CELLS.index(cell)
-    page.ask(f"{CELL}[{number}].model.clearExecution()")
-    run(page, number)
-    return json.loads(
-        page.ask(f"[].concat({CELL}[{number}].model.sharedModel.outputs[0].text).join('')")
-    )
-
-
 def on_screen(page, element, fractions=(0.5, 0.5)):
     box = np.array(page.box(element))
     return tuple(box[:2] + np.array(fractions) * box[2:])
@@ -99,7 +88,7 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
     run(page, 0, 400)
     page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}")
     first_coloured(page, page.box(SCENE))
-    places, before = printed(page, PLACES), settled(page, page.box(SCENE))
+    places, before = printed(page, CELLS.index(PLACES)), settled(page, page.box(SCENE))
     assert places["selected"] != 0
     assert page.box(SECTION)[0] > sum(page.box(IMAGE)[::2]) - 1  # side by side on a laptop
 
@@ -107,13 +96,13 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
     wait_for_text(page, "Line 0:")
     assert difference(before, settled(page, page.box(SCENE))) > 0.001
     page.picture(None, pictures / "inspector_false_join.png")
-    (jump,) = printed(page, PLACES)["jumps"]
-    assert printed(page, STATE)["is_unchanged"]
+    (jump,) = printed(page, CELLS.index(PLACES))["jumps"]
+    assert printed(page, CELLS.index(STATE))["is_unchanged"]
 
     press(page, "Cut")
     page.click(on_screen(page, SECTION, jump))
     wait_for_text(page, "editor.cut(")
-    x, y = on_screen(page, SECTION, printed(page, PLACES)["on_curve"])
+    x, y = on_screen(page, SECTION, printed(page, CELLS.index(PLACES))["on_curve"])
     page.drag((x, y), (x, y + 25))
     wait_for_text(page, "editor.drag(")
     press(page, "Undo")
@@ -122,13 +111,13 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
     for name in ("short_end", "true_end"):
         page.click(on_screen(page, IMAGE, places[name]))
     wait_for_text(page, "editor.extend(")
-    state = printed(page, STATE)
+    state = printed(page, CELLS.index(STATE))
     assert state["added"] == 1
     assert 1.2 < state["gained"] < 1.5
 
     press(page, "Refine")
     wait_for_text(page, "editor.refine()", 400)
-    state = printed(page, STATE)
+    state = printed(page, CELLS.index(STATE))
     assert state["tools"] == ["cut", "extend", "refine"]
     assert state["is_refined"]
     copy = f"{CELL}[0].model.outputs.get(0).data['text/html']"
@@ -146,7 +135,7 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
 
     page.ask(f"{CELL}[0].model.clearExecution()")
     run(page, 0, 600)
-    again = printed(page, STATE)
+    again = printed(page, CELLS.index(STATE))
     assert again["tools"] == state["tools"]
     np.testing.assert_allclose(again["points"], state["points"], atol=1e-3)
     page.ask("book.sessionContext.shutdown().then(() => 0)")
