@@ -12,6 +12,7 @@ import numpy as np
 from scipy import fft, ndimage
 
 from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.threads import in_threads
 
 BEYOND_BAND_MRAD = 8.0  # how far the rows reach past its edges; further out lines show faintly
 MIN_ROW_PITCH_MRAD = 2.4  # a rocking curve has no finer detail, and more rows cost time
@@ -135,17 +136,18 @@ def merge_views(
     parallax = np.multiply.outer(incidence @ along, along) / step * (weights > 0)[..., None]
     shifts = incidence * defocus / step * (weights > 0)[..., None]
 
-    images, coverage = [], []
-    for row in range(counts.shape[1]):
+    def merged(row: int) -> np.ndarray:
         excess = (counts[:, row] - levels[:, row, None, None]) / levels[:, row].sum()
         # Slow changes stay where they are: moved, they would leave a step at the border.
         slow = ndimage.gaussian_filter(excess, (0, SLOW_PX, SLOW_PX), mode="nearest")
         detail = _focused_sum(excess - slow, shifts[:, row], parallax[:, row], depths)
-        images.append(detail + slow.sum(axis=0))
-        coverage.append(_coverage(weights[:, row], shifts[:, row], depths.shape))
-    contrast = np.array(images)
+        return detail + slow.sum(axis=0)
+
+    rows = range(counts.shape[1])
+    contrast = np.array(in_threads(merged, rows))
+    coverage = [_coverage(weights[:, row], shifts[:, row], depths.shape) for row in rows]
     return BandViews(
-        contrast=np.ascontiguousarray(contrast.reshape(len(images), -1).T, np.float32),
+        contrast=np.ascontiguousarray(contrast.reshape(len(rows), -1).T, np.float32),
         noise=_noise(contrast),
         coverage=np.ascontiguousarray(np.transpose(coverage), np.float32),
         shape=depths.shape,

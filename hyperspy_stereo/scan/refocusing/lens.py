@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 import numpy as np
 from scipy import fft, ndimage
+from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.scan.light_field import N_ROWS
 
@@ -51,6 +52,7 @@ class Lens:
         }
 
 
+@threadpool_limits.wrap(limits=1, user_api="blas")  # its matrices are too small for more
 def measure_lens(
     contrast: np.ndarray, incidence: np.ndarray, rows: np.ndarray | None = None
 ) -> Lens:
