@@ -29,8 +29,8 @@ from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.truth import to_scan_frame
 
 FOLDER = Path("training_data/proving_ground")
-HALVES = {"development": 66_100, "frozen": 66_200, "empty": 66_300}  # their seeds
-FOILS_PER_KIND, N_EMPTY_FOILS = 4, 20
+HALVES = {"development": 66_100, "frozen": 66_200, "empty": 66_300, "clean": 66_500}  # their seeds
+FOILS_PER_KIND, N_OTHER_FOILS = 4, 20
 SCAN_SHAPE, DETECTOR_SHAPE = (72, 96), (40, 40)
 SLICE_THICKNESS_NM = 3.0
 Range = tuple[float, float]
@@ -53,6 +53,7 @@ class Kind:
     focus_above: Range = (50, 160)  # nm
     spherical: Range = (-0.008, 0.008)  # mm
     astigmatism: Range = (3, 10)  # nm
+    dirt: Range = (0.008, 0.025)  # relative standard deviation of the absorption on each face
 
 
 KINDS = {
@@ -83,23 +84,31 @@ KINDS = {
         density=(0.8e-4, 1.5e-4),
     ),
 }
+# The best that a laboratory can do. Without such scans, probabilities near 1 would be extrapolated.
+CLEAN = Kind(
+    crystals=(*Kind.crystals, "Fe"),
+    convergence_angle=(50, 75),
+    dose=(25_000, 60_000),
+    density=(0.6e-4, 1.6e-4),
+    dirt=(0.001, 0.006),
+)
 
 
 def scan_paths(half: str, folder: Path = FOLDER, n_scans: int | None = None) -> list[Path]:
-    """Return the files of the truth of one half, or of the "empty" foils; simulate missing ones.
+    """Return the files of the truth of one half, or of the "empty" or the "clean" foils.
 
-    The kinds take turns, so that the first `n_scans` are a sample of them.
+    Missing ones are simulated. The kinds take turns, so that the first `n_scans` are a sample.
     """
     if half not in HALVES:
         raise ValueError(f"{half!r} is no part of the proving ground: choose from {list(HALVES)}.")
-    kinds = list(KINDS)
-    count = N_EMPTY_FOILS if half == "empty" else FOILS_PER_KIND * len(kinds)
+    kinds = list(({"clean": CLEAN} if half == "clean" else KINDS).items())
+    count = N_OTHER_FOILS if half in ("empty", "clean") else FOILS_PER_KIND * len(kinds)
     paths = []
     for number in range(min(count, n_scans or count)):
-        name = kinds[number % len(kinds)]
+        name, kind = kinds[number % len(kinds)]
         path = folder / half / f"{name}_{number // len(kinds)}.json"
         if not path.exists():
-            kind = replace(KINDS[name], density=(0, 0)) if half == "empty" else KINDS[name]
+            kind = replace(kind, density=(0, 0)) if half == "empty" else kind
             counts, truth = simulated_scan(HALVES[half] + number, kind)
             path.parent.mkdir(parents=True, exist_ok=True)
             np.savez(
@@ -156,7 +165,7 @@ def simulated_scan(
         rng.uniform(*kind.density),
         rng.uniform(*kind.tilt),
     )
-    foil = replace(with_random_preparation(rng, foil), dirt=log_uniform(rng, 0.008, 0.025))
+    foil = replace(with_random_preparation(rng, foil), dirt=log_uniform(rng, *kind.dirt))
 
     rotation, radius = rng.uniform(-180, 180), rng.uniform(13, 16)
     centre, descan = disc_motion(shape, DETECTOR_SHAPE, None, None, rng)

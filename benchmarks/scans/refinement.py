@@ -10,7 +10,8 @@ frozen    Before and after, on a half of the proving ground: `depth`, `right`, `
           signed value, and the fraction of the given values that are right. Last, the relative
           error of the thickness, and then how often values of a stated probability are right.
 calibration
-          The regressions of refinement/calibration.py, fitted to the development half.
+          The regressions of refinement/calibration.py, fitted to the development half and to the
+          clean foils.
 controls  How often a warning tells lines that do not belong to a scan.
 rounding  How many lines keep their g.b and b when the start is changed by 1e-5 nm.
 speed     Seconds on all cores and on one, and peak memory, by the size of the scan.
@@ -302,7 +303,9 @@ def main() -> None:
         elif subject == "controls":
             controls(scan_paths("frozen", options.folder, options.scenes))
         elif subject == "calibration":
-            calibration(scan_paths("development", options.folder, options.scenes))
+            halves = "development", "clean"
+            by_half = [scan_paths(half, options.folder, options.scenes) for half in halves]
+            calibration([path for paths in by_half for path in paths])
         elif subject == "rounding":
             rounding(scan_paths("frozen", options.folder, options.scenes))
         else:
