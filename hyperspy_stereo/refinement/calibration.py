@@ -2,18 +2,23 @@
 
 The posterior of the fit is too sure, as the model lacks free faces, anisotropy, other bands and
 dirt. So its figures only enter regressions, which ``python -m benchmarks scans refinement
-calibration`` fits to the development half; its subject ``frozen`` shows how they hold on the other.
-A value counts as right if it is so for 70 % of its line, at the line's true depth.
+calibration`` fits to the development half and to clean foils; its subject ``frozen`` shows how they
+hold on the other half. A value counts as right if it is so for 70 % of its line, at its true depth.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 import numpy as np
 from scipy.special import expit, logit, softmax
 
-from hyperspy_stereo.crystallography.likelihood import energy_likelihood, glide_likelihood
+from hyperspy_stereo.crystallography.likelihood import (
+    Candidate,
+    energy_likelihood,
+    glide_likelihood,
+)
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.refinement.moves.burgers import Comparison
 from hyperspy_stereo.refinement.prior import SIDEWAYS_SIGMA_NM
@@ -21,9 +26,10 @@ from hyperspy_stereo.refinement.vectors import Vectors
 
 SIGMA_FACTORS = (1.0, 0.75)  # of the posterior's and the traced sigma, which add in quadrature
 THICKNESS_FACTOR, THICKNESS_ERROR = 1.03, 0.15  # on that of the U-Net, and its relative sigma
+TRUSTED_MATCH = 0.6  # explained fraction; with less, lines often settle on a wrong fringe
 # Logistic regressions: a constant, and the factors of `order_features` and of `vector_features`.
-ORDER_FIT = (-9.53, 0.5, 3.65, -0.95, -2.69, 3.18, 0.21)
-VECTOR_FIT = (-8.98, 1.99, 0.55, 1.37, 2.93, 4.74)
+ORDER_FIT = (-7.5, 2.9, 0.72, -1.3, -1.23, 1.39, 0.17)
+VECTOR_FIT = (-4.31, 1.91, 0.84, 1.59, -0.55, -0.42)
 MIN_SIGN_PROBABILITY = 1e-4  # the U-Net is never surer of a sign
 VECTOR_MODEL_ERROR = 0.02  # fraction of a line's contrast that changes a likelihood by a factor e
 
@@ -34,8 +40,9 @@ class Evidence(NamedTuple):
     comparison: Comparison
     nodes: np.ndarray  # (m, 3), nm
     sigma: np.ndarray  # (m,), nm
+    move: float  # mean distance in depth from where it was traced, nm
+    height: float  # mean, above the exit face, nm
     order: int  # its g.b
-    odds: float  # of that g.b against all others, in the posterior
     sign_probability: float  # of its sign, by the U-Net alone
     thickness: float  # of the foil, nm
     explained: float  # by all lines of the scan
@@ -52,18 +59,30 @@ def calibrated_sigma(of_posterior: np.ndarray, as_traced: np.ndarray) -> np.ndar
     return np.hypot(SIGMA_FACTORS[0] * of_posterior, SIGMA_FACTORS[1] * as_traced)
 
 
+def trusted_moves(moves: Sequence[np.ndarray], explained: float) -> list[np.ndarray]:
+    """Return the moves in depth (n,) of each track, less what a poor fit has made in vain.
+
+    A move that all lines share is kept, as it is one of the plane from which depths count.
+    """
+    shared = np.median(np.concatenate(moves))
+    fraction = min(explained / TRUSTED_MATCH, 1.0)
+    return [shared + fraction * (each - shared) for each in moves]
+
+
 def order_features(evidence: Evidence) -> np.ndarray:
     """Return what tells whether the g.b of a piece is right."""
+    sign_probability = np.clip(
+        evidence.sign_probability, MIN_SIGN_PROBABILITY, 1 - MIN_SIGN_PROBABILITY
+    )
+    contrast_per_node = evidence.comparison.energies.mean() / len(evidence.nodes)
     return np.array(
         [
-            np.log1p(np.log1p(evidence.odds)),
             np.clip(evidence.support, 0, 1),
-            np.log(len(evidence.nodes)),
+            np.log(contrast_per_node + 0.01),
             np.log(evidence.sigma.mean() / evidence.thickness),
-            evidence.explained,
-            logit(
-                np.clip(evidence.sign_probability, MIN_SIGN_PROBABILITY, 1 - MIN_SIGN_PROBABILITY)
-            ),
+            evidence.move / evidence.thickness,
+            evidence.height / evidence.thickness,
+            logit(sign_probability),
         ]
     )
 
@@ -76,13 +95,12 @@ def vector_features(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, n
     glide = glide_likelihood(candidates, evidence.nodes, evidence.sigma, SIDEWAYS_SIGMA_NM, is_loop)
     odds = _by_contrast(comparison) * glide * energy_likelihood(candidates)
     margin = np.log1p(np.log1p(odds.max() / (odds.sum() - odds.max() + 1e-12 * odds.max())))
-    # A line that runs through a junction has two vectors, and its two ends then disagree.
-    by_half = np.array([half.sum(axis=2) for half in np.array_split(comparison.misfits, 2, axis=2)])
-    is_best = by_half.min(axis=1).argmin(axis=1) == odds.argmax()
     support = np.clip(evidence.support, 0, 1)
+    # A line that runs through a junction has two vectors: it is bent there, and leaves its plane.
     chord = np.linalg.norm(evidence.nodes[-1] - evidence.nodes[0])
-    straightness = chord / arc_length(evidence.nodes)[-1]  # such a line is mostly bent, too
-    return np.array([margin, is_best.all(), support, evidence.explained, straightness]), odds
+    bend = np.log(1.01 - chord / arc_length(evidence.nodes)[-1])
+    off_plane = np.log(0.5 + _distance_from_planes(evidence.nodes, candidates[odds.argmax()]))
+    return np.array([margin, support, evidence.explained, bend, off_plane]), odds
 
 
 def probabilities(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, np.ndarray]:
@@ -107,6 +125,11 @@ def probabilities(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, np.
     results[0, has_order] = of_order * _by_contrast(evidence.comparison)
     results[1, has_order] = of_order * _normalised(among_same)
     return _normalised(results[0]), results[1]
+
+
+def _distance_from_planes(nodes: np.ndarray, candidate: Candidate) -> float:
+    """Return the standard deviation of nodes (m, 3) about a vector's best glide plane, nm."""
+    return min(np.std(nodes @ candidate.glide_normals.T, axis=0), default=SIDEWAYS_SIGMA_NM)
 
 
 def _by_contrast(comparison: Comparison) -> np.ndarray:

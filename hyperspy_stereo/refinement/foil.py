@@ -44,7 +44,7 @@ class Foil:
     def through(cls, size: np.ndarray, xy: np.ndarray, faces: np.ndarray) -> Foil:
         """Return the unbent slab that is nearest to the depths (2, n) of both faces at `xy`."""
         zeros = np.zeros(len(_powers(size)))
-        plane = np.linalg.lstsq(_basis(size, xy)[:, :3], faces.mean(axis=0), rcond=None)[0]
+        plane = np.linalg.lstsq(legendre_basis(size, xy)[:, :3], faces.mean(axis=0), rcond=None)[0]
         middle, half = zeros.copy(), zeros.copy()
         middle[:3], half[0] = plane, np.diff(faces, axis=0).mean() / 2
         return cls(size, middle - half, middle + half, zeros)
@@ -61,7 +61,7 @@ class Foil:
 
     def basis(self, points: np.ndarray) -> np.ndarray:
         """Return Legendre polynomials (..., K) at points (..., 2 or 3): 1, x, y, and so on."""
-        return _basis(self.size, points)
+        return legendre_basis(self.size, points)
 
     def faces(self, points: np.ndarray) -> np.ndarray:
         """Return the depths (2, n) of the entrance and of the exit face at points (n, 2 or 3)."""
@@ -72,7 +72,8 @@ class Foil:
         return (self.size / 2 - np.abs(points[:, :2] - self.size / 2)).min(axis=1)
 
 
-def _basis(size: np.ndarray, points: np.ndarray) -> np.ndarray:
+def legendre_basis(size: np.ndarray, points: np.ndarray) -> np.ndarray:
+    """Return `Foil.basis` for a field of some `size`."""
     powers = _powers(size)
     relative = np.clip(2 * points[..., :2] / size - 1, -1, 1)
     values = np.polynomial.legendre.legvander(relative, powers.max())

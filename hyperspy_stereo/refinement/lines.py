@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 from scipy.interpolate import PchipInterpolator
@@ -46,9 +46,14 @@ class Line:
 
 
 def refined_pieces(
-    line: Line, state: State, number: int, posterior: Posterior, comparisons: Sequence[Comparison]
+    line: Line,
+    state: State,
+    number: int,
+    posterior: Posterior,
+    comparisons: Sequence[Comparison],
+    down: np.ndarray,
 ) -> list[Line]:
-    """Return a traced line as its track has moved and cut it."""
+    """Return a traced line as its track has cut it and moved it sideways, and `down` (n,) nm."""
     track, prior = state.tracks[number], state.problem.priors[number]
     stations, numbers = stations_of(line.points), np.arange(len(track.depths))
     squares = (prior.levels - track.depths[:, None]) ** 2
@@ -56,32 +61,32 @@ def refined_pieces(
     as_traced = np.maximum(np.interp(numbers, stations, line.sigma), prior.spacing)
     sigma = calibrated_sigma(of_posterior, as_traced)
     by_start = {comparison.piece.start: comparison for comparison in comparisons}
-
-    by_prior = posterior_of(prior.at_nodes(state.model.foil.bottom), prior.steps).states
+    foil = state.model.foil
+    by_prior = posterior_of(prior.at_nodes(foil.bottom), prior.steps).states
+    reported = replace(track, depths=track.traced[:, 2] + down)
 
     pieces = []
     for piece in track.pieces:
         in_piece = (stations >= piece.start - 0.5) & (stations < piece.stop - 0.5)
         at, nodes = stations[in_piece], track.nodes[piece]
-        moves = PchipInterpolator(numbers[piece], nodes - track.traced[piece])
+        moves = PchipInterpolator(numbers[piece], (reported.nodes - track.traced)[piece])
         points = line.points[in_piece] + moves(at.clip(piece.start, piece.stop - 1))
         if track.is_loop and not track.is_cut.any():
             points[-1] = points[0]
         verdict: tuple = ()
         if piece.start in by_start:
             order = int(track.orders[piece.start])
-            by_order = posterior.states[piece].sum(axis=(0, 2))
-            is_order = prior.orders == order
             by_sign = by_prior[piece].sum(axis=(0, 2))
             same_sign = by_sign[np.sign(prior.orders) == np.sign(order)].sum()
             evidence = Evidence(
                 comparison=by_start[piece.start],
                 nodes=nodes,
                 sigma=sigma[piece],
+                move=np.abs(nodes - track.traced[piece])[:, 2].mean(),
+                height=np.mean(foil.faces(nodes)[1] - nodes[:, 2]),
                 order=order,
-                odds=by_order[is_order].sum() / (by_order[~is_order].sum() + 1e-9),
                 sign_probability=same_sign / (by_sign[prior.orders != 0].sum() + 1e-30),
-                thickness=state.model.foil.thickness,
+                thickness=foil.thickness,
                 explained=state.fit.explained,
             )
             verdict = evidence.support, *probabilities(evidence, state.problem.vectors), evidence

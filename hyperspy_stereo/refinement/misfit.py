@@ -20,7 +20,7 @@ MIN_GAIN = 0.1  # less is a model that fits nowhere, whose lines must still be t
 # Where the residual is stronger than usual, the model errs, and alike in all rows and some px. Such
 # an excess is measured within a blur of so many px, and counts so many times in the variance.
 EXCESS_SIGMA_PX = 2.0
-EXCESS_FACTOR = 2.0
+EXCESS_FACTOR = 0.7
 MIN_SIGNAL = 0.02  # fraction of the power of the noise, which is not known better
 
 
@@ -72,10 +72,11 @@ class Measurement:
 
     def phases(self, model: Model, curves: Sequence[Curve]) -> list[tuple[Slices, np.ndarray]]:
         """Return the slices and the phase of each of the `parts` of the scan."""
+        sources = model.sources(curves)
 
         def phase_of(rays: Rays) -> tuple[Slices, np.ndarray]:
             slices = model.slices(rays)
-            return slices, model.phase(rays, curves, slices)
+            return slices, model.phase_from(rays, sources, slices)
 
         return in_threads(phase_of, self.parts)
 
@@ -88,7 +89,11 @@ class Measurement:
 
         intensities = np.concatenate(in_threads(propagate, range(len(phases))), axis=1)
         image = np.empty_like(self.data)
-        image[self.rays.pixels] = model.images(self.rays, intensities)[0]
+
+        def add_up(part: Rays) -> None:
+            image[part.pixels] = model.images(self.rays, intensities, part)[0]
+
+        in_threads(add_up, self.parts)
         return image
 
     def comparable(self, image: np.ndarray) -> np.ndarray:

@@ -35,6 +35,13 @@ class Slices(NamedTuple):
     number: int
 
 
+class Sources(NamedTuple):
+    """What strains the foil, as the kernels of `displacement` take it."""
+
+    segments: np.ndarray  # of all lines and partials
+    faults: np.ndarray  # triangles between the partials
+
+
 @dataclass(frozen=True, eq=False)
 class Model:
     """A `foil` whose `row` of reflections is seen in some `views`."""
@@ -53,14 +60,35 @@ class Model:
 
     def slices(self, rays: Rays) -> Slices:
         """Return the slices that contain the foil along some rays, with one to spare."""
-        top, bottom = self.foil.faces(rays.positions) / self.row.slice_height
+        top = rays.basis @ self.foil.top / self.row.slice_height
+        bottom = rays.basis @ self.foil.bottom / self.row.slice_height
         first = int(np.floor(top.min())) - 2
         return Slices(first, int(max(bottom.max(), top.max())) + 3 - first)
 
+    def sources(self, curves: Sequence[Curve]) -> Sources:
+        """Return the segments of all lines and partials, and the triangles of their faults."""
+        segments, faults = [np.zeros((0, 11), np.float32)], [np.zeros((0, 10))]
+        for curve in curves:
+            path, split = curve.path, curve.splitting
+            lines = [(path, curve.burgers)]
+            if split is not None:
+                across = split.width / 2 * unit(np.cross(split.normal, path_tangents(path)))
+                leading, trailing = path + across, path - across
+                lines = [(leading, split.leading), (trailing, curve.burgers - split.leading)]
+                jump = np.full((len(path) - 1, 1), self.row.g @ split.leading)
+                faults.append(np.hstack([leading[:-1], trailing[:-1], leading[1:], jump]))
+                faults.append(np.hstack([trailing[:-1], trailing[1:], leading[1:], jump]))
+            segments += [segment_table(*line, self.row.g, self.poisson_ratio) for line in lines]
+        return Sources(np.concatenate(segments), np.concatenate(faults))
+
     def phase(self, rays: Rays, curves: Sequence[Curve], slices: Slices) -> np.ndarray:
         """Return the turns (tiles, slices, TILE) that the rays gain from some curves."""
+        return self.phase_from(rays, self.sources(curves), slices)
+
+    def phase_from(self, rays: Rays, sources: Sources, slices: Slices) -> np.ndarray:
+        """Return the `phase` of curves whose `sources` are known."""
         phase = np.zeros((rays.xy.shape[1], slices.number, TILE), np.float32)
-        segments, faults = self._sources(curves)
+        segments, faults = sources
         low = np.minimum(segments[:, 0:2], segments[:, 3:5]) - FIELD_RADIUS_NM
         high = np.maximum(segments[:, 0:2], segments[:, 3:5]) + FIELD_RADIUS_NM
         is_near = (low < rays.xy.max(axis=(1, 2))) & (high > rays.xy.min(axis=(1, 2)))
@@ -73,8 +101,7 @@ class Model:
 
     def columns(self, rays: Rays, slices: Slices) -> np.ndarray:
         """Return entry, exit (in levels) and turns per slice by bending: (3, tiles, TILE)."""
-        foil, height = self.foil, self.row.slice_height
-        basis = foil.basis(np.moveaxis(rays.xy, 0, -1))
+        foil, height, basis = self.foil, self.row.slice_height, rays.basis
         levels = np.array([basis @ foil.top, basis @ foil.bottom]) / height - 0.5 - slices.first
         levels[1] = np.maximum(levels[1], levels[0] + 2)
         turns = 1e-3 * (basis[..., 1:] @ foil.bending[1:]) * self.row.g_length * height
@@ -95,10 +122,10 @@ class Model:
             np.matmul(beams.reshape(len(weights), -1).T, weights, out=out)
         return sums.reshape(len(phases), -1, len(shifts), len(self.views.across))
 
-    def images(self, rays: Rays, intensities: np.ndarray) -> np.ndarray:
-        """Return the views (B, n, R) for what `propagate` has returned."""
+    def images(self, rays: Rays, intensities: np.ndarray, part: Rays | None = None) -> np.ndarray:
+        """Return the views (B, n, R) for what `propagate` has returned, or for a `part` of it."""
         shifts = np.outer(self._view_weights[0], self.views.normal)
-        return rays.shifted_sum(intensities, shifts, self.foil.blur, self.views.shape)
+        return rays.shifted_sum(intensities, shifts, self.foil.blur, self.views.shape, part or rays)
 
     @cached_property
     def _across(self) -> np.ndarray:
@@ -147,22 +174,6 @@ class Model:
 
         of_row = USED_RADIUS * chord(self._beams.directions)[:, None]
         return np.minimum(chord(self._beams.incidence) / (of_row + 1e-9), 1)
-
-    def _sources(self, curves: Sequence[Curve]) -> tuple[np.ndarray, np.ndarray]:
-        """Return the segments of all lines and partials, and the triangles of their faults."""
-        segments, faults = [np.zeros((0, 11), np.float32)], [np.zeros((0, 10))]
-        for curve in curves:
-            path, split = curve.path, curve.splitting
-            lines = [(path, curve.burgers)]
-            if split is not None:
-                across = split.width / 2 * unit(np.cross(split.normal, path_tangents(path)))
-                leading, trailing = path + across, path - across
-                lines = [(leading, split.leading), (trailing, curve.burgers - split.leading)]
-                jump = np.full((len(path) - 1, 1), self.row.g @ split.leading)
-                faults.append(np.hstack([leading[:-1], trailing[:-1], leading[1:], jump]))
-                faults.append(np.hstack([trailing[:-1], trailing[1:], leading[1:], jump]))
-            segments += [segment_table(*line, self.row.g, self.poisson_ratio) for line in lines]
-        return np.concatenate(segments), np.concatenate(faults)
 
 
 def _gaussian(x: np.ndarray, sigma: float) -> np.ndarray:

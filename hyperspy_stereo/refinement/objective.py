@@ -30,7 +30,7 @@ CORRELATED_POSITIONS = 6.0  # that share one error of the model, and count as on
 # Standard deviations. The U-Net's errors are those on the proving ground.
 PLANE_SIGMA = 0.07  # of the thickness: its exit face, in the middle and at the borders
 UNEVENNESS_NM = 2.0  # of each curved term of the exit face
-BENDING_MRAD, UNEVEN_BENDING_MRAD = 3.0, 0.5  # of the band, and of each of its curved terms
+BENDING_MRAD, UNEVEN_BENDING_MRAD = 3.0, 0.5  # of its slopes, and of each of its curved terms
 # Attributes of `Foil`: their standard deviations about its defaults, and what is possible.
 SETTINGS = {
     "elastic": (0.07, 0.8, 1.25),
@@ -59,7 +59,10 @@ class Problem:
     @cached_property
     def bending_sigma(self) -> np.ndarray:
         """Standard deviation of each coefficient of the bending, mrad."""
-        return np.where(self.traced_foil.degrees < 2, BENDING_MRAD, UNEVEN_BENDING_MRAD)
+        sigma = np.where(self.traced_foil.degrees < 2, BENDING_MRAD, UNEVEN_BENDING_MRAD)
+        # An edge of the band may have been taken for its middle.
+        sigma[0] = 1e3 * self.vectors.row.band_width / 2
+        return sigma
 
     def exit_face_cost(self, bottom: np.ndarray) -> float:
         """Return the part of the foil's prior for some `Foil.bottom`."""

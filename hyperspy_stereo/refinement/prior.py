@@ -1,8 +1,8 @@
 """What is known of a line before its contrast is simulated: a Markov chain along its nodes.
 
 At each node the U-Net gives the probabilities of all depths and of the sign of g.b. From node to
-node a line keeps its course: a slip plane, a constant slope, or the slope with which it was traced.
-It lies in the foil, and ends on a face or on another line.
+node a line keeps its course: a slip plane, or the slope with which it was traced. It lies above the
+exit face, and ends on a face or on another line.
 """
 
 from __future__ import annotations
@@ -23,23 +23,18 @@ from hyperspy_stereo.refinement.vectors import Vectors
 N_LEVELS = 64  # of depth across the foil; finer ones cost time, and nodes are placed between them
 MARGIN = 0.25  # of the thickness, by which the U-Net may misplace a face
 # Neighbouring pixels share most of what the U-Net knows of them. Each counts as this fraction of a
-# measurement: for the depth, and for the sign of g.b.
-DEPTH_EVIDENCE = 0.3
-SIGN_EVIDENCE = 0.1
-TRACED_EVIDENCE = 0.5  # of a node at the depth that the tracing, or a user, has given it
+# measurement.
+PIXEL_EVIDENCE = 0.3
 DEPTH_OUTLIERS = 0.02  # probability that a pixel's depths say nothing about its line
 INVISIBLE_COST = 0.2  # per node, minus the logarithm: most traced lines have g.b other than 0
 FACE_SIGMA = 0.12  # of the thickness: the error of the U-Net's entrance face
 END_SIGMA_NM = 8.0  # within which an end meets the exit face, or another line
 END_PROBABILITY = 0.5  # that a traced end is a true one, and the line has not just faded
-# Probabilities of the courses: in a slip plane, and at a constant slope. The rest is as traced.
-IN_PLANE = 0.65
-STRAIGHT = 0.25
-SLOPES = np.tan(np.radians(np.arange(-72, 73, 12)))
-MAX_PLANE_SLOPE = 5.0  # a steeper plane gives no depth to a line that is traced to 1 nm
+IN_PLANE = 0.65  # probability that a course is a slip plane; most lines have glided
+MAX_PLANE_SLOPE = 20.0  # a steeper plane gives no depth to a line that is traced to 1 nm
 WANDER_RAD = 0.1  # of a step about its course
 TRACED_WANDER = 0.3  # of a step about its traced one, relative to its length
-TURN_PROBABILITY = 0.02  # of a new course at a step, and more where the line turns in the image
+TURN_PROBABILITY = 0.05  # of a new course at a step, and more where the line turns in the image
 JUMP_PROBABILITY = 3e-4  # that the tracing has passed to another dislocation at a step
 SIDEWAYS_SIGMA_NM = 2.5  # of a node from the traced path
 SIDEWAYS_STEP_NM = 1.0  # of that from one node to the next
@@ -94,9 +89,8 @@ class LinePrior:
         of_sign *= np.sign(cores.across_band @ vectors.row.g[:2])
         node_sigma = np.interp(np.arange(len(nodes)), stations_of(points), sigma)
         node_sigma = np.maximum(node_sigma, cores.bin_height)
-        of_depth -= TRACED_EVIDENCE * np.log1p(((levels - nodes[:, 2:]).T / node_sigma / 2).T ** 2)
-        above = np.maximum(top[:, None] - levels, 0) / (FACE_SIGMA * thickness)
-        of_depth -= DEPTH_EVIDENCE * above**2 / 2
+        # Cauchy's density about the depth that the tracing, or a user, has given a node.
+        of_depth -= np.log1p(((levels - nodes[:, 2:]) / (2 * node_sigma[:, None])) ** 2)
         of_order = of_sign[:, None] * np.sign(orders)[:, None] / 2
         of_order -= INVISIBLE_COST * (orders == 0)[:, None]
 
@@ -156,17 +150,15 @@ def _steps(nodes: np.ndarray, glide_normals: np.ndarray, spacing: float) -> Step
     # A turn by a small angle changes a steep slope more than a gentle one.
     stds = (
         WANDER_RAD * np.hypot(np.hypot(run, in_plane), run * np.hypot(*gradients.T)),
-        WANDER_RAD * run * (1 + SLOPES**2),
         TRACED_WANDER * np.hypot(run, as_traced),
     )
     of_planes = np.full(len(normals), IN_PLANE / max(len(normals), 1))
-    of_slopes = STRAIGHT / (1 + SLOPES**2) / np.sum(1 / (1 + SLOPES**2))
-    courses = np.concatenate([of_planes, of_slopes, [1 - IN_PLANE - STRAIGHT]])
+    courses = np.append(of_planes, 1 - IN_PLANE)
     squared_turn = np.square(np.diff(path_tangents(nodes[:, :2]), axis=0)).sum(axis=1)
     jump = np.zeros(len(chords))
     jump[MIN_PIECE_NODES - 1 : 1 - MIN_PIECE_NODES] = JUMP_PROBABILITY
     return Steps(
-        rise=np.hstack([in_plane, run * SLOPES, as_traced]) / spacing,
+        rise=np.hstack([in_plane, as_traced]) / spacing,
         std=np.maximum(np.hstack(stds) / spacing, 0.5),
         courses=courses / courses.sum(),
         turn=1 - (1 - TURN_PROBABILITY) * np.exp(-squared_turn),
@@ -186,8 +178,8 @@ def _read_volume(
     signs = ndimage.map_coordinates(section.signs, voxels, order=1, mode="nearest")
     lengths = np.linalg.norm(np.gradient(section.xy, axis=0), axis=1)  # voxels
     pooling = (np.arange(len(nodes))[:, None] == nearest) * lengths
-    of_depth = DEPTH_EVIDENCE * pooling @ np.log(relative + DEPTH_OUTLIERS)
-    return of_depth, SIGN_EVIDENCE * (np.arange(len(nodes))[:, None] == nearest) @ signs
+    of_depth = PIXEL_EVIDENCE * pooling @ np.log(relative + DEPTH_OUTLIERS)
+    return of_depth, PIXEL_EVIDENCE * pooling @ signs
 
 
 def _depths_of_lines_at(node: np.ndarray, tracks: Sequence[Track]) -> list[float]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.refinement.foil import legendre_basis
 from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED
 
@@ -19,6 +20,7 @@ class Rays:
 
     pixels: np.ndarray  # (n,) flat indices of the positions
     xy: np.ndarray  # (2, tiles, TILE) float32, nm
+    basis: np.ndarray  # (tiles, TILE, K), `Foil.basis` at xy
     row_column: np.ndarray  # (n, 2)
     corner: np.ndarray  # (2,) of `index`, in the scan
     index: np.ndarray  # image of the number of each ray; -1 between them
@@ -34,26 +36,28 @@ class Rays:
         index = np.full(row_column.max(axis=0) - corner + 1, -1, np.int32)
         index[tuple((row_column - corner).T)] = np.arange(len(row_column))
         pixels = row_column @ (views.shape[1], 1)
-        return cls(pixels, np.ascontiguousarray(xy, np.float32), row_column, corner, index)
-
-    @property
-    def positions(self) -> np.ndarray:
-        """x and y (n, 2) in nm."""
-        return self.xy.reshape(2, -1).T[: len(self.pixels)]
+        basis = legendre_basis(views.size, np.moveaxis(xy, 0, -1))
+        return cls(pixels, np.ascontiguousarray(xy, np.float32), basis, row_column, corner, index)
 
     def shifted_sum(
-        self, images: np.ndarray, shifts: np.ndarray, blur: float, scan_shape: tuple[int, int]
+        self,
+        images: np.ndarray,
+        shifts: np.ndarray,
+        blur: float,
+        scan_shape: tuple[int, int],
+        part: Rays,
     ) -> np.ndarray:
         """Add up images (B, rays, K, R) along K, each read `shifts` (K, 2) px away along x and y.
 
-        The sums (B, n, R) are blurred by a variance of `blur` px squared, over 3 x 3 px. Positions
-        without a ray count as dark, and those beyond the scan as its border.
+        The sums (B, n, R) are those at a `part` of the rays, blurred by a variance of `blur` px
+        squared, over 3 x 3 px. Positions without a ray count as dark, and those beyond the scan as
+        its border.
         """
         whole = np.rint(shifts[:, ::-1]).astype(int)
         mean = shifts[:, ::-1] - whole
         moment = blur + mean**2
         taps = np.stack([(moment - mean) / 2, 1 - moment, (moment + mean) / 2], axis=2)
-        frame = self.row_column, self.corner, self.index, scan_shape
+        frame = part.row_column, self.corner, self.index, scan_shape
         return _shifted_sum(images, whole, taps.astype(np.float32), *frame)
 
 

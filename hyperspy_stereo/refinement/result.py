@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
+from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
@@ -13,7 +14,7 @@ from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.calibration import THICKNESS_FACTOR
+from hyperspy_stereo.refinement.calibration import THICKNESS_FACTOR, trusted_moves
 from hyperspy_stereo.refinement.lines import Line, refined_pieces
 from hyperspy_stereo.refinement.objective import State
 from hyperspy_stereo.refinement.search import Search
@@ -23,8 +24,7 @@ from hyperspy_stereo.refinement.views import BandViews
 # Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
 # below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
 MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
-# Of a g.b and of a whole vector that are given: a wrong vector does more harm than a missing one.
-MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.85, 0.9
+MIN_PROBABILITY = 0.85  # of a g.b or a vector that is given; then more than nine in ten are right
 
 
 @dataclass(frozen=True, eq=False)
@@ -63,6 +63,8 @@ class Refinement:
         return THICKNESS_FACTOR * self.state.problem.traced_foil.thickness
 
 
+# Its matrices are small, and idle threads of BLAS would spin on the cores that the lines need.
+@threadpool_limits.wrap(limits=1, user_api="blas")
 def refine_lines(
     views: BandViews,
     start: Sequence[Line],
@@ -88,9 +90,13 @@ def refine_lines(
     applied = bool(fitted) and state.fit.explained > min_explained
     lines, origins, doubted_joins = list(start), [], []
     if applied:
+        moves = [track.depths - track.traced[:, 2] for track in state.tracks]
+        moves = trusted_moves(moves, state.fit.explained)
         for index, comparisons in enumerate(search.compare_vectors()):
             number, posterior = numbers[index], search.posteriors[index]
-            pieces = refined_pieces(fitted[index], state, index, posterior, comparisons)
+            pieces = refined_pieces(
+                fitted[index], state, index, posterior, comparisons, moves[index]
+            )
             lines[number], *cut_off = sorted(pieces, key=lambda piece: -len(piece.points))
             lines += cut_off
             origins += [number] * len(cut_off)
@@ -131,18 +137,18 @@ def _match(state: State, lines: list[Line], vectors: Vectors) -> tuple[Match, np
         angles=1e3 * np.sort(views.across) - state.model.foil.bending[0],
         step=views.step,
         support=per_point("support", 1)[:, 0],
-        g_dot_b=_determined(probability, g_dot_b, MIN_PROBABILITY)[:, 0],
+        g_dot_b=_determined(probability, g_dot_b)[:, 0],
         likelihood=per_point("likelihood", len(signed)).astype(np.float32),
         candidates=signed,
         probability=probability.astype(np.float32),
         next_g=np.reshape(deciding, (-1, 3))[index.ravel()].astype(float),
     )
-    return match, _determined(probability, signed, MIN_VECTOR_PROBABILITY)
+    return match, _determined(probability, signed)
 
 
-def _determined(probability: np.ndarray, values: np.ndarray, minimum: float) -> np.ndarray:
+def _determined(probability: np.ndarray, values: np.ndarray) -> np.ndarray:
     """Return for each point the one of the candidates' `values` (K, m) that is probable, or NaN."""
     is_same = (values[:, None] == values).all(axis=2)
     of_values = probability @ is_same
-    is_probable = of_values.max(axis=1, keepdims=True) >= minimum
+    is_probable = of_values.max(axis=1, keepdims=True) >= MIN_PROBABILITY
     return np.where(is_probable, values[of_values.argmax(axis=1)], np.nan)

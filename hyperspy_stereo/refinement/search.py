@@ -16,7 +16,8 @@ from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.moves import burgers, exit_face
-from hyperspy_stereo.refinement.moves.depths import depth_table, likeliest_track
+from hyperspy_stereo.refinement.moves.depth_table import depth_table
+from hyperspy_stereo.refinement.moves.depths import likeliest_track
 from hyperspy_stereo.refinement.moves.foil_fit import with_centred_band, with_fitted_foil
 from hyperspy_stereo.refinement.moves.sideways import moved_sideways
 from hyperspy_stereo.refinement.objective import Problem, State
@@ -105,10 +106,7 @@ class Search:
         beliefs = [posterior.states for posterior in self.posteriors]
         allowed = [np.ones_like(belief) for belief in beliefs] if is_first else beliefs
         tables = self.for_each_track(lambda number: depth_table(state, number, allowed[number]))
-        bottom = state.model.foil.bottom
-        if is_first:
-            bottom = exit_face.best_plane(problem, tables, beliefs)
-        bottom = exit_face.tuned_plane(problem, tables, bottom)
+        bottom = exit_face.tuned_plane(problem, tables, state.model.foil.bottom)
 
         def likeliest(number: int) -> tuple[Track, Posterior]:
             track, prior = state.tracks[number], problem.priors[number]

@@ -80,9 +80,9 @@ def scene():
     curve = Curve(path, candidate.vector)
     measured = views_of(curve)
 
-    def search(points, exit_face=HALF_THICKNESS, seen=measured, joins=()):
-        sigma, cores = np.full(len(points), 25.0), indifferent_cores(exit_face)
-        return Search(seen, [points], [sigma], np.reshape(joins, (-1, 2)), cores, vectors)
+    def search(points, exit_face=HALF_THICKNESS, seen=measured, joins=(), sigma=25.0):
+        sigmas, cores = np.full(len(points), sigma), indifferent_cores(exit_face)
+        return Search(seen, [points], [sigmas], np.reshape(joins, (-1, 2)), cores, vectors)
 
     return SimpleNamespace(
         vectors=vectors,

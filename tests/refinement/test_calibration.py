@@ -5,8 +5,9 @@ import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.calibration import Evidence, probabilities
+from hyperspy_stereo.refinement.calibration import Evidence, probabilities, trusted_moves
 from hyperspy_stereo.refinement.moves.burgers import Comparison
+from hyperspy_stereo.refinement.result import MIN_PROBABILITY
 from hyperspy_stereo.refinement.vectors import Vectors
 
 N_NODES = 12
@@ -23,8 +24,9 @@ def of_both_signs(support, sign_probability):
         comparison=Comparison(slice(0, N_NODES), numbers, misfits, energies),
         nodes=np.linspace((0, 0, 0), (90, 20, 60), N_NODES),
         sigma=np.full(N_NODES, 8.0),
+        move=3.0,
+        height=70.0,
         order=1,
-        odds=100.0,
         sign_probability=sign_probability,
         thickness=150.0,
         explained=0.6,
@@ -40,5 +42,11 @@ def test_a_line_that_the_scan_doubts_does_not_get_the_opposite_sign():
 
 def test_a_sign_is_surer_if_the_network_has_seen_it_too():
     agreed, disputed = of_both_signs(1.0, 0.999), of_both_signs(1.0, 0.01)
-    assert agreed[0] > 0.9 > disputed[0]
+    assert agreed[0] > MIN_PROBABILITY > disputed[0]
     assert agreed.sum() == pytest.approx(1)
+
+
+def test_a_poor_fit_moves_lines_less_against_each_other():
+    moves = [np.array([10.0, 10.0]), np.array([30.0])]
+    np.testing.assert_allclose(np.hstack(trusted_moves(moves, explained=0.8)), [10, 10, 30])
+    np.testing.assert_allclose(np.hstack(trusted_moves(moves, explained=0.3)), [10, 10, 20])

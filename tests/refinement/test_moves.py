@@ -8,8 +8,10 @@ import pytest
 
 from hyperspy_stereo.refinement.chain import Steps, log_evidence_of, posterior_of
 from hyperspy_stereo.refinement.curves import Curve
+from hyperspy_stereo.refinement.moves.depth_table import depth_table
 from hyperspy_stereo.refinement.moves.foil_fit import with_centred_band, with_fitted_foil
 from hyperspy_stereo.refinement.moves.sideways import moved_sideways
+from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS
 
 
 def depth_errors(scene, track):
@@ -63,11 +65,34 @@ def test_a_line_at_a_wrong_depth_gets_its_height_and_its_sign(scene, sense):
     assert (track.orders == sense).all()
 
 
+def table_of_true_line(scene):
+    state = true_state(scene)
+    (prior,) = state.problem.priors
+    return state, prior, depth_table(state, 0, np.ones_like(prior.log_density))
+
+
+def test_no_depth_explains_more_than_there_is(scene):
+    state, _, table = table_of_true_line(scene)
+    window, pooling = state.window(0)
+    everything = np.square(window.residual).sum(axis=1) @ pooling / (2 * CORRELATED_POSITIONS)
+    assert (table.log_likelihood.max(axis=(1, 2)) <= everything).all()
+
+
+def test_the_evidence_for_a_face_does_not_depend_on_where_the_levels_lie(scene):
+    state, prior, table = table_of_true_line(scene)
+    foil, evidence = state.model.foil, []
+    for move in np.linspace(0, prior.spacing, 5):
+        bottom = foil.bottom + move * (foil.degrees == 0)
+        evidence.append(log_evidence_of(table.at(prior, bottom), prior.steps))
+    assert np.ptp(evidence) < 0.5
+
+
 def test_a_wrong_exit_face_is_found(scene):
-    search = scene.search(scene.points, exit_face=82.0)
+    # Contrast gives only the height of a line above that face, so its depth must be known.
+    search = scene.search(scene.points, exit_face=82.0, sigma=8.0)
     state = finished(search)
     faces = state.model.foil.faces(state.tracks[0].nodes)[1]
-    assert np.abs(faces - scene.model.foil.bottom[0]).mean() < 6
+    assert np.abs(faces - scene.model.foil.bottom[0]).mean() < 3
 
 
 def test_a_line_moves_sideways_onto_its_image(scene):
@@ -85,6 +110,14 @@ def test_a_misplaced_band_is_centred(scene):
     state = with_centred_band(state)
     assert abs(state.model.foil.bending[0]) < 1
     assert abs(with_fitted_foil(with_fitted_foil(state)).model.foil.bending[0]) < 0.3
+
+
+@pytest.mark.parametrize("side", [-1, 1])
+def test_an_edge_of_the_band_is_not_left_as_its_middle(scene, side):
+    state = true_state(scene)
+    at_edge = side * 1e3 * state.model.row.band_width / 2 * (state.model.foil.degrees == 0)
+    state = with_centred_band(state.changed(model=state.model.with_foil(bending=at_edge)))
+    assert abs(state.model.foil.bending[0]) < 1
 
 
 def test_the_true_vector_is_chosen_and_no_step_is_worse(scene):

@@ -23,7 +23,7 @@ from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import THICKNESS_ERROR
 from hyperspy_stereo.refinement.lines import Line
 from hyperspy_stereo.refinement.result import (
-    MIN_VECTOR_PROBABILITY,
+    MIN_PROBABILITY,
     POOR_MATCH,
     Refinement,
     refine_lines,
@@ -129,7 +129,7 @@ def refined_network(
             "split_width_nm": result.state.split_width,
             "cut_from": result.origins,
             "extinction_nm": row.extinction / result.state.model.foil.elastic,
-            "min_probability": MIN_VECTOR_PROBABILITY,
+            "min_probability": MIN_PROBABILITY,
         }
     )
     return network
