@@ -92,7 +92,7 @@ def score_lines(lines, shapes, ignore):
     }
 
 
-def score_file(path, second_look):
+def score_file(path, **settings):
     image = Image.open(path.with_suffix(".png"))
     shapes = json.loads(path.read_text(encoding="utf-8"))["shapes"]
     ignore = Image.new("1", image.size)
@@ -103,7 +103,7 @@ def score_file(path, second_look):
     micrograph = Micrograph(np.asarray(image.convert("F")))
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
-        maps = micrograph.detect_dislocations(show_progressbar=False, second_look=second_look)
+        maps = micrograph.detect_dislocations(show_progressbar=False, **settings)
     scores = score_lines(maps.measure().lines, shapes, np.asarray(ignore))
     return scores | {"warned": any("detection is uncertain" in str(w.message) for w in caught)}
 
@@ -127,7 +127,7 @@ def main():
     print("source    second look" + "".join(f"{name:>8s}" for name in formats) + "  warned")
     for source, paths in sources.items():
         for second_look in (False, True):
-            rows = [score_file(path, second_look) for path in paths]
+            rows = [score_file(path, second_look=second_look) for path in paths]
             text = f"{source:10s}{'yes' if second_look else 'no':11s}"
             for name, spec in formats.items():
                 values = [row[name] for row in rows if name in row]

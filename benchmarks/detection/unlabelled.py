@@ -1,6 +1,6 @@
 """F1 of a detector adapted with five labelled pictures, with and without unlabelled ones.
 
-    python -m benchmarks detection unlabelled FOLDER SOURCE [--steps 80]
+    python -m benchmarks detection unlabelled FOLDER SOURCE [--steps 240]
 
 FOLDER contains .png pictures, six or more of them with labelme files. The last labelled pictures
 whose names begin with SOURCE are kept back, so that five are left to learn from. The unlabelled
@@ -34,7 +34,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("folder", type=Path)
     parser.add_argument("source")
-    parser.add_argument("--steps", type=int, default=80)
+    parser.add_argument("--steps", type=int, default=240)
     options = parser.parse_args()
     warnings.simplefilter("ignore")
     labels = sorted(options.folder.glob("*.json"))

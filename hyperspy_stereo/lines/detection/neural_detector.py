@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
+import warnings
 from collections.abc import Callable, Sequence
 from functools import lru_cache
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +19,7 @@ from hyperspy_stereo.image.boundaries import through_lines
 from hyperspy_stereo.image.ground import levelled
 from hyperspy_stereo.image.ridge_detector import RIM, SMALLEST, STRICT, check_image, live_image
 from hyperspy_stereo.image.tiles import in_tiles, lines_back, resized
+from hyperspy_stereo.lines.detection.adapted_look import Adaptation, split_state
 from hyperspy_stereo.lines.detection.detector_weights import (
     KIND,
     calibrated,
@@ -29,9 +32,11 @@ from hyperspy_stereo.lines.detection.second_look import (
     SECOND_WEIGHTS,
     equalise_contrast,
     merge_looks,
+    resize_crests,
 )
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
@@ -170,6 +175,9 @@ LARGEST_SCALE = 2.0  # that is tried without being asked for
 # Lines of these widths, px, are seen well as they are; others are brought to the best one.
 SEEN_WELL, BEST_WIDTH = (2.5, 7.0), 5.0
 LEFT_RIGHT, UPSIDE_DOWN, HALF_TURN = np.s_[:, ::-1], np.s_[::-1], np.s_[::-1, ::-1]
+APPEARANCE_TILE_PX = 512
+MIN_ACTIVATION = 0.01  # added before the logarithm, so that silent channels do not count
+MIN_LIKENESS = 0.5  # to the images of adapted weights, below which a detection warns
 
 
 def unet_probability(
@@ -197,7 +205,8 @@ def unet_probability(
         One view, real and finite, at least 32 px a side. Scale and offset do not matter.
     weights : DetectorWeights, str or path, optional
         Shipped weights or a ``.safetensors`` file of your own; by default
-        ``DetectorWeights.DEFAULT``.
+        ``DetectorWeights.DEFAULT``. Weights from ``adapt()`` answer as their starting weights do,
+        with a warning, if the image is unlike those that they were adapted to.
     scales : "auto", float or sequence of float, default "auto"
         "auto": by the width of the lines, and 0.75 and 1.15 times that. Numbers: the view is
         enlarged by each of them, and the mean taken; 1 is as it is.
@@ -247,13 +256,31 @@ def unet_probability(
     >>> line.shape, boundary.dtype
     ((60, 80), dtype('float32'))
     """
+    maps, _ = detect_with_scale(
+        image, weights, scales, augment, valid, device, straight_boundaries, bundles, second_look
+    )
+    return maps
+
+
+def detect_with_scale(
+    image: np.ndarray,
+    weights: DetectorWeights | str | os.PathLike | None = None,
+    scales: str | float | Sequence[float] = "auto",
+    augment: bool = False,
+    valid: np.ndarray | None = None,
+    device: str | None = None,
+    straight_boundaries: bool = True,
+    bundles: bool = True,
+    second_look: bool = False,
+) -> tuple[Maps, float]:
+    """Return the maps of `unet_probability`, and the factor by which it enlarged the image."""
     image = check_image(image)
     factors = _checked_scales(scales, image.shape)
     network, info = _detector(weights, device)
     tables = _calibrations(info)
     image, dead = live_image(image, valid)
     if dead.all():
-        return np.zeros(image.shape, np.float32), np.zeros(image.shape, np.float32)
+        return (np.zeros(image.shape, np.float32), np.zeros(image.shape, np.float32)), 1.0
     if out_of_range(image):  # a few hot pixels would set the scale of the whole view
         image = despike(image)
     # Not along the edge of a dead area.
@@ -338,13 +365,73 @@ def unet_probability(
     if second_look and factors is None:
         enlarged = resized(image, shape_at(factor * ENLARGEMENT))
         line, boundary = merge_looks((line, boundary), look_again(enlarged, SECOND_WEIGHTS, device))
+    if network.adapted is not None:
+        line, boundary = _with_adapted(image, (line, boundary), factor, network, info)
     line = np.where(live, line, 0).astype(np.float32)
     boundary = np.where(live, boundary, 0).astype(np.float32)
     if straight_boundaries:
         through = through_lines(line, boundary)
         boundary = np.where(through, np.maximum(line, boundary), boundary)
         line = np.where(through, 0, line)
-    return line, boundary
+    return (line, boundary), factor
+
+
+def _with_adapted(
+    image: np.ndarray, maps: Maps, factor: float, network: Network, info: dict[str, Any]
+) -> Maps:
+    """Merge the answer of an adapted network into the maps, as far as it knows such images."""
+    assert network.adapted is not None
+    adaptation = Adaptation.from_info(info)
+    likeness = adaptation.likeness(network.appearance(normalised(image)))
+    if likeness < MIN_LIKENESS:
+        warnings.warn(
+            f"The image is unlike those that {info['name']!r} was adapted to, so the starting "
+            "weights decide. To change that, give adapt() such an image too, among the labels or "
+            "as unlabelled=.",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+    if likeness == 0:
+        return maps
+    return adaptation.merge(maps, look_adapted(image, factor, network.adapted), likeness)
+
+
+def adapted_channels(image: np.ndarray, factor: float) -> np.ndarray:
+    """Return the input of an adapted network, for an image that is detected at scale `factor`."""
+    height, width = (max(SMALLEST, round(n * factor * ENLARGEMENT)) for n in image.shape)
+    return normalised(resized(image, (height, width)))
+
+
+def look_adapted(image: np.ndarray, factor: float, network: Network) -> Maps:
+    """Return an adapted network's probabilities of lines and boundaries, on the image's grid."""
+    channels = adapted_channels(image, factor)
+    upright = in_tiles(network, channels, multiple=network.multiple)
+    rotated = in_tiles(network, channels[:, *HALF_TURN], multiple=network.multiple)
+    line, boundary = 0.5 * (upright + rotated[:, *HALF_TURN])
+    shape = (image.shape[0], image.shape[1])
+    if factor * ENLARGEMENT > 1:
+        line = resize_crests(line, shape)
+    else:
+        line = lines_back(line, shape, factor * ENLARGEMENT)
+    return line, resized(boundary, shape).clip(0, 1)
+
+
+def prepared_image(image: np.ndarray, valid: np.ndarray | None = None) -> np.ndarray:
+    """Return an image as the networks see it: dead areas filled, and without hot pixels."""
+    image, _ = live_image(check_image(image), valid)
+    return despike(image) if out_of_range(image) else image
+
+
+def likeness_of(
+    views: np.ndarray, weights: Any, valid: np.ndarray | None = None, device: str | None = None
+) -> list[float] | None:
+    """Return how far adapted weights apply to each view, 0 to 1; None for other weights."""
+    network, info = _detector(weights, device)
+    if network.adapted is None:
+        return None
+    adaptation = Adaptation.from_info(info)
+    appearances = [network.appearance(normalised(prepared_image(view, valid))) for view in views]
+    return [adaptation.likeness(appearance) for appearance in appearances]
 
 
 def look_again(image: np.ndarray, weights: str | os.PathLike, device: str | None = None) -> Maps:
@@ -372,7 +459,7 @@ def detector_info(
     return path, dict(info)
 
 
-class _Network:
+class Network:
     """A network with its weights on a device: channels (2, h, w) -> probabilities (2, h, w)."""
 
     def __init__(self, module: ResidualUNet, device: str) -> None:
@@ -384,6 +471,24 @@ class _Network:
         self._module = module.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
         self._device = device
         self.multiple = module.multiple
+        self.adapted: Network | None = None  # its copy that learned a user's labels
+
+    def appearance(self, channels: np.ndarray) -> np.ndarray:
+        """Return the logarithm of the mean activation of each channel of the encoder."""
+        import torch
+
+        height, width = channels.shape[1:]
+        rows = np.array_split(np.arange(height), -(-height // APPEARANCE_TILE_PX))
+        columns = np.array_split(np.arange(width), -(-width // APPEARANCE_TILE_PX))
+        means = []
+        with torch.inference_mode():
+            for y, x in product(rows, columns):
+                # The stem needs even sides.
+                tile = channels[:, y[len(y) % 2] : y[-1] + 1, x[len(x) % 2] : x[-1] + 1]
+                given = torch.from_numpy(tile.copy())[None].to(self._device)
+                levels = self._module.encoder(self._module.stem(given))
+                means.append(torch.cat([level[0].mean((1, 2)) for level in levels]).cpu().numpy())
+        return np.log(np.mean(means, axis=0, dtype=float) + MIN_ACTIVATION)
 
     def __call__(self, channels: np.ndarray) -> np.ndarray:
         import torch
@@ -397,14 +502,14 @@ class _Network:
 
 def _detector(
     weights: DetectorWeights | str | os.PathLike | None, device: str | None
-) -> tuple[_Network, dict[str, Any]]:
+) -> tuple[Network, dict[str, Any]]:
     """The network of some weights; read once in a process, and again if a file of it changes."""
     path = file_of(weights_name(weights), KIND)
     return _built(path, stamp_of(path), checked_device(device))
 
 
 @lru_cache(maxsize=4)
-def _built(path: Path, stamp: tuple[int, ...], device: str) -> tuple[_Network, dict[str, Any]]:
+def _built(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Network, dict[str, Any]]:
     from hyperspy_stereo.neural.unet import ResidualUNet, folded
 
     state, info = load_weights(path, KIND)
@@ -420,8 +525,14 @@ def _built(path: Path, stamp: tuple[int, ...], device: str) -> tuple[_Network, d
             f"{path.stem} takes {module.inputs} channels and gives {module.outputs}; a detector "
             "takes the two of normalised() and gives lines and boundaries."
         )
-    restore(module, state, path.stem)
-    return _Network(folded(module), device), info
+    start_state, adapted_state = split_state(state)
+    restore(module, start_state, path.stem)
+    network = Network(folded(module), device)
+    if adapted_state:
+        Adaptation.from_info(info)  # refuses a damaged entry before any work is done
+        restore(module, adapted_state, path.stem)
+        network.adapted = Network(folded(module), device)
+    return network, info
 
 
 def _calibrations(info: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:

@@ -104,7 +104,7 @@ def merge_looks(
     )
 
     in_array = _resize_mask(find_arrays(fine_line), shape)
-    line = np.where(in_array, _resize_crests(fine_line, shape), line)
+    line = np.where(in_array, resize_crests(fine_line, shape), line)
     boundary = np.where(in_array, second_boundary, boundary)
     return line, boundary
 
@@ -113,7 +113,7 @@ def _resize_mask(mask: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
     return resized(mask.astype(np.float32), shape) > 0.5
 
 
-def _resize_crests(line: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+def resize_crests(line: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
     """Resample a map of lines so that their crests keep their height, and stay apart."""
     result = resized(line, shape).clip(0, 1)
     rows, columns = np.nonzero(skeletonize(line > MIN_CENTRE_PROBABILITY))

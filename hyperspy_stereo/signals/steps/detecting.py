@@ -94,6 +94,7 @@ def detected(
         if method == "unet":  # what the limits are read from are calibrated probabilities
             boundaries = maps[1][:, rows] if _looked_twice(record) else None
             _warn(looked_at[:, rows], maps[0][:, rows], boundaries, record["threshold"], groups)
+            record |= _likeness_record(looked_at[:, rows], inside, settings)
     if groups is not None:
         maps = maps[:, groups.nearest]
         record = {**record, "seen_from": groups.means(pair.incidence)[groups.nearest]}
@@ -184,6 +185,14 @@ def warn_of_views(maps: ViewStack) -> None:
         _warn(images, lines, None, level, groups, stacklevel=5)
     else:
         _warn(images, lines, boundaries[:, rows], level, groups, stacklevel=5)
+
+
+def _likeness_record(views: np.ndarray, valid: np.ndarray | None, settings: dict) -> dict:
+    """Return how far adapted weights applied to each view; nothing for other weights."""
+    from hyperspy_stereo.lines.detection.neural_detector import likeness_of
+
+    likeness = likeness_of(views, settings.get("weights"), valid, settings.get("device"))
+    return {} if likeness is None else {"likeness": likeness}
 
 
 def _looked_twice(settings: dict) -> bool:

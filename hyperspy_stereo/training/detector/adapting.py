@@ -4,47 +4,48 @@ from __future__ import annotations
 
 import os
 import tempfile
+import warnings
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from copy import deepcopy
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+import torch
 from tqdm import tqdm
 
-from hyperspy_stereo.image.tiles import resized
+from hyperspy_stereo.lines.detection.adapted_look import ENTRY, PREFIX, Adaptation, split_state
 from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
-from hyperspy_stereo.lines.detection.line_width import line_width
-from hyperspy_stereo.lines.detection.neural_detector import BEST_WIDTH, SEEN_WELL, unet_probability
+from hyperspy_stereo.lines.detection.neural_detector import (
+    Maps,
+    Network,
+    detector_info,
+    look_adapted,
+    normalised,
+)
+from hyperspy_stereo.neural.unet import ResidualUNet, folded
 from hyperspy_stereo.neural.weights import load_weights, save_weights
-from hyperspy_stereo.training.config import EngineSettings, training_seed
-from hyperspy_stereo.training.detector.config import DataSettings, DetectorConfig, ModelSettings
-from hyperspy_stereo.training.detector.losses import LossWeights
+from hyperspy_stereo.training.config import EngineSettings
+from hyperspy_stereo.training.detector.examples import Example, draw_batch, examples_of
+from hyperspy_stereo.training.detector.losses import LossWeights, detector_loss
 from hyperspy_stereo.training.detector.masking import (
     hide_patches,
     model_labelled,
     unlabelled_images,
 )
-from hyperspy_stereo.training.detector.refitting import add_mottle, refit_levels
-from hyperspy_stereo.training.detector.train import batches_of, inventory, loss_of, started
+from hyperspy_stereo.training.detector.refitting import FRACTIONS, fit_mixture, pooled_f1
 from hyperspy_stereo.training.engine import Batch, load_state, train
-from hyperspy_stereo.training.evaluation.scores import line_scores
-from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene, write_labelled
-from hyperspy_stereo.training.recipe.painted import painted_scene
-from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
-from hyperspy_stereo.training.recipe.shards import write_shard
+from hyperspy_stereo.training.recipe.labels import labelled_pair, labelme_scene
+from hyperspy_stereo.training.recipe.scene import Scene
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.dislocation_map import DislocationMap
 
-SHARE = 0.5  # of the user's pictures; on painted ones the network is to answer as before
-#: Unlabelled images stay in the training, lest a few labels undo what they taught.
-SHARES_WITH_UNLABELLED = {"mine": 0.35, "unlabelled": 0.35, "painted": 0.3}
-PAINTED = 64  # scenes
-CROP_PX = 160
-#: Of the way from the starting weights to the trained ones (M. Wortsman et al., CVPR 2022).
-ADAPTED_FRACTION = 0.5
-LOSS = LossWeights(line_bce=0.5, line_dice=1.0, boundary_bce=0.5, rehearsal=20.0)
+N_FOLDS = 2  # parts of the labels, each of which is held out once
+LEARNING_RATE = 1e-3
+LOSS = LossWeights(line_bce=1.0, line_dice=1.0, boundary_bce=0.5)
 
 
 @dataclass(frozen=True)
@@ -56,8 +57,8 @@ class AdaptedDetector(os.PathLike):
     path : Path
         The file of weights.
     before, after : float
-        F1 of the centre lines on a picture that was held out, within 3 px; NaN if there was only
-        one picture.
+        F1 of the centre lines within 3 px, on the labelled pictures while they were held out;
+        NaN if there was only one picture. Equal if the starting weights were kept.
     """
 
     path: Path
@@ -68,7 +69,7 @@ class AdaptedDetector(os.PathLike):
         return str(self.path)
 
     def __repr__(self) -> str:
-        gain = f"F1 {self.before:.2f} -> {self.after:.2f} on a picture that it had not seen"
+        gain = f"F1 {self.before:.2f} -> {self.after:.2f} on pictures that it had not seen"
         if np.isnan(self.before):
             gain = "label a second picture to learn whether it has helped"
         return f"<AdaptedDetector {self.path.name}: {gain}>"
@@ -78,17 +79,17 @@ def adapt(
     labels: Sequence[DislocationMap | Scene | str | Path],
     to: str | os.PathLike,
     weights: Any = None,
-    steps: int = 80,
+    steps: int = 240,
     show_progressbar: bool = True,
     *,
     unlabelled: Any = None,
 ) -> AdaptedDetector:
     """Fine-tune a detector on labelled pictures from one's own microscope.
 
-    The last picture is held out at first, to measure how much the others have helped; then the
-    training is repeated with all. On simulated images the network is held to its earlier answers,
-    and the result is averaged with the starting weights. Calibration and threshold are fitted
-    anew, so that simulated images of other kinds show the same lines as before.
+    A copy of the network learns the pictures, enlarged. Each half of them is held out once, to
+    measure the gain and to fit the copy's weight, calibration and threshold; then it learns all.
+    In a detection the copy is averaged with the starting weights' answer, second look included,
+    but only in images that look like the given ones. All others get the same lines as before.
 
     Parameters
     ----------
@@ -100,18 +101,23 @@ def adapt(
     weights : DetectorWeights, str or path, optional
         Weights to start from; by default the shipped detector.
     steps : int
-        Steps of 8 crops, both before and after the test: about a minute each time.
+        Steps of 8 crops in each of the three trainings: about a minute each time.
     show_progressbar : bool
     unlabelled : sequence of arrays, signals or paths, optional
         Further images of the same microscope. The detector is first trained for `steps` more
         steps to find its own lines in them while a quarter of each image is hidden; then they
-        accompany the labelled ones, with these lines.
+        accompany the labelled ones, with these lines. The result applies to their like too.
 
     Raises
     ------
     ValueError
         If there are no labels, a file is not a labelme file, or `unlabelled` contains anything
         but grey images or shows the detector no line.
+
+    Warns
+    -----
+    ImageQualityWarning
+        If the held-out images gain nothing. The file then contains the starting weights.
 
     Examples
     --------
@@ -124,95 +130,137 @@ def adapt(
     scenes = [_scene(label) for label in labels]
     images = [] if unlabelled is None else unlabelled_images(unlabelled)
     name = weights_name(weights)
-    start_state, info = load_weights(name, "detector")
+    _, info = detector_info(name)
+    state, _ = load_weights(name, "detector")
+    start_state, earlier_state = split_state(state)
     same = ("architecture", "calibration", "thresholds")
     about: dict[str, Any] = {key: info[key] for key in same if key in info}
     about |= {"name": Path(to).stem, "version": "1", "kind": "detector"}
-    config = DetectorConfig(
-        engine=EngineSettings(
-            steps=steps,
-            learning_rate=1.5e-4,  # a higher one forgets more than it learns
-            warmup=10,
-            ema=0.95,
-            threads=os.cpu_count() or 1,
-            validate_every=steps,
-        ),
-        model=ModelSettings(tuple(info["architecture"]["widths"])),
-        data=DataSettings(
-            {"mine": SHARE, "painted": 1 - SHARE}, size=CROP_PX, rehearsed=("painted",)
-        ),
-        loss=LOSS,
-        start=name,
-        keep_norms=True,
-    )
+    threshold, _ = thresholds(info)
+
+    with tempfile.TemporaryDirectory() as folder:
+        # Without any earlier adaptation, which the new one replaces.
+        plain = save_weights(Path(folder) / "start.safetensors", start_state, about)
+        groups = [examples_of(scene, plain) for scene in scenes]
+        shown = tqdm(images, "Unlabelled images", leave=False, disable=not show_progressbar)
+        guessed_scenes = model_labelled(shown, name) if images else []
+        guessed = [example for scene in guessed_scenes for example in examples_of(scene, plain)]
+    labelled = [example for group in groups for example in group]
+    if not any(example.true_centre.any() for example in labelled):
+        raise ValueError("The labels contain no dislocation outside the areas called 'ignore'.")
+
+    model = ResidualUNet(**info["architecture"])
+    model.load_state_dict(start_state)
+    appearances = _appearances(model, groups + [[example] for example in guessed])
+    model.load_state_dict(earlier_state or start_state)
+    model, answers = _cross_train(model, groups, guessed, steps, show_progressbar)
+
+    # On an image that it has learned, the copy alone would always win.
+    fractions = FRACTIONS if answers else FRACTIONS[:1]
+    mixture = fit_mixture(answers or _answers(model, labelled), threshold, fractions)
+    adaptation = Adaptation(*mixture, appearances)
     before = after = float("nan")
-    rounds = [scenes] if len(scenes) == 1 else [scenes[:-1], scenes]
-    n_steps = steps * (len(rounds) + bool(images))
-    with (
-        tempfile.TemporaryDirectory() as temporary,
-        tqdm(total=n_steps, unit="step", disable=not show_progressbar) as bar,
-    ):
-        folder = Path(temporary)
-        painted = [_rehearsal_scene(training_seed(5_400_000 + n)) for n in range(PAINTED)]
-        guessed: list[Scene] = []
-        if images:
-            shown = tqdm(images, "Unlabelled images", leave=False, disable=not show_progressbar)
-            guessed = [_at_detection_scale(scene) for scene in model_labelled(shown, name)]
-            stores = {"mine": guessed, "painted": painted}
-            state = _trained(config, stores, folder / "masked", len(rounds), bar, masked=True)
-            start = save_weights(folder / "masked.safetensors", state, about)
-            data = replace(config.data, shares=SHARES_WITH_UNLABELLED)
-            config = replace(config, start=str(start), data=data)
-        for number, used in enumerate(rounds):
-            mine = [_at_detection_scale(scene) for scene in used]
-            stores = {"mine": mine, "painted": painted, "unlabelled": guessed}
-            state = _trained(config, stores, folder / f"round{number}", number, bar)
-            state = _blend(start_state, state)
-            refitted = refit_levels(state, about, used, name)
-            path = save_weights(to, state, about | refitted)
-            if len(rounds) == 2 and number == 0:
-                before, after = (_f1(scenes[-1], each) for each in (name, path))
+    if answers:
+        before = pooled_f1({example: example.start[0] for example in labelled}, threshold)
+        after = pooled_f1(_held_out_lines(adaptation, groups, answers), threshold)
+    if after <= before:
+        warnings.warn(
+            f"Adapting gains nothing on held-out images (F1 {before:.2f} before, {after:.2f} "
+            "after), so the starting weights are kept. Label more images, and all lines in each.",
+            ImageQualityWarning,
+            stacklevel=2,
+        )
+        earlier = {ENTRY: info[ENTRY]} if earlier_state else {}
+        return AdaptedDetector(save_weights(to, state, about | earlier), before, before)
+    adapted_state = {PREFIX + key: tensor for key, tensor in model.state_dict().items()}
+    path = save_weights(to, start_state | adapted_state, about | {ENTRY: adaptation.as_entry()})
     return AdaptedDetector(path, before, after)
 
 
-def _blend(start: dict[str, Any], trained: dict[str, Any]) -> dict[str, Any]:
-    """Return weights between two sets, which keep most of what either does well."""
-    return {
-        key: start[key].lerp(tensor, ADAPTED_FRACTION) if tensor.is_floating_point() else tensor
-        for key, tensor in trained.items()
-    }
+def _appearances(start: ResidualUNet, groups: Sequence[Sequence[Example]]) -> np.ndarray:
+    """Return the mean appearance of the views in each group."""
+    network = Network(folded(start), "cpu")
+    means = []
+    for group in groups:
+        views = [network.appearance(normalised(example.image)) for example in group]
+        means.append(np.mean(views, axis=0))
+    return np.array(means)
 
 
-def _rehearsal_scene(seed: int) -> Scene:
-    scene = painted_scene(seed)
-    return replace(scene, clean=add_mottle(scene.clean, np.random.default_rng(seed)))
+def _cross_train(
+    model: ResidualUNet,
+    groups: Sequence[Sequence[Example]],
+    guessed: Sequence[Example],
+    steps: int,
+    show_progressbar: bool,
+) -> tuple[ResidualUNet, dict[Example, Maps]]:
+    """Return a copy that has learned all groups, and each one's maps from a copy that has not."""
+    labelled = [example for group in groups for example in group]
+    n_folds = N_FOLDS if len(groups) > 1 else 0
+    n_steps = steps * (n_folds + 1 + bool(guessed))
+    answers: dict[Example, Maps] = {}
+    with tqdm(total=n_steps, unit="step", disable=not show_progressbar) as bar:
+        if guessed:
+            model = _trained(model, [guessed], steps, bar, masked=True)
+        for fold in range(n_folds):
+            held_out = [example for group in groups[fold::n_folds] for example in group]
+            learned = [example for example in labelled if example not in held_out]
+            answers |= _answers(_trained(model, [learned, guessed], steps, bar), held_out)
+        return _trained(model, [labelled, guessed], steps, bar), answers
+
+
+def _held_out_lines(
+    adaptation: Adaptation, groups: Sequence[Sequence[Example]], answers: dict[Example, Maps]
+) -> dict[Example, np.ndarray]:
+    """Return the probability of lines that each example would get if it were a new image."""
+    lines = {}
+    for group, distance in zip(groups, adaptation.spacings(), strict=False):
+        likeness = adaptation.likeness_at(distance)
+        for example in group:
+            lines[example], _ = adaptation.merge(example.start, answers[example], likeness)
+    return lines
 
 
 def _trained(
-    config: DetectorConfig,
-    stores: dict[str, list[Scene]],
-    folder: Path,
-    seed: int,
+    start: ResidualUNet,
+    pools: Sequence[Sequence[Example]],
+    steps: int,
     bar: tqdm,
     masked: bool = False,
-) -> dict[str, Any]:
-    """Return the weights after one round of training on the stores that `config` names."""
-    data = folder / "data"
-    for name in config.data.shares:
-        if name == "painted":
-            write_shard(data / name / "shard_0", stores[name])
-        else:
-            write_labelled(data / name, stores[name])
-    batches = batches_of(data, config.data, seed, inventory(data, config.data))
+) -> ResidualUNet:
+    """Return a copy of a network that has learned crops from each pool equally often."""
+    pools = [pool for pool in pools if pool]
 
     def batch(step: int) -> Batch:
         bar.update()
-        arrays = batches(step)
+        arrays = draw_batch(pools, np.random.default_rng(step))
         return arrays | {"image": hide_patches(arrays["image"], step)} if masked else arrays
 
-    engine = replace(config.engine, seed=seed)
-    train(started(config), batch, loss_of(config), engine, folder / "run")
-    return load_state(folder / "run" / "best.safetensors")[0]
+    settings = EngineSettings(
+        steps=steps,
+        learning_rate=LEARNING_RATE,
+        warmup=10,
+        ema=0.95,
+        threads=torch.get_num_threads(),
+        validate_every=steps,
+    )
+    with tempfile.TemporaryDirectory() as folder:
+        train(deepcopy(start), batch, _loss, settings, folder)
+        model = deepcopy(start)
+        model.load_state_dict(load_state(Path(folder) / "best.safetensors")[0])
+    return model
+
+
+def _loss(network: ResidualUNet, batch: Batch) -> dict[str, torch.Tensor]:
+    network.eval()  # a few images would spoil the statistics of the batch norms
+    logits = network(batch["image"])
+    return detector_loss(logits, batch["line"], batch["boundary"], batch["weight"], LOSS)
+
+
+def _answers(model: ResidualUNet, examples: Sequence[Example]) -> dict[Example, Maps]:
+    """Return the probabilities of lines and boundaries that a trained copy gives each example."""
+    network = Network(folded(model), "cpu")
+    return {example: look_adapted(example.image, example.scale, network) for example in examples}
 
 
 def _scene(label: Any) -> Scene:
@@ -226,27 +274,3 @@ def _scene(label: Any) -> Scene:
     edges = label.attached("boundary")
     edges = None if edges is None else edges[[first, last]] > 0.5
     return labelled_pair(images[first], images[last], masks[first], masks[last], boundary=edges)
-
-
-def _at_detection_scale(scene: Scene) -> Scene:
-    """A picture of wide lines reduced to the size at which the detector will see it."""
-    width = line_width(scene.clean[0], scene.label[0] & LINE)
-    if width is None or width <= SEEN_WELL[1]:
-        return scene
-    factor = BEST_WIDTH / width
-    rows, columns = (round(factor * n) for n in scene.clean.shape[1:])
-
-    def smaller(views: np.ndarray) -> np.ndarray:
-        return np.stack([resized(view.astype(np.float32), (rows, columns)) for view in views])
-
-    (left, right), lines = smaller(scene.clean), smaller(scene.label & LINE > 0) > factor / 2
-    boundary, ignore = (smaller(scene.label & bit > 0) > 0.5 for bit in (BOUNDARY, IGNORE))
-    second = lines[1] if lines[1].any() else None
-    return labelled_pair(left, right, lines[0], second, boundary=boundary, ignore=ignore)
-
-
-def _f1(scene: Scene, weights: str | Path) -> float:
-    """F1 of the lines that weights find in the first view of a scene."""
-    strict, _ = thresholds(load_weights(weights, "detector")[1])
-    found, _ = unet_probability(scene.clean[0], weights)
-    return line_scores(found, scene.label[0], tolerance=3.0, threshold=strict)["f1"]

@@ -27,9 +27,6 @@ class DataSettings:
     batch: int = 8
     # Side of the pictures in px, a multiple of 16.
     size: int = 256
-    # Stores whose labels are not used: the network is to answer there as it did at the start,
-    # so that it keeps what it does well.
-    rehearsed: tuple[str, ...] = ()
     # Fraction of the pictures that are normalised as parts of a view of much more contrast.
     dimmed: float = 0.0
 
@@ -37,12 +34,6 @@ class DataSettings:
         if not self.shares or min(self.shares.values()) < 0 or sum(self.shares.values()) <= 0:
             raise ValueError(
                 f"data.shares is {self.shares}: name at least one store with a share above 0."
-            )
-        used = {name for name, share in self.shares.items() if share > 0}
-        if self.rehearsed and not (set(self.rehearsed) < used and self.batch > 1):
-            raise ValueError(
-                f"data.rehearsed is {list(self.rehearsed)}: name some of the stores {sorted(used)} "
-                "but not all, and give a batch of at least 2."
             )
         if self.batch < 1 or self.size < 16 or self.size % 16:
             raise ValueError(
@@ -100,7 +91,3 @@ class DetectorConfig:
     validation: ValidationSettings = field(default_factory=ValidationSettings)
     start: str | None = None
     keep_norms: bool = False
-
-    def __post_init__(self) -> None:
-        if self.data.rehearsed and self.start is None:
-            raise ValueError("data.rehearsed repeats what some weights answer: name them as start.")

@@ -27,11 +27,9 @@ class LossWeights:
     positive: float = 1.0
     # Half the width of the widest line in px, for clDice.
     skeleton_steps: int = 5
-    # Of the difference from the starting weights' answers, in the stores of `data.rehearsed`.
-    rehearsal: float = 4.0
 
     def __post_init__(self) -> None:
-        parts = (self.line_bce, self.line_dice, self.line_cldice, self.boundary_bce, self.rehearsal)
+        parts = (self.line_bce, self.line_dice, self.line_cldice, self.boundary_bce)
         if min(parts) < 0 or max(parts[:3]) == 0:
             raise ValueError(
                 f"loss weights are {parts}: none may be negative, and one of line_bce, line_dice "
@@ -97,14 +95,6 @@ def detector_loss(
     parts = {name: make() for name, make in makers.items() if factors[name] > 0}
     total = sum((factors[name] * part for name, part in parts.items()), logits.new_zeros(()))
     return {"loss": total, **parts}
-
-
-def divergence(logits: Tensor, reference_logits: Tensor) -> Tensor:
-    """Mean Kullback-Leibler divergence from the probabilities of a reference, in nats."""
-    reference_logits = reference_logits.float()
-    target = reference_logits.sigmoid()
-    entropy = functional.binary_cross_entropy_with_logits(reference_logits, target)
-    return functional.binary_cross_entropy_with_logits(logits.float(), target) - entropy
 
 
 def _eroded(picture: Tensor) -> Tensor:

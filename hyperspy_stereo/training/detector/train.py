@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -12,19 +12,18 @@ import numpy as np
 import torch
 
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.detection.adapted_look import split_state
 from hyperspy_stereo.lines.detection.neural_detector import normalised
-from hyperspy_stereo.neural.unet import ResidualUNet, folded
+from hyperspy_stereo.neural.unet import ResidualUNet
 from hyperspy_stereo.neural.weights import load_weights
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.config import load_config, save_config
 from hyperspy_stereo.training.detector.config import DataSettings, DetectorConfig
-from hyperspy_stereo.training.detector.losses import detector_loss, divergence
+from hyperspy_stereo.training.detector.losses import detector_loss
 from hyperspy_stereo.training.detector.validation import Validation
 from hyperspy_stereo.training.engine import Batch, TrainingResult, check_folder, load_state, train
 from hyperspy_stereo.training.recipe.augment import detector_sample
 from hyperspy_stereo.training.recipe.shards import ScenePool, SeedRanges, ShardStore
-
-REHEARSAL_SEED = 1_000_000  # added to that of a run, so that the two parts of a batch differ
 
 
 def run(
@@ -73,7 +72,6 @@ def run(
 
 def loss_of(config: DetectorConfig) -> Callable[[torch.nn.Module, Batch], dict[str, torch.Tensor]]:
     """Return the loss of a configuration, for `engine.train`."""
-    reference = folded(started(config)) if config.data.rehearsed else None
 
     def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
         if config.keep_norms:
@@ -81,14 +79,7 @@ def loss_of(config: DetectorConfig) -> Callable[[torch.nn.Module, Batch], dict[s
                 if isinstance(part, torch.nn.BatchNorm2d):
                     part.eval()
         line, boundary, weight = (batch[name] for name in ("line", "boundary", "weight"))
-        parts = detector_loss(network(batch["image"]), line, boundary, weight, config.loss)
-        if reference is not None:
-            images = batch["rehearsed"]
-            with torch.no_grad():
-                answers = reference.to(images.device)(images)
-            parts["rehearsal"] = divergence(network(images), answers)
-            parts["loss"] = parts["loss"] + config.loss.rehearsal * parts["rehearsal"]
-        return parts
+        return detector_loss(network(batch["image"]), line, boundary, weight, config.loss)
 
     return loss
 
@@ -117,30 +108,10 @@ def batches_of(
     folder: str | Path, settings: DataSettings, seed: int, scenes: dict[str, dict[str, Any]]
 ) -> Callable[[int], dict[str, np.ndarray]]:
     """Return the function that makes the batch of a step from the scenes of an `inventory`."""
-
-    def pool_of(names: Sequence[str]) -> ScenePool:
-        stores = [SeedRanges(ShardStore(Path(folder) / n), scenes[n]["seeds"]) for n in names]
-        return ScenePool(stores, [settings.shares[name] for name in names])
-
+    stores = [SeedRanges(ShardStore(Path(folder) / n), s["seeds"]) for n, s in scenes.items()]
+    pool = ScenePool(stores, [settings.shares[name] for name in scenes])
     draw = partial(detector_batch, size=settings.size, dimmed=settings.dimmed)
-    labelled = pool_of([name for name in scenes if name not in settings.rehearsed])
-    if not settings.rehearsed:
-        return partial(draw, pool=labelled, seed=seed, batch=settings.batch)
-    rehearsed = pool_of(settings.rehearsed)
-    fraction = sum(rehearsed.shares) / sum(settings.shares.values())
-    n_rehearsed = int(np.clip(round(fraction * settings.batch), 1, settings.batch - 1))
-    return partial(
-        _batch_with_rehearsal,
-        labelled=partial(draw, pool=labelled, seed=seed, batch=settings.batch - n_rehearsed),
-        rehearsed=partial(draw, pool=rehearsed, seed=seed + REHEARSAL_SEED, batch=n_rehearsed),
-    )
-
-
-def _batch_with_rehearsal(
-    step: int, labelled: Callable, rehearsed: Callable
-) -> dict[str, np.ndarray]:
-    """Return the labelled batch of a step, and the images to rehearse."""
-    return labelled(step) | {"rehearsed": rehearsed(step)["image"]}
+    return partial(draw, pool=pool, seed=seed, batch=settings.batch)
 
 
 def detector_batch(
@@ -184,8 +155,9 @@ def started(config: DetectorConfig) -> ResidualUNet:
     # a run's snapshot has no JSON next to it, and so no checksum; exported weights have
     snapshot = path.suffix == ".safetensors" and not path.with_suffix(".json").exists()
     state, _ = load_state(path) if snapshot else load_weights(config.start, "detector")
+    start_state, adapted_state = split_state(state)
     try:
-        model.load_state_dict(state)
+        model.load_state_dict(adapted_state or start_state)
     except RuntimeError as error:
         raise ValueError(
             f"the weights {config.start} do not fit model.widths {list(config.model.widths)}: give "

@@ -1,19 +1,28 @@
 """A few labelled pictures improve a detector, and a held-out one says by how much."""
 
 import json
-from functools import partial
 
 import numpy as np
 import pytest
 from safetensors.numpy import load_file
+from scipy import ndimage as ndi
 from skimage.io import imsave
 
-from hyperspy_stereo import StereoPair
-from hyperspy_stereo.training.config import CRUDE
-from hyperspy_stereo.training.detector import adapting, masking, refitting
+from hyperspy_stereo import Micrograph, StereoPair
+from hyperspy_stereo.lines.detection.adapted_look import Adaptation
+from hyperspy_stereo.lines.detection.detector_weights import calibrated
+from hyperspy_stereo.training.config import EngineSettings
+from hyperspy_stereo.training.detector import adapting, examples, masking, refitting
+from hyperspy_stereo.training.detector.config import DetectorConfig
+from hyperspy_stereo.training.detector.train import started
+from hyperspy_stereo.training.evaluation.scores import line_scores
 from hyperspy_stereo.training.recipe.labels import labelled_pair
-from hyperspy_stereo.training.recipe.painted import painted_scene
+from hyperspy_stereo.training.recipe.scene import LINE
+from hyperspy_stereo.training.recipe.strained import strained_scene
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 from hyperspy_stereo.weights import load_weights, save_weights
+
+SHIPPED = "detector-lines-2"
 
 
 def picture(seed):
@@ -27,22 +36,99 @@ def picture(seed):
 
 @pytest.fixture
 def quick(monkeypatch):
-    monkeypatch.setattr(adapting, "PAINTED", 2)
-    monkeypatch.setattr(adapting.os, "cpu_count", lambda: 1)  # threads slow a tiny network down
-    monkeypatch.setattr(adapting, "painted_scene", lambda seed: painted_scene(seed, side=96))
-    monkeypatch.setattr(adapting, "DataSettings", partial(adapting.DataSettings, batch=2))
-    monkeypatch.setattr(adapting, "CROP_PX", 64)
-    monkeypatch.setattr(refitting, "N_OTHER_IMAGES", 2)
+    monkeypatch.setattr(examples, "N_CROPS", 2)
+    monkeypatch.setattr(examples, "CROP_PX", 64)
+
+
+def detect(image, weights):
+    settings = {"straight_boundaries": False, "show_progressbar": False}
+    return Micrograph(image).detect_dislocations(weights=weights, **settings)
+
+
+@pytest.fixture(scope="module")
+def adapted(tmp_path_factory):
+    """The shipped detector, adapted to three frames of one faint pile-up; and a fourth frame."""
+    scene = strained_scene(2_550_110, 160, subject="pile-up")
+    image, lines = scene.clean[0], scene.label[0] & LINE > 0
+    noise = np.random.default_rng(0).normal(0, 0.3 * image.std(), (4, *image.shape))
+    *frames, further = (labelled_pair(frame, frame, lines) for frame in image + noise)
+    to = tmp_path_factory.mktemp("adapted") / "mine.safetensors"
+    return adapting.adapt(frames, to, steps=30, show_progressbar=False), further
+
+
+def test_a_further_frame_gains_in_spite_of_the_second_look(adapted):
+    mine, frame = adapted
+    shipped, own = (detect(frame.clean[0], weights) for weights in (None, mine))
+    before, after = (line_scores(maps.mask()[0], frame.label[0])["f1"] for maps in (shipped, own))
+    assert after > before + 0.05
+    assert mine.after > mine.before
+    assert list(own.metadata.Stereo.Detection.likeness) == [1.0]
+    assert "likeness" not in shipped.metadata.Stereo.Detection
+
+
+def test_an_unlike_image_keeps_its_lines_and_warns(adapted):
+    mine, _ = adapted
+    image, _ = picture(0)
+    image = ndi.gaussian_filter(image, 2)
+    with pytest.warns(ImageQualityWarning) as caught:
+        own = detect(image, mine)
+    assert any("unlike those that 'mine' was adapted to" in str(w.message) for w in caught)
+    shipped = detect(image, None)
+    assert np.array_equal(own.data, shipped.data)
+    assert np.array_equal(own.mask(), shipped.mask())
+    assert list(own.metadata.Stereo.Detection.likeness) == [0.0]
+
+
+def test_a_longer_training_continues_from_the_adapted_network(adapted):
+    mine, _ = adapted
+    model = started(DetectorConfig(EngineSettings(steps=1), start=str(mine.path)))
+    assert np.array_equal(model.head[0].bias.detach(), load_file(mine.path)["adapted.head.0.bias"])
+
+
+def test_adapted_weights_without_their_entry_are_refused(adapted, tmp_path):
+    mine, frame = adapted
+    state, info = load_weights(mine, "detector")
+    del info["adapted"]["fraction"]
+    with pytest.raises(ValueError, match="lacks a valid entry 'adapted'"):
+        detect(frame.clean[0], save_weights(tmp_path / "cut.safetensors", state, info))
+
+
+def test_the_starting_weights_are_kept_if_nothing_is_gained(adapted, quick, tmp_path, monkeypatch):
+    monkeypatch.setattr(adapting, "pooled_f1", lambda *_: 0.8)
+    mine, frame = adapted
+    with pytest.warns(ImageQualityWarning, match="starting weights are kept"):
+        again = adapting.adapt([frame, frame], tmp_path / "again.safetensors", mine, 1, False)
+    assert again.before == again.after
+    assert np.array_equal(detect(frame.clean[0], again).data, detect(frame.clean[0], mine).data)
 
 
 def test_wide_lines_are_learned_at_the_size_at_which_they_are_detected():
     image, mask = picture(0)
-    narrow = labelled_pair(image, image, mask)
-    assert adapting._at_detection_scale(narrow) is narrow
+    (narrow,) = examples.examples_of(labelled_pair(image, image, mask), SHIPPED)
+    assert narrow.scale == 1
     image, mask = (np.kron(each, np.ones((4, 4))) for each in (image, mask))
-    reduced = adapting._at_detection_scale(labelled_pair(image, image, mask))
-    assert reduced.clean.shape[1] == pytest.approx(512 * 5 / 12, rel=0.2)
-    assert reduced.clean[0][reduced.label[0] == 1].mean() < 0.85 * reduced.clean[0].mean()
+    (wide,) = examples.examples_of(labelled_pair(image, image, mask), SHIPPED)
+    assert wide.scale == pytest.approx(5 / 12, rel=0.2)
+    local, _, line, *_ = wide.layers
+    assert local[line == 1].mean() < -1
+
+
+def test_ignored_areas_are_held_to_the_earlier_lines():
+    image, mask = picture(0)
+    ignore = np.zeros_like(mask)
+    ignore[64:] = True
+    scene = labelled_pair(image, image, mask & ~ignore, ignore=ignore)
+    (example,) = examples.examples_of(scene, SHIPPED)
+    *_, line, _, weight = example.layers
+    assert line[110:180].mean() == pytest.approx(line[10:80].mean(), rel=0.3)
+    assert weight[110:] == pytest.approx(examples.IGNORED_WEIGHT, abs=1e-3)
+
+
+def test_labels_without_a_scored_line_are_refused(tiny_detector, tmp_path):
+    image, mask = picture(0)
+    scene = labelled_pair(image, image, mask, ignore=np.ones_like(mask))
+    with pytest.raises(ValueError, match="no dislocation outside"):
+        adapting.adapt([scene], tmp_path / "none.safetensors", tiny_detector)
 
 
 def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
@@ -110,24 +196,23 @@ def test_unlabelled_images_are_checked_before_any_training():
             masking.unlabelled_images(bad)
 
 
-@pytest.mark.parametrize("bias", [-2, 2])
-def test_refitting_brings_a_biased_network_nearer_to_its_earlier_lines(bias, tmp_path, monkeypatch):
-    monkeypatch.setattr(refitting, "N_OTHER_IMAGES", 3)
-    state, info = load_weights("detector-lines-2", "detector")
-    about = {key: info[key] for key in ("name", "version", "kind", "architecture")}
-    levels = {key: info[key] for key in ("calibration", "thresholds")}
-    biased = state | {"head.0.bias": state["head.0.bias"] + bias}
-    scene = painted_scene(5_400_100, side=192)
-    refitted = refitting.refit_levels(biased, about | levels, [scene], "detector-lines-2")
-    views = np.stack([refitting._simulate_other_image(seed)[0] for seed in CRUDE[350:356]])
+@pytest.mark.parametrize(("line_level", "scratch_level"), [(0.28, 0.1), (0.9, 0.52)])
+def test_refitting_puts_the_threshold_between_lines_and_scratches(line_level, scratch_level):
+    image, mask = picture(0)
+    scratches = picture(1)[1].T
+    answer = np.maximum(line_level * mask, scratch_level * scratches)
+    maps = answer, np.zeros_like(answer)
+    example = examples.Example(image, LINE * mask.astype(np.uint8), maps, 0.3, 1.0)
+    assert refitting.pooled_f1({example: answer}, 0.3) < 0.8
+    fraction, table = refitting.fit_mixture({example: maps}, 0.3, refitting.FRACTIONS)
+    assert fraction == refitting.FRACTIONS[0]
+    assert np.array_equal(calibrated(answer, table) > 0.3, mask)
 
-    def length(weights):
-        # The bias moves the boundaries too, which are not refitted.
-        settings = {"straight_boundaries": False, "show_progressbar": False}
-        maps = StereoPair(views).detect_dislocations(weights=weights, **settings)
-        return sum(maps.measure(view=view).total_length for view in range(len(views)))
 
-    stale = save_weights(tmp_path / "stale.safetensors", biased, about | levels)
-    fresh = save_weights(tmp_path / "fresh.safetensors", biased, about | refitted)
-    shipped = length(None)
-    assert abs(length(fresh) - shipped) < abs(length(stale) - shipped)
+def test_varied_images_reach_further_than_a_film_but_count_half():
+    film, varied = (Adaptation(0.5, {}, step * np.eye(16)[:4]) for step in (0.1, 2.0))
+    new = 1.6 * np.eye(16)[5]
+    assert film.likeness(film.appearances[0]) == varied.likeness(varied.appearances[0]) == 1
+    assert film.likeness(new) == 0
+    assert varied.likeness(new) == 0.5
+    assert varied.likeness(3 * new) == 0

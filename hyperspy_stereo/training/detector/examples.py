@@ -1,0 +1,164 @@
+"""A user's labelled images, prepared as a detection sees them, and random crops of them.
+
+Unlike simulated scenes, they are not recorded anew: their noise and contrast are to be learned.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+import numpy as np
+from scipy import ndimage as ndi
+from skimage.morphology import skeletonize
+
+from hyperspy_stereo.image.burnt_in import data_strips, picture_rows
+from hyperspy_stereo.image.tiles import resized
+from hyperspy_stereo.lines.detection.detector_weights import thresholds
+from hyperspy_stereo.lines.detection.neural_detector import (
+    Maps,
+    adapted_channels,
+    detect_with_scale,
+    detector_info,
+    prepared_image,
+)
+from hyperspy_stereo.topology.masks import near
+from hyperspy_stereo.training.recipe.labels import HALF_WIDTH
+from hyperspy_stereo.training.recipe.scene import BOUNDARY, IGNORE, LINE, Scene
+
+N_CROPS = 8  # in a batch
+CROP_PX = 96
+ON_LINE_FRACTION = 0.7  # of the crops, which are centred near a labelled line
+MAX_LOG_ZOOM = 0.2
+MAX_LOG_CONTRAST = 0.25
+MAX_NOISE = 0.2  # over the standard deviation of a crop
+IGNORED_WEIGHT = 0.3  # of a pixel without label, where the starting weights' answer is the target
+BOUNDARY_RADIUS_PX = 2.0  # to which boundaries are widened, since they may be drawn as polylines
+CLEARANCE_PX = 3.0  # around a labelled line, in which there is no boundary unless it is labelled
+TOLERANCE_PX = 3.0  # within which a centre line is right
+
+
+@dataclass(frozen=True, eq=False)
+class Example:
+    """One labelled image, and what the starting weights make of it.
+
+    Attributes
+    ----------
+    image : (H, W) array
+        The image as the networks see it.
+    label : (H, W) array
+        Bits of `recipe.scene`.
+    start : two (H, W) arrays
+        Probabilities of lines and boundaries from the starting weights, with the second look.
+    threshold : float
+        Probability above which the starting weights call a pixel a line.
+    scale : float
+        Factor by which the starting weights enlarge the image.
+    """
+
+    image: np.ndarray
+    label: np.ndarray
+    start: Maps
+    threshold: float
+    scale: float
+
+    @cached_property
+    def is_scored(self) -> np.ndarray:
+        """Mask of the pixels that are not ignored."""
+        return self.label & IGNORE == 0
+
+    @cached_property
+    def true_centre(self) -> np.ndarray:
+        """Mask of the labelled centre lines."""
+        return skeletonize(self.label & LINE > 0) & self.is_scored
+
+    @cached_property
+    def near_truth(self) -> np.ndarray:
+        """Mask of the pixels in which a detected centre line is right."""
+        return near(self.true_centre, TOLERANCE_PX)
+
+    @cached_property
+    def layers(self) -> np.ndarray:
+        """Two input channels, the targets of lines and boundaries, and the weight: (5, h, w)."""
+        channels = adapted_channels(self.image, self.scale)
+        shape = (channels.shape[1], channels.shape[2])
+        start_line, start_boundary = self.start
+        is_line = self.label & LINE > 0
+        is_boundary = near(self.label & BOUNDARY > 0, BOUNDARY_RADIUS_PX)
+        is_known = self.is_scored | is_boundary
+        # Left to itself where nothing is labelled, the network draws lines into any mottle there.
+        line = np.where(is_known, is_line, start_line > self.threshold)
+        # Few users label boundaries, which are not to be forgotten for that.
+        boundary = np.where(near(is_line, CLEARANCE_PX), 0, start_boundary)
+        boundary = np.maximum(boundary, is_boundary)
+        weight = np.where(is_known, 1.0, IGNORED_WEIGHT)
+        smooth = [resized(each.astype(np.float32), shape).clip(0, 1) for each in (boundary, weight)]
+        return np.stack([*channels, _redraw_lines(line, shape), *smooth]).astype(np.float32)
+
+    @cached_property
+    def line_positions(self) -> np.ndarray:
+        """Rows and columns (N, 2) of the labelled lines in `layers`."""
+        return np.argwhere(self.true_centre) * np.divide(self.layers.shape[1:], self.image.shape)
+
+
+def examples_of(scene: Scene, weights: str | Path) -> list[Example]:
+    """Return the labelled views of a scene, each once and without its data strip."""
+    threshold, _ = thresholds(detector_info(weights)[1])
+    examples = []
+    for view, (image, label) in enumerate(zip(scene.clean, scene.label, strict=True)):
+        is_repeated = view > 0 and np.array_equal(image, scene.clean[0])
+        if view > 0 and (is_repeated or (label & IGNORE).all()):
+            continue
+        rows = picture_rows(data_strips(image)[:, None])
+        start, scale = detect_with_scale(
+            image[rows], weights, straight_boundaries=False, second_look=True
+        )
+        examples.append(Example(prepared_image(image[rows]), label[rows], start, threshold, scale))
+    return examples
+
+
+def draw_batch(
+    pools: Sequence[Sequence[Example]], rng: np.random.Generator
+) -> dict[str, np.ndarray]:
+    """Return random crops, from the pools in turn."""
+    crops = []
+    for number in range(N_CROPS):
+        pool = pools[number % len(pools)]
+        crops.append(_draw_crop(pool[rng.integers(len(pool))], rng))
+    layers = np.stack(crops)
+    targets = {"line": layers[:, 2], "boundary": layers[:, 3], "weight": layers[:, 4]}
+    return {"image": layers[:, :2]} | targets
+
+
+def _draw_crop(example: Example, rng: np.random.Generator) -> np.ndarray:
+    """Return a crop of the layers: rotated, maybe mirrored, and a little scaled and noisier."""
+    centre = rng.uniform(0, example.layers.shape[1:])
+    if len(example.line_positions) and rng.random() < ON_LINE_FRACTION:
+        centre = rng.choice(example.line_positions) + rng.normal(0, CROP_PX / 4, 2)
+    angle = rng.uniform(0, 2 * np.pi)
+    rotation = np.array([[np.cos(angle), np.sin(angle)], [-np.sin(angle), np.cos(angle)]])
+    zoom = np.exp(rng.uniform(-MAX_LOG_ZOOM, MAX_LOG_ZOOM))
+    matrix = zoom * rotation * [1, rng.choice([-1, 1])]
+    offset = centre - matrix @ np.full(2, CROP_PX / 2)
+    shape = (CROP_PX, CROP_PX)
+    crop = np.stack(
+        [
+            ndi.affine_transform(layer, matrix, offset, shape, order=1, mode="reflect")
+            for layer in example.layers
+        ]
+    )
+    channels = crop[:2]
+    channels *= np.exp(rng.uniform(-MAX_LOG_CONTRAST, MAX_LOG_CONTRAST))
+    noise = rng.normal(0, rng.uniform(0, MAX_NOISE), shape)
+    channels += noise * channels.std(axis=(1, 2), keepdims=True)
+    return crop
+
+
+def _redraw_lines(mask: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
+    """Return a mask of lines on another grid, again 3 px wide."""
+    zoom = shape[0] / mask.shape[0]
+    # Lines that become thinner than a pixel cover only a part of it.
+    resampled = resized(mask.astype(np.float32), shape) > 0.5 * min(zoom, 1.0)
+    return near(skeletonize(resampled), HALF_WIDTH)
