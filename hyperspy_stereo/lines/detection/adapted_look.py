@@ -19,6 +19,7 @@ PREFIX = "adapted."  # of the names of the copy's tensors
 # Distances are root mean square differences of the logarithms of the encoder's mean activations.
 CLOSE_RADIUS = 0.28  # frames of one film are within 0.2 of each other, other sources beyond 0.35
 RADIUS_PER_SPACING = 1.1  # over the median distance of a known image from the other known ones
+MAX_RADIUS = 0.47  # however varied the known images are; most other sources are further away
 # Of an image that is only as near as varied known ones are to each other: it may be of any source.
 SPREAD_LIKENESS = 0.5
 FADE_WIDTH = 0.08  # gradual, so that the views of a pair are treated alike
@@ -79,7 +80,7 @@ class Adaptation:
 
     def likeness_at(self, distance: float) -> float:
         """Return the likeness of an image at some distance from the known ones."""
-        spread = RADIUS_PER_SPACING * float(np.median(self.spacings()))
+        spread = min(RADIUS_PER_SPACING * float(np.median(self.spacings())), MAX_RADIUS)
         close = np.clip(1 - (distance - CLOSE_RADIUS) / FADE_WIDTH, 0, 1)
         within_spread = np.clip(1 - (distance - spread) / FADE_WIDTH, 0, 1)
         return float(max(close, SPREAD_LIKENESS * within_spread))

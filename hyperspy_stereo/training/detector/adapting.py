@@ -15,7 +15,13 @@ import numpy as np
 import torch
 from tqdm import tqdm
 
-from hyperspy_stereo.lines.detection.adapted_look import ENTRY, PREFIX, Adaptation, split_state
+from hyperspy_stereo.lines.detection.adapted_look import (
+    ENTRY,
+    PREFIX,
+    SPREAD_LIKENESS,
+    Adaptation,
+    split_state,
+)
 from hyperspy_stereo.lines.detection.detector_weights import thresholds, weights_name
 from hyperspy_stereo.lines.detection.neural_detector import (
     Maps,
@@ -212,10 +218,10 @@ def _cross_train(
 def _held_out_lines(
     adaptation: Adaptation, groups: Sequence[Sequence[Example]], answers: dict[Example, Maps]
 ) -> dict[Example, np.ndarray]:
-    """Return the probability of lines that each example would get if it were a new image."""
+    """Return the probability of lines that each example would get as a new, similar image."""
     lines = {}
     for group, distance in zip(groups, adaptation.spacings(), strict=False):
-        likeness = adaptation.likeness_at(distance)
+        likeness = max(adaptation.likeness_at(distance), SPREAD_LIKENESS)
         for example in group:
             lines[example], _ = adaptation.merge(example.start, answers[example], likeness)
     return lines

@@ -126,7 +126,7 @@ def draw_batch(
     crops = []
     for number in range(N_CROPS):
         pool = pools[number % len(pools)]
-        crops.append(_draw_crop(pool[rng.integers(len(pool))], rng))
+        crops.append(_draw_crop(pool[int(rng.integers(len(pool)))], rng))
     layers = np.stack(crops)
     targets = {"line": layers[:, 2], "boundary": layers[:, 3], "weight": layers[:, 4]}
     return {"image": layers[:, :2]} | targets

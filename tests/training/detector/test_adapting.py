@@ -210,9 +210,10 @@ def test_refitting_puts_the_threshold_between_lines_and_scratches(line_level, sc
 
 
 def test_varied_images_reach_further_than_a_film_but_count_half():
-    film, varied = (Adaptation(0.5, {}, step * np.eye(16)[:4]) for step in (0.1, 2.0))
+    film, varied = (Adaptation(0.5, {}, step * np.eye(16)[:4]) for step in (0.1, 1.6))
     new = 1.6 * np.eye(16)[5]
     assert film.likeness(film.appearances[0]) == varied.likeness(varied.appearances[0]) == 1
     assert film.likeness(new) == 0
     assert varied.likeness(new) == 0.5
     assert varied.likeness(3 * new) == 0
+    assert Adaptation(0.5, {}, 20 * np.eye(16)[:4]).likeness(10 * new) == 0
