@@ -15,7 +15,10 @@ if TYPE_CHECKING:
     import torch
 
 
-FORMAT = 1  #: version of the pair of files, ``<name>.safetensors`` and ``<name>.json``
+#: Version of the pair of files, ``<name>.safetensors`` and ``<name>.json``. In version 2 they
+#: contain an adapted network too; all others are written as 1, which earlier releases read.
+FORMAT = 2
+ADAPTED = "adapted"  # the entry of the JSON that describes such a network
 SUFFIX = ".safetensors"
 FOLDER = Path(__file__).parents[1] / "weights"
 NEEDED = {"name": str, "version": str, "kind": str, "architecture": dict}
@@ -95,7 +98,7 @@ def save_weights(
     _finite(tensors, path.name)
     blob = save(tensors)
     info |= {
-        "format": FORMAT,
+        "format": FORMAT if ADAPTED in info else 1,
         "size": len(blob),
         "sha256": hashlib.sha256(blob).hexdigest(),
         "tensors": {k: list(t.shape) for k, t in tensors.items()},

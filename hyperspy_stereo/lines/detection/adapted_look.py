@@ -13,8 +13,8 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.lines.detection.detector_weights import calibrated, check_calibration
+from hyperspy_stereo.neural.weights import ADAPTED
 
-ENTRY = "adapted"  # in the JSON of the weights
 PREFIX = "adapted."  # of the names of the copy's tensors
 # Distances are root mean square differences of the logarithms of the encoder's mean activations.
 CLOSE_RADIUS = 0.28  # frames of one film are within 0.2 of each other, other sources beyond 0.35
@@ -49,7 +49,7 @@ class Adaptation:
     def from_info(cls, info: Mapping[str, Any]) -> Adaptation:
         """Read the entry of the JSON of adapted weights."""
         try:
-            entry = info[ENTRY]
+            entry = info[ADAPTED]
             fraction = float(entry["fraction"])
             calibration = check_calibration(entry["calibration"])
             appearances = np.array(entry["appearances"], float)
@@ -58,8 +58,8 @@ class Adaptation:
             is_valid = False
         if not is_valid:
             raise ValueError(
-                f"{info['name']}.json lacks a valid entry {ENTRY!r}, which its weights need: copy "
-                "both files again, or repeat adapt()."
+                f"{info['name']}.json lacks a valid entry {ADAPTED!r}, which its weights need: "
+                "copy both files again, or repeat adapt()."
             )
         return cls(fraction, calibration, appearances)
 

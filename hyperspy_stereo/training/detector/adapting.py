@@ -16,7 +16,6 @@ import torch
 from tqdm import tqdm
 
 from hyperspy_stereo.lines.detection.adapted_look import (
-    ENTRY,
     PREFIX,
     SPREAD_LIKENESS,
     Adaptation,
@@ -31,7 +30,7 @@ from hyperspy_stereo.lines.detection.neural_detector import (
     normalised,
 )
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
-from hyperspy_stereo.neural.weights import load_weights, save_weights
+from hyperspy_stereo.neural.weights import ADAPTED, load_weights, save_weights
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector.examples import Example, draw_batch, examples_of
 from hyperspy_stereo.training.detector.losses import LossWeights, detector_loss
@@ -176,10 +175,10 @@ def adapt(
             ImageQualityWarning,
             stacklevel=2,
         )
-        earlier = {ENTRY: info[ENTRY]} if earlier_state else {}
+        earlier = {ADAPTED: info[ADAPTED]} if earlier_state else {}
         return AdaptedDetector(save_weights(to, state, about | earlier), before, before)
     adapted_state = {PREFIX + key: tensor for key, tensor in model.state_dict().items()}
-    path = save_weights(to, start_state | adapted_state, about | {ENTRY: adaptation.as_entry()})
+    path = save_weights(to, start_state | adapted_state, about | {ADAPTED: adaptation.as_entry()})
     return AdaptedDetector(path, before, after)
 
 

@@ -85,6 +85,12 @@ def test_a_longer_training_continues_from_the_adapted_network(adapted):
     assert np.array_equal(model.head[0].bias.detach(), load_file(mine.path)["adapted.head.0.bias"])
 
 
+def test_only_weights_with_an_adapted_network_have_the_second_format(adapted, tmp_path):
+    mine, _ = adapted
+    plain = save_weights(tmp_path / "plain.safetensors", *load_weights(SHIPPED, "detector"))
+    assert [load_weights(each, "detector")[1]["format"] for each in (plain, mine)] == [1, 2]
+
+
 def test_adapted_weights_without_their_entry_are_refused(adapted, tmp_path):
     mine, frame = adapted
     state, info = load_weights(mine, "detector")
