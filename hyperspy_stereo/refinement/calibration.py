@@ -28,6 +28,7 @@ SIGMA_FACTORS = (1.0, 0.75)  # of the posterior's and the traced sigma, which ad
 THICKNESS_FACTOR, THICKNESS_ERROR = 1.03, 0.15  # on that of the U-Net, and its relative sigma
 TRUSTED_MATCH = 0.6  # explained fraction; with less, lines often settle on a wrong fringe
 # Logistic regressions: a constant, and the factors of `order_features` and of `vector_features`.
+# The small terms in the logarithms of these features keep them finite.
 ORDER_FIT = (-7.5, 2.9, 0.72, -1.3, -1.23, 1.39, 0.17)
 VECTOR_FIT = (-4.31, 1.91, 0.84, 1.59, -0.55, -0.42)
 MIN_SIGN_PROBABILITY = 1e-4  # the U-Net is never surer of a sign

@@ -24,7 +24,8 @@ from hyperspy_stereo.refinement.views import BandViews
 # Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
 # below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
 MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
-MIN_PROBABILITY = 0.85  # of a g.b or a vector that is given; then more than nine in ten are right
+# Of a g.b and of a whole vector that are given. Of those of the development half, 0.9 are right.
+MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.85, 0.8
 
 
 @dataclass(frozen=True, eq=False)
@@ -130,6 +131,8 @@ def _match(state: State, lines: list[Line], vectors: Vectors) -> tuple[Match, np
     distinct, index = np.unique(probability, axis=0, return_inverse=True)
     unsigned = distinct.reshape(len(distinct), 2, len(uvw)).sum(axis=1)
     deciding = [further.deciding_indices(each / each.sum()) for each in unsigned]
+    given_g_dot_b = _determined(probability, g_dot_b, MIN_PROBABILITY)
+    burgers = _determined(probability, signed, MIN_VECTOR_PROBABILITY)
     match = Match(
         explained=float(np.clip(fit.explained, 0, 1)),
         measured=by_row(fit.measurement.data),
@@ -137,18 +140,18 @@ def _match(state: State, lines: list[Line], vectors: Vectors) -> tuple[Match, np
         angles=1e3 * np.sort(views.across) - state.model.foil.bending[0],
         step=views.step,
         support=per_point("support", 1)[:, 0],
-        g_dot_b=_determined(probability, g_dot_b)[:, 0],
+        g_dot_b=given_g_dot_b[:, 0],
         likelihood=per_point("likelihood", len(signed)).astype(np.float32),
         candidates=signed,
         probability=probability.astype(np.float32),
         next_g=np.reshape(deciding, (-1, 3))[index.ravel()].astype(float),
     )
-    return match, _determined(probability, signed)
+    return match, np.where(np.isnan(given_g_dot_b), np.nan, burgers)
 
 
-def _determined(probability: np.ndarray, values: np.ndarray) -> np.ndarray:
+def _determined(probability: np.ndarray, values: np.ndarray, minimum: float) -> np.ndarray:
     """Return for each point the one of the candidates' `values` (K, m) that is probable, or NaN."""
     is_same = (values[:, None] == values).all(axis=2)
     of_values = probability @ is_same
-    is_probable = of_values.max(axis=1, keepdims=True) >= MIN_PROBABILITY
+    is_probable = of_values.max(axis=1, keepdims=True) >= minimum
     return np.where(is_probable, values[of_values.argmax(axis=1)], np.nan)

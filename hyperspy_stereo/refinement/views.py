@@ -49,7 +49,7 @@ class BandViews:
     resolution : float
         Standard deviation of a row's weights across the band, rad.
     defocus : float
-        How far depth 0 lies below the focus, nm.
+        How far depth 0 lies below the focus of rays that fan out across the band, nm.
     aperture : float
         Convergence semi-angle, rad.
     """
@@ -124,17 +124,22 @@ def merge_views(
     step: float,
     defocus: float,
     aperture: float,
+    spherical: float,
 ) -> BandViews:
     """Merge the views of `band_masks` into rows, in focus at the `depths` (H, W) of the lines.
 
     `counts` is (parts, rows, H, W) and `incidence` (parts, rows, 2), in rad in the scan. The middle
-    of the band is at `band_centre` rad along `normal`. See `BandViews` for the rest.
+    of the band is at `band_centre` rad along `normal`, and `spherical` is C3 in nm. See `BandViews`
+    for the rest.
     """
     levels = counts.mean(axis=(2, 3))
     weights = levels / levels.sum(axis=0)
     along = np.array([normal[1], -normal[0]])
     parallax = np.multiply.outer(incidence @ along, along) / step * (weights > 0)[..., None]
-    shifts = incidence * defocus / step * (weights > 0)[..., None]
+    squared_angle = np.square(incidence).sum(axis=2)
+    view_defocus = defocus + spherical * squared_angle
+    shifts = incidence * (view_defocus / step * (weights > 0))[..., None]
+    defocus_across = view_defocus + 2 * spherical * np.square(incidence @ normal)
 
     def merged(row: int) -> np.ndarray:
         excess = (counts[:, row] - levels[:, row, None, None]) / levels[:, row].sum()
@@ -156,7 +161,7 @@ def merge_views(
         slope=band_centre * normal,
         across=(weights * (incidence @ normal)).sum(axis=0) - band_centre,
         resolution=resolution,
-        defocus=defocus,
+        defocus=float(np.average(defocus_across, weights=levels)),
         aperture=aperture,
     )
 

@@ -86,7 +86,7 @@ def depth_table(state: State, number: int, belief: np.ndarray) -> DepthTable:
         phase = model.phase(window.rays, curves, extended)
         for sign in (1, -1):  # both, as the margin between them is the evidence for the sign
             contrasts = np.concatenate(in_threads(partial(contrasts_of, sign * phase), batches))
-            by_node = interpolated_misfits(contrasts, window.residual, pooling, spline)
+            by_node = _interpolated_misfits(contrasts, window.residual, pooling, spline)
             misfits[:, prior.orders == sign * order] = by_node[:, None]
 
     misfits[:, ~np.isin(sizes, tried)] = np.inf
@@ -105,7 +105,7 @@ def _blurred(log_likelihood: np.ndarray, sigma: float) -> np.ndarray:
     return np.log(blurred) + peak
 
 
-def interpolated_misfits(
+def _interpolated_misfits(
     contrasts: np.ndarray, residual: np.ndarray, pooling: np.ndarray, weights: np.ndarray
 ) -> np.ndarray:
     """Return the misfits (nodes, F) of sums of contrasts (K, n, R) with some `weights` (F, K).

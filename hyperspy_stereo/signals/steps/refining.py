@@ -23,7 +23,7 @@ from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import THICKNESS_ERROR
 from hyperspy_stereo.refinement.lines import Line
 from hyperspy_stereo.refinement.result import (
-    MIN_PROBABILITY,
+    MIN_VECTOR_PROBABILITY,
     POOR_MATCH,
     Refinement,
     refine_lines,
@@ -129,7 +129,7 @@ def refined_network(
             "split_width_nm": result.state.split_width,
             "cut_from": result.origins,
             "extinction_nm": row.extinction / result.state.model.foil.elastic,
-            "min_probability": MIN_PROBABILITY,
+            "min_probability": MIN_VECTOR_PROBABILITY,
         }
     )
     return network
@@ -182,6 +182,7 @@ def read_band_views(
     rad_per_px = 1e-3 * mrad_per_px
     resolution = rad_per_px * np.sqrt(row_pitch(mrad_per_px) ** 2 / 6 + DETECTOR_VARIANCE_PX)
     shape = counts.shape[2], counts.shape[3]
+    aperture = rad_per_px * frames.disc.radius
     return merge_views(
         counts,
         incidence,
@@ -191,7 +192,8 @@ def read_band_views(
         resolution=resolution,
         step=step,
         defocus=defocus,
-        aperture=rad_per_px * frames.disc.radius,
+        aperture=aperture,
+        spherical=cores.cores.spherical * cores.voxel_size / aperture**3,
     )
 
 
