@@ -29,8 +29,8 @@ THICKNESS_FACTOR, THICKNESS_ERROR = 1.03, 0.15  # on that of the U-Net, and its 
 TRUSTED_MATCH = 0.6  # explained fraction; with less, lines often settle on a wrong fringe
 # Logistic regressions: a constant, and the factors of `order_features` and of `vector_features`.
 # The small terms in the logarithms of these features keep them finite.
-ORDER_FIT = (-7.5, 2.9, 0.72, -1.3, -1.23, 1.39, 0.17)
-VECTOR_FIT = (-4.31, 1.91, 0.84, 1.59, -0.55, -0.42)
+ORDER_FIT = (-7.22, 2.66, 0.64, -1.42, -2.78, 1.06, 0.18)
+VECTOR_FIT = (-4.59, 1.95, 0.54, 2.5, -0.59, -0.57)
 MIN_SIGN_PROBABILITY = 1e-4  # the U-Net is never surer of a sign
 VECTOR_MODEL_ERROR = 0.02  # fraction of a line's contrast that changes a likelihood by a factor e
 
