@@ -29,7 +29,7 @@ THICKNESS_FACTOR, THICKNESS_ERROR = 1.03, 0.15  # on that of the U-Net, and its 
 TRUSTED_MATCH = 0.6  # explained fraction; with less, lines often settle on a wrong fringe
 # Logistic regressions: a constant, and the factors of `order_features` and of `vector_features`.
 # The small terms in the logarithms of these features keep them finite.
-ORDER_FIT = (-7.22, 2.66, 0.64, -1.42, -2.78, 1.06, 0.18)
+ORDER_FIT = (-7.03, 2.81, 0.71, -1.25, -2.61, 1.28, 0.17, -0.65)
 VECTOR_FIT = (-4.59, 1.95, 0.54, 2.5, -0.59, -0.57)
 MIN_SIGN_PROBABILITY = 1e-4  # the U-Net is never surer of a sign
 VECTOR_MODEL_ERROR = 0.02  # fraction of a line's contrast that changes a likelihood by a factor e
@@ -47,6 +47,7 @@ class Evidence(NamedTuple):
     sign_probability: float  # of its sign, by the U-Net alone
     thickness: float  # of the foil, nm
     explained: float  # by all lines of the scan
+    spherical_shift: float  # of its views, px; without a corrector, depths are wrong more often
 
     @property
     def support(self) -> float:
@@ -84,6 +85,7 @@ def order_features(evidence: Evidence) -> np.ndarray:
             evidence.move / evidence.thickness,
             evidence.height / evidence.thickness,
             logit(sign_probability),
+            np.log1p(evidence.spherical_shift),
         ]
     )
 

@@ -88,6 +88,7 @@ def refined_pieces(
                 sign_probability=same_sign / (by_sign[prior.orders != 0].sum() + 1e-30),
                 thickness=foil.thickness,
                 explained=state.fit.explained,
+                spherical_shift=state.model.views.spherical_shift,
             )
             verdict = evidence.support, *probabilities(evidence, state.problem.vectors), evidence
         point_sigma = np.interp(at, numbers[piece], sigma[piece])

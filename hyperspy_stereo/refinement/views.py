@@ -52,6 +52,8 @@ class BandViews:
         How far depth 0 lies below the focus of rays that fan out across the band, nm.
     aperture : float
         Convergence semi-angle, rad.
+    spherical_shift : float
+        By how much spherical aberration had moved the views at the rim of the disc, px.
     """
 
     contrast: np.ndarray
@@ -65,6 +67,7 @@ class BandViews:
     resolution: float
     defocus: float
     aperture: float
+    spherical_shift: float = 0.0
 
     @property
     def size(self) -> np.ndarray:
@@ -163,6 +166,7 @@ def merge_views(
         resolution=resolution,
         defocus=float(np.average(defocus_across, weights=levels)),
         aperture=aperture,
+        spherical_shift=abs(spherical) * aperture**3 / step,
     )
 
 

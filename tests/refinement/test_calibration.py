@@ -14,7 +14,7 @@ N_NODES = 12
 NICKEL = FoilOrientation("Ni", (0, 3, 2), (2, 0, 0))  # g.b is +1 or -1 for all that it shows
 
 
-def of_both_signs(support, sign_probability):
+def of_both_signs(support, sign_probability, spherical_shift=0.0):
     """Return the probabilities of the fitted g.b and of its opposite."""
     vectors = Vectors(NICKEL, Row.of_foil(NICKEL, 200))
     numbers = np.arange(len(vectors.candidates))
@@ -30,6 +30,7 @@ def of_both_signs(support, sign_probability):
         sign_probability=sign_probability,
         thickness=150.0,
         explained=0.6,
+        spherical_shift=spherical_shift,
     )
     return probabilities(evidence, vectors)[1].reshape(2, -1).sum(axis=1)
 
@@ -44,6 +45,10 @@ def test_a_sign_is_surer_if_the_network_has_seen_it_too():
     agreed, disputed = of_both_signs(1.0, 0.999), of_both_signs(1.0, 0.01)
     assert agreed[0] > MIN_PROBABILITY > disputed[0]
     assert agreed.sum() == pytest.approx(1)
+
+
+def test_a_scan_without_a_corrector_is_trusted_less():
+    assert of_both_signs(1.0, 0.999, spherical_shift=9.0)[0] < of_both_signs(1.0, 0.999)[0] - 0.05
 
 
 def test_a_poor_fit_moves_lines_less_against_each_other():
