@@ -99,8 +99,8 @@ class Reflections:
         ----------
         incidence : (m, 2) ndarray
             Directions, rad.
-        deviations : ndarray
-            What bending and grains add to the excitation error of g here and there, 1/nm.
+        deviations : (k, 2) ndarray
+            What the specimen adds to the excitation errors of `basis` here and there, 1/nm.
         slice_height : float
             Height of a slice, nm.
 
@@ -111,10 +111,10 @@ class Reflections:
         counts : (m,) int ndarray
             One of `BEAM_COUNTS`.
         """
-        local = (
-            self.excitation_errors(incidence) + deviations[:, None, None] * self.components[:, 0]
-        )
-        distance = np.abs(local).min(axis=0)
+        errors = self.excitation_errors(incidence)
+        distance = np.full(errors.shape, np.inf)
+        for deviation in deviations @ self.components.T:
+            np.minimum(distance, np.abs(errors + deviation), out=distance)
         potential = np.abs(self.elastic)
         amplitude = potential[0] / (2 * distance + potential[0] + 1e-12)
         # A weak reflection may be fed by the strongest diffracted beam.
@@ -148,6 +148,13 @@ class Reflections:
         out_of_weak = coupling[strong[:, :, None], weak[:, None]]
         structure -= (out_of_weak * response[:, None]) @ into_weak
         return expm(1j * np.pi * height * structure)
+
+    def vacuum_matrices(
+        self, incidence: np.ndarray, beams: np.ndarray, height: float
+    ) -> np.ndarray:
+        """Return the matrices (m, n, n) of an empty slice of `height` nm, for beams (m, n)."""
+        errors = np.take_along_axis(self.excitation_errors(incidence), beams, axis=1)
+        return np.exp(2j * np.pi * height * errors)[..., None] * np.eye(beams.shape[1])
 
     def _number_of_g(self) -> int:
         return int(np.linalg.norm(self.vectors - self.g, axis=1).argmin())

@@ -15,7 +15,8 @@ from hyperspy_stereo.simulation.contrast.propagation import crossings
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
 from hyperspy_stereo.simulation.contrast.smooth_field import strain_on_grid
 from hyperspy_stereo.simulation.dislocation import StackingFault
-from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
+from hyperspy_stereo.simulation.specimen import Boundary
+from hyperspy_stereo.simulation.specimens.preparation import Inclusion, PreparedFoil
 
 MAX_COLUMN_SPACING_NM = 1.6
 MAX_SUBDIVISION = 4  # columns per step of the scan
@@ -25,6 +26,8 @@ MAX_TURNS_BY_GRAINS = 0.6  # in one slice
 CLUSTER_RANGE_NM = 12.0  # beyond it the strain of a defect cluster is left out
 CLUSTER_DEPTHS_NM = 1.0, 14.0  # below a face
 ROUGHNESS_SIGMA_NM = 6.0  # correlation length of the exit face
+INCLUSION_RANGE_RADII = 5.0  # beyond it the strain of a precipitate is left out
+N_SAMPLED_COLUMNS = 7  # along each side of the grid, in which the tilt of the lattice is taken
 
 
 @dataclass(frozen=True, eq=False)
@@ -33,20 +36,21 @@ class StrainVolume:
 
     Attributes
     ----------
-    steps : (rows, levels, 2, subdivision, columns) float32 ndarray
+    steps : (rows, levels, 2 or 3, subdivision, columns) float32 ndarray
         Turns that the two vectors of a basis gain along vertical columns. There are `subdivision`
         rows and columns for each step of the scan; the columns are sorted by their place within
-        a step, so that those under one row of the scan are neighbours.
+        a step, so that those under one row of the scan are neighbours. With cavities, a third
+        component is the fraction of the way to the next level that is empty.
     lateral : (rows, levels, 2, columns) float32 ndarray
         What the first vector also gains per radian of slope along x and y, on the scan's grid.
-    faces : (2, ny, nx) ndarray
-        z of the entrance and the exit face under the scan, nm.
-    slope : (2,) ndarray
-        dz/dx and dz/dy of the faces.
+    faces : (2, ny + 2 margin, nx + 2 margin) ndarray
+        z of the entrance and the exit face, nm.
+    boundary : Boundary or None
+        Where the crystal ends.
     depths : (levels,) ndarray
         z of the middle of each slice, nm.
-    deviations : ndarray
-        The extremes of what bending and grains add to the excitation error of g, 1/nm.
+    deviations : (n, 2) ndarray
+        Samples of what bending, walls and grains add to the excitation errors of the basis, 1/nm.
     pixel_size : float
         Step of the scan, nm.
     margin : int
@@ -56,7 +60,7 @@ class StrainVolume:
     steps: np.ndarray
     lateral: np.ndarray
     faces: np.ndarray
-    slope: np.ndarray
+    boundary: Boundary | None
     depths: np.ndarray
     deviations: np.ndarray
     pixel_size: float
@@ -66,6 +70,12 @@ class StrainVolume:
     def slice_height(self) -> float:
         """Distance of the levels, nm."""
         return float(self.depths[1] - self.depths[0])
+
+    @property
+    def scan_shape(self) -> tuple[int, int]:
+        """Rows and columns of the scan."""
+        _, height, width = self.faces.shape
+        return height - 2 * self.margin, width - 2 * self.margin
 
 
 @dataclass(frozen=True, eq=False)
@@ -96,17 +106,18 @@ def strain_volume(
     `basis` (2, 3) is g and a second vector; `pixel_size` and `slice_thickness` are in nm.
     """
     specimen = foil.specimen
-    faces = _rough_faces(foil, scan_shape, pixel_size)
     grains = np.array(specimen.grain_deviations)
     height = min(slice_thickness, MAX_TURNS_BY_GRAINS / max(np.abs(grains).max(), 1e-9))
-    # Inclined rays meet tilted faces at other depths than vertical ones.
-    extremes = np.array([faces.min(), faces.max()])
-    room = np.abs(rays.at(extremes) @ foil.slope).max() * 1.1
-    n_levels = max(int(np.ceil((np.ptp(extremes) + 2 * room) / height)), 2)
-    z = extremes[0] - room + height * np.arange(n_levels + 1)
+    # Inclined rays meet the faces beside the scan, where these may be higher or lower.
+    margin = 0
+    for _ in range(2):
+        faces = _rough_faces(foil, scan_shape, pixel_size, margin)
+        n_levels = max(int(np.ceil(np.ptp(faces) / height)), 2)
+        z = faces.min() + height * np.arange(n_levels + 1)
+        margin = int(np.abs(rays.at(z[[0, -1]])).max() / pixel_size) + 2
+    faces = _rough_faces(foil, scan_shape, pixel_size, margin).clip(z[0], z[-1])
     depths = z[:-1] + height / 2
 
-    margin = int(np.abs(rays.at(z[[0, -1]])).max() / pixel_size) + 2
     subdivision = min(int(np.ceil(pixel_size / MAX_COLUMN_SPACING_NM)), MAX_SUBDIVISION)
     y, x = (
         pixel_size * (np.arange((size + 2 * margin) * subdivision) / subdivision - margin)
@@ -116,11 +127,13 @@ def strain_volume(
     segments = straight_segments(lines)
     steps = displacement_steps(segments, basis, specimen.poisson_ratio, x, y, z)
     _add_faults(steps, faults, basis, x, y, z)
-    bend = specimen.deviation_at(x, y[:, None])
-    steps[:, 0] += (height * bend).astype(np.float32)
+    steps += (height * foil.bending_at(x, y[:, None])).astype(np.float32)
+    deviations = _typical_deviations(steps, height, grains)
     _add_grains(steps[:, 0], foil, x, y, depths)
     if foil.cluster_radius:
         _add_clusters(steps[:, 0], foil, float(np.linalg.norm(basis[0])), x, y, z)
+    for inclusion in foil.inclusions:
+        _add_misfit(steps, inclusion, basis, x, y, z)
 
     coarse = [
         np.arange(axis[0], axis[-1] + COARSE_SPACING_NM, COARSE_SPACING_NM) for axis in (x, y, z)
@@ -132,14 +145,17 @@ def strain_volume(
     on_scan = x[::subdivision], y[::subdivision], depths
     lateral = [height * _interpolated(gradient[:, :, axis], coarse, on_scan) for axis in (0, 1)]
 
-    by_phase = steps.reshape(n_levels, 2, len(y), -1, subdivision).transpose(2, 0, 1, 4, 3)
+    if any(inclusion.emptiness for inclusion in foil.inclusions):
+        emptiness = _emptiness(foil.inclusions, x, y, z[1:])
+        steps = np.concatenate([steps, emptiness[:, None]], axis=1)
+    by_phase = steps.reshape(*steps.shape[:3], -1, subdivision).transpose(2, 0, 1, 4, 3)
     return StrainVolume(
         _padded_to_tiles(by_phase, scan_shape[1]),
         _padded_to_tiles(np.transpose(lateral, (2, 1, 0, 3)), scan_shape[1]),
         faces,
-        foil.slope,
+        foil.boundary,
         depths,
-        np.add.outer(grains, [bend.min(), 0, bend.max()]).ravel(),
+        deviations,
         pixel_size,
         margin,
     )
@@ -151,12 +167,22 @@ def smooth_noise(rng: np.random.Generator, shape: Sequence[int], sigma: float) -
     return noise / (noise.std() + 1e-12)
 
 
-def _rough_faces(foil: PreparedFoil, scan_shape: tuple[int, int], pixel_size: float) -> np.ndarray:
-    y, x = pixel_size * np.indices(scan_shape)
+def _rough_faces(
+    foil: PreparedFoil, scan_shape: tuple[int, int], pixel_size: float, margin: int
+) -> np.ndarray:
+    y, x = pixel_size * (np.indices(np.add(scan_shape, 2 * margin).tolist()) - margin)
     top, bottom = foil.faces_at(x, y)
     rng = np.random.default_rng([foil.seed, 0])
-    bottom += foil.roughness * smooth_noise(rng, scan_shape, ROUGHNESS_SIGMA_NM / pixel_size)
+    noise = smooth_noise(rng, scan_shape, ROUGHNESS_SIGMA_NM / pixel_size)
+    bottom = bottom + foil.roughness * np.pad(noise, margin, mode="wrap") * (bottom > top)
     return np.array([top, np.maximum(bottom, top)])
+
+
+def _typical_deviations(steps: np.ndarray, height: float, grains: np.ndarray) -> np.ndarray:
+    """Return the excitation errors (n, 2) that the basis gains over most of some columns."""
+    rows, columns = (np.linspace(0, n - 1, N_SAMPLED_COLUMNS).astype(int) for n in steps.shape[2:])
+    sampled = np.median(steps[:, :, rows[:, None], columns], axis=0).reshape(2, -1).T / height
+    return np.vstack([sampled + np.array([grain, 0]) for grain in grains])
 
 
 def _padded_to_tiles(volume: np.ndarray, scan_width: int) -> np.ndarray:
@@ -251,10 +277,7 @@ def _add_clusters(
     below = rng.uniform(*CLUSTER_DEPTHS_NM, n_clusters)
     depths = np.where(rng.random(n_clusters) < 0.5, top + below, bottom - below)
     for (x0, y0), z0 in zip(positions, depths, strict=True):
-        cut_z, cut_y, cut_x = (
-            slice(*np.searchsorted(axis, [centre - CLUSTER_RANGE_NM, centre + CLUSTER_RANGE_NM]))
-            for axis, centre in ((z, z0), (y, y0), (x, x0))
-        )
+        cut_x, cut_y, cut_z = _box_around(np.array([x0, y0, z0]), CLUSTER_RANGE_NM, x, y, z)
         dz, dy, dx = np.ix_(z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)
         radius = foil.cluster_radius * rng.lognormal(0, 0.25)
         # The field of a centre of pressure, with an axis of its own as that of a loop has.
@@ -263,3 +286,51 @@ def _add_clusters(
         turns /= (dx**2 + dy**2 + dz**2 + radius**2) ** 1.5
         gained = np.diff(turns, axis=0)
         phase[cut_z.start : cut_z.start + len(gained), cut_y, cut_x] += gained
+
+
+def _box_around(centre: np.ndarray, radius: float, *axes: np.ndarray) -> list[slice]:
+    """Return the part of each of the axes x, y and z that is within `radius` of a point."""
+    return [
+        slice(*np.searchsorted(axis, [middle - radius, middle + radius]))
+        for axis, middle in zip(axes, centre, strict=True)
+    ]
+
+
+def _add_misfit(
+    steps: np.ndarray,
+    inclusion: Inclusion,
+    basis: np.ndarray,
+    x: np.ndarray,
+    y: np.ndarray,
+    z: np.ndarray,
+) -> None:
+    """Add g.R of a misfitting sphere (M. F. Ashby and L. M. Brown, Phil. Mag. 8 (1963) 1083)."""
+    if not inclusion.misfit:
+        return
+    x0, y0, z0 = inclusion.centre
+    extent = INCLUSION_RANGE_RADII * inclusion.radius
+    cut_x, cut_y, cut_z = _box_around(inclusion.centre, extent, x, y, z)
+    dz, dy, dx = np.ix_(*map(np.float32, (z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)))
+    squared_radii = (dx**2 + dy**2 + dz**2) / np.float32(inclusion.radius**2)
+    squared_radii = squared_radii.clip(1, INCLUSION_RANGE_RADII**2)
+    # Less its value at the end of the range, so that the field has no step there.
+    strain = inclusion.misfit * (squared_radii**-1.5 - INCLUSION_RANGE_RADII**-3)
+    for component, vector in enumerate(basis.astype(np.float32)):
+        gained = np.diff(strain * (vector[0] * dx + vector[1] * dy + vector[2] * dz), axis=0)
+        steps[cut_z.start : cut_z.start + len(gained), component, cut_y, cut_x] += gained
+
+
+def _emptiness(
+    inclusions: Sequence[Inclusion], x: np.ndarray, y: np.ndarray, z: np.ndarray
+) -> np.ndarray:
+    """Return the fraction (z, y, x) of the slices about the depths `z` that does not scatter."""
+    height = z[1] - z[0]
+    emptiness = np.zeros((len(z), len(y), len(x)), np.float32)
+    for inclusion in inclusions:
+        x0, y0, z0 = inclusion.centre
+        cut_x, cut_y, cut_z = _box_around(inclusion.centre, inclusion.radius + height, x, y, z)
+        dz, dy, dx = np.ix_(z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)
+        half_chord = np.sqrt(np.maximum(inclusion.radius**2 - dx**2 - dy**2, 0))
+        overlap = np.minimum(dz + height / 2, half_chord) - np.maximum(dz - height / 2, -half_chord)
+        emptiness[cut_z, cut_y, cut_x] += inclusion.emptiness * overlap.clip(0) / height
+    return emptiness.clip(max=1)

@@ -24,6 +24,9 @@ def shade_dirt(images: np.ndarray, foil: PreparedFoil, rays: Rays, pixel_size: f
         shape = np.add(face.shape, 2 * margin).tolist()
         sigmas = [log_uniform(rng, *GRAIN_SIGMAS_NM) / pixel_size for _ in range(2)]
         layer = sum(smooth_noise(rng, shape, max(sigma, MIN_SIGMA_PX)) for sigma in sigmas)
+        if foil.rim is not None:
+            rows, columns = pixel_size * (np.indices(shape) - margin)
+            layer = layer * (foil.rim.distance(columns, rows) > 0)
         transmission = np.exp(-foil.dirt * layer / np.sqrt(2)).astype(np.float32)
         origins = rays.origins / pixel_size + margin
         _shade(images, transmission, face / pixel_size, origins, rays.slopes)

@@ -7,6 +7,7 @@ lattice; the beams of other reflections are shared among the four nearest points
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -15,8 +16,9 @@ from scipy.special import erfc
 from tqdm import tqdm
 
 from hyperspy_stereo.simulation.contrast.ray_propagation import beam_intensities
-from hyperspy_stereo.simulation.contrast.strain_volume import Rays, StrainVolume
+from hyperspy_stereo.simulation.contrast.strain_volume import Rays, StrainVolume, strain_volume
 from hyperspy_stereo.simulation.reflections import Reflections
+from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.threads import in_threads, thread_count
 
 MAX_INCIDENCES_AT_ONCE = 48
@@ -93,6 +95,49 @@ class IncidenceLattice:
         return sparse.csc_array((weights[valid], indices), (len(self.aperture), len(directions)))
 
 
+def foil_signals(
+    foil: PreparedFoil,
+    reflections: Sequence[Reflections],
+    lattice: IncidenceLattice,
+    rays: Rays,
+    detectors: sparse.csr_array,
+    grid: tuple[tuple[int, int], float, float],
+    show_progressbar: bool = False,
+) -> np.ndarray:
+    """Return the `detector_signals` (V, ny, nx) of a foil of one grain or two.
+
+    `reflections` are those of each grain. `grid` is the shape of the scan, its step and the
+    thickness of a slice, nm.
+    """
+
+    def signals_of(grain: PreparedFoil, excited: Reflections) -> np.ndarray:
+        volume = strain_volume(grain, excited.basis, rays, *grid)
+        return detector_signals(volume, excited, lattice, rays, detectors, show_progressbar)
+
+    signals = signals_of(foil, reflections[0])
+    if foil.second_grain is not None:
+        second = signals_of(foil.beyond_boundary(), reflections[1])
+        _pass_second_grain(signals, second, detectors @ lattice.aperture)
+    return signals
+
+
+def _pass_second_grain(signals: np.ndarray, second: np.ndarray, in_vacuum: np.ndarray) -> None:
+    """Combine the signals (V, ny, nx) that two grains give by themselves, in the first.
+
+    Within the disc their transmissions multiply. Beyond it, what each one diffracts is weakened by
+    the other.
+    """
+    is_in_disc = in_vacuum > in_vacuum.max() / 2
+    first_mean = np.tensordot(is_in_disc, signals, 1) / in_vacuum[is_in_disc].sum()
+    second_mean = np.tensordot(is_in_disc, second, 1) / in_vacuum[is_in_disc].sum()
+    for image, other, level, is_lit in zip(signals, second, in_vacuum, is_in_disc, strict=True):
+        if is_lit:
+            image *= other / level
+        else:
+            both = image * second_mean + other * first_mean - level * first_mean * second_mean
+            image[:] = np.maximum(both, 0)
+
+
 def detector_signals(
     volume: StrainVolume,
     reflections: Reflections,
@@ -119,14 +164,15 @@ def detector_signals(
     incidence, brightness = lattice.directions[lattice.lit], lattice.aperture[lattice.lit]
     height = volume.slice_height
     ranking, counts = reflections.strong_beams(incidence, volume.deviations, height)
-    shape = volume.faces.shape[1:]
+    shape = volume.scan_shape
     signals = np.zeros((detectors.shape[0], shape[0] * shape[1]), np.float32)
 
     def follow(chosen: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         n_beams = counts[chosen[0]]
         beams = ranking[chosen, :n_beams]
         half = reflections.slice_matrices(incidence[chosen], ranking[chosen], n_beams, height / 2)
-        images = beam_intensities(volume, rays[chosen], reflections.components[beams], half)
+        empty = reflections.vacuum_matrices(incidence[chosen], beams, height / 2)
+        images = beam_intensities(volume, rays[chosen], reflections.components[beams], half, empty)
         leaving = incidence[chosen, None] + reflections.wavelength * reflections.vectors[beams, :2]
         weights = detectors @ (
             lattice.shares(leaving.reshape(-1, 2)) * brightness[chosen].repeat(n_beams)

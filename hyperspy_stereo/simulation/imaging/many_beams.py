@@ -8,10 +8,10 @@ import numpy as np
 from scipy import fft, sparse
 from scipy.special import erfc
 
-from hyperspy_stereo.simulation.contrast.strain_volume import Rays, strain_volume
+from hyperspy_stereo.simulation.contrast.strain_volume import Rays
 from hyperspy_stereo.simulation.imaging.aberrations import Aberrations, ray_displacement
 from hyperspy_stereo.simulation.imaging.dirt import shade_dirt
-from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, detector_signals
+from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, foil_signals
 from hyperspy_stereo.simulation.imaging.microscope import Microscope
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
 from hyperspy_stereo.simulation.reflections import excited_reflections
@@ -88,24 +88,26 @@ def many_beam_planes(
         errors = ray_displacement(incidence, aberrations) + ray_displacement(incidence, spherical)
         return Rays(incidence, errors - focus * incidence)
 
-    reflections = excited_reflections(specimen, microscope)
+    reflections = [excited_reflections(grain, microscope) for grain in foil.grains]
     edge_width = np.sqrt(max(camera.edge_width**2 - TRIANGLE_VARIANCE_PX, 0.01)) * pixel
     steps = STEP_ALONG_BAND_PX * pixel, pixel / supersampling
     radius = np.hypot(*camera.rays.T).max() + pixel
-    lattice = IncidenceLattice.over_probe(reflections, camera.cone, edge_width, steps, radius)
+    lattice = IncidenceLattice.over_probe(reflections[0], camera.cone, edge_width, steps, radius)
     rays = rays_of(lattice.directions[lattice.lit])
-    volume = strain_volume(foil, reflections.basis, rays, scan_shape, step, slice_thickness)
     pixels = camera.pixel_weights(lattice.directions).tocsr()
-    planes = detector_signals(volume, reflections, lattice, rays, pixels, show_progressbar)
+    grid = scan_shape, step, slice_thickness
+    planes = foil_signals(foil, reflections, lattice, rays, pixels, grid, show_progressbar)
 
-    _scatter_inelastically(planes, camera, microscope, specimen.thickness)
+    y, x = step * np.indices(scan_shape)
+    top, bottom = foil.faces_at(x, y)
+    _scatter_inelastically(planes, camera, microscope, bottom - top)
     shade_spots(planes, specimen, camera.rays, microscope)
     shade_dirt(planes, foil, rays_of(camera.rays), step)
     return planes
 
 
 def _scatter_inelastically(
-    planes: np.ndarray, camera: Camera, microscope: Microscope, thickness: float
+    planes: np.ndarray, camera: Camera, microscope: Microscope, thickness: np.ndarray
 ) -> None:
     """Blur the patterns by plasmons, and add what was absorbed as a diffuse halo; in place."""
     reciprocal_px = camera.rad_per_px / microscope.wavelength  # 1/nm
@@ -118,7 +120,7 @@ def _scatter_inelastically(
     once = (distance < PLASMON_CUTOFF / reciprocal_px) / np.maximum(distance, 0.5) ** 2
     once[0, 0] = np.pi * np.log1p(1 / (np.pi * narrowest**2))
     losses = thickness / (PLASMON_PATH_NM * np.sqrt(microscope.voltage / 200))
-    transfer = np.exp(losses * (fft.rfft2(once / once.sum()).real - 1)).astype(np.float32)
+    per_loss = (fft.rfft2(once / once.sum()).real - 1).astype(np.float32)
 
     variance_px = (THERMAL_SIGMA / reciprocal_px) ** 2 + camera.radius**2 / 4
     squared_px = (camera.rays**2).sum(axis=1) / camera.rad_per_px**2
@@ -126,6 +128,7 @@ def _scatter_inelastically(
     absorbed = np.maximum(camera.aperture.sum() - planes.sum(axis=0), 0)
     for row in range(planes.shape[1]):
         patterns = planes[:, row].T.reshape(-1, *camera.shape)
+        transfer = np.exp(losses[row, :, None, None].astype(np.float32) * per_loss)
         blurred = fft.irfft2(fft.rfft2(patterns, s=size) * transfer, s=size)
         blurred = blurred[:, : camera.shape[0], : camera.shape[1]].reshape(len(patterns), -1)
         planes[:, row] = blurred.T + np.outer(halo, absorbed[row])

@@ -35,7 +35,8 @@ def propagated(foil, reflections, incidence, n_beams, side=1, step=1.5, height=2
     ranking, _ = reflections.strong_beams(incidence, volume.deviations, volume.slice_height)
     half = reflections.slice_matrices(incidence, ranking, n_beams, volume.slice_height / 2)
     beams = ranking[:, :n_beams]
-    return beams, beam_intensities(volume, rays, reflections.components[beams], half)
+    empty = reflections.vacuum_matrices(incidence, beams, volume.slice_height / 2)
+    return beams, beam_intensities(volume, rays, reflections.components[beams], half, empty)
 
 
 def test_reflections_couple_by_their_extinction_and_absorption_lengths():
