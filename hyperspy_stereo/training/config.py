@@ -112,9 +112,10 @@ class EngineSettings:
         for name in ("weight_decay", "warmup", "workers", "checkpoint_seconds", "seed"):
             if getattr(self, name) < 0:
                 raise ValueError(f"engine.{name} is {getattr(self, name)}, but must be 0 or more.")
-        for name in ("ema", "final_share"):
-            if not 0 <= getattr(self, name) < 1:
-                raise ValueError(f"engine.{name} is {getattr(self, name)}, but must be in [0, 1).")
+        if not 0 <= self.ema < 1:
+            raise ValueError(f"engine.ema is {self.ema}, but must be in [0, 1).")
+        if not 0 <= self.final_share <= 1:
+            raise ValueError(f"engine.final_share is {self.final_share}, but must be in [0, 1].")
         if self.minutes is not None and self.minutes <= 0:
             raise ValueError(f"engine.minutes is {self.minutes}: give minutes above 0, or null.")
 

@@ -422,7 +422,9 @@ def load_state(path: str | Path) -> tuple[dict[str, torch.Tensor], dict[str, Any
         raise ValueError(f"there is no file {path}: train first, or give a snapshot of a run.")
     with safe_open(path, "pt") as file:
         header = file.metadata() or {}
-    return load_file(path), {name: json.loads(value) for name, value in header.items()}
+    # Copies, as Windows cannot delete or replace a file that tensors are still mapped from.
+    tensors = {name: tensor.clone() for name, tensor in load_file(path).items()}
+    return tensors, {name: json.loads(value) for name, value in header.items()}
 
 
 def check_folder(config: Any, out: str | Path, resume: bool) -> None:

@@ -24,8 +24,9 @@ from hyperspy_stereo.training.config import CONFIGS, EngineSettings, config_from
 from hyperspy_stereo.training.detector.config import DetectorConfig
 from hyperspy_stereo.training.detector.train import build as build_detector
 from hyperspy_stereo.training.detector.validation import calibrate_second_look, calibration_of
-from hyperspy_stereo.training.engine import load_state
-from hyperspy_stereo.training.light_field.train import LightFieldConfig, run_folders
+from hyperspy_stereo.training.engine import CHECKPOINT, load_state
+from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION
+from hyperspy_stereo.training.light_field.train import LightFieldConfig, legs_of
 from hyperspy_stereo.training.matcher.train import MatcherConfig
 from hyperspy_stereo.training.particles.train import ParticlesConfig
 from hyperspy_stereo.training.particles.train import build as build_particles
@@ -233,26 +234,35 @@ def export_columns(
 def export_light_field(
     folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
 ) -> Path:
-    """Export the last finished run of the light field's network, in half precision."""
+    """Export the last leg that the light field's network has weights of, in half precision."""
     config = load_config(Path(folder) / "config.json", LightFieldConfig)
-    runs = [run for run in run_folders(config, folder) if (run / "best.safetensors").exists()]
-    runs = runs or [Path(folder)]
+    legs = legs_of(config, folder)
+    last = max((number for number, leg in enumerate(legs) if leg.weights.exists()), default=0)
+    earlier, leg = legs[:last], legs[last]
     model = LineNet(config.widths)
     state, info = _read_run(
-        runs[-1], config, snapshot, model, name, "light_field", model.architecture
+        leg.folder, config, snapshot, model, name, "light_field", model.architecture
     )
-    records = [_read(run, "checkpoint.json") for run in runs]
-    info["training"] |= {
-        "steps": sum(record["step"] for record in records),
-        "planned": config.engine.steps + sum(config.further_steps),
-        "seconds": round(sum(record["seconds"] for record in records), 1),
+    training = info["training"]
+    # Of a leg whose checkpoint is gone, the time is taken to be like that of the last.
+    seconds_per_step = training["seconds"] / training["steps"]
+    for each in earlier:
+        is_kept = (each.folder / CHECKPOINT).exists()
+        estimate = each.engine.steps * seconds_per_step
+        training["seconds"] += _read(each.folder, CHECKPOINT)["seconds"] if is_kept else estimate
+    training |= {
+        "steps": training["steps"] + sum(each.engine.steps for each in earlier),
+        "planned": sum(each.engine.steps for each in legs),
+        "seconds": round(training["seconds"], 1),
+        "scene_version": SCENE_VERSION,
+        "next_seed": leg.seeds.stop,
     }
     halved = {key: tensor.half() for key, tensor in state.items()}
     start = f"It began with the weights `{config.start}`; see their card.\n" if config.start else ""
-    specimens = (config.specimens, *config.further_specimens)[len(runs) - 1]
+    specimens = leg.seeds.stop - legs[0].seeds.start
     others = config.validation_specimens
     to = to or FOLDER / "light_field"
-    return _write(to, halved, info, specimens=specimens, others=others, start=start, runs=len(runs))
+    return _write(to, halved, info, specimens=specimens, others=others, start=start, legs=last + 1)
 
 
 def export_particles(

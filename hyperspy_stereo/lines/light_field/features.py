@@ -18,7 +18,7 @@ from hyperspy_stereo.lines.light_field.field import LightField
 from hyperspy_stereo.lines.light_field.filters import blur, shifted_sums
 from hyperspy_stereo.scan.light_field import N_ROWS
 
-N_FEATURES, N_SETTINGS = 12 * N_ROWS + 16, 2 * N_ROWS + 8
+N_FEATURES, N_SETTINGS = 12 * N_ROWS + 16, 2 * N_ROWS + 12
 CONTRAST_FLOOR = 0.02  # rows with less noise than this are not amplified further
 USUAL_BASELINE = 0.5  # standard deviation of the incidences within a row, disc radii
 # Blurs in px before a gradient is taken, and over which its products are then averaged.
@@ -29,6 +29,7 @@ NOISE_ENERGY = 0.02  # about the squared gradient of noise
 # above and below, add their sums over all rows.
 SIDE_PLANE_PX = 2.0
 USUAL_STEP_NM, USUAL_ANGLE_MRAD, USUAL_SHIFT_PX = 3.0, 45.0, 4.0  # scale the settings to about 1
+USUAL_VOLTAGE_KV, USUAL_BAND_MRAD = 200.0, 13.0
 
 
 @dataclass(frozen=True)
@@ -39,6 +40,8 @@ class Optics:
     convergence_angle: float  # mrad
     defocus: float = 0.0  # depth 0 of the light field, below the focus of the probe
     spherical: float = 0.0  # by which the lens had moved the rim, before it was corrected
+    voltage: float | None = None  # kV
+    band_width: float | None = None  # mrad, between the edges of the Kikuchi band
 
     def inverted(self) -> Optics:
         """Return the optics for a scan rotation that differs by 180 degrees."""
@@ -131,7 +134,14 @@ def _settings(field: LightField, rows: RowMoments, depth: float, optics: Optics)
         2 * rows.across[N_ROWS // 2 - 1 : N_ROWS // 2 + 1].sum(),  # the middle of the band
     ]
     by_row = [1 / relative_noise, field.unevenness.numpy().clip(max=0.4) * 10]
-    return torch.from_numpy(np.concatenate([numbers, *by_row]).astype(np.float32))
+    # These two set the scale of the depth fringes, which tell the depth where parallax is small.
+    diffraction = [
+        optics.voltage is not None,
+        3 * np.log((optics.voltage or USUAL_VOLTAGE_KV) / USUAL_VOLTAGE_KV),
+        optics.band_width is not None,
+        3 * np.log((optics.band_width or USUAL_BAND_MRAD) / USUAL_BAND_MRAD),
+    ]
+    return torch.from_numpy(np.concatenate([numbers, *by_row, diffraction]).astype(np.float32))
 
 
 def _binned(images: np.ndarray) -> np.ndarray:

@@ -3,11 +3,14 @@
 A foil is only a few pixels of parallax deep. So the network works in the image plane, and gives the
 depth at each pixel as a mixture of a few distributions: rival depths of one line, or the lines
 that cross there. Each has a direction in 3D, which says to which line it belongs.
+
+Loops of a few pixels are no ridges, and are found by their centres. The network also says where the
+field is not the crystal that the rows were laid out for.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 import torch
@@ -15,6 +18,7 @@ from torch import Tensor, nn
 from torch.nn import functional
 
 from hyperspy_stereo.lines.light_field.features import N_FEATURES, N_SETTINGS
+from hyperspy_stereo.neural.weights import restore
 
 STRIDE = 8  # px; the sides of what the network sees are multiples of it
 N_COMPONENTS = 3  # of the mixture
@@ -22,6 +26,9 @@ N_COMPONENTS = 3  # of the mixture
 # not depend on its sense; and a vector whose product with (tx, ty) is the logit of g.b > 0.
 N_DIRECTION = 7
 N_PER_PIXEL = 2 + N_COMPONENTS * (3 + N_DIRECTION)
+N_PER_SPOT = 10
+REGIONS = ("vacuum", "other grain", "planar fault")
+RARE_LOGIT = -4.0  # with which the outputs for spots and regions begin
 MIN_SCALE_PX = 0.012  # of a logistic distribution of depth
 CONTEXT_CELLS = 9  # side of the neighbourhood, at the coarsest level, that calibrates a cell
 
@@ -37,11 +44,17 @@ class Reading(NamedTuple):
         Depth of the entrance and of the exit face, and the logarithms of their mean errors.
     inversion : (B, H / 8, W / 8) Tensor
         Its mean is the logit that contrast and parallax disagree on which face is the exit.
+    spots : (B, H, W, N_PER_SPOT) Tensor
+        The numbers that `Spots.of` interprets.
+    regions : (B, H / 4, W / 4, 3) Tensor
+        The logit of each of the `REGIONS`.
     """
 
     pixels: Tensor
     faces: Tensor
     inversion: Tensor
+    spots: Tensor
+    regions: Tensor
 
 
 class Mixture(NamedTuple):
@@ -66,6 +79,24 @@ class Mixture(NamedTuple):
             MIN_SCALE_PX + components[..., 2].clamp(max=2.0).exp(),
             components[..., 3:],
         )
+
+
+class Spots(NamedTuple):
+    """The small defects whose centres may be at some pixels (...)."""
+
+    loop: Tensor  # (...): logit of the centre of a loop
+    inclusion: Tensor  # (...): the same for a precipitate or a cavity
+    depth: Tensor  # (...), of the loop
+    scale: Tensor  # (...), of its logistic distribution
+    log_diameter: Tensor  # (...), px
+    plane: Tensor  # (..., 5): the products of its unit normal that a line has of its tangent
+
+    @classmethod
+    def of(cls, spots: Tensor) -> Spots:
+        """Interpret the numbers (..., N_PER_SPOT) of a `Reading`."""
+        loop, inclusion, depth, log_scale, log_diameter = spots[..., :5].float().unbind(dim=-1)
+        scale = MIN_SCALE_PX + log_scale.clamp(max=2.0).exp()
+        return cls(loop, inclusion, depth, scale, log_diameter, spots[..., 5:].float())
 
 
 def _convolved(layer: nn.Conv2d, x: Tensor) -> Tensor:
@@ -119,7 +150,12 @@ class LineNet(nn.Module):
         super().__init__()
         fine, middle, coarse = widths
         self.widths = fine, middle, coarse
-        self.architecture = {"widths": list(widths), "components": N_COMPONENTS}
+        self.architecture = {
+            "widths": list(widths),
+            "components": N_COMPONENTS,
+            "regions": list(REGIONS),
+        }
+        self.knows_specimens = True  # whether its spots and regions were trained
         self.settings = nn.Sequential(
             nn.Linear(N_SETTINGS, 64), nn.SiLU(), nn.Linear(64, 2 * fine + middle + coarse)
         )
@@ -139,18 +175,35 @@ class LineNet(nn.Module):
         self.pixel_head = nn.Linear(2 * fine, 4 * N_PER_PIXEL)
         self.face_head = nn.Linear(middle, 4)
         self.scan_head = nn.Linear(coarse, 1)
+        self.spot_head = nn.Linear(2 * fine, 4 * N_PER_SPOT)
+        self.region_head = nn.Linear(middle, len(REGIONS))
         self._initialise()
         self.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
 
     @torch.no_grad()
     def _initialise(self) -> None:
-        for layer in (self.gated, self.pixel_head, self.face_head, self.scan_head):
+        heads = self.pixel_head, self.face_head, self.scan_head, self.spot_head, self.region_head
+        for layer in (self.gated, *heads):
             nn.init.zeros_(layer.weight)
+        self.region_head.bias.fill_(RARE_LOGIT)
+        spot_bias = self.spot_head.bias.zero_().view(4, N_PER_SPOT)
+        spot_bias[:, :5] = torch.tensor([RARE_LOGIT, RARE_LOGIT, 0.0, -1.0, 1.0])
         bias = self.pixel_head.bias.zero_().view(4, N_PER_PIXEL)
         bias[:, :2] = -2.5  # cores are rare
         components = bias[:, 2:].view(4, N_COMPONENTS, -1)
         components[..., 1] = torch.linspace(-0.6, 0.6, N_COMPONENTS)
         components[..., 2] = -1.0
+
+    def completed(self, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
+        """Return weights from before there were spots and regions, in the shapes of this network.
+
+        They give the same lines, as the settings that they lack get no weight.
+        """
+        own = self.state_dict()
+        heads = {name: own[name] for name in own if name.startswith(("spot_head", "region_head"))}
+        known = state["settings.0.weight"]
+        first_layer = functional.pad(known, (0, N_SETTINGS - known.shape[1]))
+        return {**heads, **state, "settings.0.weight": first_layer}
 
     def forward(self, features: Tensor, settings: Tensor) -> Reading:
         fine_width, middle_width, coarse_width = self.widths
@@ -166,5 +219,19 @@ class LineNet(nn.Module):
         fine = self.fine_out(fine + _enlarged(self.from_middle(middle)))
         hidden = functional.silu(self.hidden(_normalised(fine)))
         inversion = self.scan_head(_normalised(coarse))[..., 0]
-        faces = self.face_head(_normalised(middle))
-        return Reading(_enlarged(self.pixel_head(hidden)), faces, inversion)
+        middle = _normalised(middle)
+        return Reading(
+            _enlarged(self.pixel_head(hidden)),
+            self.face_head(middle),
+            inversion,
+            _enlarged(self.spot_head(hidden)),
+            self.region_head(middle),
+        )
+
+
+def trained_network(state: Mapping[str, Tensor], architecture: Mapping, name: str) -> LineNet:
+    """Return the network of some weights; `name` is what an error calls them."""
+    network = LineNet(architecture["widths"])
+    network.knows_specimens = "regions" in architecture
+    restore(network, state if network.knows_specimens else network.completed(state), name)
+    return network

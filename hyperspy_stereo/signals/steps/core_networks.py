@@ -12,7 +12,7 @@ from hyperspy_stereo.legacy.focal_stack.core_net import CoreNet
 from hyperspy_stereo.lines.light_field import volume
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.features import Optics
-from hyperspy_stereo.lines.light_field.line_net import LineNet
+from hyperspy_stereo.lines.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.lines.light_field.views import Views
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 
@@ -30,10 +30,12 @@ def load_network(weights: str | os.PathLike, device: str) -> tuple[Network, dict
 def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Network, dict]:
     state, info = load_weights(path, KIND)
     architecture = info["architecture"]
-    network = (
-        LineNet(architecture["widths"]) if "components" in architecture else CoreNet(**architecture)
-    )
-    restore(network, state, path.stem)
+    network: Network
+    if "components" in architecture:
+        network = trained_network(state, architecture, path.stem)
+    else:
+        network = CoreNet(**architecture)
+        restore(network, state, path.stem)
     return network.eval().requires_grad_(False).to(device), info
 
 

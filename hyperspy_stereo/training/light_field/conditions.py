@@ -15,6 +15,7 @@ from hyperspy_stereo.simulation.specimens.deformed import (
     usual_orientation,
     with_random_preparation,
 )
+from hyperspy_stereo.simulation.specimens.microstructure import with_features
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.random import random_specimen
 
@@ -40,8 +41,21 @@ CONTRASTS = {"many beams": 0.87, "two beams": 0.09, "drawn": 0.04}
 MIN_PARALLAX_PX, MAX_PARALLAX_PX = 0.8, 8.0
 MAX_DEFOCUS_PX, MAX_SPHERICAL_PX = 9.0, 13.0
 UNCORRECTED_FRACTION = 0.09  # of the microscopes
-NETWORK_FRACTION = 0.72  # of the foils; the others have loops, pile-ups, faults and boundaries
+NETWORK_FRACTION = 0.82  # of the foils; the others have loops, pile-ups, faults and boundaries
 EMPTY_FRACTION = 0.05
+# Of the foils with a network, these have one of the `FEATURES`, and each of the others by chance.
+FEATURED_FRACTION, FURTHER_FEATURE_PROBABILITY = 0.62, 0.09
+FEATURES = {
+    "loops": 0.22,
+    "faults": 0.17,
+    "edge": 0.13,
+    "wall": 0.11,
+    "grain": 0.11,
+    "precipitates": 0.1,
+    "cavities": 0.08,
+    "bent": 0.08,
+}
+BENDING_MRAD = 5.0, 25.0  # where a foil bends more, the rows follow its band
 
 
 @dataclass(frozen=True, eq=False)
@@ -80,7 +94,7 @@ def random_conditions(rng: np.random.Generator) -> Conditions:
     if is_uncorrected:
         spherical = min(rng.uniform(0.4e6, 1.5e6), MAX_SPHERICAL_PX * step / cone**3)
     astigmatism = rng.normal(0, 16 if is_uncorrected else 5.5, 2)
-    foil = with_random_preparation(rng, _random_foil(rng, microscope, thickness))
+    foil = _random_foil(rng, microscope, thickness, contrast != "drawn")
     return Conditions(foil, microscope, contrast, float(defocus), astigmatism, float(spherical))
 
 
@@ -89,7 +103,7 @@ def _weighted_choice(rng: np.random.Generator, probabilities: dict):
 
 
 def _random_foil(
-    rng: np.random.Generator, microscope: Microscope, thickness: float
+    rng: np.random.Generator, microscope: Microscope, thickness: float, may_have_features: bool
 ) -> PreparedFoil:
     """Draw a foil with g along y, whose extinction and absorption are not quite the table's."""
     height, width = microscope.pixel_size * np.array(SCENE_SHAPE)
@@ -99,9 +113,14 @@ def _random_foil(
     from_centre = rng.uniform(-0.6, 0.45) if rng.random() < 0.25 else rng.normal(0.03, 0.08)
     excitation_error = from_centre * cone * float(np.linalg.norm(orientation.g_vector()))
     is_empty = rng.random() < EMPTY_FRACTION
-    if rng.random() < (0.3 if is_empty else NETWORK_FRACTION):
+    features: set[str] = set()
+    if rng.random() < (0.6 if is_empty else NETWORK_FRACTION):
+        if may_have_features and rng.random() < FEATURED_FRACTION:
+            features = {name for name in FEATURES if rng.random() < FURTHER_FEATURE_PROBABILITY}
+            features.add(_weighted_choice(rng, FEATURES))
         # Length of line per pixel of the image: from a few lines to as many as can be told apart.
         coverage = 0.0 if is_empty else np.clip(0.1 * rng.lognormal(0, 0.45), 0.02, 0.26)
+        coverage *= 0.75 if features & {"loops", "faults", "wall"} else 1
         density = coverage / microscope.pixel_size / thickness
         tilt = rng.uniform(0, 32) if rng.random() < 0.3 else rng.uniform(0, 6) * rng.integers(2)
         settings = thickness, microscope.voltage, excitation_error, density, tilt
@@ -120,7 +139,9 @@ def _random_foil(
         xi_0_abs=beam.xi_0_abs * absorption,
     )
     bend = foil.specimen.bend * log_uniform(rng, 0.5, 2.2)
-    return replace(foil, specimen=replace(foil.specimen, beam=beam, bend=bend))
+    foil = replace(foil, specimen=replace(foil.specimen, beam=beam, bend=bend))
+    foil = with_random_preparation(rng, foil)
+    return with_features(rng, foil, orientation, features, BENDING_MRAD)
 
 
 def _arranged_foil(

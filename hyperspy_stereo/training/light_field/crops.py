@@ -1,9 +1,9 @@
-"""Batches: noisy scenes as the network reads them, and where their cores are."""
+"""Batches: noisy scenes as the network reads them, and what it is to find in them."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from functools import cache, lru_cache
+from functools import cache
 from pathlib import Path
 
 import numpy as np
@@ -15,54 +15,65 @@ from hyperspy_stereo.lines.light_field.field import LightField, blurred
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field.conditions import SCENE_SHAPE
-from hyperspy_stereo.training.light_field.scenes import DEPTH, LINE, SIGN, TANGENT, WEIGHT, Scene
+from hyperspy_stereo.training.light_field.labels import (
+    DEPTH,
+    DIAMETER,
+    LINE,
+    SIGN,
+    TANGENT,
+    WEIGHT,
+)
+from hyperspy_stereo.training.light_field.scenes import Scene
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.light_field.textures import textured, with_hole
 
 MARGIN = 4  # px on each side of a scene that only feed the shifted views
 CROP_SHAPE = SCENE_SHAPE[0] - 2 * MARGIN, SCENE_SHAPE[1] - 2 * MARGIN
-CORE_SIGMA_PX = 1.0
+CORE_SIGMA_PX, CENTRE_SIGMA_PX = 1.0, 1.25  # of the tubes about lines, and of the spots
 # Electrons in the disc behind the foil.
 USUAL_DOSES, ALL_DOSES = (5e3, 5e4), (8e2, 2e5)
 N_SAMPLES = 512  # pixels on the cores of a crop at which depth and direction are taught
+SAMPLES_PER_LOOP, N_LOOP_SAMPLES = 3, 192  # the same for small loops
 SAMPLE_SIGMA_PX = 0.6  # by which they scatter about the core
 TRIANGLE_VARIANCE = 2 / 3  # of counts under triangular weights, relative to their mean
 CROSSING_DEPTH = 0.12  # of the foil; lines that are nearer in depth count as one at a pixel
 INVERTED_FRACTION = 0.07  # of the crops, whose scan rotation is wrong by 180 degrees
+AMORPHOUS_FRACTION, HOLE_FRACTION = 0.04, 0.02  # of the crops; these holes have steep sides
+TABLES = "cores", "loops", "inclusions"  # of a scene
 ZOOMS, MAX_OVERHANG_PX = (0.88, 1.25), 3.0  # the second of a crop, beyond its scene
 CONTRAST_FACTORS = 0.8, 1.3
 BRIGHTNESS_SCATTER, CONTRAST_SCATTER = 0.02, 0.06  # of each row, relative
-ECHO_STEPS = 60  # after which a crop is shown again
+UNKNOWN_FRACTION = (
+    0.1  # of the crops that lack the voltage, and of those that lack the band's width
+)
+# The width is measured to about the first fraction; in one scan of ten other edges are taken.
+BAND_WIDTH_ERRORS = 0.08, 0.45
 SETTINGS_NOISE = 0.12  # or the network would know each specimen by its exact settings
 
 
 @dataclass(frozen=True)
 class Crops:
-    """The batch of each step. The specimens grow from `first` by `per_step` up to `last`.
+    """The batch of each step, from the specimens of some `seeds`.
 
-    A crop takes as long to make as to learn from, so half of each batch is shown a second time.
-    `pictures` is a folder of micrographs, which are laid on some foils like computed textures.
+    It is drawn from the `first` of them, and from `per_step` more with every step. `pictures` is a
+    folder of micrographs, which are laid on some foils like computed textures.
     """
 
     store: SceneStore
     batch: int
+    seeds: range
     first: int
     per_step: float
-    last: int
     seed: int = 0
     pictures: Path | None = None
 
     def __call__(self, step: int) -> dict[str, torch.Tensor]:
-        return stacked([*_half_batch(self, step), *_half_batch(self, step + ECHO_STEPS)])
-
-
-@lru_cache(maxsize=2 * ECHO_STEPS + 2)
-def _half_batch(crops: Crops, number: int) -> list[dict[str, torch.Tensor]]:
-    rng = np.random.default_rng([crops.seed, number])
-    n_specimens = min(crops.first + int(crops.per_step * number), crops.last)
-    # Later specimens are drawn more often, as the earlier ones have had more steps.
-    seeds = (n_specimens * rng.random(max(crops.batch // 2, 1)) ** 0.6).astype(int)
-    return [random_crop(rng, crops.store.load(seed), crops.pictures) for seed in seeds]
+        rng = np.random.default_rng([self.seed, step])
+        n_specimens = min(self.first + int(self.per_step * step), len(self.seeds))
+        # Later specimens are drawn more often, as the earlier ones have had more steps.
+        numbers = (n_specimens * rng.random(self.batch) ** 0.45).astype(int)
+        scenes = (self.store.load(self.seeds[number]) for number in numbers)
+        return stacked([random_crop(rng, scene, self.pictures) for scene in scenes])
 
 
 def stacked(crops: list[dict[str, torch.Tensor]]) -> dict[str, torch.Tensor]:
@@ -76,55 +87,107 @@ def random_crop(
     """Return `features` and `settings` of a random exposure of a scene, and what is to be found.
 
     For each pixel that is the `presence` of a core, its `weight`, and that of a second, `crossing`
-    line. `samples` are cores as in `Scene.cores`, and `faces` and `inverted` are those of a
-    `Reading`.
+    line; and the `centres` of loops and inclusions, with their `centre_weights`. `samples` and
+    `loops` are rows of `Scene.cores` and `Scene.loops`. `faces`, `regions` and `inverted` are those
+    of a `Reading`; the first two count where `has_faces` and `has_regions`.
     """
     scene, edges = _magnified(rng, scene)
-    incidence = torch.from_numpy(scene.incidence)
-    views, cores = _disturbed(rng, scene, pictures)
-    views, weight = _with_noise(rng, views, scene.area * _recorded_views(rng, scene.incidence))
-    edges, inside = np.vstack([edges, _rotated_edges(rng)]), torch.ones(SCENE_SHAPE)
-    _clear_beyond(inside.numpy()[None], edges, np.zeros((1, 2), np.float32))
-    field = LightField.from_views(views, inside, weight, incidence)
-    _clear_beyond(field.contrast.flatten(0, 1).numpy(), edges, scene.shifts.reshape(-1, 2))
-    if rng.random() < 0.05:
-        field = field.half(int(rng.integers(2)))
+    is_amorphous = rng.random() < AMORPHOUS_FRACTION
+    scene = _disturbed(rng, _amorphous(scene) if is_amorphous else scene, is_amorphous, pictures)
+    field = _exposed(rng, scene, edges)
+    flip_x, flip_y = (rng.random(2) < 0.5).tolist()
+    field, scene = field.mirrored(flip_x, flip_y), _with_mirrored_labels(scene, flip_x, flip_y)
 
-    flips = rng.random(2) < 0.5
-    field = field.mirrored(bool(flips[0]), bool(flips[1]))
-    cores[:, :2] = np.where(flips, np.subtract(SCENE_SHAPE[::-1], 1) - cores[:, :2], cores[:, :2])
-    cores[:, :2] -= MARGIN
-    cores[:, TANGENT] *= np.where([*flips, False], -1, 1)
-    # A mirror reverses the circuit about a line, and that along y also the direction of g.
-    cores[:, SIGN] *= -1 if flips[0] else 1
-    faces = torch.from_numpy(scene.faces).flip([-1] * int(flips[0]) + [-2] * int(flips[1]))
-
-    step = scene.step if rng.random() < 0.93 else None
-    optics = Optics(step, scene.convergence_angle, scene.defocus, scene.spherical)
+    optics = _stated_optics(rng, scene)
     is_inverted = rng.random() < INVERTED_FRACTION
     if is_inverted:
         field, optics = field.inverted(), optics.inverted()
     plane = rng.normal(0, 0.45) if rng.random() < 0.85 else rng.uniform(-2.5, 2.5)
     features, settings = network_input(field, plane, optics, MARGIN)
     settings += torch.from_numpy(rng.normal(0, SETTINGS_NOISE, N_SETTINGS)).float()
-    cores[:, DEPTH] -= plane
 
-    presence, strength, crossing = np.zeros((3, *CROP_SHAPE), np.float32)
-    thickness = float((faces[1] - faces[0]).mean())
-    _draw_cores(cores, CROSSING_DEPTH * thickness, presence, strength, crossing)
     visible = field.inside[MARGIN:-MARGIN, MARGIN:-MARGIN].numpy() > 0.5
-    # Next to a faint line, the network is not held to much; outside the scan it must find nothing.
-    faintness = (1 - strength / np.maximum(presence, 1e-6)) * np.minimum(4 * presence, 1)
+    targets = _targets(rng, scene, plane, visible, is_inverted)
+    # Texture alone is neither the grain that was meant nor another one.
+    targets["has_regions"] *= not is_amorphous
+    tensors = {name: torch.tensor(array, dtype=torch.float32) for name, array in targets.items()}
+    return {"features": features, "settings": settings, **tensors}
+
+
+def _exposed(rng: np.random.Generator, scene: Scene, edges: np.ndarray) -> LightField:
+    """Return the light field of a scene with noise, missing views, and the edges of a scan."""
+    area = scene.area * _recorded_views(rng, scene.incidence)
+    views, weight = _with_noise(rng, torch.from_numpy(scene.views), area)
+    edges, inside = np.vstack([edges, _rotated_edges(rng)]), torch.ones(SCENE_SHAPE)
+    _clear_beyond(inside.numpy()[None], edges, np.zeros((1, 2), np.float32))
+    field = LightField.from_views(views, inside, weight, torch.from_numpy(scene.incidence))
+    _clear_beyond(field.contrast.flatten(0, 1).numpy(), edges, scene.shifts.reshape(-1, 2))
+    return field.half(int(rng.integers(2))) if rng.random() < 0.05 else field
+
+
+def _stated_optics(rng: np.random.Generator, scene: Scene) -> Optics:
+    """Return what a user and the calibration would tell the network, with their gaps and errors."""
+    step = scene.step if rng.random() < 0.93 else None
+    voltage = scene.voltage if rng.random() > UNKNOWN_FRACTION else None
+    band_width = scene.band_width * rng.lognormal(0, rng.choice(BAND_WIDTH_ERRORS, p=[0.9, 0.1]))
+    measured = band_width if rng.random() > UNKNOWN_FRACTION else None
+    return Optics(step, scene.convergence_angle, scene.defocus, scene.spherical, voltage, measured)
+
+
+def _with_mirrored_labels(scene: Scene, flip_x: bool, flip_y: bool) -> Scene:
+    """Return a scene whose labels are those of its mirror image; the views are left alone."""
+    tables = {name: getattr(scene, name).copy() for name in TABLES}
+    for table in tables.values():
+        opposite = np.subtract(SCENE_SHAPE[::-1], 1) - table[:, :2]
+        table[:, :2] = np.where([flip_x, flip_y], opposite, table[:, :2])
+        table[:, TANGENT] *= np.where([flip_x, flip_y, False], -1, 1)
+    # A mirror reverses the circuit about a line, and that along y also the direction of g.
+    tables["cores"][:, SIGN] *= -1 if flip_x else 1
+    axes = (-1,) * flip_x + (-2,) * flip_y
+    maps = {"faces": np.flip(scene.faces, axes), "regions": np.flip(scene.regions, axes)}
+    return replace(scene, **tables, **maps)
+
+
+def _targets(
+    rng: np.random.Generator, scene: Scene, plane: float, visible: np.ndarray, is_inverted: bool
+) -> dict[str, np.ndarray]:
+    """Return what is to be found within the margin of a scene, with depths from `plane`."""
+    cores, loops, inclusions = (getattr(scene, name).copy() for name in TABLES)
+    for table in (cores, loops, inclusions):
+        table[:, : DEPTH + 1] -= (MARGIN, MARGIN, plane)
+    separation = CROSSING_DEPTH * float(np.diff(scene.faces, axis=0).mean())
+    presence, weight, crossing = _drawn(cores, CORE_SIGMA_PX, separation)
+    spots = np.array([_drawn(table, CENTRE_SIGMA_PX, np.inf) for table in (loops, inclusions)])
+    if is_inverted:  # no depth is right
+        cores, loops = cores[:0], loops[:0]
+
+    in_cells = np.s_[:, MARGIN + 2 : -MARGIN : 4, MARGIN + 2 : -MARGIN : 4]
+    cropped = scene.regions[:, MARGIN:-MARGIN, MARGIN:-MARGIN]
+    regions = cropped.reshape(len(cropped), CROP_SHAPE[0] // 4, 4, -1, 4).mean(axis=(2, 4))
+    vacuum, other_grain, _ = regions.clip(0, 1)
     return {
-        "features": features,
-        "settings": settings,
-        "presence": torch.from_numpy(presence * visible),
-        "weight": torch.from_numpy(1 - faintness),
-        "crossing": torch.from_numpy(crossing),
-        "samples": torch.from_numpy(_samples(rng, cores[:0] if is_inverted else cores, visible)),
-        "faces": faces[:, MARGIN + 2 : -MARGIN : 4, MARGIN + 2 : -MARGIN : 4] - plane,
-        "inverted": torch.tensor(float(is_inverted)),
+        "presence": presence * visible,  # outside the scan the network must find nothing
+        "weight": weight,
+        "crossing": crossing,
+        "samples": _samples(rng, cores, visible, N_SAMPLES),
+        "centres": spots[:, 0] * visible,
+        "centre_weights": spots[:, 1],
+        "loops": _samples(rng, loops.repeat(SAMPLES_PER_LOOP, axis=0), visible, N_LOOP_SAMPLES),
+        "faces": scene.faces[in_cells] - plane,
+        "has_faces": (1 - vacuum - other_grain).clip(0) * (not is_inverted),
+        "regions": regions.clip(0, 1),
+        "has_regions": 1.0 * visible[2::4, 2::4],
+        "inverted": np.array(is_inverted),
     }
+
+
+def _drawn(table: np.ndarray, sigma: float, min_separation: float) -> np.ndarray:
+    """Return the presence (H, W) of some points, its weight, and the presence of a second line."""
+    presence, strength, crossing = np.zeros((3, *CROP_SHAPE), np.float32)
+    _draw_cores(table, sigma, min_separation, presence, strength, crossing)
+    # Next to a faint line, the network is not held to much.
+    faintness = (1 - strength / np.maximum(presence, 1e-6)) * np.minimum(4 * presence, 1)
+    return np.array([presence, 1 - faintness, crossing])
 
 
 def _magnified(rng: np.random.Generator, scene: Scene) -> tuple[Scene, np.ndarray]:
@@ -148,15 +211,16 @@ def _magnified(rng: np.random.Generator, scene: Scene) -> tuple[Scene, np.ndarra
     views *= brightness * contrast
     views += brightness * (1 - contrast) * level
 
-    cores = scene.cores.copy()
-    cores[:, :2] = zoom * (cores[:, :2] - middle) + middle + offset
-    cores[:, DEPTH] *= zoom
+    tables = {name: getattr(scene, name).copy() for name in TABLES}
+    for table in tables.values():
+        table[:, :2] = zoom * (table[:, :2] - middle) + middle + offset
+        table[:, DEPTH] *= zoom
+    tables["loops"][:, DIAMETER] *= zoom
     scaled = {name: zoom * getattr(scene, name) for name in ("shifts", "defocus", "spherical")}
-    faces = zoom * down @ scene.faces @ right.T
+    maps = {"faces": zoom * down @ scene.faces @ right.T, "regions": down @ scene.regions @ right.T}
     normals = np.array([[1.0, 0], [-1, 0], [0, 1], [0, -1]])
     edges = np.column_stack([normals, np.abs(normals) @ (zoom * size / 2) + normals @ offset])
-    step = scene.step / zoom
-    return replace(scene, views=views, cores=cores, faces=faces, step=step, **scaled), edges
+    return replace(scene, views=views, step=scene.step / zoom, **tables, **scaled, **maps), edges
 
 
 def _resampling(positions: np.ndarray) -> np.ndarray:
@@ -166,28 +230,39 @@ def _resampling(positions: np.ndarray) -> np.ndarray:
     return (weights / weights.sum(axis=1, keepdims=True)).astype(np.float32)
 
 
+def _amorphous(scene: Scene) -> Scene:
+    """Return a scene without its crystal."""
+    tables = {name: getattr(scene, name)[:0] for name in TABLES}
+    return replace(scene, views=np.ones_like(scene.views), **tables)
+
+
 def _disturbed(
-    rng: np.random.Generator, scene: Scene, pictures: Path | None
-) -> tuple[torch.Tensor, np.ndarray]:
-    """Return views with what else a specimen may show, and the cores that are left in them."""
+    rng: np.random.Generator, scene: Scene, is_amorphous: bool, pictures: Path | None
+) -> Scene:
+    """Return a scene with what else a specimen may show."""
     views, incidence = torch.from_numpy(scene.views), torch.from_numpy(scene.incidence)
-    cores = scene.cores
-    is_amorphous = rng.random() < 0.04
-    if is_amorphous:
-        views, cores = torch.ones_like(views), cores[:0]
     n_layers = 1 + rng.integers(2) if is_amorphous or rng.random() < 0.2 else 0
     for face in rng.permutation(scene.faces.mean(axis=(1, 2)))[:n_layers]:
         depth = face * (rng.uniform(0, 1.2) if rng.random() < 0.4 else 1)
         contrast = log_uniform(rng, 0.02, 0.5) if is_amorphous else log_uniform(rng, 0.015, 0.25)
         views = textured(rng, views, incidence, float(depth), contrast, pictures)
-    if rng.random() < 0.03:
+    if rng.random() < HOLE_FRACTION:
         views, vacuum = with_hole(rng, views, incidence)
-        x, y = np.rint(cores[:, :2]).astype(int).clip(0, np.subtract(SCENE_SHAPE[::-1], 1)).T
-        cores = cores[~vacuum[y, x]]
+        scene = _with_labels_of_hole(scene, vacuum)
     if rng.random() < 0.1:  # hits of X-rays that were too weak to be noticed
         hits = tuple(rng.integers(size, size=30) for size in views.shape)
         views[hits] *= rng.uniform(1.2, 2.0)
-    return views, cores
+    return replace(scene, views=views.numpy())
+
+
+def _with_labels_of_hole(scene: Scene, vacuum: np.ndarray) -> Scene:
+    tables = {}
+    for name in TABLES:
+        table = getattr(scene, name)
+        x, y = np.rint(table[:, :2]).astype(int).clip(0, np.subtract(SCENE_SHAPE[::-1], 1)).T
+        tables[name] = table[~vacuum[y, x]]
+    regions = np.where(vacuum, np.reshape([1, 0, 0], (-1, 1, 1)), scene.regions)
+    return replace(scene, regions=regions, **tables)
 
 
 def _recorded_views(rng: np.random.Generator, incidence: np.ndarray) -> np.ndarray:
@@ -203,16 +278,18 @@ def _recorded_views(rng: np.random.Generator, incidence: np.ndarray) -> np.ndarr
     return recorded
 
 
-def _samples(rng: np.random.Generator, cores: np.ndarray, visible: np.ndarray) -> np.ndarray:
-    """Return N_SAMPLES pixels of the visible cores; together they weigh as much as all cores."""
+def _samples(
+    rng: np.random.Generator, cores: np.ndarray, visible: np.ndarray, count: int
+) -> np.ndarray:
+    """Return `count` pixels of the visible cores; together they weigh as much as all cores."""
     cores = cores.copy()
     cores[:, :2] = np.rint(cores[:, :2] + rng.normal(0, SAMPLE_SIGMA_PX, (len(cores), 2)))
     cores = cores[((cores[:, :2] >= 0) & (cores[:, :2] < CROP_SHAPE[::-1])).all(axis=1)]
     x, y = cores[:, :2].astype(int).T
     cores = cores[visible[y, x]]
-    chosen = rng.permutation(cores)[:N_SAMPLES]
+    chosen = rng.permutation(cores)[:count]
     chosen[:, WEIGHT] *= len(cores) / max(len(chosen), 1)
-    return np.pad(chosen, ((0, N_SAMPLES - len(chosen)), (0, 0))).astype(np.float32)
+    return np.pad(chosen, ((0, count - len(chosen)), (0, 0))).astype(np.float32)
 
 
 @cache
@@ -267,11 +344,11 @@ def _clear_beyond(images, edges, shifts):
 
 
 @compiled(fastmath=True)
-def _draw_cores(cores, min_separation, presence, strength, crossing):
+def _draw_cores(cores, sigma, min_separation, presence, strength, crossing):
     """Draw Gaussian tubes about cores: all, weighted, and those behind or before the nearest."""
     height, width = presence.shape
     nearest = np.zeros(presence.shape, np.int64)
-    profile = np.exp(-0.5 * np.arange(0, 40, 1 / 32) / CORE_SIGMA_PX**2)  # by squared distance
+    profile = np.exp(-0.5 * np.arange(0, 40, 1 / 32) / sigma**2)  # by squared distance
     for is_second_pass in (False, True):
         for point in range(len(cores)):
             x0, y0, weight = cores[point, 0], cores[point, 1], cores[point, WEIGHT]

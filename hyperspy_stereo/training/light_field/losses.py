@@ -5,10 +5,10 @@ from __future__ import annotations
 import torch
 from torch.nn import functional
 
-from hyperspy_stereo.lines.light_field.line_net import Mixture, Reading
+from hyperspy_stereo.lines.light_field.line_net import Mixture, Reading, Spots
 from hyperspy_stereo.lines.light_field.reconstruction import RIGHT_DEPTH
 from hyperspy_stereo.training.engine import Batch
-from hyperspy_stereo.training.light_field.scenes import DEPTH, SIGN, TANGENT, WEIGHT
+from hyperspy_stereo.training.light_field.labels import DEPTH, DIAMETER, SIGN, TANGENT, WEIGHT
 
 LOSS_WEIGHTS = {
     "where": 5.0,
@@ -18,8 +18,14 @@ LOSS_WEIGHTS = {
     "sign": 0.5,
     "faces": 0.1,
     "inversion": 0.15,
+    "loops": 8.0,
+    "inclusions": 2.0,
+    "loop_depth": 1.6,
+    "loop_shape": 0.8,
+    "regions": 0.6,
 }
 USUAL_CORES = 700.0  # the weight of all samples of a crop; crops with more lines count more
+USUAL_LOOPS = 150.0  # the same for loops; one counts like 7 px of line
 
 
 def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
@@ -27,7 +33,7 @@ def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
     reading = network(batch["features"], batch["settings"])
     with torch.autocast(batch["features"].device.type, enabled=False):
         parts = _image_losses(reading, batch) | _line_losses(reading, batch)
-        parts |= _foil_losses(reading, batch)
+        parts |= _foil_losses(reading, batch) | _spot_losses(reading, batch)
     weighted = [weight * parts[name] for name, weight in LOSS_WEIGHTS.items()]
     return {"loss": torch.stack(weighted).sum(), **parts}
 
@@ -46,19 +52,15 @@ def _image_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:
 def _line_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:
     """Return the errors of depth, direction and sign of g.b at the samples of the cores."""
     samples = batch["samples"]
-    crop = torch.arange(len(samples), device=samples.device)[:, None]
-    mixture = Mixture.of(reading.pixels[crop, samples[..., 1].long(), samples[..., 0].long()])
+    mixture = Mixture.of(_at_samples(reading.pixels, samples))
     weight = samples[..., WEIGHT] / (USUAL_CORES * len(samples))
     error = samples[..., DEPTH, None] - mixture.depth
-    scaled = (error / mixture.scale).abs()
-    log_density = (
-        mixture.log_weight - scaled - 2 * functional.softplus(-scaled) - mixture.scale.log()
-    )
+    log_density = mixture.log_weight + _log_logistic(error, mixture.scale)
 
     # Each component learns the direction of the lines whose depth it explains.
     responsibility = weight[..., None] * log_density.softmax(dim=-1).detach()
-    x, y, z = samples[..., None, TANGENT].unbind(dim=-1)
-    direction = torch.stack([x**2 - y**2, 2 * x * y, 2 * x * z, 2 * y * z, z**2], dim=-1)
+    x, y, _ = samples[..., None, TANGENT].unbind(dim=-1)
+    direction = _products(samples[..., None, TANGENT])
     direction_error = ((mixture.direction[..., :5] - direction) ** 2).sum(dim=-1)
     sign = samples[..., SIGN, None]
     logit = mixture.direction[..., 5] * x + mixture.direction[..., 6] * y
@@ -76,13 +78,54 @@ def _line_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:
 
 
 def _foil_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:
-    """Return the errors of the faces, and of what is said about the calibration."""
+    """Return the errors of faces and regions, and of what is said about the calibration."""
     depth, log_error = reading.faces.float().permute(0, 3, 1, 2).chunk(2, dim=1)
     log_error = log_error.clamp(-3.0, 2.0)
     surprise = (depth - batch["faces"]).abs() / log_error.exp() + log_error
     inversion = reading.inversion.float().mean(dim=(1, 2))
-    is_upright = 1 - batch["inverted"]
+    regions = functional.binary_cross_entropy_with_logits(
+        reading.regions.float().permute(0, 3, 1, 2), batch["regions"], reduction="none"
+    )
     return {
-        "faces": (is_upright * surprise.sum(dim=1).mean(dim=(1, 2))).mean(),
+        "faces": (batch["has_faces"] * surprise.sum(dim=1)).mean(),
+        "regions": (batch["has_regions"] * regions.sum(dim=1)).mean(),
         "inversion": functional.binary_cross_entropy_with_logits(inversion, batch["inverted"]),
     }
+
+
+def _spot_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:
+    """Return the errors of the centres of loops and inclusions, and of what the loops are like."""
+    centres = batch["centres"]
+    logits = reading.spots[..., :2].float().permute(0, 3, 1, 2)
+    entropy = functional.binary_cross_entropy_with_logits(
+        logits, centres, batch["centre_weights"] * (1 + 2 * centres), reduction="none"
+    )
+    samples = batch["loops"]
+    spots = Spots.of(_at_samples(reading.spots, samples))
+    weight = samples[..., WEIGHT] / (USUAL_LOOPS * len(samples))
+    log_density = _log_logistic(samples[..., DEPTH] - spots.depth, spots.scale)
+    size_error = (spots.log_diameter - samples[..., DIAMETER].clamp(min=0.1).log()).abs()
+    plane_error = ((spots.plane - _products(samples[..., TANGENT])) ** 2).sum(dim=-1)
+    return {
+        "loops": entropy[:, 0].mean(),
+        "inclusions": entropy[:, 1].mean(),
+        "loop_depth": -(weight * log_density).sum(),
+        "loop_shape": (weight * (2 * size_error + plane_error / 2)).sum(),
+    }
+
+
+def _at_samples(images: torch.Tensor, samples: torch.Tensor) -> torch.Tensor:
+    """Return the channels (B, n, C) of images (B, H, W, C) at the pixels of some samples."""
+    crop = torch.arange(len(samples), device=samples.device)[:, None]
+    return images[crop, samples[..., 1].long(), samples[..., 0].long()]
+
+
+def _log_logistic(error: torch.Tensor, scale: torch.Tensor) -> torch.Tensor:
+    scaled = (error / scale).abs()
+    return -scaled - 2 * functional.softplus(-scaled) - scale.log()
+
+
+def _products(vectors: torch.Tensor) -> torch.Tensor:
+    """Return the five products of unit vectors (..., 3) that do not depend on their sense."""
+    x, y, z = vectors.unbind(dim=-1)
+    return torch.stack([x**2 - y**2, 2 * x * y, 2 * x * z, 2 * y * z, z**2], dim=-1)

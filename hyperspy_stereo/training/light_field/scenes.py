@@ -1,4 +1,4 @@
-"""The views of the light field of random specimens, without noise, and the cores of their lines."""
+"""The views of the light field of random specimens, without noise, and what they contain."""
 
 from __future__ import annotations
 
@@ -15,31 +15,37 @@ from hyperspy_stereo.scan.light_field import (
     row_pitch,
     view_weights,
 )
-from hyperspy_stereo.simulation.contrast.strain_volume import Rays, strain_volume
+from hyperspy_stereo.simulation.contrast.strain_volume import Rays
 from hyperspy_stereo.simulation.imaging.dirt import shade_dirt
-from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, detector_signals
+from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, foil_signals
 from hyperspy_stereo.simulation.imaging.rendering import shade_spots
 from hyperspy_stereo.simulation.reflections import Reflections, excited_reflections
 from hyperspy_stereo.simulation.specimen import SurfaceSpot
-from hyperspy_stereo.simulation.specimens.boundaries import grain_of
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field.conditions import (
     SCENE_SHAPE,
     Conditions,
     random_conditions,
 )
+from hyperspy_stereo.training.light_field.labels import (
+    DEPTH,
+    N_CORE_COLUMNS,
+    SIGN,
+    WEIGHT,
+    core_labels,
+    inclusion_labels,
+    loop_labels,
+    region_labels,
+)
 
+# Raise it with every change of the conditions, the simulator or the labels: stored scenes of
+# another version are then not used, and its seeds give other specimens.
+SCENE_VERSION = 2
 N_SLICES, SLICE_LIMITS_NM = 38, (2.8, 4.5)  # of a foil
 COLUMN_WIDTH = 2 * USED_RADIUS / N_COLUMNS  # disc radii; one incidence stands for each column
 STEPS_PER_PITCH = 1.6  # incidences across the band from one row of views to the next
 SPHERICAL_AS_DEFOCUS = 0.56  # slope of the straight line nearest to a cubic along a row
-# Lines with g.b = 0, or in a grain far from the Bragg condition, show faintly at best.
-FAINT_WEIGHT = 0.25
-MAX_GRAIN_DEVIATION = 0.12  # 1/nm, of a grain whose lines show
-# The columns of `Scene.cores`. Depths count from the middle of the foil; the unit tangent is that
-# in nm; the sign is that of g.b for its sense and g along y, or 0.
-X, Y, DEPTH, WEIGHT, TANGENT, SIGN, LINE = 0, 1, 2, 3, slice(4, 7), 7, 8
-N_CORE_COLUMNS = 9
+DRIFTING_FRACTION, DRIFT_PER_ROW_PX = 0.2, 0.05
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,25 +62,31 @@ class Scene:
     convergence_angle: float  # mrad
     defocus: float  # depth of the middle of the foil below the focus
     spherical: float  # px by which the lens moves the rim
+    loops: np.ndarray  # (n, N_CORE_COLUMNS), the centres of small loops
+    inclusions: np.ndarray  # (n, N_CORE_COLUMNS), those of precipitates and cavities
+    regions: np.ndarray  # (3, H, W), the fraction of each of the `REGIONS`
+    voltage: float  # kV
+    band_width: float  # mrad
 
 
 def render_scene(seed: int) -> Scene:
     """Return the views of one random specimen."""
-    rng = np.random.default_rng([66, seed])
+    rng = np.random.default_rng([66, SCENE_VERSION, seed])
     conditions = random_conditions(rng)
     microscope, specimen = conditions.microscope, conditions.foil.specimen
     cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
     is_drawn = conditions.contrast == "drawn"
-    reflections = excited_reflections(specimen, microscope)
+    of_grains = [excited_reflections(grain, microscope) for grain in conditions.foil.grains]
     if conditions.contrast != "many beams":
-        reflections = reflections.two_beams()
+        of_grains = [reflections.two_beams() for reflections in of_grains]
+    reflections = of_grains[0]
     pitch = row_pitch(microscope.convergence_angle)
     steps = COLUMN_WIDTH * cone, pitch * cone / STEPS_PER_PITCH
     lattice = IncidenceLattice.over_probe(reflections, cone, 0.01 * cone, steps, cone)
     band_error = rng.normal(0, 0.4 if rng.random() < 0.75 else 1.5) * pitch
     band_centre = reflections.band_centre / cone + band_error
     weights, area, incidence = _detectors(rng, lattice, cone, band_centre, pitch)
-    views = _diffracted_views(rng, conditions, reflections, lattice, weights)
+    views = _diffracted_views(rng, conditions, of_grains, lattice, weights)
     views[area == 0] = 1
 
     # The calibration misses the astigmatism, and errs in the rotation and in the lens.
@@ -88,17 +100,25 @@ def render_scene(seed: int) -> Scene:
     shifts = incidence * (defocus + spherical * radius_squared)
     shifts += turn * incidence[:, ::-1] * (-1, 1)
     shifts += spherical_error * incidence * (radius_squared - SPHERICAL_AS_DEFOCUS)
+    if rng.random() < DRIFTING_FRACTION:  # the scan is sheared, and with it all parallax
+        slow_axis = rng.normal(0, 1, 2)
+        slow_axis /= np.linalg.norm(slow_axis)
+        shifts += np.outer(shifts @ slow_axis, rng.normal(0, DRIFT_PER_ROW_PX, 2))
     shade_dirt(views, conditions.foil, _rays(conditions, incidence * cone), step)
     _blur_within_columns(rng, views, incidence, defocus, spherical)
     views = _refocused(rng, views, shifts)
 
     # To the views of a row, astigmatism is a change of focus: as an error it teaches vague depths.
     apparent_shift = 0.0 if is_drawn else astigmatism[0]
-    cores = _cores(conditions, apparent_shift)
+    cores = core_labels(conditions.foil, step, cone)
+    loops = loop_labels(conditions.foil, step, cone)
+    for points in (*cores, loops):
+        points[:, DEPTH] += apparent_shift
     if is_drawn:
         views *= _drawn_lines(rng, cores, incidence, band_centre, step)
         for line in cores:  # all show alike, and none has a side
             line[:, WEIGHT], line[:, SIGN] = 1, 0
+        loops = loops[:0]
     _add_spots(rng, views, conditions, incidence)
     y, x = step * np.indices(SCENE_SHAPE)
     faces = (np.array(conditions.foil.faces_at(x, y)) - specimen.thickness / 2) * cone / step
@@ -113,6 +133,11 @@ def render_scene(seed: int) -> Scene:
         microscope.convergence_angle,
         defocus,
         spherical + spherical_error,
+        loops,
+        inclusion_labels(conditions.foil, step, cone),
+        region_labels(conditions.foil, SCENE_SHAPE, step),
+        microscope.voltage,
+        1e3 * reflections.band_width,
     )
 
 
@@ -161,7 +186,7 @@ def _rays(conditions: Conditions, incidence: np.ndarray) -> Rays:
 def _diffracted_views(
     rng: np.random.Generator,
     conditions: Conditions,
-    reflections: Reflections,
+    reflections: list[Reflections],
     lattice: IncidenceLattice,
     weights: sparse.csr_array,
 ) -> np.ndarray:
@@ -171,8 +196,7 @@ def _diffracted_views(
         foil = replace(foil, specimen=replace(foil.specimen, dislocations=(), kinds=(), faults=()))
     rays = _rays(conditions, lattice.directions[lattice.lit])
     height = float(np.clip(foil.specimen.thickness / N_SLICES, *SLICE_LIMITS_NM))
-    volume = strain_volume(foil, reflections.basis, rays, SCENE_SHAPE, step, height)
-    views = detector_signals(volume, reflections, lattice, rays, weights)
+    views = foil_signals(foil, reflections, lattice, rays, weights, (SCENE_SHAPE, step, height))
     # Some of what is absorbed comes back as an even background, more of it in a wide disc.
     lost = 1 - views[weights.sum(axis=1) > 0].mean(axis=0)
     returning = rng.uniform(0, 0.6) * min(conditions.microscope.convergence_angle / 55, 1)
@@ -210,37 +234,6 @@ def _refocused(rng: np.random.Generator, views: np.ndarray, shifts: np.ndarray) 
         torch.from_numpy(views)[:, None], grid, "bicubic", "border", align_corners=True
     )
     return gain * moved[:, 0].numpy()
-
-
-def _cores(conditions: Conditions, shift: float) -> list[np.ndarray]:
-    """Return the points of each line in the foil, `shift` px deeper; see `Scene.cores`."""
-    foil, specimen, step = (
-        conditions.foil,
-        conditions.foil.specimen,
-        conditions.microscope.pixel_size,
-    )
-    cone = 1e-3 * conditions.microscope.convergence_angle
-    lines: list[np.ndarray] = []
-    for line in specimen.dislocations:
-        for points in foil.inner_parts(line, 0.5 * step):
-            xy, z = points[:, :2], points[:, 2]
-            in_field = ((xy > -3 * step) & (xy < np.add(specimen.size, 3 * step))).all(axis=1)
-            if len(points) < 2 or not in_field.any():
-                continue
-            deviation = np.array(specimen.grain_deviations)[grain_of(specimen.boundaries, points)]
-            g_dot_b = specimen.beam.g @ line.burgers
-            is_strong = (abs(g_dot_b) > 0.1) & (np.abs(deviation) < MAX_GRAIN_DEVIATION)
-            tangent = np.gradient(points, axis=0)
-            columns = [
-                xy / step,
-                (z - specimen.thickness / 2) * cone / step + shift,
-                np.where(is_strong, 1.0, FAINT_WEIGHT),
-                tangent / (np.linalg.norm(tangent, axis=1, keepdims=True) + 1e-12),
-                np.sign(g_dot_b) * is_strong,
-                np.full(len(points), len(lines)),
-            ]
-            lines.append(np.column_stack(columns)[in_field])
-    return lines
 
 
 def _drawn_lines(

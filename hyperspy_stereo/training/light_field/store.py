@@ -11,12 +11,12 @@ from safetensors.numpy import save_file
 from safetensors.torch import load_file
 
 from hyperspy_stereo.files.writing import replacing
-from hyperspy_stereo.training.light_field.scenes import Scene, render_scene
+from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION, Scene, render_scene
 
 
 @dataclass(frozen=True)
 class SceneStore:
-    """The scenes in `folder`."""
+    """The scenes in `folder`; each version has its own folder in it."""
 
     folder: Path
 
@@ -24,11 +24,12 @@ class SceneStore:
         """Render and save the scene of one specimen, unless it is there."""
         if self._path(seed).exists():
             return
-        self.folder.mkdir(parents=True, exist_ok=True)
+        self._path(seed).parent.mkdir(parents=True, exist_ok=True)
         scene = render_scene(seed)
         arrays = {
             name: np.array(value, np.float32, order="C") for name, value in vars(scene).items()
         }
+        arrays["regions"] = arrays["regions"].astype(np.float16)
         arrays["views"] = (arrays["views"] - 1).astype(np.float16)
         with replacing(self._path(seed)) as temporary:
             save_file(arrays, temporary)
@@ -44,4 +45,4 @@ class SceneStore:
         return Scene(**arrays)
 
     def _path(self, seed: int) -> Path:
-        return self.folder / f"{seed:05d}.safetensors"
+        return self.folder / f"version_{SCENE_VERSION}" / f"{seed:05d}.safetensors"

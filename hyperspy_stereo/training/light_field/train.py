@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import multiprocessing
+import os
 import warnings
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -11,8 +13,8 @@ import numba
 import numpy as np
 import torch
 
-from hyperspy_stereo.lines.light_field.line_net import LineNet
-from hyperspy_stereo.neural.weights import load_weights, restore
+from hyperspy_stereo.lines.light_field.line_net import LineNet, trained_network
+from hyperspy_stereo.neural.weights import load_weights, read_info, restore
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import (
     CHECKPOINT,
@@ -23,36 +25,43 @@ from hyperspy_stereo.training.engine import (
 )
 from hyperspy_stereo.training.light_field.crops import Crops, random_crop, stacked
 from hyperspy_stereo.training.light_field.losses import loss
+from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.muon import Muon
+from hyperspy_stereo.training.winograd import use_winograd
 
 VALIDATION_SEED = 90_000  # of the first specimen; those of training begin at 0
 VALIDATION_BATCH = 8
-GROWING_FRACTION = 0.8  # of a further run, during which specimens are added
+GROWING_FRACTION = 0.8  # of a further leg, during which specimens are added
+SIMULATOR_NICENESS = 10  # so that it leaves the core to the training that it works ahead of
 
 
 @dataclass(frozen=True)
 class LightFieldConfig:
     """Settings for training the network of the light field.
 
+    A training has legs. Each has specimens of its own, and needs nothing of the one before but its
+    ``best.safetensors``. The learning rate is constant, and falls in the last leg.
+
     Attributes
     ----------
     engine : EngineSettings
-        Length and rates of the first run.
+        The rates, and the length of the first leg.
     widths : tuple of int
         Channels at 1/2, 1/4 and 1/8 of the resolution.
     batch : int
         Crops in each step.
     first_specimens, specimens_per_step, specimens : int, float, int
-        Specimens that the first run begins with, how their number grows, and where it ends: most
-        are simulated while training runs.
+        Specimens that each leg begins with; how their number grows in the first leg, and where it
+        ends. Most are simulated while training runs.
     further_steps, further_specimens : tuple of int
-        Steps and specimens of further runs. Each begins with the weights and the specimens of the
-        one before. More may be added when a training is resumed.
+        Steps of each further leg, and the specimens of all legs up to its end. More may be added
+        when a training is resumed.
     validation_specimens : int
         Other specimens, on which the loss is watched.
     start : str
         Name or file of weights to begin with; by default the network begins untrained.
+        The specimens follow on those that these weights have seen.
     oriented : bool
         Has no effect: the network always learns the direction of lines and the sign of g.b.
     """
@@ -73,7 +82,7 @@ class LightFieldConfig:
         if len(self.further_steps) != len(self.further_specimens):
             raise ValueError(
                 f"further_steps has {len(self.further_steps)} numbers, and further_specimens "
-                f"{len(self.further_specimens)}: give one of each for every further run."
+                f"{len(self.further_specimens)}: give one of each for every further leg."
             )
 
 
@@ -84,7 +93,8 @@ def build(config: LightFieldConfig) -> LineNet:
     if config.start:
         state, info = load_weights(config.start, "light_field")
         if "components" in info["architecture"]:
-            restore(network, state, config.start)
+            trained = trained_network(state, info["architecture"], config.start)
+            restore(network, trained.state_dict(), config.start)
         else:
             warnings.warn(
                 f"The weights {config.start!r} are those of the earlier 3D U-Net, so training "
@@ -94,20 +104,53 @@ def build(config: LightFieldConfig) -> LineNet:
     return network
 
 
-def run_folders(config: LightFieldConfig, out: str | Path) -> list[Path]:
-    """Return the folder of the first run, and those of the further ones."""
-    return [Path(out), *(Path(out) / f"run_{n + 2}" for n in range(len(config.further_steps)))]
+@dataclass(frozen=True)
+class Leg:
+    """One part of a training."""
+
+    folder: Path
+    engine: EngineSettings
+    seeds: range  # of its specimens
+    specimens_per_step: float
+
+    @property
+    def steps_done(self) -> int:
+        """Steps of its checkpoint; where only its weights were kept, of those."""
+        if (self.folder / CHECKPOINT).exists():
+            return int(json.loads((self.folder / CHECKPOINT).read_text(encoding="utf-8"))["step"])
+        return int(load_state(self.weights)[1]["step"]) if self.weights.exists() else 0
+
+    @property
+    def weights(self) -> Path:
+        """The file of its best averaged weights."""
+        return self.folder / "best.safetensors"
 
 
-def _schedule(config: LightFieldConfig) -> list[tuple[int, int, float, int]]:
-    """Return the steps of each run, and its specimens: first, more per step, and last."""
-    runs = [
-        (config.engine.steps, config.first_specimens, config.specimens_per_step, config.specimens)
-    ]
-    for steps, specimens in zip(config.further_steps, config.further_specimens, strict=True):
-        first = min(runs[-1][-1], specimens)
-        runs.append((steps, first, (specimens - first) / (GROWING_FRACTION * steps), specimens))
-    return runs
+def legs_of(config: LightFieldConfig, out: str | Path) -> list[Leg]:
+    """Return the legs of a training: the first in `out`, the others in folders within it."""
+    lengths = config.engine.steps, *config.further_steps
+    totals = config.specimens, *config.further_specimens
+    first_seed = start = _first_seed(config.start)
+    legs: list[Leg] = []
+    for number, (steps, total) in enumerate(zip(lengths, totals, strict=True)):
+        # A leg that adds no specimens takes those of the one before.
+        seeds = range(start, first_seed + total) or legs[-1].seeds
+        start = seeds.stop
+        growth = max(len(seeds) - config.first_specimens, 0) / (GROWING_FRACTION * steps)
+        engine = replace(config.engine, steps=steps, seed=config.engine.seed + number)
+        if number < len(lengths) - 1:
+            engine = replace(engine, final_share=1.0)
+        if number == 0:
+            legs.append(Leg(Path(out), engine, seeds, config.specimens_per_step))
+        else:
+            legs.append(Leg(Path(out) / f"run_{number + 1}", engine, seeds, growth))
+    return legs
+
+
+def _first_seed(start: str) -> int:
+    """Return the first seed of this version of the scenes that some weights have not seen."""
+    training = read_info(start, "light_field").get("training", {}) if start else {}
+    return training["next_seed"] if training.get("scene_version") == SCENE_VERSION else 0
 
 
 def run(
@@ -117,40 +160,53 @@ def run(
     data: str | Path = "training_data",
     textures: str | Path | None = None,
 ) -> TrainingResult:
-    """Simulate the missing specimens in a second process, and train; see `engine.train`."""
+    """Simulate the missing specimens in a second process, and train; see `engine.train`.
+
+    A training is resumed in the last leg that was begun.
+    """
     config = load_config(config_path, LightFieldConfig)
     check_folder(config, out, resume)
     save_config(config, Path(out) / "config.json")
     store, network = SceneStore(Path(data) / "light_field"), build(config)
+    use_winograd(network)
     pictures = None if textures is None else Path(textures)
-    schedule = _schedule(config)
-    with multiprocessing.get_context("spawn").Pool(1, _use_one_thread) as pool:
-        pool.map_async(store.draw, range(schedule[-1][-1]), chunksize=1)
+    legs = legs_of(config, out)
+    first = _leg_to_resume(legs) if resume else 0
+    seeds = [seed for leg in legs[first:] for seed in leg.seeds]
+    with multiprocessing.get_context("spawn").Pool(1, _start_simulator) as pool:
+        pool.map_async(store.draw, seeds, chunksize=1)
         validation = Validation(store, config.validation_specimens)
-        for number, folder in enumerate(run_folders(config, out)):
-            steps, first, per_step, last = schedule[number]
-            engine = replace(config.engine, steps=steps, seed=config.engine.seed + number)
-            crops = Crops(store, config.batch, first, per_step, last, engine.seed, pictures)
-            is_begun = resume and (folder / CHECKPOINT).exists()
+        for number, leg in enumerate(legs[first:], first):
+            is_begun = resume and (leg.folder / CHECKPOINT).exists()
+            if number > 0 and not is_begun:
+                network.load_state_dict(load_state(legs[number - 1].weights)[0])
+            growth = config.first_specimens, leg.specimens_per_step
             result = train(
                 network,
-                crops,
+                Crops(store, config.batch, leg.seeds, *growth, leg.engine.seed, pictures),
                 loss,
-                engine,
-                folder,
+                leg.engine,
+                leg.folder,
                 validate=validation,
                 resume=is_begun,
                 optimizer=Muon,
             )
             if result.reason != "finished":
                 break
-            network.load_state_dict(load_state(folder / "best.safetensors")[0])
     return result
 
 
-def _use_one_thread() -> None:
+def _leg_to_resume(legs: list[Leg]) -> int:
+    """Return the number of the leg after the last one that is finished, or of the last leg."""
+    finished = [number for number, leg in enumerate(legs) if leg.steps_done >= leg.engine.steps]
+    return min(max(finished, default=-1) + 1, len(legs) - 1)
+
+
+def _start_simulator() -> None:
     numba.set_num_threads(1)
     torch.set_num_threads(1)
+    if hasattr(os, "nice"):
+        os.nice(SIMULATOR_NICENESS)
 
 
 class Validation:

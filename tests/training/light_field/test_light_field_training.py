@@ -1,6 +1,8 @@
 """The recipe of the light field's network: its optimizer, its batches, and a few steps."""
 
+import copy
 import json
+import shutil
 
 import numpy as np
 import pytest
@@ -9,11 +11,15 @@ from skimage import io
 
 from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, load_network
 from hyperspy_stereo.training.__main__ import main
-from hyperspy_stereo.training.light_field.crops import ECHO_STEPS, Crops
+from hyperspy_stereo.training.config import EngineSettings, load_config
+from hyperspy_stereo.training.engine import learning_rate
+from hyperspy_stereo.training.light_field.crops import Crops
 from hyperspy_stereo.training.light_field.losses import loss
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.light_field.textures import textured
+from hyperspy_stereo.training.light_field.train import LightFieldConfig, legs_of
 from hyperspy_stereo.training.muon import orthogonalised
+from hyperspy_stereo.training.winograd import use_winograd
 
 
 def test_updates_are_orthogonal():
@@ -28,7 +34,9 @@ def store(tmp_path_factory):
     return SceneStore(tmp_path_factory.mktemp("data") / "light_field")
 
 
-def test_two_runs_are_exported_and_do_worse_than_the_shipped_weights(store, tmp_path, monkeypatch):
+def test_legs_are_resumed_and_exported_and_do_worse_than_the_shipped_weights(
+    store, tmp_path, monkeypatch
+):
     monkeypatch.setattr("hyperspy_stereo.training.light_field.train.VALIDATION_SEED", 0)
     config = {
         "engine": {"steps": 1, "bf16": False},
@@ -44,15 +52,53 @@ def test_two_runs_are_exported_and_do_worse_than_the_shipped_weights(store, tmp_
     run, folder = str(tmp_path / "run"), str(tmp_path)
     options = ["--config", str(tmp_path / "small.json"), "--data", str(store.folder.parent)]
     assert main(["light_field", *options, "--out", run]) == 0
+
+    # All that the next leg needs of the training so far are the weights of the last one.
+    for path in (tmp_path / "run").iterdir():
+        if path.name not in ("config.json", "run_2"):
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+    (tmp_path / "run" / "run_2" / "checkpoint.json").unlink()
+    config |= {"further_steps": [2, 1], "further_specimens": [2, 2]}
+    (tmp_path / "small.json").write_text(json.dumps(config))
+    assert main(["light_field", *options, "--out", run, "--resume"]) == 0
+    assert not (tmp_path / "run" / "best.safetensors").exists()
     assert main(["export-light-field", "--run", run, "--name", "small-1", "--to", folder]) == 0
 
-    crops = Crops(store, 6, 2, 0.0, 2)
+    crops = Crops(store, 6, range(2), 2, 0.0)
     batch = crops(7)
-    torch.testing.assert_close(crops(7 + ECHO_STEPS)["features"][:3], batch["features"][3:])
+    torch.testing.assert_close(crops(7)["features"], batch["features"])
     untrained, info = load_network(tmp_path / "small-1.safetensors", "cpu")
     shipped, _ = load_network(DEFAULT_WEIGHTS, "cpu")
-    assert info["training"]["steps"] == 3
+    assert info["training"]["steps"] == 4
     assert loss(shipped, batch)["loss"] < 0.8 * loss(untrained, batch)["loss"]
+    further = LightFieldConfig(EngineSettings(steps=1), start=str(tmp_path / "small-1.safetensors"))
+    assert legs_of(further, tmp_path)[0].seeds.start == 2
+
+
+def test_each_leg_has_fresh_specimens_and_only_the_last_lowers_the_rate():
+    legs = legs_of(load_config("light_field_further", LightFieldConfig), "run")
+    seeds = [seed for leg in legs for seed in leg.seeds]
+    assert len(set(seeds)) == len(seeds) >= 6000
+    assert sum(leg.engine.steps for leg in legs) >= 25_000
+    last_rates = [learning_rate(leg.engine.steps - 1, leg.engine) for leg in legs]
+    assert set(last_rates[:-1]) == {legs[0].engine.learning_rate}
+    assert last_rates[-1] < last_rates[0] / 10
+
+
+def test_winograd_gives_the_values_and_gradients_of_a_plain_convolution():
+    torch.manual_seed(0)
+    plain = torch.nn.Conv2d(5, 7, 3, padding=1)
+    fast = copy.deepcopy(plain)
+    use_winograd(fast)
+    assert type(fast) is not type(plain)
+    images, weights = torch.randn(2, 5, 9, 14, requires_grad=True), torch.randn(2, 7, 9, 14)
+    results = []
+    for layer in (plain, fast):
+        output = layer(images)
+        results.append(
+            [output, *torch.autograd.grad(output, [images, *layer.parameters()], weights)]
+        )
+    torch.testing.assert_close(*results, atol=2e-4, rtol=0)
 
 
 def test_pictures_of_a_folder_become_textures(tmp_path):
