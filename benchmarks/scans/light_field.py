@@ -1,6 +1,6 @@
 """The main job: how much of the lines `s.reconstruct()` finds, and in which kinds of scan.
 
-    python -m benchmarks scans light-field [frozen development empty] [--scenes N] [--each]
+    python -m benchmarks scans light-field [frozen frozen-alloys empty ...] [--scenes N] [--each]
     python -m benchmarks scans light-field --recorded FOLDER ...
 
 found   fraction of the visible true length (g.b is not 0) with a reported line within 3 px, or a
@@ -10,6 +10,8 @@ right   fraction of the reported points that are so near a true line, and at its
 whole   fraction of the visible true lines of 30 nm or more that one reported line covers to 70 %,
         without running on along a line that they never meet
 length  reported over visible true length
+stray   fraction of the reported length that is beside every true line
+loops   fraction of the visible loops of 8 to 25 nm that a closed line finds, at their depth
 2sig    fraction of the points near a true line that are within two sigma of it
 nm      their median error of depth
 est.    what the result itself estimates for `depth`

@@ -10,12 +10,15 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.geometry.polyline import arc_length
 
-SCORES = ("found", "depth", "right", "whole", "length", "2sig", "nm")
+SCORES = ("found", "depth", "right", "whole", "length", "stray", "loops", "2sig", "nm")
 RADIUS_PX = 3.0  # or a third of the extinction distance, the width of a line's image
 DEPTH_TOLERANCE, WHOLE_TOLERANCE = 0.12, 0.15  # of the thickness of the foil
 MIN_LINE_NM = 30.0  # in the field, of a line that is expected whole
 MIN_COVERED, MIN_FAITHFUL = 0.7, 0.8  # of a true line, and of the reported one that covers it
 JUNCTION_NM, MAX_JUNCTIONS = 2.5, 3  # a reported line may run on through so many
+# Diameters of the loops that are to be found, and of all that are small. One is found by a closed
+# line whose centre is within its radius, or within the last.
+MIN_LOOP_NM, MAX_LOOP_NM, LOOP_TOLERANCE_NM = 8.0, 25.0, 7.0
 
 
 @dataclass(frozen=True, eq=False)
@@ -25,6 +28,7 @@ class TrueLines:
     points: list[np.ndarray]
     in_field: list[np.ndarray]
     is_visible: np.ndarray  # g.b is not 0
+    is_loop: np.ndarray
     radius: float  # in the image, within which a line counts as found
     thickness: float
 
@@ -35,6 +39,7 @@ class TrueLines:
             [np.array(line["points_nm"]) for line in lines],
             [np.array(line["in_field"]) for line in lines],
             np.array([abs(line["g_dot_b"]) > 0.1 for line in lines]),
+            np.array([line.get("kind") == "loop" for line in lines]),
             max(RADIUS_PX * truth["step_nm"], truth["xi_g"] / 3),
             truth["thickness_nm"],
         )
@@ -90,8 +95,41 @@ def line_scores(network: DislocationNetwork | None, truth: dict) -> dict[str, fl
         "right": (errors < tolerance).mean(),
         "whole": _whole_fraction(reported, true),
         "length": sum(arc_length(line)[-1] for line in reported) / len(missed_by),
+        **_stray_and_loops(reported, true),
         "2sig": (errors < 2 * network.sigma)[is_near].mean(),
         "nm": np.median(errors[is_near]),
+    }
+
+
+def _stray_and_loops(reported: list[np.ndarray], true: TrueLines) -> dict[str, float]:
+    """Return the fraction of the length that is beside all lines, and that of the loops found.
+
+    A small loop accounts only for a closed line, and for none that runs through it.
+    """
+    centres = np.array([line.mean(axis=0) for line in true.points])
+    diameters = np.array([arc_length(line)[-1] / np.pi for line in true.points])
+    is_small = true.is_loop & (diameters < MAX_LOOP_NM)
+    long_lines = [
+        line[:, :2] for line, small in zip(true.points, is_small, strict=True) if not small
+    ]
+    tree = cKDTree(np.vstack([np.zeros((0, 2)), *long_lines]))
+    tolerances = np.maximum(diameters / 2, LOOP_TOLERANCE_NM)
+    is_found, stray = np.zeros(len(centres), bool), 0.0
+    for line in reported:
+        steps = np.linalg.norm(np.diff(line, axis=0), axis=1)
+        offsets = centres - line.mean(axis=0)
+        distances = np.where(is_small, np.hypot(*offsets[:, :2].T) / tolerances, np.inf)
+        is_ring = np.allclose(line[0], line[-1]) and steps.sum() < 2 * np.pi * MAX_LOOP_NM
+        if is_ring and distances.min() < 1:
+            nearest = distances.argmin()
+            is_found[nearest] |= abs(offsets[nearest, 2]) < DEPTH_TOLERANCE * true.thickness
+        else:
+            stray += steps[tree.query(line[1:, :2])[0] > true.radius].sum()
+    is_whole = np.array([in_field.all() for in_field in true.in_field])
+    is_wanted = is_small & (diameters >= MIN_LOOP_NM) & true.is_visible & is_whole
+    return {
+        "stray": stray / sum(arc_length(line)[-1] for line in reported),
+        "loops": is_found[is_wanted].mean() if is_wanted.any() else np.nan,
     }
 
 

@@ -1,7 +1,8 @@
 """The proving ground: small simulated scans of deformed foils, as laboratories record them.
 
-Each kind of scan departs from the usual settings in one way, and all settings scatter. Thresholds
-are chosen on the development half; the frozen half is only scored, for the manual. A scan is kept
+Each kind of scan departs from the usual settings in one way, and all settings scatter. The even
+foils contain nothing but lines; each of the alloys has a further thing. Thresholds are chosen on
+the development half of either; the frozen halves are only scored, for the manual. A scan is kept
 as NAME.npz with its `counts`, and NAME.json with its truth in nm, in the frame of the scan.
 """
 
@@ -25,12 +26,11 @@ from hyperspy_stereo.simulation.specimens.deformed import (
     usual_orientation,
     with_random_preparation,
 )
+from hyperspy_stereo.simulation.specimens.microstructure import FEATURES, with_features
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.truth import to_scan_frame
 
 FOLDER = Path("training_data/proving_ground")
-HALVES = {"development": 66_100, "frozen": 66_200, "empty": 66_300, "clean": 66_500}  # their seeds
-FOILS_PER_KIND, N_OTHER_FOILS = 4, 20
 SCAN_SHAPE, DETECTOR_SHAPE = (72, 96), (40, 40)
 SLICE_THICKNESS_NM = 3.0
 Range = tuple[float, float]
@@ -50,10 +50,13 @@ class Kind:
     tilt: Range = (0, 5)  # of the foil, degrees
     off_zone: Range = (8, 14)  # degrees
     band_offset: Range = (0.0, 0.1)  # of the Kikuchi line from the disc's centre, disc radii
-    focus_above: Range = (50, 160)  # nm
+    focus_above: Range = (50, 160)  # nm from the entrance face; below the foil is underfocus
     spherical: Range = (-0.008, 0.008)  # mm
     astigmatism: Range = (3, 10)  # nm
     dirt: Range = (0.008, 0.025)  # relative standard deviation of the absorption on each face
+    features: tuple[str, ...] = ()  # of `microstructure.FEATURES`
+    bending: Range = (18, 30)  # mrad over the field, if that is one of them
+    drift: float = 0.0  # nm during the scan
 
 
 KINDS = {
@@ -92,24 +95,41 @@ CLEAN = Kind(
     density=(0.6e-4, 1.6e-4),
     dirt=(0.001, 0.006),
 )
+ALLOY = Kind(density=(0.9e-4, 1.9e-4))
+ALLOYS = {
+    **{name: replace(ALLOY, features=(name,)) for name in FEATURES},
+    "drift": replace(ALLOY, drift=18.0),
+    "underfocus": replace(ALLOY, focus_above=(-340, -250)),
+    "several": replace(ALLOY, features=("edge", "bent", "precipitates"), bending=(10, 20)),
+    "irradiated": replace(ALLOY, features=("loops", "cavities", "grain")),
+}
+EMPTY = {name: replace(kind, density=(0, 0)) for name, kind in KINDS.items()}
+# For each part of the proving ground: its first seed, its number of scans, and their kinds.
+HALVES = {
+    "development": (66_100, 4 * len(KINDS), KINDS),
+    "frozen": (66_200, 4 * len(KINDS), KINDS),
+    "empty": (66_300, 20, EMPTY),
+    "clean": (66_500, 20, {"clean": CLEAN}),
+    "development-alloys": (66_600, 3 * len(ALLOYS), ALLOYS),
+    "frozen-alloys": (66_700, 3 * len(ALLOYS), ALLOYS),
+}
 
 
 def scan_paths(half: str, folder: Path = FOLDER, n_scans: int | None = None) -> list[Path]:
-    """Return the files of the truth of one half, or of the "empty" or the "clean" foils.
+    """Return the files of the truth of one of the `HALVES`.
 
     Missing ones are simulated. The kinds take turns, so that the first `n_scans` are a sample.
     """
     if half not in HALVES:
         raise ValueError(f"{half!r} is no part of the proving ground: choose from {list(HALVES)}.")
-    kinds = list(({"clean": CLEAN} if half == "clean" else KINDS).items())
-    count = N_OTHER_FOILS if half in ("empty", "clean") else FOILS_PER_KIND * len(kinds)
+    first_seed, count, by_name = HALVES[half]
+    kinds = list(by_name.items())
     paths = []
     for number in range(min(count, n_scans or count)):
         name, kind = kinds[number % len(kinds)]
         path = folder / half / f"{name}_{number // len(kinds)}.json"
         if not path.exists():
-            kind = replace(kind, density=(0, 0)) if half == "empty" else kind
-            counts, truth = simulated_scan(HALVES[half] + number, kind)
+            counts, truth = simulated_scan(first_seed + number, kind)
             path.parent.mkdir(parents=True, exist_ok=True)
             np.savez(
                 path.with_suffix(".npz"), counts=counts.astype(np.min_scalar_type(counts.max()))
@@ -139,7 +159,7 @@ def simulated_scan(
 ) -> tuple[np.ndarray, dict]:
     """Return the counts of one scan, and its truth."""
     rng = np.random.default_rng(seed)
-    noise = ScanNoise(row_jitter=rng.uniform(0.05, 0.2))
+    noise = ScanNoise(row_jitter=rng.uniform(0.05, 0.2), drift=kind.drift)
     microscope = Microscope(
         voltage=float(rng.choice(kind.voltages)),
         convergence_angle=rng.uniform(*kind.convergence_angle),
@@ -166,6 +186,7 @@ def simulated_scan(
         rng.uniform(*kind.tilt),
     )
     foil = replace(with_random_preparation(rng, foil), dirt=log_uniform(rng, *kind.dirt))
+    foil = with_features(rng, foil, orientation, kind.features, kind.bending)
 
     rotation, radius = rng.uniform(-180, 180), rng.uniform(13, 16)
     centre, descan = disc_motion(shape, DETECTOR_SHAPE, None, None, rng)
@@ -183,7 +204,7 @@ def simulated_scan(
         "setup": {"material": material, "kv": microscope.voltage, "dose": microscope.dose},
         "step_nm": step,
         "alpha_mrad": microscope.convergence_angle,
-        "defocus_sign": 1,
+        "defocus_sign": 1 if microscope.focus_in(0) < foil.specimen.thickness / 2 else -1,
         "focus_nm": microscope.focus_depth,
         "rotation_deg": rotation,
         "spherical_mm": microscope.spherical_aberration,
@@ -194,25 +215,45 @@ def simulated_scan(
         "g_hkl": list(orientation.g),
         "g_scan": g.tolist(),
         "crystal_to_scan": orientation.matrix.tolist(),
-        "lines": _true_lines(foil, orientation.crystal.direct, shape, step),
+        "features": list(kind.features),
+        "band_shift_mrad": (1e3 * foil.specimen.bend / np.linalg.norm(g)).tolist(),
+        "grain_volume_nm3": _grain_volume(foil),
+        "lines": _true_lines(foil, orientation.crystal.direct, shape, step, step * path.rows),
     }
 
 
+def _grain_volume(foil: PreparedFoil) -> float:
+    """Return the volume of the grain that is set up for the reflection, within the field."""
+    fractions = np.random.default_rng(0).random((20_000, 3))
+    positions = fractions[:, :2] * foil.specimen.size
+    top, bottom = foil.faces_at(*positions.T)
+    points = np.column_stack([positions, top + fractions[:, 2] * (bottom - top)])
+    return float(np.prod(foil.specimen.size) * np.mean((bottom - top) * foil.is_in_grain(points)))
+
+
 def _true_lines(
-    foil: PreparedFoil, cell: np.ndarray, shape: tuple[int, int], step: float
+    foil: PreparedFoil, cell: np.ndarray, shape: tuple[int, int], step: float, drift: np.ndarray
 ) -> list[dict]:
-    """Return the arms in and near the field, with points 1 nm apart."""
+    """Return the arms in and near the field, with points 1 nm apart.
+
+    They lie where the scan shows them, whose rows have a `drift` (rows, 2) in nm.
+    """
     specimen, last = foil.specimen, step * (np.array(shape[::-1]) - 1)
     to_indices = np.linalg.inv(cell @ specimen.orientation.T)
     lines = []
-    for line in specimen.dislocations:
+    for line, kind in zip(specimen.dislocations, specimen.kinds, strict=True):
         for points in foil.inner_parts(line, 1.0):
+            row_of_point = step * np.arange(len(drift)) + drift[:, 1]
+            points[:, :2] -= np.transpose(
+                [np.interp(points[:, 1], row_of_point, d) for d in drift.T]
+            )
             beyond = np.maximum(-points[:, :2], points[:, :2] - last).max(axis=1)
             is_near = beyond < 20 * step
             if is_near.sum() > 1:
                 lines.append(
                     {
                         "points_nm": points[is_near].round(2).tolist(),
+                        "kind": kind,
                         "in_field": (beyond[is_near] <= 0).tolist(),
                         "burgers_uvw": (line.burgers @ to_indices).round(6).tolist(),
                         "g_dot_b": round(float(specimen.beam.g @ line.burgers), 3),
