@@ -24,18 +24,26 @@ def working_precision(device: str = "cpu") -> torch.dtype:
 
 
 def device_for_volumes(device: str | None) -> str:
-    """Return the device of a 3D network: as given, or else a CUDA card if there is one."""
+    """Return the device that finds cores: as given, or else a CUDA card if there is one."""
     import torch
 
-    if str(device).startswith("mps"):
-        raise ValueError(
-            f"device is {device!r}, on which PyTorch has computed 3D convolutions wrongly without "
-            "an error (its issue 141780): leave it out for the CPU."
-        )
     if device is None and torch.cuda.is_available():
         number = worker_number()  # workers take the cards in turn
         return "cuda" if number is None else f"cuda:{number % torch.cuda.device_count()}"
     return checked_device(device)
+
+
+def check_3d_convolutions(network: torch.nn.Module, device: str) -> None:
+    """Refuse a device that cannot be trusted with the 3D convolutions of a network."""
+    import torch
+
+    has_3d_convolutions = any(isinstance(layer, torch.nn.Conv3d) for layer in network.modules())
+    if has_3d_convolutions and device.startswith("mps"):
+        raise ValueError(
+            f"device is {device!r}, on which PyTorch has computed 3D convolutions wrongly without "
+            "an error (its issue 141780), and these weights have some: leave out device for the "
+            "CPU, or weights for the default network."
+        )
 
 
 def checked_device(device: str | None) -> str:

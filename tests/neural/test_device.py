@@ -1,14 +1,18 @@
-"""Where a 3D network runs."""
+"""Where the network of a scan runs."""
 
 import pytest
 
 from hyperspy_stereo.neural import device
+from hyperspy_stereo.signals.steps.core_networks import DEFAULT_WEIGHTS, load_network
 
 
-def test_a_device_that_computes_volumes_wrongly_is_refused():
+def test_only_3d_convolutions_are_refused_on_apples_device(monkeypatch):
+    monkeypatch.setattr(device, "checked_device", str)  # as if torch had it
+    assert device.device_for_volumes("mps") == "mps"
+    default, _ = load_network(DEFAULT_WEIGHTS, "cpu")
+    device.check_3d_convolutions(default, "mps")
     with pytest.raises(ValueError, match="3D convolutions"):
-        device.device_for_volumes("mps")
-    assert device.device_for_volumes("cpu") == "cpu"
+        load_network("light-field-2", "mps:0")
 
 
 def test_workers_take_the_cards_in_turn(monkeypatch):

@@ -14,6 +14,7 @@ from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.features import Optics
 from hyperspy_stereo.lines.light_field.line_net import LineNet
 from hyperspy_stereo.lines.light_field.views import Views
+from hyperspy_stereo.neural.device import check_3d_convolutions
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 
 KIND, DEFAULT_WEIGHTS = "light_field", "light-field-3"
@@ -33,6 +34,7 @@ def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Ne
     network = (
         LineNet(architecture["widths"]) if "components" in architecture else CoreNet(**architecture)
     )
+    check_3d_convolutions(network, device)
     restore(network, state, path.stem)
     return network.eval().requires_grad_(False).to(device), info
 
