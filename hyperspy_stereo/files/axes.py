@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import math
 import re
 from typing import TYPE_CHECKING
 
-from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
+from hyperspy_stereo.geometry.pixel_size import known_pixel_size, length_name
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
@@ -16,7 +15,6 @@ if TYPE_CHECKING:
 _RECIPROCAL = re.compile(r"[mµu]?rad|deg|°|1/.+|.+(\^?-1|⁻¹|\$\^\{-1\}\$)", re.IGNORECASE)
 # Tags of the image in Gatan's files.
 _GATAN = "ImageList.TagGroup0.ImageTags.Meta Data"
-_EMPAD_FIELD_OF_VIEW = "root.iom_measurements.optics.get_full_scan_field_of_view"  # metres
 
 
 def restore_pixel_sizes(signal) -> None:
@@ -39,20 +37,6 @@ def restore_pixel_sizes(signal) -> None:
     for axis in axes._axes:
         if axis.is_uniform and (length_name(axis.units) or axis.scale == 0):
             calibrate(axis)
-
-
-def restore_empad_step(signal) -> None:
-    """Set the step of an oblong EMPAD scan, in place: its reader exchanges width and height."""
-    field_of_view = signal.original_metadata.get_item(_EMPAD_FIELD_OF_VIEW)
-    axes = signal.axes_manager.navigation_axes
-    if field_of_view is None or len(axes) != 2:
-        return
-    width, height = (float(side) for side in field_of_view.strip("[]() ").split(","))
-    step = width / axes[0].size
-    if math.isclose(step, height / axes[1].size, rel_tol=1e-3):
-        for axis in axes:
-            axis.scale = step / METRES["nm"]
-            axis.units = "nm"
 
 
 def pixel_along(axis: UniformDataAxis) -> tuple[float, str]:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import glob
 import hashlib
-import re
 from contextlib import suppress
 from pathlib import Path
 
 from natsort import natsorted
 
-from hyperspy_stereo.files import arina, merlin
+from hyperspy_stereo.files import arina, empad, merlin
 
 # A fingerprint reads so many evenly spaced blocks: a whole scan would take minutes.
 N_BLOCKS, BLOCK_BYTES = 16, 4096
@@ -30,9 +29,8 @@ def data_files(header: Path) -> list[Path]:
         series = natsorted(header.parent.glob(f"{glob.escape(header.stem)}_*.ser"))
         return series or [header.with_name(f"{header.stem}_1.ser")]
     if suffix == ".xml":  # EMPAD
-        text = header.read_text("utf-8", "replace")
-        named = re.search(r'<raw_file[^>]*\bfilename="([^"]+)"', text)
-        return [header.parent / named[1]] if named else []
+        raw = empad.raw_file(header)
+        return [] if raw is None else [raw]
     if suffix == ".rpl":  # Ripple
         return [header.with_suffix(".raw")]
     return []
@@ -64,9 +62,10 @@ def _companions(path: Path) -> list[Path]:
     if suffix == ".mib":
         parts = [part for part, _ in merlin.acquisition(path).parts]
         return [*parts, *filter(None, map(merlin.header_file, parts))]
-    if arina.is_master_file(path):
-        settings = path.with_stem(path.stem.removesuffix("_master"))
-        return [settings, *arina.linked_files(path)]
+    if master := arina.master_file(path):
+        return [master, *arina.companion_files(master)]
+    if suffix == ".raw" and (header := empad.header_file(path)):
+        return [header]
     if suffix == ".tvips":
         return sorted(path.parent.glob(f"{stem[:-3]}[0-9][0-9][0-9]{path.suffix}"))
     if suffix == ".ser":

@@ -8,7 +8,14 @@ from pathlib import Path
 from typing import Any
 
 # No fault of the file. On damage, zipfile, NumPy and the parsers raise some twenty other kinds.
-NOT_DAMAGE = (FileNotFoundError, PermissionError, IsADirectoryError, MemoryError, Warning)
+NOT_DAMAGE = (
+    FileNotFoundError,
+    PermissionError,
+    IsADirectoryError,
+    MemoryError,
+    ImportError,
+    Warning,
+)
 
 
 class NewerFormatError(ValueError):

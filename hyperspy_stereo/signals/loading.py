@@ -8,27 +8,31 @@ import zipfile
 from collections.abc import Sequence
 from pathlib import Path
 
+import h5py
 import hyperspy.api as hs
 import numpy as np
 
-from hyperspy_stereo.files import arina, nexus
-from hyperspy_stereo.files.axes import patterns_first, restore_empad_step, restore_pixel_sizes
+from hyperspy_stereo.files import hdf5, hdf5_scan, nexus
+from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.companions import data_files, matching_files
 from hyperspy_stereo.files.merlin import check_frames, load_mib
+from hyperspy_stereo.files.own_readers import read_recording
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.pictures import picture, stack_of_files, through_palette, without_colour
+from hyperspy_stereo.files.recording import Recording, positive_number
 from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.provenance import name_sources, source_files
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, ENERGY_LIMITS_KEV
 from hyperspy_stereo.warning_classes import WarningLog
 
-HDF5 = ("h5", "hdf5")
 SCAN_TYPE = "Diffraction4D-Stereo"
 # Formats whose readers cannot leave the data on disk.
 PICTURES = {".png", ".jpg", ".jpeg", ".bmp", ".gif"}
 # Arguments of HyperSpy's reader for Merlin files that are served without it.
 MIB_ARGUMENTS = {"first_frame", "last_frame", "chunks"}
+DIRECT_ELECTRON_VOLTAGE = "de_metadata.Instrument Accelerating Voltage (V)"
 # Start of a .blo file: ID, MAGIC, offsets of the map and of the patterns, flags, pattern size,
 # rotation, columns and rows of the scan.
 BLO_HEADER = struct.Struct("<6sHIIIHHHH")
@@ -48,21 +52,23 @@ def load(
     ----------
     filename : str or Path, or a sequence of them
         A ``.mib``, ``.dm3``, ``.dm4``, ``.blo``, ``.emd``, ``.tvips``, ``.hspy``, ``.zspy`` or any
-        other file that HyperSpy reads, or an ``.npz`` with a 4D array. Several files, or a name
-        with wildcards, are one series or scan, with one image or pattern in each file.
+        other file that HyperSpy reads, a file of an EMPAD or of a Dectris camera, or an ``.h5`` or
+        ``.npz`` with a 4D array. Several files, or a name with wildcards, are one series or scan,
+        with one image or pattern in each file.
     navigation_shape : (int, int), optional
         Columns and rows of the scan, for files that hold only a series of patterns.
     lazy : bool
         Leave the data on disk until they are needed, where the format allows it.
     **reader_arguments
         Passed to ``hyperspy.api.load``, for example ``file_format="..."`` where several fit
-        (``reader`` does the same). ``first_frame`` and ``last_frame`` take a part of a ``.mib``.
+        (``reader`` does the same). ``first_frame`` and ``last_frame`` take a part of a ``.mib``,
+        and ``dataset_path`` one of the arrays of an ``.h5``.
 
     Returns
     -------
     Diffraction4DStereo
         For scans and for series of ``.mib`` and ``.tvips`` patterns, with the seams between the
-        chips of a detector in ``metadata.Stereo.dead_pixels``.
+        chips of a detector, or its masked pixels, in ``metadata.Stereo.dead_pixels``.
     hyperspy.api.signals.Signal2D
         For images and series of images, ready for
         :meth:`StereoPair.from_images <hyperspy_stereo.StereoPair.from_images>`.
@@ -81,7 +87,8 @@ def load(
     Warns
     -----
     UserWarning
-        If a file holds frames beyond the positions of its scan, which are left out.
+        If a file holds frames beyond the positions of its scan, which are left out, or if a scan
+        was stopped, of which the whole rows are loaded.
 
     Examples
     --------
@@ -115,14 +122,19 @@ def _load(
     if {p.suffix.lower() for p in paths} == {".mib"} and set(reader_arguments) <= MIB_ARGUMENTS:
         return load_mib(paths, shape, lazy, **reader_arguments)  # type: ignore[arg-type]
     _check_companion(path)
-    known = _reader_arguments(path, shape)
-    if {"reader", "file_format"} & set(reader_arguments):
-        known.pop("file_format", None)
-    signal = _read(path, known, reader_arguments, lazy and path.suffix.lower() not in PICTURES)
-    if arina.is_master_file(path):
-        arina.restore_axes(signal)
-    if path.suffix.lower() == ".xml":
-        restore_empad_step(signal)
+    recording = read_recording(path, shape, reader_arguments) if len(paths) == 1 else None
+    if recording is not None:
+        signal = _as_signal(recording, lazy)
+        if recording.has_given_shape:
+            shape = None
+    else:
+        known = _reader_arguments(path, shape)
+        if {"reader", "file_format"} & set(reader_arguments):
+            known.pop("file_format", None)
+        signal = _read(path, known, reader_arguments, lazy and path.suffix.lower() not in PICTURES)
+        _state_energy(signal, signal.original_metadata.get_item(DIRECT_ELECTRON_VOLTAGE))
+        if path.suffix.lower() == ".tvips":  # whose reader leaves it in eV
+            _state_energy(signal, signal.metadata.get_item(BEAM_ENERGY))
     if not signal.metadata.get_item("General.original_filename"):
         signal.metadata.set_item("General.original_filename", path.name)
     if path.suffix.lower() == nexus.SUFFIX:
@@ -163,6 +175,35 @@ def _load(
     if signal.axes_manager.navigation_dimension >= (1 if of_patterns else 2):
         signal.set_signal_type(SCAN_TYPE)
     return signal
+
+
+def _as_signal(recording: Recording, lazy: bool):
+    """Return a signal with all that the files of a camera or a program state."""
+    patterns = recording.patterns
+    axes = [{**axis, "size": n} for axis, n in zip(recording.axes, patterns.shape, strict=True)]
+    for number, axis in enumerate(axes):
+        axis["navigate"] = number < patterns.ndim - 2
+    signal = hs.signals.LazySignal2D(patterns, axes=axes)
+    for name, value in recording.metadata.items():
+        signal.metadata.set_item(name, value)
+    for name, value in recording.original_metadata.items():
+        signal.original_metadata.set_item(name, value)
+    if recording.dead_pixels is not None:
+        signal.metadata.set_item("Stereo.dead_pixels", recording.dead_pixels)
+    _state_energy(signal, recording.voltage)
+    signal.set_signal_type(signal.metadata.Signal.signal_type)
+    if not lazy:
+        signal.compute(show_progressbar=False)
+    return signal
+
+
+def _state_energy(signal, voltage: object) -> None:
+    """Write the beam energy of a voltage in kV or V, unless no microscope has it in either unit."""
+    lowest, highest = ENERGY_LIMITS_KEV
+    number = positive_number(voltage) or 0.0
+    for energy in (number, number / 1000):
+        if lowest <= energy <= highest:
+            signal.metadata.set_item(BEAM_ENERGY, energy)
 
 
 def _paths(filename: str | Path | Sequence[str | Path]) -> list[Path]:
@@ -255,19 +296,9 @@ def _reader_arguments(path: Path, shape: tuple[int, int] | None) -> dict:
                 f"patterns of {side} x {side} px, {whole} bytes, and the file has {size}. Copy or "
                 "export it again."
             )
-    if ending == "xml" and "<raw_file" in path.read_text("utf-8", "replace"):
-        return {"file_format": "EMPAD"}
-    if arina.is_master_file(path):  # its reader takes rows first
-        return {"file_format": "Arina", "navigation_shape": arina.scan_shape(path, shape)[::-1]}
-    if ending in HDF5:  # several formats have these endings
-        import h5py
-
-        if h5py.is_hdf5(path):
-            with h5py.File(path) as file:
-                # HyperSpy's own, and that of Berkeley and py4DSTEM.
-                for key, name in (("file_format", "HSPY"), ("version_major", "EMD")):
-                    if key in file.attrs:
-                        return {"file_format": name}
+    if path.suffix.lower() in hdf5.SUFFIXES and h5py.is_hdf5(path):  # endings of several formats
+        name = hdf5_scan.stated_format(path)
+        return {} if name is None else {"file_format": name}
     return {}
 
 
@@ -307,10 +338,13 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
         raise ValueError(_unreadable(path, known, given, error)) from error
     finally:
         logger.disabled = was_disabled
+    if isinstance(signal, list):  # images may be saved with a scan
+        scans = [s for s in signal if s.data.ndim == 4 and s.axes_manager.signal_dimension > 1]
+        signal = scans[0] if len(scans) == 1 else signal
     if isinstance(signal, list):
         listed = "; ".join(f"[{i}] {s}" for i, s in enumerate(signal))
-        scans = any(s.axes_manager.navigation_dimension > 1 for s in signal)
-        then = f", and for a scan then set_signal_type({SCAN_TYPE!r})" if scans else ""
+        has_scan = any(s.axes_manager.navigation_dimension > 1 for s in signal)
+        then = f", and for a scan then set_signal_type({SCAN_TYPE!r})" if has_scan else ""
         raise ValueError(
             f"{path.name} contains {len(signal)} data sets: load it by hs.load(...)[i] with the "
             f"one you need{then}. They are: {listed}."
@@ -347,7 +381,7 @@ def _unreadable(path: Path, known: dict, arguments: dict, error: Exception) -> s
             f"{text}: HyperSpy has no reader for files that end in {path.suffix!r}. Export the "
             'data as .mib, .dm4, .hspy or .tif, or name the format by file_format="...".'
         )
-    if ending in HDF5:
+    if path.suffix.lower() in hdf5.SUFFIXES:
         readers = sorted({*readers, "EMD", "HSPY", "NeXus"})
     if len(readers) > 1 and "file_format" not in known:
         return (
