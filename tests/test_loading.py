@@ -229,6 +229,18 @@ def test_truncated_scan_is_refused_and_its_complete_rows_load(tmp_path):
     np.testing.assert_array_equal(np.asarray(signal.data), counts[:2])
 
 
+@pytest.mark.parametrize(("stated", "given"), [("ScanX:\t5\nScanY:\t4\n", None), ("", (5, 4))])
+def test_stopped_scan_of_known_shape_gives_its_whole_rows(tmp_path, stated, given):
+    counts = np.random.default_rng(0).integers(0, 9, (4, 5, 16, 20))
+    path = write_mib(tmp_path / "scan.mib", counts, (4, 5))
+    path.write_bytes(path.read_bytes()[: path.stat().st_size * 17 // 20])
+    header = path.with_suffix(".hdr")
+    header.write_text(header.read_text("latin-1").replace("End", f"{stated}End"), "latin-1")
+    with pytest.warns(UserWarning, match="17 complete frames of 20, and 3 whole rows of 5"):
+        signal = hyperspy_stereo.load(path, given)
+    np.testing.assert_array_equal(np.asarray(signal.data), counts[:3])
+
+
 @pytest.mark.parametrize(
     ("content", "message"), [(b"", "is empty"), (b"MQ1,0", "Merlin header"), (b"x" * 900, "Merlin")]
 )

@@ -16,6 +16,7 @@ from natsort import natsorted
 from numpy.typing import NDArray
 
 from hyperspy_stereo.files.paths import whole_file
+from hyperspy_stereo.files.recording import whole_rows
 from hyperspy_stereo.warning_classes import RecordedWarning
 
 # Frames whose time stamps are read to find rows; of later ones those at the ends of rows.
@@ -226,10 +227,7 @@ def scan_rows(
     last = info.frames if last is None else last
     frames, name = last - first, info.path.name
     paused = rows_by_pauses(info, first, last)
-    keys = "ScanX", "ScanY", "Frames per Trigger (Number)"
-    scan_x, scan_y, per_trigger = (
-        int(text) if text.isdigit() else 0 for text in (info.header.get(key, "") for key in keys)
-    )
+    stated = _shape_in_header(info)
     announced = info.announced or 0
     if navigation_shape is not None:
         shape = (int(navigation_shape[0]), int(np.prod(navigation_shape[1:])))
@@ -240,10 +238,8 @@ def scan_rows(
             f"navigation_shape=(columns, rows) with the complete rows, columns x rows <= "
             f"{info.frames}, to load these"
         )
-    elif scan_x * scan_y > 1:
-        shape = scan_x, scan_y
-    elif 1 < per_trigger < announced and announced % per_trigger == 0:  # one trigger for each row
-        shape = per_trigger, announced // per_trigger
+    elif stated is not None:
+        shape = stated
     elif paused is not None:
         start, length = paused
         return ScanRows(length, (last - start) // length, start, length)
@@ -302,6 +298,29 @@ def scan_rows(
         f"navigation_shape={shape} needs {wanted} frames, {name} contains {frames}: check "
         f"(columns, rows). {advice}"
     )
+
+
+def _shape_in_header(info: MibInfo) -> tuple[int, int] | None:
+    """Columns and rows of the scan as the ``.hdr`` file states or implies them."""
+    keys = "ScanX", "ScanY", "Frames per Trigger (Number)"
+    scan_x, scan_y, per_trigger = (
+        int(text) if text.isdigit() else 0 for text in (info.header.get(key, "") for key in keys)
+    )
+    announced = info.announced or 0
+    if scan_x * scan_y > 1:
+        return scan_x, scan_y
+    if 1 < per_trigger < announced and announced % per_trigger == 0:  # one trigger for each row
+        return per_trigger, announced // per_trigger
+    return None
+
+
+def _shape_of_stopped_scan(info: MibInfo, given: tuple[int, int] | None) -> tuple[int, int] | None:
+    """Columns and whole rows of an acquisition that is cut short, if its shape is known."""
+    planned = given or _shape_in_header(info)
+    # Frames beyond the positions, such as those of the flyback, would shear the scan.
+    if planned is None or planned[0] * planned[1] != info.announced:
+        return given
+    return planned[0], whole_rows(info.path.name, info.frames, planned, info.announced)
 
 
 def rows_by_pauses(info: MibInfo, first: int, last: int) -> tuple[int, int] | None:
@@ -377,6 +396,8 @@ def load_mib(
 
     info = joined([inspect_mib(p) for p in paths]) if len(paths) > 1 else acquisition(paths[0])
     first, last, _ = slice(first_frame, last_frame).indices(info.frames)
+    if info.cut and last - first == info.frames and info.number <= 1:  # only the end is missing
+        navigation_shape = _shape_of_stopped_scan(info, navigation_shape)
     rows = scan_rows(info, navigation_shape, first, last)
     if rows is not None:
         _warn_of_left_out(info, rows, first, last)
