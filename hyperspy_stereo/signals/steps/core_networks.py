@@ -14,6 +14,7 @@ from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.features import Optics
 from hyperspy_stereo.lines.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.lines.light_field.views import Views
+from hyperspy_stereo.neural.device import check_3d_convolutions
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 
 KIND, DEFAULT_WEIGHTS = "light_field", "light-field-3"
@@ -36,6 +37,7 @@ def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Ne
     else:
         network = CoreNet(**architecture)
         restore(network, state, path.stem)
+    check_3d_convolutions(network, device)
     return network.eval().requires_grad_(False).to(device), info
 
 
