@@ -18,11 +18,11 @@ LOSS_WEIGHTS = {
     "sign": 0.5,
     "faces": 0.1,
     "inversion": 0.15,
-    "loops": 8.0,
-    "inclusions": 2.0,
+    "loops": 20.0,
+    "inclusions": 6.0,
     "loop_depth": 1.6,
     "loop_shape": 0.8,
-    "regions": 0.6,
+    "regions": 1.8,
 }
 USUAL_CORES = 700.0  # the weight of all samples of a crop; crops with more lines count more
 USUAL_LOOPS = 150.0  # the same for loops; one counts like 7 px of line
