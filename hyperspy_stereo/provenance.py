@@ -25,7 +25,12 @@ LATERAL_LENGTHS = (
     "Stereo.Detection.diameter",
     "Stereo.Detection.found_diameter",
 )
-DEPTHS = ("Stereo.defocus", "Stereo.Reconstruction.depth_range")
+DEPTHS = (
+    "Stereo.defocus",
+    "Stereo.Reconstruction.depth_range",
+    "Stereo.Reconstruction.thickness",
+    "Stereo.Reconstruction.thickness_error",
+)
 ANGLES = (
     "Stereo.angle",
     "Stereo.incidence",

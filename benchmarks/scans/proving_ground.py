@@ -193,7 +193,9 @@ def simulated_scan(
     camera = Camera(DETECTOR_SHAPE, centre, radius, 0.6, to_scan_frame(rotation, False), cone)
     astigmatism = rng.uniform(*kind.astigmatism), rng.uniform(0, 180)
     aberrations = {"C12": astigmatism, "C50": 1e6 * min(0.06 / cone, 1) ** 5}
-    planes = many_beam_planes(foil, microscope, camera, shape, SLICE_THICKNESS_NM, 2, aberrations)
+    # With few incidences, the fringes of the rocking curve would show as stripes in a bent foil.
+    sampling = SLICE_THICKNESS_NM, 5 if "bent" in kind.features else 2
+    planes = many_beam_planes(foil, microscope, camera, shape, *sampling, aberrations)
     pixels = np.arange(len(planes)).reshape(DETECTOR_SHAPE)
     path = scan_path(noise, shape, step, rng)
     counts, _ = counted_patterns(

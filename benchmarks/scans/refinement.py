@@ -1,7 +1,6 @@
 """Lines refined against their scan: depths, Burgers vectors, what the match tells, and the time.
 
     python -m benchmarks scans refinement [frozen development controls rounding speed] [--scenes N]
-    python -m benchmarks scans refinement calibration --scenes 56
     python -m benchmarks scans refinement --recorded FOLDER ...
 
 frozen    Before and after, on a half of the proving ground: `depth`, `right`, `whole` and `nm` of
@@ -9,9 +8,6 @@ frozen    Before and after, on a half of the proving ground: `depth`, `right`, `
           g.b and b: the fraction of the visible true lines of 30 nm or more that get the right
           signed value, and the fraction of the given values that are right. Last, the relative
           error of the thickness, and then how often values of a stated probability are right.
-calibration
-          The regressions of refinement/calibration.py, fitted to the development half and to the
-          clean foils.
 controls  How often a warning tells lines that do not belong to a scan.
 rounding  How many lines keep their g.b and b when the start is changed by 1e-5 nm.
 speed     Seconds on all cores and on one, and peak memory, by the size of the scan.
@@ -26,14 +22,12 @@ import time
 import warnings
 from dataclasses import replace
 from pathlib import Path
-from unittest import mock
 
 import numba
 import numpy as np
 import pandas as pd
 import torch
 from scipy.spatial import cKDTree
-from sklearn.linear_model import LogisticRegression
 
 from benchmarks.scans.line_scores import TrueLines, aligned_points, line_scores
 from benchmarks.scans.proving_ground import (
@@ -48,8 +42,6 @@ from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.structure import crystal
-from hyperspy_stereo.refinement.calibration import order_features, vector_features
-from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 MIN_COVERAGE, MIN_RIGHT = 1 / 3, 0.7  # of a true line, and of a reported one
@@ -79,7 +71,7 @@ def nominal_foil(truth: dict) -> FoilOrientation:
 
 def vector_counts(network: DislocationNetwork, truth: dict) -> np.ndarray:
     """Return for g.b and b (2, 4): true lines, those that get their value, values given, right."""
-    return _judged(network, truth, network.match.g_dot_b, network.burgers)[0]
+    return judged(network, truth, network.match.g_dot_b, network.burgers)[0]
 
 
 def stated_and_right(network: DislocationNetwork, truth: dict) -> np.ndarray:
@@ -90,11 +82,11 @@ def stated_and_right(network: DislocationNetwork, truth: dict) -> np.ndarray:
     is_same = np.isclose(match.candidates @ truth["g_hkl"], g_dot_b[:, None])
     stated = np.column_stack([(match.probability * is_same).sum(1), match.probability.max(1)])
     first_points = np.searchsorted(network.line_index, range(network.n_lines))
-    is_right = _judged(network, truth, g_dot_b, likeliest)[1]
+    is_right = judged(network, truth, g_dot_b, likeliest)[1]
     return np.stack([stated[first_points], is_right], axis=2)[match.support[first_points] != 0]
 
 
-def _judged(
+def judged(
     network: DislocationNetwork, truth: dict, g_dot_b: np.ndarray, given: np.ndarray
 ) -> tuple[np.ndarray, np.ndarray]:
     """Return `vector_counts` for some values at each point, and which (lines, 2) are right."""
@@ -188,33 +180,6 @@ def print_calibration(stated: np.ndarray) -> None:
         print(f"{name:3s} stated: right  {'  '.join(cells)}", flush=True)
 
 
-def calibration(paths: list[Path]) -> None:
-    """Print the regressions that give the probabilities of g.b, and of b where g.b is right."""
-    of_order, of_vector, verdicts = [], [], []
-    for path in paths:
-        signal, truth = load_scan(path)
-        lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"])
-        with mock.patch.object(refining, "_in_frame_of", wraps=refining._in_frame_of) as handed_on:
-            refined = signal.refine(lines, nominal_foil(truth))
-        result, match = handed_on.call_args.args[1], refined.match
-        likeliest = match.candidates[match.probability.argmax(axis=1)]
-        is_right = _judged(refined, truth, likeliest @ truth["g_hkl"], likeliest)[1]
-        for line, verdict in zip(result.lines, is_right, strict=True):
-            if line.evidence is not None:
-                of_order.append(order_features(line.evidence))
-                of_vector.append(vector_features(line.evidence, result.state.problem.vectors)[0])
-                verdicts.append(verdict)
-    has_order, has_vector = np.transpose(verdicts)
-    samples = {
-        "ORDER_FIT": (of_order, has_order),
-        "VECTOR_FIT": (np.array(of_vector)[has_order], has_vector[has_order]),
-    }
-    for name, (features, is_right) in samples.items():
-        fit = LogisticRegression(C=10, max_iter=2000).fit(features, is_right)
-        coefficients = np.append(fit.intercept_, fit.coef_).round(2).tolist()
-        print(f"{name} = {tuple(coefficients)}  # of {len(features)} lines")
-
-
 def rounding(paths: list[Path]) -> None:
     """Print how many lines get the same g.b and b from a start that differs by rounding."""
     n_lines, n_same, moves = 0, 0, []
@@ -302,10 +267,6 @@ def main() -> None:
             speed(options.sides)
         elif subject == "controls":
             controls(scan_paths("frozen", options.folder, options.scenes))
-        elif subject == "calibration":
-            halves = "development", "clean"
-            by_half = [scan_paths(half, options.folder, options.scenes) for half in halves]
-            calibration([path for paths in by_half for path in paths])
         elif subject == "rounding":
             rounding(scan_paths("frozen", options.folder, options.scenes))
         else:

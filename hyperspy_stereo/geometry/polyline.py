@@ -79,3 +79,9 @@ def periodic_parts(
     last = np.floor((high - points.min(axis=0)) / period).astype(int)
     shifts = [(first + image) * period for image in np.ndindex(*(last - first + 1).clip(min=0))]
     return [part for shift in shifts for part in clip_to_box(points + shift, low, high)]
+
+
+def loop_diameter(points: np.ndarray) -> float:
+    """Return the diameter of the circle that is as long as a closed line (n, 3); else NaN."""
+    is_closed = len(points) > 3 and np.allclose(points[0], points[-1])
+    return float(arc_length(points)[-1] / np.pi) if is_closed else np.nan

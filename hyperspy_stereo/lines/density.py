@@ -46,6 +46,8 @@ def network_density(network: DislocationNetwork) -> tuple[float, float]:
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
     error = network.foil_thickness_error
+    if error is None and (by_network := thickness_by_network(network)) is not None:
+        error = by_network[1]
     if error is None and (surfaces := reliable_surfaces(network)) is not None:
         error = surfaces.sigma
     if error is None:
@@ -73,6 +75,12 @@ def _lengths_in_field(network: DislocationNetwork) -> np.ndarray:
     )
 
 
+def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | None:
+    """Return the mean thickness that the U-Net has seen where it searched, and its 1-sigma."""
+    record = network.provenance.get("Stereo", {}).get("Reconstruction", {})
+    return (record["thickness"], record["thickness_error"]) if "thickness" in record else None
+
+
 def has_fitted_thickness(network: DislocationNetwork) -> bool:
     """Return whether the thickness of a network is that of ``s.refine()``, and not a user's."""
     fitted_nm = network.provenance.get("Stereo", {}).get("Refinement", {}).get("thickness_nm")
@@ -83,8 +91,8 @@ def has_fitted_thickness(network: DislocationNetwork) -> bool:
 
 
 def shows_thickness(network: DislocationNetwork) -> bool:
-    """Whether the thickness was set, or the lines spread in depth by more than their errors."""
-    if network.foil_thickness_error is not None:
+    """Whether the thickness is known, or the lines spread in depth by more than their errors."""
+    if network.foil_thickness_error is not None or thickness_by_network(network):
         return True
     low, high = np.quantile(network.points[:, 2], [0.1, 0.9])
     # The middle 80 % of one layer lie within 2.5 sigma; twice that is a thickness. Depths are

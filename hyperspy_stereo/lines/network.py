@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.contrast_match import Match
+    from hyperspy_stereo.lines.field_map import FieldMap
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
@@ -136,8 +137,10 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.crystal_frame: CrystalFrame | None = None
         #: The two views in which contrast and planes are measured; of files, ``.npz`` keeps them.
         self.source_images: SourceImages | None = None
-        #: Fraction of the field of view that is foil and not vacuum; it enters :attr:`density`.
+        #: Fraction of the field of view that is neither vacuum nor left out; it enters the density.
         self.foil_fraction = 1.0
+        #: Of a scan, maps of what was `searched` and of its `thickness`; ``.npz`` keeps them.
+        self.field_map: FieldMap | None = None
         #: How the scan was calibrated and cleaned, for the report; None for other sources.
         self.scan_overview: ScanOverview | None = None
         #: The Bragg lines by which the crystal of the scan was indexed, for the report; or None.
@@ -243,7 +246,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Give a changed network this one's record, crystal and images, as far as they apply."""
         new.provenance, new.crystal_frame = self.provenance, self.crystal_frame
         new.foil_fraction, new.scan_overview = self.foil_fraction, self.scan_overview
-        new.indexed_pattern = self.indexed_pattern
+        new.indexed_pattern, new.field_map = self.indexed_pattern, self.field_map
         if np.array_equal(new.line_index, self.line_index):
             new.burgers, new.match = self.burgers, self.match
         if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:
@@ -299,6 +302,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
             network._foil_thickness = thickness * factor, error * factor
         network.fit = None if change.changes_angle else self.fit
         note_rescaling(self._hand_on_origin(network), change)
+        if self.field_map is not None:
+            network.field_map = self.field_map.scaled(change.axial)
         return network
 
     # Lines -----------------------------------------------------------------------------------
@@ -355,7 +360,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         "low confidence" (also what too few rows of a band agree on), "too short", "gap" (filled
         gaps that bridge nothing), "taken out" (by :meth:`keep`). "kept" is what became lines.
         "boundary" is the edges and fringes of straight boundaries. From a light field also "kept,
-        unconfirmed" (stretches that two halves of the electrons do not both show); with its earlier
+        unconfirmed" (stretches that two halves of the electrons do not both show) and "too small
+        to tell" (spots that may be loops, one point each); with its earlier
         weights "halves disagree" (whole such lines) and "texture".
         """
         import pandas as pd
@@ -406,11 +412,14 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def foil_thickness(self) -> float:
         """Thickness for :attr:`density`, in :attr:`units`.
 
-        As set by :meth:`set_foil_thickness`; else between the ends of the lines that thread the
-        foil, if at least four agree; else the extent in depth without outliers, often too small.
+        As set by :meth:`set_foil_thickness`; else, for a scan, the mean that the U-Net has seen
+        where it searched; else between the ends of the lines that thread the foil, if at least four
+        agree; else the extent in depth without outliers, often too small.
         """
-        if self._foil_thickness is not None:
-            return self._foil_thickness[0]
+        from hyperspy_stereo.lines.density import thickness_by_network
+
+        if (known := self._foil_thickness or thickness_by_network(self)) is not None:
+            return known[0]
         surfaces = reliable_surfaces(self)
         return occupied_thickness(self.points[:, 2]) if surfaces is None else surfaces.thickness
 
@@ -469,7 +478,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Columns: `line`, `length`, its middle `x`, `y`, `z`, `z_min` and `z_max`; `azimuth` (0 is
         right, 90 down), `inclination` and `direction_error` of a straight line through it; median
-        `sigma` and mean `confidence`. Lines of a scan begin with `scan_x`, `scan_y` and
+        `sigma` and mean `confidence`; and the `diameter` of closed lines, if there are any.
+        Lines of a scan begin with `scan_x`, `scan_y` and
         `scan_azimuth`, as its images show them; `x`, `y` and `azimuth` are those in its rotated
         views. With a `foil`, or after ``calibrate_crystal`` or ``combine_reflections``, also
         `direction` [uvw], `plane` (hkl), `plane_error`, `burgers` and `character` (0 for a screw).

@@ -21,6 +21,7 @@ from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
+from hyperspy_stereo.lines.field_map import FieldMap
 from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text
@@ -151,8 +152,8 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
 SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
 # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan,
-# 4 no match, 5 no indexed pattern, 6 no probabilities in the match.
-VERSION = 7
+# 4 no match, 5 no indexed pattern, 6 no probabilities in the match, 7 no map of the field.
+VERSION = 8
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 
@@ -170,6 +171,8 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
             }
         if network.scan_overview is not None:
             arrays |= network.scan_overview.arrays("scan_")
+        if network.field_map is not None:
+            arrays |= network.field_map.arrays("field_")
         if (indexed := network.indexed_pattern) is not None:
             arrays |= {f"indexed_{name}": values for name, values in vars(indexed).items()}
         with replacing(path) as temporary, temporary.open("wb") as file:
@@ -279,6 +282,8 @@ def _from_state(
         network.source_images = SourceImages(**{name: arrays[f"source_{name}"] for name in stored})
     if "scan_pattern" in arrays:
         network.scan_overview = ScanOverview.of_arrays(arrays, "scan_")
+    if "field_thickness" in arrays:
+        network.field_map = FieldMap.of_arrays(arrays, "field_")
     if "indexed_images" in arrays:
         names = [field.name for field in fields(IndexedPattern)]
         network.indexed_pattern = IndexedPattern(*(arrays[f"indexed_{name}"] for name in names))

@@ -6,7 +6,12 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.lines.density import has_fitted_thickness, shows_thickness
+from hyperspy_stereo.geometry.polyline import loop_diameter
+from hyperspy_stereo.lines.density import (
+    has_fitted_thickness,
+    shows_thickness,
+    thickness_by_network,
+)
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.summaries import format_length, format_with_error, html_table
 
@@ -15,6 +20,14 @@ if TYPE_CHECKING:
 
 # Rows of `DislocationNetwork.rejected` for what became lines; the second is of light fields only.
 CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
+TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
+FINDINGS = {
+    "vacuum": "vacuum ({:.0%})",
+    "other_grain": "a second grain ({:.0%})",
+    "planar_faults": "planar faults ({:.0%})",
+    "inclusions": "{} precipitates or cavities",
+    "bending": "bending by {:.0f} mrad",
+}
 
 
 def agreement_of_halves(network: DislocationNetwork) -> float | None:
@@ -38,11 +51,13 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         ("depth", f"{low:.4g} to {high:.4g} {units}"),
         ("depth sigma (median)", f"{np.median(network.sigma):.3g} {units}"),
     ]
+    figures[1:1] = _loop_figures(network)
     if (match := network.match) is not None:
         figures.insert(0, ("contrast explained", f"{100 * match.explained:.0f} %"))
     density, error = network.density, network.density_error
     if np.isfinite(density):
         source = "ends of threading lines" if reliable_surfaces(network) else "extent of the points"
+        source = "by the U-Net" if thickness_by_network(network) else source
         source = "set" if network.foil_thickness_error is not None else source
         source = "fitted to the contrast" if has_fitted_thickness(network) else source
         figures += [
@@ -53,6 +68,9 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
     stereo = network.provenance.get("Stereo", {})
     estimates = stereo.get("Reconstruction", {})
+    if findings := estimates.get("findings"):
+        met = [text.format(findings[name]) for name, text in FINDINGS.items() if name in findings]
+        figures.append(("also in the field", "; ".join(met)))
     if "estimated_recall" in estimates and match is None and not stereo.get("edits"):
         figures += [
             ("visible length found (estimate)", f"{100 * estimates['estimated_recall']:.0f} %"),
@@ -64,6 +82,17 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     if len(table):
         share = 1 - table.loc[table["reason"].isin([CONFIRMED, UNCONFIRMED]), "share"].sum()
         figures.append(("left out", f"{100 * share:.0f} % of the detected length"))
+    return figures
+
+
+def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+    figures = []
+    diameters = np.array([loop_diameter(line) for line in network.lines])
+    if len(diameters := diameters[np.isfinite(diameters)]):
+        median = format_length(float(np.median(diameters)), network.units)
+        figures.append(("loops among them", f"{len(diameters)}, median diameter {median}"))
+    if TOO_SMALL in network._rejected:
+        figures.append(("spots too small to tell", f"{network._rejected[TOO_SMALL][0]}"))
     return figures
 
 

@@ -18,6 +18,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
+from hyperspy_stereo.plotting.left_out import show_left_out
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (
@@ -419,6 +420,8 @@ def show_refocused(
     show_grey(ax, grey).set_interpolation("lanczos")
     ax.set(xlim=(columns[0] - 0.5, columns[-1] + 0.5), ylim=(rows[-1] + 0.5, rows[0] - 0.5))
     scale_bar(ax, shape, result.pixel_size / affine_scale(result.to_scan), result.units)
+    if getattr(result, "field_map", None) is not None:
+        show_left_out(ax, result.field_map)
     return ax
 
 

@@ -1,9 +1,8 @@
 """From the fit to stated errors and probabilities, by regressions on the proving ground.
 
 The posterior of the fit is too sure, as the model lacks free faces, anisotropy, other bands and
-dirt. So its figures only enter regressions, which ``python -m benchmarks scans refinement
-calibration`` fits to the development half and to clean foils; its subject ``frozen`` shows how they
-hold on the other half. A value counts as right if it is so for 70 % of its line, at its true depth.
+dirt. So its figures only enter regressions, which are part of the `Calibration` of the weights.
+A value counts as right if it is so for 70 % of its line, at its true depth.
 """
 
 from __future__ import annotations
@@ -20,17 +19,12 @@ from hyperspy_stereo.crystallography.likelihood import (
     glide_likelihood,
 )
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.lines.light_field.calibration import Calibration, predicted
 from hyperspy_stereo.refinement.moves.burgers import Comparison
 from hyperspy_stereo.refinement.prior import SIDEWAYS_SIGMA_NM
 from hyperspy_stereo.refinement.vectors import Vectors
 
-SIGMA_FACTORS = (1.0, 0.75)  # of the posterior's and the traced sigma, which add in quadrature
-THICKNESS_FACTOR, THICKNESS_ERROR = 1.03, 0.15  # on that of the U-Net, and its relative sigma
 TRUSTED_MATCH = 0.6  # explained fraction; with less, lines often settle on a wrong fringe
-# Logistic regressions: a constant, and the factors of `order_features` and of `vector_features`.
-# The small terms in the logarithms of these features keep them finite.
-ORDER_FIT = (-7.03, 2.81, 0.71, -1.25, -2.61, 1.28, 0.17, -0.65)
-VECTOR_FIT = (-4.59, 1.95, 0.54, 2.5, -0.59, -0.57)
 MIN_SIGN_PROBABILITY = 1e-4  # the U-Net is never surer of a sign
 VECTOR_MODEL_ERROR = 0.02  # fraction of a line's contrast that changes a likelihood by a factor e
 
@@ -56,9 +50,12 @@ class Evidence(NamedTuple):
         return float(-totals.min() / (self.comparison.energies.flat[totals.argmin()] + 1e-9))
 
 
-def calibrated_sigma(of_posterior: np.ndarray, as_traced: np.ndarray) -> np.ndarray:
+def calibrated_sigma(
+    of_posterior: np.ndarray, as_traced: np.ndarray, calibration: Calibration
+) -> np.ndarray:
     """Return the standard deviation of depths."""
-    return np.hypot(SIGMA_FACTORS[0] * of_posterior, SIGMA_FACTORS[1] * as_traced)
+    factors = calibration.refined_sigma_factors
+    return np.hypot(factors[0] * of_posterior, factors[1] * as_traced)
 
 
 def trusted_moves(moves: Sequence[np.ndarray], explained: float) -> list[np.ndarray]:
@@ -72,7 +69,7 @@ def trusted_moves(moves: Sequence[np.ndarray], explained: float) -> list[np.ndar
 
 
 def order_features(evidence: Evidence) -> np.ndarray:
-    """Return what tells whether the g.b of a piece is right."""
+    """Return what tells whether the g.b of a piece is right; small terms keep logarithms finite."""
     sign_probability = np.clip(
         evidence.sign_probability, MIN_SIGN_PROBABILITY, 1 - MIN_SIGN_PROBABILITY
     )
@@ -106,15 +103,17 @@ def vector_features(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, n
     return np.array([margin, support, evidence.explained, bend, off_plane]), odds
 
 
-def probabilities(evidence: Evidence, vectors: Vectors) -> tuple[np.ndarray, np.ndarray]:
+def probabilities(
+    evidence: Evidence, vectors: Vectors, calibration: Calibration
+) -> tuple[np.ndarray, np.ndarray]:
     """Return (2 K,) for the K candidates and their opposites: by contrast alone, and by all.
 
     What the second lacks of 1 is the probability that the line itself is wrong.
     """
-    of_order = expit(np.dot(ORDER_FIT, [1, *order_features(evidence)]))
+    of_order = expit(predicted(calibration.order_fit, order_features(evidence)))
     features, odds = vector_features(evidence, vectors)
     # The regression may doubt the likeliest vector, but does not rank it below the others.
-    of_best = max(expit(np.dot(VECTOR_FIT, [1, *features])), 1 / len(odds))
+    of_best = max(expit(predicted(calibration.vector_fit, features)), 1 / len(odds))
     is_best = np.arange(len(odds)) == odds.argmax()
     rivals = (1 - of_best) * _normalised(np.sqrt(odds / odds.max() + 1e-12) * ~is_best)
     among_same = np.where(is_best, of_best, np.minimum(rivals, of_best))

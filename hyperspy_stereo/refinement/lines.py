@@ -59,7 +59,7 @@ def refined_pieces(
     squares = (prior.levels - track.depths[:, None]) ** 2
     of_posterior = np.sqrt(np.sum(posterior.states.sum(axis=1) * squares, axis=1))
     as_traced = np.maximum(np.interp(numbers, stations, line.sigma), prior.spacing)
-    sigma = calibrated_sigma(of_posterior, as_traced)
+    sigma = calibrated_sigma(of_posterior, as_traced, state.problem.calibration)
     by_start = {comparison.piece.start: comparison for comparison in comparisons}
     foil = state.model.foil
     by_prior = posterior_of(prior.at_nodes(foil.bottom), prior.steps).states
@@ -90,7 +90,8 @@ def refined_pieces(
                 explained=state.fit.explained,
                 spherical_shift=state.model.views.spherical_shift,
             )
-            verdict = evidence.support, *probabilities(evidence, state.problem.vectors), evidence
+            judged = probabilities(evidence, state.problem.vectors, state.problem.calibration)
+            verdict = evidence.support, *judged, evidence
         point_sigma = np.interp(at, numbers[piece], sigma[piece])
         pieces.append(Line(points, point_sigma, line.confidence[in_piece], *verdict))
     return [piece for piece in pieces if len(piece.points) > 1]

@@ -103,7 +103,7 @@ class Measurement:
     def explained(self, residual: np.ndarray) -> float:
         """Return the fraction of the contrast above the noise that is not in a residual (N, R)."""
         n_knots = np.prod([hats.shape[1] for hats in self.background.hats])
-        noise_power = (len(self.data) - n_knots) * self.data.shape[1]
+        noise_power = (len(self.data) - n_knots) * self.data.shape[1] * self.views.is_fitted.mean()
         power = _power(self.data / self.views.noise)
         signal = max(power - noise_power, MIN_SIGNAL * noise_power)
         return (power - _power(residual / self.views.noise)) / signal

@@ -17,6 +17,7 @@ from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.lines.light_field.calibration import Calibration
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.misfit import Fit, Measurement, Window
@@ -49,6 +50,7 @@ class Problem:
     vectors: Vectors
     priors: Sequence[LinePrior]
     traced_foil: Foil
+    calibration: Calibration
 
     @cached_property
     def exit_face_sigma(self) -> np.ndarray:

@@ -14,7 +14,7 @@ from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.calibration import THICKNESS_FACTOR, trusted_moves
+from hyperspy_stereo.refinement.calibration import trusted_moves
 from hyperspy_stereo.refinement.lines import Line, refined_pieces
 from hyperspy_stereo.refinement.objective import State
 from hyperspy_stereo.refinement.search import Search
@@ -61,7 +61,8 @@ class Refinement:
     @property
     def thickness(self) -> float:
         """Of the foil along the beam, nm. The entrance face shows too little to be fitted."""
-        return THICKNESS_FACTOR * self.state.problem.traced_foil.thickness
+        problem = self.state.problem
+        return problem.calibration.thickness_factor * problem.traced_foil.thickness
 
 
 # Its matrices are small, and idle threads of BLAS would spin on the cores that the lines need.

@@ -46,7 +46,7 @@ class Search:
         cores: ScanCores,
         vectors: Vectors,
     ) -> None:
-        positions = scan_positions(views.shape, views.step)
+        positions = scan_positions(views.shape, views.step)[views.is_fitted]
         foil = Foil.through(views.size, positions, cores.faces(positions))
         tracks = _tracks_along(lines, views.slope, joins)
         priors = []
@@ -59,7 +59,7 @@ class Search:
         ]
         tracks = list(map(_with_likeliest_order, tracks, priors, self.posteriors))
         model = Model(views, vectors.row, foil, vectors.foil.crystal.poisson_ratio)
-        problem = Problem(Measurement(views), vectors, priors, foil)
+        problem = Problem(Measurement(views), vectors, priors, foil, cores.cores.calibration)
         self.state = State(problem, model, tracks)
 
     @property

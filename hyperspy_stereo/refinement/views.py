@@ -21,6 +21,7 @@ N_PARTS = 12  # of a row, so narrow that parallax does not blur one
 MIN_ROW_AREA = 0.25  # fraction of the largest row; less is mostly the rim
 FOCUS_STEP_PX = 0.5  # of parallax between the images that are blended; more would blur them
 SLOW_PX = 10.0  # standard deviation of a blur that parallax does not change
+FADE_PX = 3.0  # over which the images fade towards a part that is left out
 MIN_NOISE = 0.003  # relative; no model is better than this
 
 
@@ -36,6 +37,7 @@ class BandViews:
         Standard deviation of the noise of `contrast`.
     coverage : (N, R) float32 ndarray
         Fraction of each row that refocusing has not moved beyond the scan; contrast fades with it.
+        It is 0 where the foil is no slab of the crystal.
     shape : (int, int)
         Rows and columns of the scan.
     step : float
@@ -68,6 +70,11 @@ class BandViews:
     defocus: float
     aperture: float
     spherical_shift: float = 0.0
+
+    @property
+    def is_fitted(self) -> np.ndarray:
+        """Which positions (N,) count; the others are no slab of the crystal."""
+        return self.coverage.any(axis=1)
 
     @property
     def size(self) -> np.ndarray:
@@ -128,14 +135,15 @@ def merge_views(
     defocus: float,
     aperture: float,
     spherical: float,
+    is_slab: np.ndarray,
 ) -> BandViews:
     """Merge the views of `band_masks` into rows, in focus at the `depths` (H, W) of the lines.
 
     `counts` is (parts, rows, H, W) and `incidence` (parts, rows, 2), in rad in the scan. The middle
-    of the band is at `band_centre` rad along `normal`, and `spherical` is C3 in nm. See `BandViews`
-    for the rest.
+    of the band is at `band_centre` rad along `normal`, and `spherical` is C3 in nm. Only the
+    positions (H, W) that are `is_slab` count. See `BandViews` for the rest.
     """
-    levels = counts.mean(axis=(2, 3))
+    levels = counts.mean(axis=(2, 3), where=is_slab)
     weights = levels / levels.sum(axis=0)
     along = np.array([normal[1], -normal[0]])
     parallax = np.multiply.outer(incidence @ along, along) / step * (weights > 0)[..., None]
@@ -154,9 +162,16 @@ def merge_views(
     rows = range(counts.shape[1])
     contrast = np.array(in_threads(merged, rows))
     coverage = [_coverage(weights[:, row], shifts[:, row], depths.shape) for row in rows]
+    noise = _noise(contrast)
+    if not is_slab.all():
+        fade = np.clip(ndimage.distance_transform_edt(is_slab) / FADE_PX, 0, 1)
+        # What is cut off would leave a step of the slow changes of brightness.
+        slow = ndimage.gaussian_filter(contrast * fade, (0, SLOW_PX, SLOW_PX))
+        contrast = fade * (contrast - slow / (ndimage.gaussian_filter(fade, SLOW_PX) + 1e-9))
+        coverage = [fade.ravel() * each for each in coverage]
     return BandViews(
         contrast=np.ascontiguousarray(contrast.reshape(len(rows), -1).T, np.float32),
-        noise=_noise(contrast),
+        noise=noise,
         coverage=np.ascontiguousarray(np.transpose(coverage), np.float32),
         shape=depths.shape,
         step=step,

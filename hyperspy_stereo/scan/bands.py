@@ -21,6 +21,9 @@ MIN_STRIPE_CONTRAST = 0.004  # rms over the disc, relative; a smooth shading sta
 BROAD_WIDTH, FAINT_CONTRAST = 0.42, 0.015
 MIN_STRIPE_RATIO = 3.5  # power of the stripes along a band over the lower quartile of all
 MIN_RIVAL_POWER = 0.15  # of the strongest band; fainter ones are not listed
+# Absorption darkens the inside of a band, so that its profile is steepest within the Bragg angles.
+EDGES_PER_BAND_WIDTH = 0.74
+MIN_LEVEL = 0.02  # of a pixel in one of several patterns, relative to their mean
 
 
 @dataclass(frozen=True)
@@ -38,8 +41,11 @@ class Band:
 
 
 @dataclass(frozen=True, eq=False)
-class _Pixels:
-    """The pixels inside the disc: positions in disc radii, log intensity, and its fine detail."""
+class DiscPixels:
+    """The pixels inside the disc: positions in disc radii, log intensity, and its fine detail.
+
+    Of several patterns, the last two have a row for each.
+    """
 
     x: np.ndarray
     y: np.ndarray
@@ -56,7 +62,9 @@ class _Pixels:
         n_bins = round(2 / PROFILE_STEP) + 1
         bins = np.rint((self.across(azimuth) + 1) / PROFILE_STEP).astype(int)
         sigma = max(0.4 / self.radius / PROFILE_STEP, 0.5)  # no finer than the pixels
-        sums = ndimage.gaussian_filter1d(np.bincount(bins, self.detail, n_bins), sigma)
+        rows = self.detail.reshape(-1, len(bins))
+        sums = np.array([np.bincount(bins, row, n_bins) for row in rows])
+        sums = ndimage.gaussian_filter1d(sums.reshape(*self.detail.shape[:-1], -1), sigma)
         counts = ndimage.gaussian_filter1d(np.bincount(bins, minlength=n_bins) * 1.0, sigma)
         return sums / np.maximum(counts, 1e-9), counts
 
@@ -67,7 +75,7 @@ class _Pixels:
 
 def find_bands(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None = None) -> list[Band]:
     """Return the bands with sharp edges that cross the disc of a mean pattern, strongest first."""
-    pixels = _disc_pixels(pattern, disc, dead)
+    pixels = disc_pixels(pattern, disc, dead)
     if pixels is None:
         return []
     azimuths = np.arange(180.0)
@@ -87,7 +95,7 @@ def band_along(
     pattern: np.ndarray, disc: Disc, azimuth: float, dead: np.ndarray | None = None
 ) -> Band | None:
     """Return the band of a known direction, or None if the mean pattern shows none there."""
-    pixels = _disc_pixels(pattern, disc, dead)
+    pixels = disc_pixels(pattern, disc, dead)
     if pixels is None:
         return None
     power = pixels.stripe_power(azimuth)
@@ -100,28 +108,31 @@ def _is_trough(band: Band, disc: Disc) -> bool:
     return width > BROAD_WIDTH and band.power < FAINT_CONTRAST**2
 
 
-def _min_power(pixels: _Pixels) -> float:
+def _min_power(pixels: DiscPixels) -> float:
     """Return the power of stripes below which they may be noise or shading."""
     usual = np.quantile([pixels.stripe_power(azimuth) for azimuth in range(0, 180, 5)], 0.25)
     return max(MIN_STRIPE_CONTRAST**2, MIN_STRIPE_RATIO * float(usual))
 
 
-def _disc_pixels(pattern: np.ndarray, disc: Disc, dead: np.ndarray | None) -> _Pixels | None:
+def disc_pixels(patterns: np.ndarray, disc: Disc, dead: np.ndarray | None) -> DiscPixels | None:
+    """Return the disc of a pattern (h, w), or of several (n, h, w); None if it is too small."""
     centre = np.reshape(disc.centre[::-1], (2, 1, 1))
-    y, x = (np.indices(pattern.shape) - centre) / disc.radius
-    used = (np.hypot(x, y) < USED_RADIUS) & (pattern > 0)
+    y, x = (np.indices(patterns.shape[-2:]) - centre) / disc.radius
+    mean = patterns.reshape(-1, *x.shape).mean(axis=0)
+    used = (np.hypot(x, y) < USED_RADIUS) & (mean > 0)
     if dead is not None:
         used &= ~dead
     if used.sum() < 100:
         return None
-    level = np.log(pattern[used].astype(float))
+    level = np.log(np.maximum(patterns[..., used], MIN_LEVEL * mean[used]).astype(float))
     shading = _shading_terms(x[used], y[used])
-    flat = np.zeros(pattern.shape)
-    flat[used] = level - shading @ np.linalg.lstsq(shading, level, rcond=None)[0]
+    flat = np.zeros(patterns.shape)
+    flat[..., used] = level - (shading @ np.linalg.lstsq(shading, level.T, rcond=None)[0]).T
     sigma = BACKGROUND_SIGMA * disc.radius
     coverage = ndimage.gaussian_filter(used * 1.0, sigma)[used]
-    detail = flat[used] - ndimage.gaussian_filter(flat, sigma)[used] / coverage
-    return _Pixels(x[used], y[used], level, detail, float(disc.radius))
+    background = ndimage.gaussian_filter(flat, (0,) * (flat.ndim - 2) + (sigma, sigma))
+    detail = flat[..., used] - background[..., used] / coverage
+    return DiscPixels(x[used], y[used], level, detail, float(disc.radius))
 
 
 def _shading_terms(x: np.ndarray, y: np.ndarray) -> np.ndarray:
@@ -130,7 +141,7 @@ def _shading_terms(x: np.ndarray, y: np.ndarray) -> np.ndarray:
     return np.column_stack([*powers, (x**2 + y**2) ** 4])
 
 
-def _edges(pixels: _Pixels, azimuth: float) -> tuple[float, float]:
+def _edges(pixels: DiscPixels, azimuth: float) -> tuple[float, float]:
     """Return where the profile changes most on either side of the band's middle, px."""
     profile, counts = pixels.profile(azimuth)
     positions = np.linspace(-1, 1, len(profile))
@@ -145,7 +156,7 @@ def _edges(pixels: _Pixels, azimuth: float) -> tuple[float, float]:
     )
 
 
-def _refined_azimuth(pixels: _Pixels, start: float) -> float:
+def _refined_azimuth(pixels: DiscPixels, start: float) -> float:
     """Return the direction along which one profile explains the band best; others are outliers."""
     centre = sum(_edges(pixels, start)) / 2 / pixels.radius
     near = np.flatnonzero(np.abs(pixels.across(start) - centre) < 0.4)

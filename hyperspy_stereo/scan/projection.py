@@ -87,9 +87,15 @@ def project(
 
 
 def placed_masks(
-    masks: ArrayLike, stack: NDArray | Array, descan: ArrayLike | None
+    masks: ArrayLike,
+    stack: NDArray | Array,
+    descan: ArrayLike | None,
+    shifts: NDArray | None = None,
 ) -> tuple[Runs, NDArray[np.int64], type]:
-    """Check masks; return their runs, their moves (Ny, Nx, 3), and the type of the views."""
+    """Check masks; return their runs, their moves (Ny, Nx, 3), and the type of the views.
+
+    The masks follow the `descan`, and further `shifts` (Ny, Nx, 2) in px.
+    """
     masks = np.asarray(masks)
     if stack.dtype.kind not in "uifb" or masks.dtype.kind not in "uifb":
         raise TypeError(
@@ -120,8 +126,8 @@ def placed_masks(
     # A move is x and y in whole pixels, and the index of the weights for the fraction that is left.
     rows, columns = (1, 1, *stack.shape[:-2])[-2:]
     moves, fractions = np.zeros((rows, columns, 3), np.int64), np.zeros((1, 2))
-    if descan is not None:
-        plane = np.asarray(descan, float)
+    if descan is not None or shifts is not None:
+        plane = np.zeros((2, 3)) if descan is None else np.asarray(descan, float)
         if plane.shape != (2, 3) or not np.isfinite(plane).all():
             raise ValueError(
                 f"descan must be a finite (2, 3) plane, as from fit_descan, not {plane.tolist()}"
@@ -131,7 +137,8 @@ def placed_masks(
         steps, pixels = 16 if masks.dtype.kind == "f" else 1, np.count_nonzero(masks)
         while steps > 2 and 4 * pixels * steps**2 > _WEIGHT_BYTES:
             steps //= 2
-        fine = np.rint((position @ plane[:, :2].T + plane[:, 2]) * steps).astype(np.int64)
+        offsets = position @ plane[:, :2].T + plane[:, 2] + (0 if shifts is None else shifts)
+        fine = np.rint(offsets * steps).astype(np.int64)
         moves[..., :2] = fine // steps
         number = (fine % steps) @ (steps, 1)
         used = np.flatnonzero(np.bincount(number.ravel()))

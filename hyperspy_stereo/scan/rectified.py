@@ -86,13 +86,22 @@ def rectify(views: np.ndarray, azimuth_deg: float) -> tuple[np.ndarray, np.ndarr
     return result, to_scan
 
 
-def rectify_many(views: np.ndarray, azimuth_deg: float) -> np.ndarray:
-    """Rotate a hundred views as `rectify` does, much faster; corners get each view's mean."""
+def rectify_many(
+    views: np.ndarray, azimuth_deg: float, displacement: np.ndarray | None = None
+) -> np.ndarray:
+    """Rotate a hundred views as `rectify` does, much faster; corners get each view's mean.
+
+    A `displacement` (H, W, 2) in px, by which all views are distorted, is undone on the way.
+    """
     import torch
 
     height, width = views.shape[1:]
     to_scan, shape = rectified_frame((height, width), azimuth_deg)
     x, y, inside = _in_scan(to_scan, shape, (height, width))
+    if displacement is not None:
+        images = np.moveaxis(displacement, -1, 0)
+        dx, dy = (ndimage.map_coordinates(each, [y, x], order=1, mode="nearest") for each in images)
+        x, y = x + dx, y + dy
     grid = np.stack([(2 * x + 1) / width - 1, (2 * y + 1) / height - 1], axis=-1)
     rotated = torch.nn.functional.grid_sample(
         torch.from_numpy(np.array(views, np.float32))[None],

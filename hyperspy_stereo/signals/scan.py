@@ -237,6 +237,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         stereo = self.metadata.Stereo
         is_scan = self.axes_manager.navigation_dimension == 2
         if is_scan and stereo.has_item("Disc") and stereo.has_item("kikuchi_azimuth"):
+            calibrating.locate_band(self)
             line = calibrating.line_of_detectors(self, "auto", show_progressbar)
             slit = calibrating.clear_slit(self, line, show_progressbar)
             stereo.kikuchi_slit_offset, stereo.kikuchi_slit_axes = slit.offset, list(slit.semi_axes)

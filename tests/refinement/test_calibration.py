@@ -4,6 +4,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.lines.light_field.calibration import calibration_from_text
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import Evidence, probabilities, trusted_moves
 from hyperspy_stereo.refinement.moves.burgers import Comparison
@@ -32,7 +33,7 @@ def of_both_signs(support, sign_probability, spherical_shift=0.0):
         explained=0.6,
         spherical_shift=spherical_shift,
     )
-    return probabilities(evidence, vectors)[1].reshape(2, -1).sum(axis=1)
+    return probabilities(evidence, vectors, calibration_from_text(""))[1].reshape(2, -1).sum(axis=1)
 
 
 def test_a_line_that_the_scan_doubts_does_not_get_the_opposite_sign():

@@ -27,6 +27,7 @@ def test_a_spot_is_as_dark_as_in_each_view_in_spite_of_the_lens(spherical):
         defocus=DEFOCUS,
         aperture=APERTURE,
         spherical=spherical,
+        is_slab=np.ones((SIDE, SIDE), bool),
     )
     assert views.contrast.reshape(SIDE, SIDE)[SIDE // 2, SIDE // 2] == pytest.approx(-0.5, abs=0.02)
     assert views.defocus == pytest.approx(DEFOCUS + spherical * np.mean(along**2), rel=1e-3)

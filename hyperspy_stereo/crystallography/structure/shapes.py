@@ -9,7 +9,7 @@ import numpy as np
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
-from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.contrast_match import Match
 
 if TYPE_CHECKING:
@@ -88,7 +88,9 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         row, points = describe_path(network, path, frame), network.points[path]
         x, y, z = row["direction"]
-        row.update(zip("xyz", points.mean(axis=0), strict=True))
+        row["diameter"] = loop_diameter(points)
+        middle = (points if np.isnan(row["diameter"]) else points[1:]).mean(axis=0)
+        row.update(zip("xyz", middle, strict=True))
         row.update(
             line=number,
             z_min=points[:, 2].min(),
@@ -98,7 +100,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
             sigma=np.median(network.sigma[path]),
             confidence=network.confidence[path].mean(),
         )
-        row["scan_x"], row["scan_y"] = geometry.upright(points[:, :2].mean(axis=0))
+        row["scan_x"], row["scan_y"] = geometry.upright(middle[:2])
         row["scan_azimuth"] = (row["azimuth"] + geometry.scan_angle + 180) % 360 - 180
         if frame is not None:
             row["direction"] = frame.nearest_direction(row["direction"], row["direction_error"])
@@ -116,6 +118,8 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
         # What a person compares with an image comes first.
         columns = [f"scan_{name}" if name in ROTATED_COLUMNS else name for name in columns]
         columns += ROTATED_COLUMNS
+    if any(np.isfinite(row["diameter"]) for row in rows):
+        columns.append("diameter")
     table = LineTable(rows, columns=columns)
     table.attrs["units"] = network.units
     return table

@@ -7,9 +7,23 @@ from dataclasses import dataclass, replace
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.lines.light_field.calibration import Calibration, calibration_from_text
+
 # The channels of `CoreVolume.orientation`, for the unit tangent t of a line in nm: tx^2 - ty^2 and
 # 2 tx ty; a vector whose product with (tx, ty) is the logit of g.b > 0; 2 tx tz and 2 ty tz; tz^2.
 DOUBLE_ANGLE, SIGNED_DIRECTION, DIP, STEEPNESS = slice(0, 2), slice(2, 4), slice(4, 6), 6
+# The channels of `CoreVolume.spots`: the probabilities of the centres of a loop and of an
+# inclusion, and for a loop what `line_net.Spots` has. Those of `CoreVolume.regions` follow.
+LOOP, INCLUSION, LOOP_DEPTH, LOOP_SCALE, LOG_DIAMETER, LOOP_PLANE = 0, 1, 2, 3, 4, slice(5, 10)
+VACUUM, OTHER_GRAIN, FAULT = 0, 1, 2
+# A pixel is left out above these fractions. Under an inclined boundary, lines show to its very end.
+MAX_VACUUM, MAX_OTHER_GRAIN = 0.5, 0.85
+MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of the volume
+
+
+def is_usable(regions: np.ndarray) -> np.ndarray:
+    """Return the pixels (h, w) of some `CoreVolume.regions` that are not left out."""
+    return (regions[VACUUM] < MAX_VACUUM) & (regions[OTHER_GRAIN] < MAX_OTHER_GRAIN)
 
 
 @dataclass(frozen=True, eq=False)
@@ -46,6 +60,12 @@ class CoreVolume:
         Relative standard deviation of the brightness along the band, where other bands cross it.
     is_mirrored : bool
         Whether the contrast says that the depths are mirrored, as by a wrong sign of the defocus.
+    spots : (10, h, w) ndarray, optional
+        Small loops and inclusions; see `LOOP` and the names after it. Depths are below the focus.
+    regions : (3, h, w) ndarray, optional
+        How much of each pixel is vacuum, another grain, and under a planar fault.
+    calibration_text : str
+        The `calibration` of the weights, as a file keeps it.
     """
 
     probability: np.ndarray
@@ -63,6 +83,14 @@ class CoreVolume:
     spherical_error: float = 0.0
     unevenness: float = 0.0
     is_mirrored: bool = False
+    spots: np.ndarray | None = None
+    regions: np.ndarray | None = None
+    calibration_text: str = ""
+
+    @property
+    def calibration(self) -> Calibration:
+        """The numbers that were fitted to the results of the weights."""
+        return calibration_from_text(self.calibration_text)
 
     @property
     def bins_per_plane(self) -> int:
@@ -76,10 +104,10 @@ class CoreVolume:
 
     @property
     def thickness(self) -> float:
-        """Mean thickness of the foil; without `faces`, the range that the planes cover."""
+        """Mean thickness of the `searched` foil; without `faces`, the range of the planes."""
         if self.faces is None:
             return len(self.probability) * self.bin_depth
-        top, bottom = self.faces[:, self.inside]
+        top, bottom = self.faces[:, self.searched]
         return float((bottom - top).mean()) if len(top) else 0.0
 
     @property
@@ -88,6 +116,21 @@ class CoreVolume:
         if self.faces is None:
             return np.ones(self.probability.shape[1:], bool)
         return self.faces[0] != self.faces[1]
+
+    @property
+    def searched(self) -> np.ndarray:
+        """Which pixels (h, w) are `inside`, and neither vacuum nor another grain."""
+        return self.inside if self.regions is None else self.inside & is_usable(self.regions)
+
+    @property
+    def searched_fraction(self) -> float:
+        """Fraction of the field that lines were looked for in; under a boundary, in part."""
+        if self.regions is None or not self.inside.any():
+            return 1.0
+        other_grain = self.regions[OTHER_GRAIN][self.searched].astype(float)
+        return float(
+            np.sum(1 - other_grain * (other_grain > MIN_REGION_FRACTION)) / self.inside.sum()
+        )
 
     def plane_of(self, bins: np.ndarray) -> np.ndarray:
         """Return depths in bins of `probability` as positions among the planes."""
@@ -98,6 +141,10 @@ class CoreVolume:
         xy = (voxels[:, :2] + 0.5) * self.binning - 0.5 + self.origin
         depth = self.first_depth + voxels[:, 2] * self.bin_depth
         return np.column_stack([xy, depth * self.binning])
+
+    def voxels_at(self, xy: np.ndarray) -> np.ndarray:
+        """Return x and y (n, 2) in the volume for those in the views, px."""
+        return (xy - self.origin + 0.5) / self.binning - 0.5
 
     def cropped(self, corner: np.ndarray, size: np.ndarray) -> CoreVolume:
         """Return the volume of a part of the views; its `corner` and `size` are x and y in px."""

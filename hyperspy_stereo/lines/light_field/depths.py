@@ -35,9 +35,7 @@ KINK_SIGMAS = 2.0  # beyond it a change of slope is a kink, and is held back les
 PRIOR_CORRECTION, MAX_PULL = 0.4, 0.5
 FACE_STD_BINS = 1.5  # of a free end about the nearer face; one that is far from both is left alone
 N_ITERATIONS = 4
-# A whole line is surer than its pixels: with this factor, 97 % of the depths of the development
-# half of the proving ground are within two sigma.
-SIGMA_SCALE, MIN_SIGMA_BINS = 0.7, 0.3
+MIN_SIGMA_BINS = 0.3
 
 
 @dataclass(frozen=True, eq=False)
@@ -50,6 +48,7 @@ class Section:
     slopes: np.ndarray  # (n, bins) bins by which a line at each depth goes down to the next point
     faces: np.ndarray  # (2, n) depth of the entrance and the exit face
     signs: np.ndarray  # (n, bins) logit that g.b is positive for this sense, and g along y
+    sigma_scale: float  # of the `Calibration`
 
     @classmethod
     def along(cls, xy: np.ndarray, cores: CoreVolume, directions: np.ndarray) -> Section:
@@ -75,7 +74,8 @@ class Section:
         if cores.faces is not None:
             in_bins = (cores.faces[:, y, x] - cores.first_depth) / cores.bin_depth
             faces = np.where(cores.inside[y, x], in_bins, faces)
-        return cls(xy, presence, profiles / presence[:, None], slopes, faces, signs)
+        profiles /= presence[:, None]
+        return cls(xy, presence, profiles, slopes, faces, signs, cores.calibration.sigma_scale)
 
     def _posterior(self, jump: float) -> np.ndarray:
         """Return the probabilities (n, bins) of the depth of each point, given all others."""
@@ -163,7 +163,7 @@ class Section:
         distance = np.arange(self.profiles.shape[1]) - depth[:, None]
         variance = (self._own_profiles(depth) * distance**2).sum(axis=1)
         return np.hypot(
-            SIGMA_SCALE * ndimage.gaussian_filter1d(np.sqrt(variance), 2.0), MIN_SIGMA_BINS
+            self.sigma_scale * ndimage.gaussian_filter1d(np.sqrt(variance), 2.0), MIN_SIGMA_BINS
         )
 
     def sign(self, depth: np.ndarray) -> float:

@@ -6,13 +6,10 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from hyperspy_stereo.lines.light_field.calibration import Calibration, predicted
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 
-# Straight lines through the scores of the development half of the proving ground: a constant, and
-# the factor of the mean probability that a depth is right. Both miss by about 0.1 (rms).
-RECALL_FIT = (0.14, 0.94)
-PRECISION_FIT = (0.39, 0.66)
-POOR_RECALL = 0.7  # an estimate below it is within two such errors of one half, and warns
+POOR_RECALL = 0.7  # an estimate below it is within two of its errors of one half, and warns
 # Each of these parts the usual scans of the proving ground from those that have that difficulty.
 LOW_ELECTRONS = 5000.0  # per position, in the disc
 SMALL_PARALLAX_PX = 1.6  # across the foil, at the rim of the disc
@@ -30,16 +27,25 @@ class Quality:
     coverage: float  # length of line per area of the image, 1/px
 
     @classmethod
-    def estimate(cls, right: np.ndarray, area: float) -> Quality:
-        """Estimate from the probabilities of a right depth, at points 1 px apart."""
-        evidence = 1.0, right.mean()
-        recall, precision = np.clip(np.array([RECALL_FIT, PRECISION_FIT]) @ evidence, 0.05, 0.95)
-        return cls(float(recall), float(precision), len(right) / area)
+    def estimate(cls, features: list[float], coverage: float, calibration: Calibration) -> Quality:
+        """Estimate from the `quality_features` of the lines."""
+        fits = calibration.recall_fit, calibration.precision_fit
+        recall, precision = np.clip([predicted(fit, features) for fit in fits], 0.05, 0.95).tolist()
+        return cls(recall, precision, coverage)
 
     @property
     def is_poor(self) -> bool:
         """Whether about half of the lines may be missing or at a wrong depth."""
         return self.recall < POOR_RECALL
+
+
+def quality_features(right: np.ndarray, presence: np.ndarray, clutter: np.ndarray) -> list[float]:
+    """Return what tells how much of some lines is right, from values (n,) at their points.
+
+    These are the probabilities of a right depth and of a core, and how much else is there: a fault,
+    a boundary or an inclusion. A false line has a sure depth too, but is faint, or lies on those.
+    """
+    return [float(values.mean()) for values in (right, presence, clutter)]
 
 
 def causes_of_poor_result(cores: CoreVolume, quality: Quality) -> list[str]:

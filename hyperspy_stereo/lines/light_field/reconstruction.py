@@ -13,12 +13,13 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.light_field import linking
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.cores import INCLUSION, CoreVolume
 from hyperspy_stereo.lines.light_field.depths import Section
-from hyperspy_stereo.lines.light_field.quality import Quality
+from hyperspy_stereo.lines.light_field.loops import Loop, find_loops
+from hyperspy_stereo.lines.light_field.quality import Quality, quality_features
 from hyperspy_stereo.lines.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
+from hyperspy_stereo.lines.summary import CONFIRMED, TOO_SMALL, UNCONFIRMED
 
 MIN_LENGTH_PX = 6.0
 PATH_SIGMA_PX = 1.1  # by which a path is smoothed in the image
@@ -28,7 +29,8 @@ HALF_PROBABILITY = 0.25
 # A true line is clear somewhere: its best tenth must exceed the least confidence by this factor.
 BEST_TENTH_FACTOR = 1.3
 MIN_LOOP_POINTS, CLOSED_PX = 10, 1.5  # a line whose ends are nearer is a loop
-EDGE_PX = 4.0  # a line that ends nearer to the edge of the scan goes on beyond it
+LOOP_CONFIDENCE_FACTOR = 0.8  # on the least confidence: an unsure centre is spread over pixels
+EDGE_PX = 4.0  # a line that ends nearer to the edge of what was searched goes on beyond it
 JUNCTION_PX, JUNCTION_BINS = 4.0, 3.0  # an end this near to another line meets it
 
 
@@ -65,7 +67,8 @@ def lines_from_cores(
     min_confidence : float
         Least mean probability of a core along a line.
     min_length : float, optional
-        Shortest line as seen in the image, in the units of `geometry`; by default 6 px.
+        Shortest line as seen in the image, in the units of `geometry`; by default 6 px. A
+        small loop of a smaller circumference is only counted, as too small to tell.
     reason_to_reject : callable, optional
         Is given the voxels of each line, the fraction that both halves of the electrons show, and
         the volume. It says why that is no line, or returns None.
@@ -81,8 +84,18 @@ def lines_from_cores(
     tan_angle = np.tan(convergence_angle / 1000)
     reasons = CONFIRMED, UNCONFIRMED, "too short", "low confidence"
     tally = defaultdict(lambda: np.zeros(2), {reason: np.zeros(2) for reason in reasons})
-    lines = []
+    lines, rings = [], []
+    loops = find_loops(cores, LOOP_CONFIDENCE_FACTOR * min_confidence)
+    for loop in loops:
+        circumference = np.pi * loop.diameter * voxel_size
+        if circumference < min_length:
+            tally[TOO_SMALL] += 1, circumference
+        else:
+            rings.append(_ring_of(loop, cores, tan_angle))
+            tally[CONFIRMED] += len(rings[-1].voxels), circumference
     for line in _traced_lines(cores, tan_angle):
+        if any(loop.covers(line.voxels) for loop in loops):
+            continue
         length = arc_length(line.voxels[:, :2])[-1] * voxel_size
         size, fraction = np.array([len(line.voxels), length]), line.confirmed.mean()
         best_tenth = np.quantile(line.presence, 0.9)
@@ -98,6 +111,7 @@ def lines_from_cores(
             tally[UNCONFIRMED] += (1 - fraction) * size
             lines.append(line)
     _meet_at_junctions(lines)
+    lines += rings
 
     def joined(name: str) -> np.ndarray:
         return np.concatenate([getattr(line, name) for line in lines] or [np.zeros(0)])
@@ -116,7 +130,26 @@ def lines_from_cores(
     )
     if not lines or cores.faces is None:  # the earlier weights were never calibrated for it
         return network, None
-    return network, Quality.estimate(joined("right"), area=int(cores.inside.sum()))
+    clutter = _clutter_at(joined("voxels"), cores)
+    features = quality_features(joined("right"), joined("presence"), clutter)
+    coverage = len(clutter) / int(cores.searched.sum())
+    return network, Quality.estimate(features, coverage, cores.calibration)
+
+
+def _ring_of(loop: Loop, cores: CoreVolume, tan_angle: float) -> _Line:
+    voxels = loop.ring(tan_angle / cores.bin_depth)
+    right = loop.probability_within(RIGHT_DEPTH * cores.thickness / cores.bin_depth)
+    values = loop.sigma, loop.probability, right, True
+    return _Line(voxels, *(np.full(len(voxels), value) for value in values))
+
+
+def _clutter_at(voxels: np.ndarray, cores: CoreVolume) -> np.ndarray:
+    """Return how probable (n,) it is that something else than a line shows at some voxels."""
+    if cores.regions is None or cores.spots is None:
+        return np.zeros(len(voxels))
+    inclusions = ndimage.maximum_filter(cores.spots[INCLUSION], 5)
+    clutter = np.maximum(cores.regions.max(axis=0), inclusions)
+    return ndimage.map_coordinates(clutter, voxels.T[1::-1], order=0, mode="nearest")
 
 
 def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
@@ -125,7 +158,7 @@ def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
     paths = _whole_paths(cores, directions, bins_per_px)
     by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
     by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
-    from_edge = ndimage.distance_transform_edt(np.pad(cores.inside, 1))[1:-1, 1:-1]
+    from_edge = ndimage.distance_transform_edt(np.pad(cores.searched, 1))[1:-1, 1:-1]
     tolerance = RIGHT_DEPTH * cores.thickness / cores.bin_depth
     lines = []
     for xy, shared in zip(paths, linking.is_shared(paths), strict=True):

@@ -8,11 +8,13 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.cores import FAULT, MAX_VACUUM, CoreVolume
 from hyperspy_stereo.lines.light_field.depths import Section
 from hyperspy_stereo.lines.light_field.tracing import directions_of
 
 SPREAD_PX = 3.0  # how far from its core a line's image reaches
+MAX_OTHER_MATTER = 0.3  # fraction of vacuum or of another grain, in a pixel that counts as a slab
+MIN_SLAB_THICKNESS = 0.75  # relative, next to the edge of a foil
 EMPTY_PRESENCE = 0.01  # below it, a pixel is taken to show the middle of the foil
 
 
@@ -83,10 +85,25 @@ class ScanCores:
         cores = self.cores
         assert cores.faces is not None  # only the earliest weights lack them
         nearest = ndimage.distance_transform_edt(
-            ~cores.inside, return_distances=False, return_indices=True
+            ~cores.searched, return_distances=False, return_indices=True
         )
         bins = (cores.faces[:, *nearest] - cores.first_depth) / cores.bin_depth
         return self.depth_of(np.array([self._read(face, xy) for face in bins]))
+
+    def is_slab(self, xy: np.ndarray) -> np.ndarray:
+        """Return which positions (n, 2) show one crystal between two faces, and no wedge."""
+        if self.cores.regions is None:
+            return np.ones(len(xy), bool)
+        vacuum, other_grain = (self._read(region, xy) for region in self.cores.regions[:FAULT])
+        is_crystal = vacuum + other_grain < MAX_OTHER_MATTER
+        if not is_crystal.any():
+            return ~is_crystal
+        if vacuum.max() < MAX_VACUUM:
+            return is_crystal
+        thickness = np.diff(self.faces(xy), axis=0)[0]
+        return is_crystal & (
+            thickness > MIN_SLAB_THICKNESS * np.quantile(thickness[is_crystal], 0.8)
+        )
 
     def depth_of_nearby_lines(self, xy: np.ndarray) -> np.ndarray:
         """Return for positions (n, 2) the mean depth of the cores whose images reach there."""

@@ -12,10 +12,24 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.cores import (
+    FAULT,
+    LOOP_DEPTH,
+    LOOP_PLANE,
+    CoreVolume,
+    is_usable,
+)
 from hyperspy_stereo.lines.light_field.features import SIDE_PLANE_PX, Optics, network_input
 from hyperspy_stereo.lines.light_field.field import LightField
-from hyperspy_stereo.lines.light_field.line_net import N_DIRECTION, STRIDE, LineNet, Mixture
+from hyperspy_stereo.lines.light_field.line_net import (
+    N_DIRECTION,
+    N_PER_SPOT,
+    REGIONS,
+    STRIDE,
+    LineNet,
+    Mixture,
+    Spots,
+)
 from hyperspy_stereo.lines.light_field.views import (
     SURVEY_PX,
     Views,
@@ -36,6 +50,7 @@ MAX_OFF_CENTRE_PX = 4.0  # of the plane that is read, from the sharpest depth
 MIN_MIRRORED_LOGIT = 4.0  # by which the other sign of the depth must fit the contrast better
 BINS_PER_FOIL, BINS_PER_PLANE, MAX_PLANES = 22, 4, 28
 MIN_BIN_PX = 0.03
+MIN_CRYSTAL = 1e-3  # weight of a pixel in vacuum; it counts where a tile has nothing else
 MIN_PRESENCE = 0.01  # below it the depth of a pixel is not worked out
 # The order of `Mixture.direction` in `CoreVolume.orientation`.
 ORIENTATION_CHANNELS = [0, 1, 5, 6, 2, 3, 4]
@@ -48,6 +63,13 @@ class _Reading:
     mixture: Mixture  # (H, W, ...); depths from depth 0 of the light field
     faces: Tensor  # (2, H, W)
     inversion: float  # logit
+    spots: Tensor  # (N_PER_SPOT, H, W), like `CoreVolume.spots`
+    regions: Tensor  # (3, H, W), probabilities
+
+    @property
+    def is_crystal(self) -> Tensor:
+        """The probability (H, W) that a pixel shows the grain that the rows were laid out for."""
+        return (1 - self.regions[:FAULT].sum(dim=0)).clamp(min=MIN_CRYSTAL)
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,6 +78,8 @@ class _Tile:
     whole: list[Mixture]  # of all electrons, in several mirrors
     halves: list[Mixture]
     faces: Tensor
+    spots: Tensor
+    regions: Tensor
 
 
 def find_cores(
@@ -79,6 +103,8 @@ def find_cores(
     progress = counted(areas, "Tiles", show_progressbar)
     tiles = [_read_tile(field, network, binned_optics, area, middle) for area in progress]
     cores = _volume_of(tiles, field, binned_optics.defocus)
+    if not network.knows_specimens:
+        cores = replace(cores, spots=None, regions=None)
     central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)
     return replace(
         _mirrored_in_depth(cores) if is_mirrored else cores,
@@ -103,13 +129,14 @@ def _survey(field: LightField, network: LineNet, optics: Optics) -> tuple[bool, 
     upright, mirrored = (np.mean([one.inversion for one in both]) for both in readings.values())
     is_mirrored = bool(upright - mirrored > MIN_MIRRORED_LOGIT)
     inside = torch.stack([window.inside[margin:-margin, margin:-margin] for window in windows])
+    inside = inside * torch.stack([reading.is_crystal for reading in readings[is_mirrored]])
     faces = torch.stack([reading.faces for reading in readings[is_mirrored]], dim=1)
     top, bottom = _mean_inside(faces, inside)
     return is_mirrored, _within_range((top + bottom) / 2), bottom - top
 
 
 def _mean_inside(faces: Tensor, inside: Tensor) -> list[float]:
-    return ((faces * inside).flatten(1).sum(dim=1) / inside.sum().clamp(min=1)).tolist()
+    return ((faces * inside).flatten(1).sum(dim=1) / inside.sum().clamp(min=MIN_CRYSTAL)).tolist()
 
 
 def _within_range(plane: float) -> float:
@@ -147,15 +174,19 @@ def _read_tile(
 
     if overlap:  # a tilted foil leaves the plane of the survey
         (first,) = _read(network, [(window_for(plane), MIRRORS[3])], plane, optics)
-        plane += _within_range(float(np.mean(_mean_inside(first.faces[:, *kept], inside))) - plane)
+        faces_here = _mean_inside(first.faces[:, *kept], inside * first.is_crystal[kept])
+        plane += _within_range(float(np.mean(faces_here)) - plane)
     window = window_for(plane)
     mirrors = MIRRORS if field.inside.sum() <= SMALL_SCAN_PIXELS else MIRRORS[:2]
     wanted = [(window, mirror) for mirror in mirrors]
     wanted += [(window.half(0), MIRRORS[1]), (window.half(1), MIRRORS[2])]
     readings = _read(network, wanted, plane, optics)
     mixtures = [Mixture(*(part[kept] for part in reading.mixture)) for reading in readings]
-    faces = torch.stack([reading.faces[:, *kept] for reading in readings[:-2]]).mean(dim=0)
-    return _Tile(area, mixtures[:-2], mixtures[-2:], faces)
+    faces, spots, regions = (
+        torch.stack([getattr(reading, name)[:, *kept] for reading in readings[:-2]]).mean(dim=0)
+        for name in ("faces", "spots", "regions")
+    )
+    return _Tile(area, mixtures[:-2], mixtures[-2:], faces, spots, regions)
 
 
 def _read(
@@ -177,21 +208,40 @@ def _read(
         # A mirror also reverses the circuit about a line, and that along y the direction of g.
         signs = torch.tensor([1, sign_x * sign_y, sign_x, sign_y, 1, 1, sign_x * sign_y])
         mixture = mixture._replace(depth=mixture.depth + plane, direction=mixture.direction * signs)
-        faces = output.faces[0, ..., :2].cpu().flip(axes).permute(2, 0, 1)
-        faces = functional.interpolate(faces[None], scale_factor=4, mode="bilinear")[0] + plane
+        spots = Spots.of(output.spots[0].cpu().flip(axes))
+        centres = spots.loop.sigmoid(), spots.inclusion.sigmoid()
+        of_loops = spots.depth + plane, spots.scale, spots.log_diameter
+        spot_images = torch.stack([*centres, *of_loops, *(spots.plane * signs[:5]).unbind(dim=-1)])
+
+        regions = output.regions[0].cpu().sigmoid() * network.knows_specimens
+        faces = _enlarged(output.faces[0, ..., :2].cpu().flip(axes)) + plane
+        is_crystal = (1 - regions[..., :FAULT].sum(dim=-1)).clamp(min=MIN_CRYSTAL)
         inside = functional.avg_pool2d(features[None, -1:], STRIDE // 2)[0, 0]
+        inside *= functional.avg_pool2d(is_crystal[None], 2)[0]
         inversion = (output.inversion[0].cpu() * inside).sum() / inside.sum().clamp(min=1e-6)
-        return _Reading(mixture, faces, float(inversion))
+        return _Reading(
+            mixture, faces, float(inversion), spot_images, _enlarged(regions.flip(axes))
+        )
 
     return in_threads(read, wanted)
 
 
+def _enlarged(cells: Tensor) -> Tensor:
+    """Return images (n, H, W) from the values (H / 4, W / 4, n) of cells."""
+    return functional.interpolate(cells.permute(2, 0, 1)[None], scale_factor=4, mode="bilinear")[0]
+
+
 def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVolume:
     """Return the volume of all tiles, in bins that divide a foil of any thickness finely."""
-    faces = torch.zeros(2, *field.shape)
+    faces, spots, regions = (torch.zeros(n, *field.shape) for n in (2, N_PER_SPOT, len(REGIONS)))
     for tile in tiles:
         faces[:, *tile.area] = tile.faces
-    top, bottom = faces[:, field.inside > 0] if tiles else torch.tensor([[-1.0], [1.0]])
+        spots[:, *tile.area] = tile.spots
+        regions[:, *tile.area] = tile.regions
+    searched = field.inside * torch.from_numpy(is_usable(regions.numpy()))
+    spots[:LOOP_DEPTH] *= searched
+    spots[LOOP_DEPTH] += defocus
+    top, bottom = faces[:, searched > 0] if searched.any() else torch.tensor([[-1.0], [1.0]])
     thickness = float((bottom - top).mean().abs())
     first, last = float(top.min()) - thickness / 4, float(bottom.max()) + thickness / 4
     spacing = BINS_PER_PLANE * max(thickness / BINS_PER_FOIL, MIN_BIN_PX)
@@ -203,7 +253,7 @@ def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVol
     halves = torch.zeros(2, n_planes, *field.shape)
     orientation = torch.zeros(N_DIRECTION, n_planes, *field.shape, dtype=torch.float16)
     for tile in tiles:
-        inside = field.inside[tile.area]
+        inside = searched[tile.area]
         whole[:, *tile.area], orientation[:, :, *tile.area] = _binned(tile.whole, inside, edges)
         for half, mixture in zip(halves, tile.halves, strict=True):
             half[:, *tile.area] = _binned([mixture], inside, edges[::BINS_PER_PLANE], 1)[0]
@@ -216,6 +266,8 @@ def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVol
         orientation=orientation[ORIENTATION_CHANNELS].numpy(),
         plane_spacing=spacing,
         faces=((faces + defocus) * field.inside).numpy(),
+        spots=spots.numpy(),
+        regions=regions.numpy(),
     )
 
 
@@ -247,8 +299,13 @@ def _mirrored_in_depth(cores: CoreVolume) -> CoreVolume:
     """Return a volume that was read upside down in the frame of the calibration."""
     assert cores.orientation is not None and cores.faces is not None
     signs = np.array([1, 1, 1, 1, -1, -1, 1], np.float16)[:, None, None, None]
+    spots = None if cores.spots is None else cores.spots.copy()
+    if spots is not None:
+        spots[LOOP_DEPTH] *= -1
+        spots[LOOP_PLANE][2:4] *= -1
     return replace(
         cores,
+        spots=spots,
         probability=cores.probability[::-1].copy(),
         halves=cores.halves[:, ::-1].copy(),
         first_depth=-cores.first_depth - (len(cores.probability) - 1) * cores.bin_depth,

@@ -143,6 +143,14 @@ def _detection(stereo: dict[str, Any], things: str) -> list[str]:
         sentences.append(f"{things} were {how}" + (f" ({', '.join(details)})." if details else "."))
     if "spherical_aberration" in detection:
         sentences.append("The spherical aberration was measured from the parallax, and corrected.")
+    if (bending := stereo.get("Detector", {}).get("bending")) is not None:
+        sentences.append(
+            f"The views followed the Kikuchi band, which bending moved by {bending:.0f} mrad."
+        )
+    findings = stereo.get("Reconstruction", {}).get("findings", {})
+    for name, part in (("vacuum", "Vacuum"), ("other_grain", "A second grain")):
+        if name in findings:
+            sentences.append(f"{part}, {findings[name]:.0%} of the field, was left out.")
     if (columns := stereo.get("Columns")) is not None:
         sentences.append(
             f"Atomic columns were located in a {columns.get('mode')} image, and their atoms "

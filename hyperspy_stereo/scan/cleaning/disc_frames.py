@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
 
 import dask
@@ -34,6 +34,8 @@ from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.direct_reading import FrameFile
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.kernels import Runs
+from hyperspy_stereo.scan.light_field import USED_RADIUS
+from hyperspy_stereo.scan.local_band import Cells
 from hyperspy_stereo.scan.projection import finished_views, placed_masks
 from hyperspy_stereo.threads import in_threads
 
@@ -47,6 +49,8 @@ Repairs = tuple[np.ndarray, np.ndarray, np.ndarray]
 # A calibration reads a scan whole up to the first side, and else a part of this fraction of each
 # side, within the limits.
 WHOLE_SIDE, PART_FRACTION, PART_LIMITS = 128, 0.375, (96, 144)
+MIN_CELL_SIDE, MAX_CELLS, ROWS_PER_CELL = 8, 320, 4  # positions, cells, and the rows that are read
+N_SHIFTS = 17  # at which a mask is tried on its way across the disc
 MIN_BIN_RESPONSE = 0.5  # a bin that counts less than this fraction of its electrons copies another
 
 
@@ -98,6 +102,7 @@ class DiscFrames:
     descan: np.ndarray | None
     pattern: np.ndarray
     dead: np.ndarray | None  # pixels of masks that meet a hidden pixel somewhere in the scan
+    shifts: np.ndarray | None = None  # (Ny, Nx, 2), px by which masks move besides the descan
 
     @classmethod
     def of(cls, stack: np.ndarray | Array, scan: CleanScan) -> DiscFrames:
@@ -148,7 +153,7 @@ class DiscFrames:
         Of a lazy scan they are lazy, unless its disc is kept.
         """
         like = np.broadcast_to(np.float32(0), (*self.stack.shape[:2], *self.reader.shape))
-        runs, moves, _ = placed_masks(masks, like, self.descan)
+        runs, moves, _ = placed_masks(masks, like, self.descan, self.shifts)
         kept = self._kept(None)
         if kept is None:
             blocks = map_blocks(
@@ -162,6 +167,47 @@ class DiscFrames:
 
         in_threads(sum_row, range(len(kept)))
         return views
+
+    def following(self, shifts: np.ndarray, direction: np.ndarray) -> DiscFrames:
+        """Return the frames whose masks move by `shifts` (Ny, Nx) px along a unit vector.
+
+        A pixel of a mask that would leave the disc on its way counts as dead.
+        """
+        y, x = np.indices(self.reader.shape)
+        dead = np.zeros(self.reader.shape, bool)
+        for dx, dy in np.outer(np.linspace(shifts.min(), shifts.max(), N_SHIFTS), direction):
+            from_centre = np.hypot(x + dx - self.disc.centre[0], y + dy - self.disc.centre[1])
+            dead |= from_centre > USED_RADIUS * self.disc.radius + 0.5
+            if self.dead is not None:
+                dead |= ndimage.shift(1.0 * self.dead, (-dy, -dx), order=1) > 0.01
+        as_recorded = self.scan.cleaning.in_order(shifts)
+        return replace(self, dead=dead, shifts=as_recorded[..., None] * direction)
+
+    def cells(self) -> Cells:
+        """Return the mean patterns of square cells of the scan, from the middle rows of each."""
+        n_rows, n_columns = self.stack.shape[:2]
+        side = max(MIN_CELL_SIDE, np.sqrt(n_rows * n_columns / MAX_CELLS))
+        rows, columns = (
+            np.array_split(np.arange(size), max(round(size / side), 1))
+            for size in (n_rows, n_columns)
+        )
+        y, x = (np.array([part.mean() for part in parts]) for parts in (rows, columns))
+        self.keep_in_memory()
+        patterns = np.empty((len(y), len(x), *self.reader.shape), np.float32)
+        for middle, of_row in zip(y, patterns, strict=True):
+            top = max(int(middle + 1 - ROWS_PER_CELL / 2), 0)
+            area = slice(top, min(top + ROWS_PER_CELL, n_rows)), slice(0, n_columns)
+            raw = self._kept(area)
+            raw = read_patterns(self.stack[area], self.reader, n_blocks=1) if raw is None else raw
+            images = self.scan.cleaning.part(area).in_order(np.moveaxis(raw, (0, 1), (2, 3)))
+            for members, pattern in zip(columns, of_row, strict=True):
+                in_cell = images[..., members[0] : members[-1] + 1]
+                pattern[:] = self.correction.applied_to(in_cell.mean(axis=(2, 3), dtype=np.float32))
+                if self.descan is not None:
+                    position = members.mean() - (n_columns - 1) / 2, middle - (n_rows - 1) / 2, 1
+                    shift = -(self.descan @ position)[::-1]
+                    pattern[:] = ndimage.shift(pattern, shift, order=1, mode="nearest")
+        return Cells(patterns, y, x, (n_rows, n_columns))
 
     def keep_in_memory(self) -> None:
         """Read the disc of a lazy scan now, unless it is kept already or too large for that."""

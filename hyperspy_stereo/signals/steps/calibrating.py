@@ -13,6 +13,7 @@ from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.cleaning.validity import levels_hold
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
+from hyperspy_stereo.scan.local_band import Cells, local_band
 from hyperspy_stereo.scan.refocusing.flip import measure_flip
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
@@ -27,6 +28,9 @@ Line = tuple[float, float]  # azimuth in degrees, and offset from the disc's cen
 # A given rotation is doubted if it is this far from the measured one, and by so many sigma.
 MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS = 12.0, 3.0
 MIN_SIGNED_PARALLAX_PX = 0.7  # at the rim; nearer to the focus the sign of the defocus is unsure
+# The rows follow a band that moves by the first, and as far as the second to either side: beyond it
+# too little of the disc would be left for them.
+MIN_FOLLOWED_MRAD, MAX_FOLLOWED_RADII = 12.0, 0.35
 MIN_CHECKED_SIDE = 24  # positions
 MAY_BE_MIRRORED = (
     "The depth may be mirrored: the data fit this scan rotation and the opposite one alike. Give "
@@ -53,7 +57,9 @@ def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float
     frames = scan_state.disc_frames(signal)
     with checks.progress(show_progressbar):
         patterns, descan = frames.part()
-    azimuth, band = kikuchi_azimuth(patterns, frames.disc, descan, frames.dead, frames.pattern)
+        uniform = local_band(_cells(frames), frames.disc, frames.dead).pattern
+    pattern = frames.pattern if uniform is None else uniform
+    azimuth, band = kikuchi_azimuth(patterns, frames.disc, descan, frames.dead, pattern)
     return azimuth, _scaled(band, frames.reader.binning)
 
 
@@ -61,7 +67,48 @@ def measure_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> None:
     """Find the Kikuchi line for another step, and write it with its warnings."""
     log = WarningLog()
     write_kikuchi(signal, *find_kikuchi(signal, show_progressbar))
+    locate_band(signal)
     log.recorded_in(signal, "calibrate_kikuchi")
+
+
+def locate_band(signal: Signal2D) -> None:
+    """Write where the calibrated band lies at each position, unless the mean pattern says that."""
+    frames, (azimuth, _) = scan_state.disc_frames(signal), line_of_detectors(signal, "auto", False)
+    with checks.progress(False):
+        local = local_band(_cells(frames), frames.disc, frames.dead, azimuth)
+    if local.pattern is None:
+        return
+    if (band := band_along(local.pattern, frames.disc, azimuth, frames.dead)) is not None:
+        binning = frames.reader.binning
+        centres = (binning * (band.centre + local.shifts)).astype(np.float32)
+        edges = [binning * edge for edge in band.edges]
+        scan_state.write(signal, kikuchi_centres=centres, kikuchi_edges=edges)
+
+
+def frames_along(signal: Signal2D, line: Line) -> DiscFrames:
+    """Return the disc of a scan, with masks that follow the band of a line if the foil bends."""
+    frames, centres = scan_state.disc_frames(signal), _band_centres(signal, line)
+    if centres is None:
+        return frames
+    shifts = (centres - (centres.min() + centres.max()) / 2) / frames.reader.binning
+    if np.ptp(centres) * scan_state.read(signal).mrad_per_px < MIN_FOLLOWED_MRAD:
+        return frames
+    limit, azimuth = MAX_FOLLOWED_RADII * frames.disc.radius, np.deg2rad(line[0])
+    return frames.following(
+        shifts.clip(-limit, limit), np.array([-np.sin(azimuth), np.cos(azimuth)])
+    )
+
+
+def _band_centres(signal: Signal2D, line: Line) -> np.ndarray | None:
+    centres = signal.metadata.get_item("Stereo.kikuchi_centres")
+    if centres is None or line[0] != signal.metadata.Stereo.kikuchi_azimuth:
+        return None
+    return np.asarray(centres)
+
+
+def _cells(frames: DiscFrames) -> Cells:
+    frames.keep_in_memory()
+    return frames.remembered("cells", (), frames.cells)
 
 
 def write_kikuchi(signal: Signal2D, azimuth: float, band: dict) -> None:
@@ -72,6 +119,7 @@ def write_kikuchi(signal: Signal2D, azimuth: float, band: dict) -> None:
         kikuchi_offset=band["w0"],
         kikuchi_width=band.get("width"),
         kikuchi_edges=band.get("edges"),
+        kikuchi_centres=None,
         kikuchi_sigma=band.get("azimuth_sigma"),
         kikuchi_slit_offset=None,
         kikuchi_slit_axes=None,
@@ -95,9 +143,13 @@ def line_of_detectors(
 
 def band_of_line(signal: Signal2D, frames: DiscFrames, line: Line) -> dict:
     """Return what is known of the band of a line, as `kikuchi_azimuth` does, in px of `frames`."""
-    band = {"w0": line[1]}
+    band: dict[str, Any] = {"w0": line[1]}
     if signal.metadata.has_item("Stereo.kikuchi_width"):  # measured and not given
         band["width"] = float(signal.metadata.Stereo.kikuchi_width)
+    if (centres := _band_centres(signal, line)) is not None:  # the mean pattern is smeared
+        half_width = np.ptp(signal.metadata.Stereo.kikuchi_edges) / 2
+        band["edges"] = (centres.min() + centres.max()) / 2 + np.array([-half_width, half_width])
+        return _scaled(band, 1 / frames.reader.binning)
     sharp = band_along(frames.pattern, frames.disc, line[0], frames.dead)
     edges = {} if sharp is None else {"edges": sharp.edges}
     return _scaled(band, 1 / frames.reader.binning) | edges

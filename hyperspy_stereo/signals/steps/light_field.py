@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import warnings
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -9,16 +10,29 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.geometry.affine import as_affine
+from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import source_images
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.field_map import FieldMap
+from hyperspy_stereo.lines.light_field.cores import (
+    FAULT,
+    OTHER_GRAIN,
+    VACUUM,
+    CoreVolume,
+    is_usable,
+)
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE, disc_frames, write
+from hyperspy_stereo.signals.scan_state import (
+    BEAM_ENERGY,
+    CONVERGENCE_ANGLE,
+    ENERGY_LIMITS_KEV,
+    disc_frames,
+    write,
+)
 from hyperspy_stereo.signals.steps import projecting
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
@@ -33,7 +47,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
-CORES_FORMAT = 2  # with `faces` and bins of any depth; the first had no number
+CORES_FORMAT = 3  # the first had no number, and 2 no spots, regions or calibration
+BAND_WIDTH, BENDING = "Stereo.Detector.band_width", "Stereo.Detector.bending"
 THRESHOLD = 0.5
 MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
 MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
@@ -87,13 +102,24 @@ def detect_cores(
     )
     pixel_size, units = views._image_axes()
     step_nm = pixel_size * METRES[units] * 1e9 if units in METRES else None
-    optics = Optics(step_nm, float(views.metadata.get_item(CONVERGENCE_ANGLE)))
+    angle, band_width = (views.metadata.get_item(name) for name in (CONVERGENCE_ANGLE, BAND_WIDTH))
+    optics = Optics(step_nm, float(angle), voltage=_voltage(views), band_width=band_width)
     binning = 1
     if step_nm is not None and step_nm < MIN_STEP_NM:
         binning = min(max(round(BINNED_STEP_NM / step_nm), 2), min(shape) // MIN_SCAN_PX)
     cores = core_networks.find_cores(
         arrays, network, optics, binning, checks.wanted(show_progressbar)
     )
+    if "calibration" in info:
+        cores = replace(cores, calibration_text=json.dumps(info["calibration"]))
+    elif cores.faces is not None:
+        warnings.warn(
+            f"The weights {info['name']!r} have no calibration of their own, so that sigma and all "
+            "probabilities are those of other weights. In a checkout of the sources, fit it with "
+            "python -m benchmarks scans calibrate FILE.",
+            CalibrationWarning,
+            stacklevel=3,
+        )
     _warn_if_unlike_training(cores, step_nm or 0.0, optics.convergence_angle)
     identity = {key: info[key] for key in ("name", "version", "sha256")}
     record = {"method": LAYOUT, "weights": identity, "threshold": THRESHOLD}
@@ -146,6 +172,7 @@ def traced_network(
     Also return what to record: the limits by which a line was kept, and the estimated scores.
     """
     from hyperspy_stereo.legacy.focal_stack import rules
+    from hyperspy_stereo.lines.light_field.findings import findings_of, warnings_for
     from hyperspy_stereo.lines.light_field.quality import causes_of_poor_result
     from hyperspy_stereo.lines.light_field.reconstruction import MIN_LENGTH_PX, lines_from_cores
 
@@ -161,6 +188,12 @@ def traced_network(
         cores, views.view_geometry, angle, min_confidence, min_length, reason_to_reject
     )
     network.source_images = _source_images(views, cores, network, angle)
+    if cores.regions is not None:
+        record |= _describe_field(network, cores, angle)
+    if findings := findings_of(cores, float(views.metadata.get_item(BENDING, default=0.0))):
+        record["findings"] = findings
+    for message in warnings_for(findings):
+        warnings.warn(message, ImageQualityWarning, stacklevel=3)
     if quality is None:
         return network, record
     record |= {"estimated_recall": quality.recall, "estimated_precision": quality.precision}
@@ -229,6 +262,49 @@ def _source_images(
     sharp = source_images.refocused_image(counts[chosen], slopes[chosen], points, inside)
     upright = source_images.in_scan_frame(sharp, network.to_scan, network.scan_shape)
     return replace(source, refocused=upright)
+
+
+def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float) -> dict:
+    """Give lines the map of where they were looked for; return the thickness there, to record."""
+    geometry, calibration = network.view_geometry, cores.calibration
+    assert cores.regions is not None and cores.faces is not None
+    unit = calibration.thickness_factor * cores.binning * geometry.pixel_size / np.tan(angle / 1000)
+    shape = geometry.scan_shape or geometry.image_shape
+    assert shape is not None
+    positions = np.argwhere(np.ones(shape, bool))[:, ::-1]
+    if geometry.scan_shape is not None:
+        positions = apply_affine(invert_affine(geometry.to_scan), positions)
+    x, y = cores.voxels_at(positions).T
+    nearest = ndimage.distance_transform_edt(~cores.inside, None, False, True)
+
+    def in_scan(image: np.ndarray) -> np.ndarray:
+        values = ndimage.map_coordinates(image[*nearest], [y, x], order=1, mode="nearest")
+        return values.reshape(shape)
+
+    regions = np.array([in_scan(region) for region in cores.regions])
+    thickness = unit * in_scan(cores.faces[1] - cores.faces[0]).clip(0)
+    is_left_out, is_vacuum = ~is_usable(regions), regions[VACUUM] > regions[OTHER_GRAIN]
+    thickness[is_left_out] = np.nan
+    left_out = is_left_out & is_vacuum, is_left_out & ~is_vacuum
+    network.field_map = FieldMap(*left_out, regions[FAULT] > 0.5, thickness.astype(np.float32))
+    network.foil_fraction = cores.searched_fraction
+    mean = float(unit * cores.thickness)
+    return (
+        {"thickness": mean, "thickness_error": calibration.thickness_error * mean}
+        if mean > 0
+        else {}
+    )
+
+
+def _voltage(views: ViewStack) -> float | None:
+    """Return the voltage in kV, if the metadata state one that a microscope can have."""
+    energy = views.metadata.get_item(BEAM_ENERGY)
+    is_number = isinstance(energy, int | float | np.number)
+    return (
+        float(energy)
+        if is_number and ENERGY_LIMITS_KEV[0] <= energy <= ENERGY_LIMITS_KEV[1]
+        else None
+    )
 
 
 def _in_disc_radii(views: ViewStack) -> np.ndarray:

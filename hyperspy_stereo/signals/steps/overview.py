@@ -32,7 +32,7 @@ def describe_scan(views: ViewStack, network: DislocationNetwork) -> None:
         network.indexed_pattern = IndexedPattern(*arrays, labels)
     disc = views.metadata.get_item(scan_state.DISC)
     network.scan_overview = overview = scan_overview(views, disc, disc)
-    if overview is not None and overview.vacuum.any():
+    if network.field_map is None and overview is not None and overview.vacuum.any():
         network.foil_fraction = 1 - _fraction_in_field(views, overview.vacuum)
 
 

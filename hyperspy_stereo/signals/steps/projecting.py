@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import dask.array as da
 import numpy as np
@@ -12,6 +12,7 @@ import numpy as np
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.scan.bands import EDGES_PER_BAND_WIDTH
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.stage import Cleaning
@@ -33,11 +34,16 @@ from hyperspy_stereo.signals.steps.calibrating import (
     Line,
     band_of_line,
     clear_slit,
+    frames_along,
     line_of_detectors,
+    parallax_per_depth,
 )
 from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
 from hyperspy_stereo.warning_classes import WARNINGS, ImageQualityWarning, withdraw_warnings
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
 
 
 def image_axes(signal) -> list[dict]:
@@ -98,7 +104,8 @@ def light_field_views(
     signal, direction: str | float, rotation: float | None, show_progressbar: bool | None
 ) -> StereoPair:
     """Return all views in rows along the Kikuchi band; lazy if the scan is."""
-    axes, frames = image_axes(signal), scan_state.disc_frames(signal)
+    axes = image_axes(signal)
+    scan_state.read(signal)  # refuses a scan without a disc
     rotation, flip = scan_rotation(signal, rotation)
     try:
         line, along_band = line_of_detectors(signal, direction, show_progressbar), True
@@ -106,6 +113,7 @@ def light_field_views(
         if direction != "auto":
             raise
         line, along_band = (0.0, 0.0), False  # particles need no band
+    frames = frames_along(signal, line)
     masks, grid = light_field_detectors(signal, frames, line)
     mrad_per_px = scan_state.read(signal).mrad_per_px * frames.reader.binning
     details = {
@@ -117,7 +125,27 @@ def light_field_views(
         "centres": frames.on_detector(incidence_of(masks, frames.disc) + frames.disc.centre),
         "incidence": incidence_of(masks, frames.disc, frames.pattern, mrad_per_px),
     }
-    return _as_signal(signal, frames.views(masks), details, line[0], rotation, flip, axes)
+    if "edges" in (band := band_of_line(signal, frames, line)):
+        details["band_width"] = float(mrad_per_px * np.ptp(band["edges"]) / EDGES_PER_BAND_WIDTH)
+    if frames.shifts is not None:
+        details["bending"] = float(mrad_per_px * np.hypot(*np.ptp(frames.shifts, axis=(0, 1))))
+    displacement = displacement_by_following(signal, frames, rotation, flip)
+    views = frames.views(masks)
+    return _as_signal(signal, views, details, line[0], rotation, flip, axes, displacement)
+
+
+def displacement_by_following(
+    signal: Signal2D, frames: DiscFrames, rotation: float, flip: bool
+) -> np.ndarray | None:
+    """Return how far (Ny, Nx, 2) px the foil is displaced in views whose masks follow the band."""
+    defocus = scan_state.current_defocus(signal)
+    if frames.shifts is None or defocus is None:
+        return None
+    in_order = frames.scan.cleaning.in_order(np.moveaxis(frames.shifts, -1, 0))
+    incidence = rotate_incidence(
+        in_order.reshape(2, -1).T / frames.disc.radius, rotation, flip=flip
+    )
+    return -defocus * parallax_per_depth(signal) * incidence.reshape(frames.shifts.shape)
 
 
 def round_detectors(
@@ -202,6 +230,7 @@ def _as_signal(
     rotation: float,
     flip: bool,
     axes: list[dict],
+    displacement: np.ndarray | None = None,
 ) -> StereoPair:
     """Clean the views of a scan, and rotate them until the parallax runs along rows."""
     state, scan_shape = scan_state.read(signal), signal.data.shape[:2]
@@ -227,7 +256,7 @@ def _as_signal(
     if signal._lazy and isinstance(views, np.ndarray):  # from a disc that is kept in memory
         views = da.from_array(views, chunks=-1, name=False)
     if isinstance(views, np.ndarray):
-        views = _rectified(views, cleaning, azimuth, many)
+        views = _rectified(views, cleaning, azimuth, many, displacement)
     else:
         # All in one block: lost frames are known from all views, a rotation needs each of them
         # whole, and dask would read the scan again for every piece. Views are small next to it.
@@ -235,9 +264,8 @@ def _as_signal(
         # A warning from within the graph would come too late for the record, or stay on a worker.
         total = cleaning.bright_field
         is_announced = total is not None and _warn_of_lost_frames(cleaning.corrected(total[None]))
-        views = views.rechunk(-1).map_blocks(
-            _rectified, cleaning, azimuth, many, not is_announced, chunks=block, meta=views._meta
-        )
+        settings = cleaning, azimuth, many, displacement, not is_announced
+        views = views.rechunk(-1).map_blocks(_rectified, *settings, chunks=block, meta=views._meta)
 
     scan_origin = [axis["offset"] / axis["scale"] for axis in axes[::-1]] if azimuth else None
     for axis, size in zip(axes, shape, strict=True):
@@ -317,10 +345,15 @@ def _warn_of_lost_frames(views: np.ndarray) -> bool:
 
 
 def _rectified(
-    views: np.ndarray, cleaning: Cleaning, azimuth: float, many: bool, warn: bool = True
+    views: np.ndarray,
+    cleaning: Cleaning,
+    azimuth: float,
+    many: bool,
+    displacement: np.ndarray | None,
+    warn: bool = True,
 ) -> np.ndarray:
     views = cleaned_views(views, cleaning, warn)
-    return rectify_many(views, azimuth) if many else rectify(views, azimuth)[0]
+    return rectify_many(views, azimuth, displacement) if many else rectify(views, azimuth)[0]
 
 
 def single_image(signal, mask: np.ndarray) -> StereoPair:

@@ -20,7 +20,6 @@ from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.calibration import THICKNESS_ERROR
 from hyperspy_stereo.refinement.lines import Line
 from hyperspy_stereo.refinement.result import (
     MIN_VECTOR_PROBABILITY,
@@ -36,6 +35,7 @@ from hyperspy_stereo.refinement.views import (
     scan_positions,
 )
 from hyperspy_stereo.scan.detectors import incidence_of
+from hyperspy_stereo.scan.rectified import rectify_many
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.crystal import orienting
@@ -110,9 +110,14 @@ def refined_network(
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
     thickness = result.thickness
     is_good_fit = result.applied and result.match.explained >= POOR_MATCH
-    if is_good_fit and (lines.foil_thickness_error is None or has_fitted_thickness(lines)):
+    is_even = views.is_fitted.all()  # else the slab stands for a part of the field only
+    if (
+        is_good_fit
+        and is_even
+        and (lines.foil_thickness_error is None or has_fitted_thickness(lines))
+    ):
         in_units = thickness / nm_per_unit
-        network.set_foil_thickness(in_units, THICKNESS_ERROR * in_units)
+        network.set_foil_thickness(in_units, cores.cores.calibration.thickness_error * in_units)
     hexagonal = foil.crystal.hexagonal
     network.note(
         Refinement={
@@ -152,8 +157,8 @@ def read_band_views(
     defocus: float,
 ) -> BandViews:
     """Return the rows along the band, in focus on the `cores`; lengths are in nm."""
-    frames, energy = scan_state.disc_frames(scan), scan_state.beam_energy(scan)
     line, _, rotation, flip = of_g
+    frames, energy = calibrating.frames_along(scan, line), scan_state.beam_energy(scan)
     band = calibrating.band_of_line(scan, frames, line)
     centre = float(np.mean(band.get("edges", band["w0"])))
     mrad_per_px = scan_state.read(scan).mrad_per_px * frames.reader.binning
@@ -171,7 +176,9 @@ def read_band_views(
     with checks.progress(False):
         sums = np.asarray(frames.views(masks[is_used]))
     counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
-    counts[is_used] = projecting.cleaned_views(sums, scan_state.cleaning(scan))
+    sums = projecting.cleaned_views(sums, scan_state.cleaning(scan))
+    displacement = projecting.displacement_by_following(scan, frames, rotation, flip)
+    counts[is_used] = sums if displacement is None else rectify_many(sums, 0.0, displacement)
 
     on_detector = incidence_of(masks[is_used], frames.disc, None, mrad_per_px)
     incidence = np.zeros((*is_used.shape, 2))
@@ -182,11 +189,11 @@ def read_band_views(
     rad_per_px = 1e-3 * mrad_per_px
     resolution = rad_per_px * np.sqrt(row_pitch(mrad_per_px) ** 2 / 6 + DETECTOR_VARIANCE_PX)
     shape = counts.shape[2], counts.shape[3]
-    aperture = rad_per_px * frames.disc.radius
+    positions, aperture = scan_positions(shape, step), rad_per_px * frames.disc.radius
     return merge_views(
         counts,
         incidence,
-        depths=cores.depth_of_nearby_lines(scan_positions(shape, step)).reshape(shape),
+        depths=cores.depth_of_nearby_lines(positions).reshape(shape),
         normal=sense * normal,
         band_centre=sense * centre * rad_per_px,
         resolution=resolution,
@@ -194,6 +201,7 @@ def read_band_views(
         defocus=defocus,
         aperture=aperture,
         spherical=cores.cores.spherical * cores.voxel_size / aperture**3,
+        is_slab=cores.is_slab(positions).reshape(shape),
     )
 
 

@@ -14,7 +14,7 @@ POOR = Quality(recall=0.4, precision=0.6, coverage=0.04)
 
 
 def test_surer_points_give_higher_estimates():
-    vague, sure = (Quality.estimate(np.full(50, p), 1000) for p in (0.5, 0.9))
+    vague, sure = (Quality.estimate([p, 0.8, 0.0], 0.05, GOOD.calibration) for p in (0.5, 0.9))
     assert 0 < vague.recall < sure.recall < 1
     assert 0 < vague.precision < sure.precision < 1
     assert vague.is_poor

@@ -1,0 +1,169 @@
+"""Fit all that stands on one set of the light field's weights, and store it with them.
+
+    python -m benchmarks scans calibrate WEIGHTS [--scenes N]
+
+WEIGHTS is the name of shipped weights or a .safetensors file; the .json beside it gets the numbers
+of `lines.light_field.calibration.Calibration`. They are fitted on the development halves and the
+clean foils of the proving ground, which are reconstructed twice and refined once. The studies
+light-field and refinement show how they hold on the frozen halves.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import warnings
+from dataclasses import asdict, replace
+from pathlib import Path
+from unittest import mock
+
+import numpy as np
+from sklearn.linear_model import LogisticRegression, Ridge
+from tqdm import tqdm
+
+from benchmarks.scans.line_scores import aligned_points, line_scores
+from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
+from benchmarks.scans.refinement import judged, nominal_foil
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.light_field import reconstruction
+from hyperspy_stereo.lines.light_field.calibration import Calibration, calibration_from_text
+from hyperspy_stereo.neural.weights import file_of, read_info
+from hyperspy_stereo.refinement.calibration import order_features, vector_features
+from hyperspy_stereo.signals.steps import core_networks, refining
+
+HALVES = "development", "development-alloys", "clean"
+WITHIN_TWO_SIGMA = 0.96  # of the points near a true line; their errors have long tails
+# A foil is a slab in the simulator, and real ones are worse: so much is added in quadrature.
+THICKNESS_MODEL_ERROR = 0.1
+RIDGE = 1e-3  # leaves a feature without a factor if the weights give it no values
+
+
+def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
+    """Return a calibration with sigma, the estimates and the thickness of `s.reconstruct()`."""
+    features, scores, errors, thickness_ratios = [], [], [], []
+    for path in tqdm(paths, "Tracing"):
+        signal, truth = load_scan(path)
+        with (
+            mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality,
+            mock.patch.object(
+                reconstruction, "find_loops", wraps=reconstruction.find_loops
+            ) as read,
+        ):
+            lines = _reconstructed(signal, truth)
+        if lines is None:
+            continue
+        features.append(quality.estimate.call_args.args[0])
+        scores.append(line_scores(lines, truth))
+        errors.append(_errors_in_sigma(lines, truth))
+        cores = read.call_args.args[0]
+        nm_per_px = cores.binning * truth["step_nm"] / np.tan(truth["alpha_mrad"] / 1000)
+        seen = cores.searched_fraction * cores.thickness * nm_per_px
+        area = np.prod(signal.data.shape[:2]) * truth["step_nm"] ** 2
+        thickness_ratios.append(truth["grain_volume_nm3"] / area / seen)
+
+    def regression(name: str) -> tuple[float, ...]:
+        fit = Ridge(RIDGE).fit(features, [each[name] for each in scores])
+        return _rounded([fit.intercept_, *fit.coef_])
+
+    factor = np.median(thickness_ratios)
+    scatter = np.std(np.log(thickness_ratios))
+    return replace(
+        known,
+        sigma_scale=round(known.sigma_scale * _sigma_factor(errors), 2),
+        recall_fit=regression("depth"),
+        precision_fit=regression("right"),
+        thickness_factor=round(float(factor), 2),
+        thickness_error=round(float(np.hypot(scatter, THICKNESS_MODEL_ERROR)), 2),
+    )
+
+
+def fitted_to_refinement(paths: list[Path], known: Calibration) -> Calibration:
+    """Return a calibration with sigma and the probabilities of `s.refine()`."""
+    pieces, verdicts, errors = [], [], []
+    for path in tqdm(paths, "Refining"):
+        signal, truth = load_scan(path)
+        if (lines := _reconstructed(signal, truth)) is None:
+            continue
+        with mock.patch.object(refining, "_in_frame_of", wraps=refining._in_frame_of) as handed_on:
+            try:
+                refined = signal.refine(lines, nominal_foil(truth))
+            except ValueError:  # it states no probability
+                continue
+        result, match = handed_on.call_args.args[1], refined.match
+        likeliest = match.candidates[match.probability.argmax(axis=1)]
+        is_right = judged(refined, truth, likeliest @ truth["g_hkl"], likeliest)[1]
+        for line, verdict in zip(result.lines, is_right, strict=True):
+            if line.evidence is not None:
+                pieces.append((line.evidence, result.state.problem.vectors))
+                verdicts.append(verdict)
+        if result.applied:
+            errors.append(_errors_in_sigma(refined, truth))
+
+    # Sigma is among the features, so that they are taken as it will be.
+    factor = _sigma_factor(errors)
+    pieces = [(each._replace(sigma=factor * each.sigma), vectors) for each, vectors in pieces]
+    has_order, has_vector = np.transpose(verdicts)
+    of_order = np.array([order_features(evidence) for evidence, _ in pieces])
+    of_vector = np.array([vector_features(*piece)[0] for piece in pieces])
+    return replace(
+        known,
+        refined_sigma_factors=_rounded(factor * np.array(known.refined_sigma_factors)),
+        order_fit=_logistic_regression(of_order, has_order),
+        vector_fit=_logistic_regression(of_vector[has_order], has_vector[has_order]),
+    )
+
+
+def _reconstructed(signal, truth: dict) -> DislocationNetwork | None:
+    try:
+        lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"])
+    except ValueError:  # a refusal estimates nothing
+        return None
+    return lines if lines.n_lines else None
+
+
+def _errors_in_sigma(lines: DislocationNetwork, truth: dict) -> np.ndarray:
+    errors = aligned_points(lines, truth)[1] / lines.sigma
+    return errors[np.isfinite(errors)]
+
+
+def _sigma_factor(errors: list[np.ndarray]) -> float:
+    return float(np.quantile(np.concatenate(errors), WITHIN_TWO_SIGMA) / 2)
+
+
+def _logistic_regression(features: np.ndarray, is_right: np.ndarray) -> tuple[float, ...]:
+    fit = LogisticRegression(C=10, max_iter=2000).fit(features, is_right)
+    return _rounded(np.append(fit.intercept_, fit.coef_))
+
+
+def _rounded(values) -> tuple[float, ...]:
+    return tuple(np.round(values, 2).tolist())
+
+
+def main() -> None:
+    import hyperspy.api as hs
+
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("weights", help="name of shipped weights, or a .safetensors file")
+    parser.add_argument("--scenes", type=int, help="take only the first scans of each half")
+    parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
+    options = parser.parse_args()
+    hs.preferences.General.show_progressbar = False
+    warnings.simplefilter("ignore")
+    weights = file_of(options.weights, core_networks.KIND)
+    info = read_info(weights, core_networks.KIND)
+    known = json.dumps(info["calibration"]) if "calibration" in info else ""
+    calibration = calibration_from_text(known)
+    paths = [path for half in HALVES for path in scan_paths(half, options.folder, options.scenes)]
+    with mock.patch.object(core_networks, "DEFAULT_WEIGHTS", weights):
+        # The refinement starts from the traced sigma, so that it is fitted second.
+        for fit in (fitted_to_tracing, fitted_to_refinement):
+            calibration = fit(paths, calibration)
+            info = {**info, "calibration": asdict(calibration)}
+            write_file(weights.with_suffix(".json"), json.dumps(info, indent=1) + "\n")
+    for name, value in asdict(calibration).items():
+        print(f"{name} = {value}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,57 @@
+"""All numbers that are fitted to the results of one set of weights, and are stored with them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass
+from functools import cache
+
+from hyperspy_stereo.neural.weights import read_info
+
+EARLIEST_CALIBRATED = "light-field-3"
+
+
+@dataclass(frozen=True)
+class Calibration:
+    """What ``python -m benchmarks scans calibrate`` fits on the proving ground.
+
+    A regression is a constant, followed by the factors of its features; those that it has no
+    factor for do not count.
+
+    Attributes
+    ----------
+    sigma_scale : float
+        Factor on the scatter of the depths of a line's pixels: a whole line is surer than they are.
+    recall_fit, precision_fit : tuple of float
+        Linear regressions of the two estimates of `quality.Quality`.
+    thickness_factor, thickness_error : float
+        Factor on the U-Net's mean thickness, and the relative standard deviation that is left.
+    refined_sigma_factors : (float, float)
+        On the sigma of the refinement's posterior and on the traced one, which add in quadrature.
+    order_fit, vector_fit : tuple of float
+        Logistic regressions for a right g.b and a right vector; see `refinement.calibration`.
+    """
+
+    sigma_scale: float
+    recall_fit: tuple[float, ...]
+    precision_fit: tuple[float, ...]
+    thickness_factor: float
+    thickness_error: float
+    refined_sigma_factors: tuple[float, ...]
+    order_fit: tuple[float, ...]
+    vector_fit: tuple[float, ...]
+
+
+@cache
+def calibration_from_text(text: str) -> Calibration:
+    """Read a calibration from JSON; no text stands for that of the earliest weights with one."""
+    numbers = (
+        json.loads(text) if text else read_info(EARLIEST_CALIBRATED, "light_field")["calibration"]
+    )
+    return Calibration(**{k: tuple(v) if isinstance(v, list) else v for k, v in numbers.items()})
+
+
+def predicted(regression: tuple[float, ...], features: Iterable[float]) -> float:
+    """Return the value of a regression for some features."""
+    return sum(factor * value for factor, value in zip(regression, [1.0, *features], strict=False))

@@ -1,0 +1,87 @@
+"""Small loops, and the parts of a field that are left out, from volumes that are known."""
+
+from dataclasses import replace
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo.geometry.views import ViewGeometry
+from hyperspy_stereo.lines.light_field import cores as channels
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.lines.light_field.findings import findings_of, warnings_for
+from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
+
+SIDE, ANGLE = 48, 50.0
+GEOMETRY = ViewGeometry(
+    np.array([[ANGLE, 0.0], [-ANGLE, 0.0]]), image_shape=(SIDE, SIDE), pixel_size=3.0, units="nm"
+)
+NORMAL = np.array([0.48, 0.6, 0.64])
+
+
+def spot(x, y):
+    rows, columns = np.indices((SIDE, SIDE))
+    return 0.9 * np.exp(-0.5 * ((columns - x) ** 2 + (rows - y) ** 2) / 1.25**2)
+
+
+def volume_with_loops(*loops):
+    """A foil from 2 to 4.5 px of parallax, with loops of some x, y, depth and diameter in px."""
+    spots = np.zeros((10, SIDE, SIDE))
+    x, y, z = NORMAL
+    products = [x**2 - y**2, 2 * x * y, 2 * x * z, 2 * y * z, z**2]
+    for *centre, depth, diameter in loops:
+        spots[channels.LOOP] += spot(*centre)
+        values = np.array([depth, 0.05, np.log(diameter), *products])
+        spots[channels.LOOP_DEPTH :, spot(*centre) > 0.01] = values[:, None]
+    return CoreVolume(
+        np.zeros((32, SIDE, SIDE), np.float32),
+        np.zeros((2, 8, SIDE, SIDE), np.float32),
+        first_depth=1.5,
+        binning=1,
+        electrons=2e4,
+        plane_spacing=0.5,
+        faces=np.multiply.outer([2.0, 4.5], np.ones((SIDE, SIDE))),
+        spots=spots,
+        regions=np.zeros((3, SIDE, SIDE)),
+    )
+
+
+def test_a_small_loop_is_a_closed_line_with_centre_diameter_depth_and_plane():
+    network, _ = lines_from_cores(volume_with_loops((20.3, 30.0, 3.0, 4.0)), GEOMETRY, ANGLE)
+    (line,) = network.lines
+    np.testing.assert_array_equal(line[0], line[-1])
+    (row,) = network.line_table().itertuples()
+    assert (row.x, row.y, row.z) == pytest.approx((60.9, 90, 9 / np.tan(0.05)), abs=0.4)
+    assert row.diameter == pytest.approx(12, rel=0.02)
+    assert np.ptp(line @ NORMAL) < 1e-6
+
+
+def test_a_row_of_spots_is_counted_and_not_chained():
+    tiny = [(x, 10.0, 3.0, 1.2) for x in (10.0, 15.0, 20.0, 25.0)]
+    network, _ = lines_from_cores(volume_with_loops(*tiny, (30.0, 30.0, 4.0, 5.0)), GEOMETRY, ANGLE)
+    assert network.n_lines == 1
+    assert "loops among them: 1, median diameter 14.9 nm, spots too small to tell: 4" in repr(
+        network
+    )
+
+
+def test_a_likelier_precipitate_is_no_loop():
+    cores = volume_with_loops((20.0, 30.0, 3.0, 4.0))
+    cores.spots[channels.INCLUSION] = 1.05 * spot(20, 30)
+    assert lines_from_cores(cores, GEOMETRY, ANGLE)[0].n_lines == 0
+
+
+def test_the_volume_that_was_searched_has_no_vacuum_and_part_of_a_boundary():
+    cores = volume_with_loops()
+    assert findings_of(cores, bending=9.0) == {}
+    regions = np.full((3, SIDE, SIDE), 0.02)
+    regions[channels.VACUUM, :, :12] = 1
+    regions[channels.OTHER_GRAIN, :, 36:] = np.repeat([0.5, 1.0], 6)
+    faces = cores.faces.copy()
+    faces[1, :, :12] = 2.01
+    cores = replace(cores, regions=regions, faces=faces)
+    assert cores.searched_fraction == pytest.approx((24 + 3) / SIDE)
+    assert cores.thickness == pytest.approx(2.5)
+    findings = findings_of(cores, bending=22.0)
+    assert findings == {"bending": 22.0, "vacuum": 0.25, "other_grain": 0.125}
+    edge, grain, bending = warnings_for(findings)
+    assert "25% of it is vacuum" in edge and "second grain" in grain and "22 mrad" in bending
