@@ -436,6 +436,10 @@ def check_folder(config: Any, out: str | Path, resume: bool) -> None:
         )
     elif out.exists() and not out.is_dir():
         raise ValueError(f"{out} is a file: give a folder for the run, which is made if needed.")
+    elif not (out / "snapshots").is_dir():  # no run has begun there, so these are not its files
+        patterns = ("log.csv", "curves.png", "best.safetensors", "checkpoint_*")
+        if others := [path.name for pattern in patterns for path in out.glob(pattern)]:
+            raise ValueError(f"A run would replace {others[0]} in {out}: give another folder.")
 
 
 def _refuse_changes(before: Any, now: Any, out: Path, where: str = "") -> None:
