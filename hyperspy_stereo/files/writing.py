@@ -15,6 +15,25 @@ from pathlib import Path
 RETRY_SECONDS = (0.05, 0.15, 0.3, 0.5)
 
 
+def check_writable(path: str | os.PathLike, makes_folder: bool = False) -> None:
+    """Refuse a path that cannot be written; its folder may be missing if the caller makes it."""
+    target = Path(path).resolve()
+    folder = target.parent
+    while makes_folder and not folder.exists() and folder != folder.parent:
+        folder = folder.parent
+    if folder.is_file():
+        raise NotADirectoryError(f"{folder} is a file, and no folder: give another path.")
+    if not folder.is_dir():
+        raise FileNotFoundError(
+            f"There is no folder {str(folder)!r}; create it, for example with "
+            "pathlib.Path(...).mkdir(parents=True), and save again."
+        )
+    if not os.access(folder, os.W_OK):
+        raise PermissionError(errno.EACCES, "The folder is write-protected", str(folder))
+    if target.exists() and not os.access(target, os.W_OK):  # renaming would not ask
+        raise PermissionError(errno.EACCES, "The file is write-protected", str(path))
+
+
 @contextmanager
 def replacing(path: str | os.PathLike) -> Iterator[Path]:
     """Yield a path to write to; what is there at the end takes the place of `path`.
@@ -22,14 +41,8 @@ def replacing(path: str | os.PathLike) -> Iterator[Path]:
     It has the same name, in a hidden folder next to `path`. It may become a folder, and files that
     are written beside it are moved too. After an error nothing has changed.
     """
+    check_writable(path)
     name, target = Path(path).name, Path(path).resolve()  # a link stays a link
-    if not target.parent.is_dir():
-        raise FileNotFoundError(
-            f"There is no folder {str(target.parent)!r}; create it, for example with "
-            "pathlib.Path(...).mkdir(parents=True), and save again."
-        )
-    if target.exists() and not os.access(target, os.W_OK):  # renaming would not ask
-        raise PermissionError(errno.EACCES, "The file is write-protected", str(path))
     # Not by `tempfile`: on Windows its folders are private, and a file that leaves one stays so.
     folder = target.parent / f".{secrets.token_hex(4)}.part"
     folder.mkdir()

@@ -1,4 +1,4 @@
-"""What all signals of this package share: a failed ``save()`` leaves the old file as it was."""
+"""What all signals of this package share: ``save()`` destroys neither a file nor their source."""
 
 from __future__ import annotations
 
@@ -6,15 +6,24 @@ import os
 from pathlib import Path
 from typing import Any
 
+import hyperspy.api as hs
 from rsciio.utils.path import overwrite as asks_to_overwrite
 
-from hyperspy_stereo.files import nexus
+from hyperspy_stereo.files import kinds, nexus
+from hyperspy_stereo.files.companions import data_files
 from hyperspy_stereo.files.writing import replacing
+
+# The layers of a dask graph that hand out a stored array with its values unchanged.
+UNCHANGING_LAYERS = ("original-array-", "array-", "rechunk-")
+SCAN_FILE = kinds.FileKind("a scan", kinds.contains_scan)
 
 
 class SafeSaving:
     """Stands before HyperSpy's class among the bases of a signal."""
 
+    data: Any
+    metadata: Any
+    original_metadata: Any
     tmp_parameters: Any
     _signal_type: str
 
@@ -31,16 +40,28 @@ class SafeSaving:
             Whether to replace an existing file. By default HyperSpy asks.
         *args, **options
             As for ``hyperspy.api.signals.BaseSignal.save``.
+
+        Raises
+        ------
+        ValueError
+            If images would replace a scan, or changed lazy data the file that they are read from.
         """
         save = super().save  # type: ignore[misc]  # HyperSpy's
-        path = self._own_target(filename, args, options)
-        if path is None or overwrite not in (None, True, False):
+        path = self._target(filename, options)
+        writes_data = options.get("write_dataset") is not False
+        if path is not None and overwrite is not False and writes_data:
+            self._check_target(path)
+        in_place = not writes_data or options.get("close_file") is False
+        is_named = filename is None or isinstance(filename, str | os.PathLike)
+        is_plain = is_named and not (in_place or args or options.get("extension"))
+        if path is None or not is_plain or overwrite not in (None, True, False):
             save(filename, overwrite, *args, **options)
             return
         if path.exists() and not (asks_to_overwrite(path) if overwrite is None else overwrite):
             return
         path.parent.mkdir(parents=True, exist_ok=True)
         before = self.tmp_parameters.as_dictionary()
+        is_own_store = path.resolve() in _files_read_by_name(self.data)
         try:
             with replacing(path) as temporary:
                 if path.suffix.lower() == nexus.SUFFIX:
@@ -52,19 +73,78 @@ class SafeSaving:
             raise
         saved = {"folder": path.resolve().parent, "filename": path.stem, "extension": path.suffix}
         self.tmp_parameters.add_dictionary(saved)
+        if is_own_store:  # its arrays may now have other chunks, or lie under another title
+            stored = hs.load(path, lazy=True)
+            self.data = stored.data
+            self.metadata.add_dictionary(stored.metadata.as_dictionary())
+            self.original_metadata.add_dictionary(stored.original_metadata.as_dictionary())
 
-    def _own_target(self, filename: Any, args: tuple, options: dict[str, Any]) -> Path | None:
-        """Return the file to be replaced; None for stores, and for files changed in place."""
-        in_place = options.get("write_dataset") is False or options.get("close_file") is False
-        if in_place or args or options.get("extension"):
-            return None
+    def _target(self, filename: Any, options: dict[str, Any]) -> Path | None:
+        """Return the file that HyperSpy would write; None where its format decides the name."""
         has_format = options.get("file_format") is not None
         known = self.tmp_parameters
-        if filename is None and not has_format and known.has_item("extension"):
-            return Path(known.folder) / f"{known.filename}.{known.extension.lstrip('.')}"
+        own_name = None
+        if known.has_item("extension") and not has_format:
+            own_name = f"{known.filename}.{known.extension.lstrip('.')}"
+        if filename is None and own_name is not None:
+            filename = Path(known.folder) / own_name
         if not isinstance(filename, str | os.PathLike):
+            filename = getattr(filename, "path", None)  # of a zarr store
+        if not filename:
             return None
         path = Path(filename)
+        if path.is_dir() and path.suffix != ".zspy":
+            if own_name is None:
+                return None
+            path = path / own_name
+        if extension := options.get("extension"):
+            return path.with_suffix(f".{extension.lstrip('.')}")
         if path.suffix:
-            return None if path.is_dir() and path.suffix != ".zspy" else path
-        return None if path.is_dir() or has_format else path.with_suffix(".hspy")
+            return path
+        return None if has_format else path.with_suffix(".hspy")
+
+    def _check_target(self, path: Path) -> None:
+        """Refuse what no ``overwrite=True`` can have meant."""
+        companions = data_files(path) if path.suffix.lower() == ".rpl" else []
+        for companion in companions:
+            if companion.exists() and not path.exists():
+                raise ValueError(
+                    f"The data of {path.name} would replace {companion}: give another name."
+                )
+        if not path.exists():
+            return
+        if path.is_dir() and any(path.iterdir()) and not (path / ".zgroup").exists():
+            raise ValueError(f"{path} is a folder of other files: give another name.")
+        is_hyperspy_file = path.suffix.lower() in (".hspy", ".zspy")
+        is_scan = self._signal_type in kinds.SCAN_SIGNAL_TYPES and self.data.ndim >= 4
+        if is_hyperspy_file and not is_scan and SCAN_FILE.is_in(path):
+            raise ValueError(
+                f"{path} contains a scan, which this {type(self).__name__} would replace: give "
+                "another name, or delete that file."
+            )
+        written = {file.resolve() for file in (path, *companions)}
+        if written & _files_read_by_name(self.data) and not _is_as_stored(self.data):
+            raise ValueError(
+                f"This lazy signal reads from {path}, and so does any other that was made from "
+                "that file: they would take the saved data for their source. Save it under "
+                "another name, or call compute() first."
+            )
+
+
+def _files_read_by_name(data: Any) -> set[Path]:
+    """Return the stores and mapped files that lazy data open anew for each chunk.
+
+    An HDF5 file is not among them: it stays open, and so keeps its content when it is replaced.
+    """
+    names = []
+    for name, layer in data.dask.layers.items() if hasattr(data, "dask") else ():
+        if name.startswith("original-"):
+            stores = (getattr(array, "store", None) for array in layer.values())
+            names += [getattr(store, "path", None) for store in stores]
+        names.append(getattr(getattr(layer, "task", None), "kwargs", {}).get("file"))
+    return {Path(name).resolve() for name in names if isinstance(name, str | os.PathLike)}
+
+
+def _is_as_stored(data: Any) -> bool:
+    """Return whether lazy data are one whole array of a store."""
+    return all(name.startswith(UNCHANGING_LAYERS) for name in data.dask.layers)

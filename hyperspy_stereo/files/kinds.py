@@ -1,0 +1,122 @@
+"""The kinds of file that the package writes, so that a file replaces only one of its own kind."""
+
+from __future__ import annotations
+
+import os
+import zipfile
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy as np
+
+from hyperspy_stereo.files.text_table import decoded
+from hyperspy_stereo.files.writing import check_writable
+
+HEAD_BYTES = 65536  # within which a text file says what it is
+PICTURE_MARK = "hyperspy_stereo"  # the comment of an animation
+SCAN_SIGNAL_TYPES = ("Diffraction4D-Stereo", "electron_diffraction", "diffraction")
+
+
+@dataclass(frozen=True)
+class FileKind:
+    """What such a file contains, in a user's words, and how it is recognised."""
+
+    contents: str
+    recognises: Callable[[Path], bool]
+
+    def is_in(self, path: Path) -> bool:
+        """Return whether an existing file is of this kind."""
+        try:
+            return self.recognises(path)
+        except PermissionError:
+            raise
+        except Exception:  # readers fail in any way on a file that is not theirs
+            return False
+
+    def check_target(self, path: str | os.PathLike, makes_folder: bool = False) -> None:
+        """Refuse a path that cannot be written, or at which there is a file of another kind."""
+        path = Path(path)
+        check_writable(path, makes_folder)
+        is_empty = not path.exists() or (path.is_file() and path.stat().st_size == 0)
+        if not is_empty and not self.is_in(path):
+            raise ValueError(
+                f"{path} exists and is not recognised as {self.contents}, so it is not replaced. "
+                "Give another name, or move or delete that file."
+            )
+
+
+def _head(path: Path) -> str:
+    with path.open("rb") as file:
+        return decoded(file.read(HEAD_BYTES))
+
+
+def _with_marks(*marks: str) -> Callable[[Path], bool]:
+    """Return a test for text files that have all these marks near their start."""
+
+    def recognises(path: Path) -> bool:
+        head = _head(path)
+        return all(mark in head for mark in marks)
+
+    return recognises
+
+
+def _of_format(name: str) -> Callable[[Path], bool]:
+    """Return a test for results that state the name of their format, whatever their suffix."""
+
+    def recognises(path: Path) -> bool:
+        suffix = path.suffix.lower()
+        if suffix == ".npz":
+            with zipfile.ZipFile(path) as archive, archive.open("metadata.npy") as entry:
+                return name in str(np.load(entry, allow_pickle=False))
+        if suffix == ".vtp":  # VTK stores a text as the codes of its characters
+            return " ".join(map(str, name.encode())) in _head(path)
+        return name in _head(path)
+
+    return recognises
+
+
+def _is_drawing(path: Path) -> bool:
+    """Tell a drawing from a micrograph, which is grey and names no program that draws."""
+    from PIL import Image
+
+    with Image.open(path) as image:
+        makers = f"{image.info.get('Software')} {image.info.get('comment')}"
+        if "Matplotlib" in makers or PICTURE_MARK in makers:
+            return True
+        return bool(np.ptp(np.asarray(image.convert("RGB")), axis=-1).any())
+
+
+def _is_summary(path: Path) -> bool:
+    """Recognise the summary of a batch, also after a spreadsheet has changed its separators."""
+    header = _head(path).partition("\n")[0]
+    return all(column in header for column in ("status", "total_length", "median_sigma"))
+
+
+def contains_scan(path: Path) -> bool:
+    """Return whether a ``.hspy`` or ``.zspy`` file contains a 4D-STEM scan."""
+    import hyperspy.api as hs
+
+    signal = hs.load(path, lazy=True)
+    signal_type = signal.metadata.Signal.signal_type
+    is_scan = signal.data.ndim >= 4 and signal_type in ("", *SCAN_SIGNAL_TYPES)
+    if path.is_file():
+        signal.close_file()
+    return is_scan
+
+
+LINES = FileKind("saved lines", _of_format("hyperspy_stereo dislocation network"))
+EXPORTED_LINES = FileKind("lines that this package exported", _with_marks("hyperspy_stereo"))
+PARTICLES = FileKind("saved particles", _of_format("hyperspy_stereo particle cloud"))
+DISTRIBUTION = FileKind("a saved g(r)", _with_marks("# r in ", "correction: "))
+SCORE_WEIGHTS = FileKind("weights of a score", _with_marks('"families"', '"weights"'))
+TRAINING_CONFIG = FileKind("the configuration of a training", _with_marks('"engine"'))
+TRAINING_SCENES = FileKind("the list of a training's scenes", _with_marks('"renderer"', '"seeds"'))
+REPORT = FileKind("a report", _with_marks("</style></head>\n<body><h1>", '<p class="note">From '))
+SCENE_PAGE = FileKind("a saved 3D view", _with_marks("this page are part of hyperspy_stereo"))
+DRAWING = FileKind("a drawing of a result", _is_drawing)
+VIEWS = FileKind("saved images", lambda path: not contains_scan(path))
+MERLIN_HEADER = FileKind("the header of a Merlin acquisition", _with_marks("HDR,"))
+CALIBRATION = FileKind("the calibration of a job", _with_marks('"step"', '"disc_centre_px"'))
+RECEIPT = FileKind("the receipt of a job", _with_marks('"job"', '"summary"'))
+SUMMARY = FileKind("the summary of a batch", _is_summary)
