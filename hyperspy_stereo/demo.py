@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING
 
 from hyperspy_stereo.command.job import FOR_REFINING, PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.outputs import (
+    DEMO_FILES,
+    JOB_FILES,
     Result,
+    check_folder,
     print_result,
     print_row,
     print_warning,
@@ -31,13 +34,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def run_demo(options: Mapping[str, str], out: Path) -> None:
     """Run the job that the options describe, or else that of the simulated scan."""
     if "left" in options or "right" in options:
-        result = reconstruct(Job.of_texts(_without(options, SCAN_ONLY), Path()))
+        job = Job.of_texts(_without(options, SCAN_ONLY), Path())
     elif "scan" in options:
-        result = reconstruct(Job.of_texts(_without(options, PAIR_ONLY), Path()))
+        job = Job.of_texts(_without(options, PAIR_ONLY), Path())
     else:
         unused = {*PAIR_ONLY, *SCAN_ONLY, "pixel"} - set(FOR_REFINING)
         _run_simulated(_without(options, sorted(unused)), out)
         return
+    check_folder(out, job.inputs, JOB_FILES + DEMO_FILES)
+    result = reconstruct(job)
     print_result(result)
     _write_with_pictures(result, out)
     sys.stdout.write(f"\nOpen {out / 'network.html'} and {out / 'report.html'} in a browser.\n")
@@ -57,6 +62,7 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
 
     # The focus is above the foil. All else is calibrated from the data.
     job = Job.of_texts({"scan": str(demo_scan.FILE), "defocus_sign": "1", **options}, Path())
+    check_folder(out, job.inputs, JOB_FILES + DEMO_FILES)
     scan, truth = demo_scan.load_demo_scan()
     result = reconstruct(job, scan)
     print_result(result)

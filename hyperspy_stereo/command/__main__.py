@@ -16,7 +16,7 @@ from pathlib import Path
 
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
-from hyperspy_stereo.command.outputs import print_result, print_warning, write_result
+from hyperspy_stereo.command.outputs import check_folder, print_result, print_warning, write_result
 from hyperspy_stereo.warning_classes import WarningLog
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
@@ -84,7 +84,9 @@ def _single(options: argparse.Namespace) -> int:
 
             run_demo(texts, options.out)
             return 0
-        result = reconstruct(Job.of_texts(texts, Path()))
+        job = Job.of_texts(texts, Path())
+        check_folder(options.out, job.inputs)
+        result = reconstruct(job)
         write_result(result, options.out, interactive_page=True)
     print_result(result)
     sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")

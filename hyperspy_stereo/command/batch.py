@@ -7,6 +7,8 @@ import io
 import re
 import sys
 import unicodedata
+from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -14,7 +16,14 @@ from typing import Any
 from hyperspy_stereo.cluster import as_finished
 from hyperspy_stereo.command.job import Job, reconstruct
 from hyperspy_stereo.command.job_table import SURPLUS, read_job_table
-from hyperspy_stereo.command.outputs import RECEIPT, print_line, remove_results, write_result
+from hyperspy_stereo.command.outputs import (
+    RECEIPT,
+    check_folder,
+    is_among,
+    print_line,
+    remove_results,
+    write_result,
+)
 from hyperspy_stereo.command.receipt import (
     earlier_summary,
     missing_files,
@@ -22,6 +31,7 @@ from hyperspy_stereo.command.receipt import (
     write_receipt,
 )
 from hyperspy_stereo.command.workers import client_of
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.warning_classes import WarningLog
 
@@ -64,6 +74,7 @@ def run_batch(table: Path, out: Path, scheduler: str | None, workers: int | None
     if (scheduler and workers) or (workers is not None and workers < 1):
         raise ValueError("Give either --scheduler, or --workers with a number of 1 or more.")
     records = read_job_table(table)
+    _check_summary(out / SUMMARY, table)
     out.mkdir(parents=True, exist_ok=True)
     rows: list[Row] = []
     waiting: list[tuple[Row, Task]] = []
@@ -82,10 +93,14 @@ def run_batch(table: Path, out: Path, scheduler: str | None, workers: int | None
                     row["warnings"] = [*summary["warnings"], message]
                     print_line(f"{name}: {message}")
                 continue
+            if (refusal := _refusal_of(folder, job)) is not None:
+                row.update(_failure(refusal))  # and nothing is removed from such a folder
+                print_line(f"{name}: FAILED. {row['error']}")
+                continue
             remove_results(folder)  # now: the batch may be interrupted before this job's turn
             waiting.append((row, Task(job, folder, signature)))
         except (ValueError, OSError) as error:
-            _enter(row, _failure(error), folder)
+            _enter(row, _failure(error), folder, [table.parent / cell for cell in record.values()])
     n_done = sum(row["status"] == "done" for row in rows)
     print_line(f"{len(rows)} jobs: {n_done} done before, {len(waiting)} to run.")
     _name_other_results(out, rows)
@@ -106,6 +121,23 @@ def run_batch(table: Path, out: Path, scheduler: str | None, workers: int | None
     n_failed = sum(row["status"] == "failed" for row in rows)
     print_line(f"{len(rows) - n_failed} done, {n_failed} failed: see {out / SUMMARY}")
     return n_failed
+
+
+def _check_summary(summary: Path, table: Path) -> None:
+    """Refuse to replace a file that is not the summary of an earlier run."""
+    if is_among(summary, [table]):
+        raise ValueError(f"The summary would replace the table {table}: give another --out.")
+    with suppress(PermissionError):  # a spreadsheet has it open, which must not stop the jobs
+        kinds.SUMMARY.check_target(summary, makes_folder=True)
+
+
+def _refusal_of(folder: Path, job: Job) -> ValueError | None:
+    """Return why a job may not write to a folder."""
+    try:
+        check_folder(folder, job.inputs)
+    except ValueError as refusal:
+        return refusal
+    return None
 
 
 def _job_of(record: dict[str, str], folder: Path) -> Job:
@@ -153,14 +185,14 @@ def _failure(error: Exception) -> Row:
     return {"status": "failed", "error": f"{type(error).__name__}: {text}"}
 
 
-def _enter(row: Row, outcome: Row, folder: Path) -> None:
+def _enter(row: Row, outcome: Row, folder: Path, inputs: Collection[Path] = ()) -> None:
     """Enter how a job ended; of one that failed nothing stays that could pass for its result."""
     row.update(outcome)
     if row["status"] == "done":
         print_line(f"{row['name']}: {row['lines']} lines, {len(row['warnings'])} warnings")
         return
     try:
-        remove_results(folder)
+        remove_results(folder, inputs)
     except OSError as error:
         row["error"] += f" Its folder has files of an earlier run that cannot be removed: {error}"
     print_line(f"{row['name']}: FAILED. {row['error']}")

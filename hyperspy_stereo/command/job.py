@@ -137,6 +137,14 @@ class Job:
         job._check()
         return job
 
+    @property
+    def inputs(self) -> list[Path]:
+        """The files that the job reads."""
+        from hyperspy_stereo.files.companions import files_behind
+
+        names = [value for value in vars(self).values() if isinstance(value, Path)]
+        return [file for name in names for file in files_behind(name)]
+
     def _check(self) -> None:
         kind, foreign = ("scan", PAIR_ONLY) if self.scan else ("pair", SCAN_ONLY)
         missing = [name for name in ("left", "right", "angle") if getattr(self, name) is None]

@@ -6,12 +6,15 @@ import json
 import math
 import shutil
 import sys
+from collections.abc import Collection, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.files.writing import replacing, write_file
+from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.writing import check_writable, replacing, write_file
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -28,6 +31,17 @@ RESULT_FILES = (*NETWORK_FILES, "report.html")
 SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png")
 PAGE = "network.html"
 RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
+DEMO_FILES = ("network.png", "views.hspy", "anaglyph.png", "detection.png", "comparison.png")
+JOB_FILES = (RECEIPT, PAGE, *RESULT_FILES, *SCAN_FILES)
+KINDS = {
+    **dict.fromkeys((*SCAN_FILES, *DEMO_FILES), kinds.DRAWING),
+    **dict.fromkeys(NETWORK_FILES, kinds.LINES),
+    **dict.fromkeys(("refocused.hspy", "views.hspy"), kinds.VIEWS),
+    "calibration.json": kinds.CALIBRATION,
+    "report.html": kinds.REPORT,
+    PAGE: kinds.SCENE_PAGE,
+    RECEIPT: kinds.RECEIPT,
+}
 DPI = 150
 
 _drawing = Lock()  # matplotlib's settings are shared by the threads of a worker
@@ -75,6 +89,35 @@ class Result:
         }
 
 
+def check_folder(out: Path, inputs: Collection[Path], names: Sequence[str] = JOB_FILES) -> None:
+    """Refuse a folder in which a job's files cannot be written, or would replace other ones."""
+    for name in names:
+        path = out / name
+        if is_among(path, inputs):
+            raise ValueError(f"{path} is an input, and a result has that name: give another --out.")
+        check_writable(path, makes_folder=True)
+        if path.exists() and not _is_result(path):
+            raise ValueError(
+                f"{path} is not recognised as {KINDS[name].contents}, and a result has that name: "
+                "give another --out, or move or delete that file."
+            )
+
+
+def _is_result(path: Path) -> bool:
+    """Return whether a job wrote a file; beside a receipt, a damaged one counts too."""
+    has_receipt = kinds.RECEIPT.is_in(path.with_name(RECEIPT))
+    return path.is_file() and (has_receipt or KINDS[path.name].is_in(path))
+
+
+def is_among(path: Path, files: Collection[Path]) -> bool:
+    """Return whether an existing file is one of some others, under whatever name."""
+    for file in files:
+        with suppress(OSError, ValueError):  # either is missing, or cannot be the name of a file
+            if path.samefile(file):
+                return True
+    return False
+
+
 def write_result(result: Result, out: Path, interactive_page: bool = False) -> None:
     """Write `RESULT_FILES` to the folder `out`, and of a scan the `SCAN_FILES` that it gives."""
     out.mkdir(parents=True, exist_ok=True)
@@ -97,12 +140,14 @@ def write_result(result: Result, out: Path, interactive_page: bool = False) -> N
             result.network.plot(show=False).save_html(out / PAGE)
 
 
-def remove_results(folder: Path) -> None:
+def remove_results(folder: Path, inputs: Collection[Path] = ()) -> None:
     """Remove what a job has written to a folder, finished or not; other files stay."""
     if not folder.is_dir():
         return
-    for name in (RECEIPT, PAGE, *RESULT_FILES, *SCAN_FILES):
-        (folder / name).unlink(missing_ok=True)
+    results = [folder / name for name in JOB_FILES if _is_result(folder / name)]
+    for path in results:
+        if not is_among(path, inputs):
+            path.unlink()
     for unfinished in folder.glob(".*.part"):
         shutil.rmtree(unfinished, ignore_errors=True)
 

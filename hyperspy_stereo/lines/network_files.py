@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
 from hyperspy_stereo.files.tables import table_text
 from hyperspy_stereo.files.text_table import TextTable
@@ -160,6 +161,7 @@ VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool = True) -> Path:
     """Write a network to a file."""
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
+    kinds.LINES.check_target(path)
     arrays, meta = network_state(network)
     if network.match is not None:
         arrays |= match_arrays(network.match, with_images=suffix == ".npz")

@@ -9,7 +9,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.files.kinds import FileKind
+from hyperspy_stereo.files.writing import check_writable, replacing
 
 if TYPE_CHECKING:
     import torch
@@ -49,6 +50,27 @@ def shipped(kind: str) -> list[str]:
     return names
 
 
+def check_target(path: str | os.PathLike, kind: str) -> None:
+    """Refuse a name under which weights of a `kind` cannot be saved, or would destroy a file."""
+    path = Path(path)
+    if path.suffix != SUFFIX:
+        raise ValueError(f"path is {path.name!r}; it must end in {SUFFIX}.")
+    sidecar = path.with_suffix(".json")
+
+    def is_described(_: Path) -> bool:
+        info = json.loads(sidecar.read_bytes())
+        return info["kind"] == kind and "sha256" in info
+
+    check_writable(sidecar, makes_folder=True)
+    weights = FileKind(f"weights of the kind {kind!r}", is_described)
+    if sidecar.exists() and not weights.is_in(sidecar):
+        raise ValueError(
+            f"Weights are two files, {path.name} and {sidecar.name}. The second would replace "
+            f"{sidecar}, which does not describe {weights.contents}: give the weights another name."
+        )
+    weights.check_target(path, makes_folder=True)
+
+
 def save_weights(
     path: str | os.PathLike, state: Mapping[str, torch.Tensor], info: Mapping[str, Any]
 ) -> Path:
@@ -69,7 +91,7 @@ def save_weights(
     ------
     ValueError
         If the name does not end in .safetensors, something needed is missing, the information is
-        not plain data, or a tensor is not finite.
+        not plain data, a tensor is not finite, or either file would replace one of another kind.
 
     Examples
     --------
@@ -83,8 +105,6 @@ def save_weights(
     from safetensors.torch import save
 
     path = Path(path)
-    if path.suffix != SUFFIX:
-        raise ValueError(f"path is {path.name!r}; it must end in {SUFFIX}.")
     info = dict(info)
     missing = [k for k, t in NEEDED.items() if not isinstance(info.get(k), t)]
     if missing:
@@ -92,6 +112,7 @@ def save_weights(
             f"info lacks {_listed(missing)}: give name, version and kind as text and the "
             "network's arguments as the mapping architecture."
         )
+    check_target(path, info["kind"])
     if not state or not all(isinstance(t, torch.Tensor) for t in state.values()):
         raise ValueError("state must map names to tensors: give network.state_dict().")
     tensors = {k: t.detach().cpu().contiguous().clone() for k, t in state.items()}

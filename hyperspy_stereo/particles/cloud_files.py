@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
 from hyperspy_stereo.files.tables import table_text
 from hyperspy_stereo.files.text_table import TextTable
@@ -55,6 +56,7 @@ COLUMNS = (
 def save_cloud(cloud: ParticleCloud, path: str | Path, overwrite: bool = True) -> Path:
     """Write a cloud to a file."""
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
+    kinds.PARTICLES.check_target(path)
     if suffix == ".xyz":
         text = xyz_text(cloud.points, cloud.units, cloud.info.get("element"), FORMAT, path.name)
         return write_file(path, text)

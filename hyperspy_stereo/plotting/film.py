@@ -14,6 +14,7 @@ from matplotlib.axes import Axes
 from matplotlib.collections import LineCollection
 from PIL import Image
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.plotting.overlay import circles
 from hyperspy_stereo.plotting.renderers.meshes import segments
@@ -33,6 +34,7 @@ def film(
         raise ValueError(f"an animation is written as a .gif file; got {path.name!r}.")
     if not seconds > 0:
         raise ValueError(f"seconds={seconds!r}: give a time above 0 for each frame.")
+    kinds.DRAWING.check_target(path)
     pictures = []
     for draw in drawings:
         figure = new_figure(6, 6, layout="constrained")
@@ -40,7 +42,14 @@ def film(
         pictures.append(Image.open(BytesIO(png_of(figure))).convert("RGB"))
     first, *others = pictures
     with replacing(path) as temporary:
-        first.save(temporary, save_all=True, append_images=others, duration=1000 * seconds, loop=0)
+        first.save(
+            temporary,
+            save_all=True,
+            append_images=others,
+            duration=1000 * seconds,
+            loop=0,
+            comment=kinds.PICTURE_MARK,
+        )
     return path
 
 

@@ -13,6 +13,7 @@ from PIL import Image
 from scipy.spatial.transform import Rotation
 from tqdm import tqdm
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.plotting.renderers.matplotlib_view import figure_of, scene_share
 from hyperspy_stereo.plotting.scene import Camera, Scene
@@ -130,6 +131,8 @@ def save_turntable(
         )
     if not seconds > 0:
         raise ValueError(f"seconds={seconds!r}: give a time above 0.")
+    for target in [path] if path.suffix else [path / "frame_000.png", *path.glob("frame_*.png")]:
+        kinds.DRAWING.check_target(target, makes_folder=not path.suffix)
     frames = turntable_frames(scene, n_frames, size, turn)
     frames = tqdm(frames, total=n_frames, desc="turntable", disable=not show_progressbar)
     if not path.suffix:

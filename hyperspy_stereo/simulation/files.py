@@ -10,6 +10,7 @@ from typing import Literal
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import replacing
 
 
@@ -166,6 +167,7 @@ def write_mib(
         )
     if not 1 <= len(scan) <= 2 or min(scan) < 1:
         raise ValueError(f"scan must be (rows, columns) or (frames,), not {tuple(scan)}")
+    kinds.MERLIN_HEADER.check_target(path.with_suffix(".hdr"))
     blocks = [frames.reshape(-1, *frames.shape[-2:])] if isinstance(frames, np.ndarray) else frames
     with replacing(path) as temporary:
         _write_acquisition(temporary, blocks, scan, counter_depth, detector, dwell_ms)

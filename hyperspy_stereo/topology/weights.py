@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.topology.comparison import compare, mask_topology
@@ -217,7 +218,7 @@ def fit_weights(
 
 def save_weights(weights: ScoreWeights, path: str | Path) -> Path:
     """Write weights with their errors and provenance to a JSON file, and return its path."""
-    path = Path(path)
+    kinds.SCORE_WEIGHTS.check_target(path)
     content = {
         "families": list(FAMILIES),
         "dimensions": ["H0", "H1"],

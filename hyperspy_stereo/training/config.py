@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
 
 if TYPE_CHECKING:
@@ -160,6 +161,7 @@ def load_config(path: str | Path, kind: type[T]) -> T:
 
 def save_config(config: Any, path: str | Path) -> None:
     """Write a configuration as JSON, every value spelled out; its folder is made if needed."""
+    kinds.TRAINING_CONFIG.check_target(path, makes_folder=True)
     Path(path).parent.mkdir(parents=True, exist_ok=True)
     text = json.dumps(dataclasses.asdict(config), indent=2) + "\n"
     write_file(path, text)

@@ -16,7 +16,7 @@ import torch
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.light_field.line_net import LineNet
 from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
-from hyperspy_stereo.neural.weights import FOLDER, file_of
+from hyperspy_stereo.neural.weights import FOLDER, check_target, file_of
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns
 from hyperspy_stereo.training.columns.train import ColumnsConfig
 from hyperspy_stereo.training.columns.train import build as build_columns
@@ -78,6 +78,7 @@ def export_detector(
         If the run lacks a file, or the snapshot does not fit its configuration.
     """
     folder = Path(folder)
+    _checked_path(to, name, "detector")  # before the calibration, which takes minutes
     config = load_config(folder / "config.json", DetectorConfig)
     model, snapshot = build_detector(config), snapshot or chosen_snapshot(folder, config.engine)
     state, info = _read_run(folder, config, snapshot, model, name, "detector", model.architecture)
@@ -113,12 +114,14 @@ def calibrate_detector(
             f"{info['name']}.json does not say how the network was trained: only weights of "
             "`python -m hyperspy_stereo.training export` can be calibrated."
         )
+    to = to or file_of(weights, "detector").parent
+    _checked_path(to, info["name"], "detector")
     settings = config_from(info["config"], DetectorConfig).validation
     if info.get("second_look"):
         info |= calibrate_second_look(state, info)
     else:
         info |= calibration_of(state, info, settings, data, scenes)
-    return _write_detector(to or file_of(weights, "detector").parent, state, info)
+    return _write_detector(to, state, info)
 
 
 def _write_detector(to: str | Path | None, state: dict[str, Any], info: dict[str, Any]) -> Path:
@@ -222,6 +225,7 @@ def export_columns(
     folder: str | Path, name: str, to: str | Path | None = None, snapshot: str | Path | None = None
 ) -> Path:
     """Export a run of the column finder, say as "atomic-columns-1"; see `export_descriptor`."""
+    _checked_path(to, name, "columns")
     config = load_config(Path(folder) / "config.json", ColumnsConfig)
     model = build_columns(config)
     state, info = _read_run(folder, config, snapshot, model, name, "columns", model.architecture)
@@ -335,9 +339,19 @@ def _read_run(
     }
 
 
+def _checked_path(to: str | Path | None, name: str, kind: str) -> Path:
+    """Return the file of exported weights, if neither they nor their card replace another file."""
+    path = Path(to or FOLDER) / f"{name}.safetensors"
+    check_target(path, kind)
+    card = path.with_suffix(".md")
+    if card.exists() and not path.with_suffix(".json").exists():
+        raise ValueError(f"The model card would replace {card}: give the weights another name.")
+    return path
+
+
 def _write(to: str | Path | None, state: dict, info: dict, **values: Any) -> Path:
     """Write weights, what is known about them, and their model card from ``cards/<kind>.md``."""
-    path = save_weights(Path(to or FOLDER) / f"{info['name']}.safetensors", state, info)
+    path = save_weights(_checked_path(to, info["name"], info["kind"]), state, info)
     info = read_info(path, info["kind"])
     statistics = ("running_mean", "running_var", "num_batches_tracked")
     shapes = [v for k, v in info["tensors"].items() if not k.endswith(statistics)]

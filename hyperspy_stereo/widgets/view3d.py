@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import ipywidgets as widgets
 import numpy as np
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.measuring import Measurement, measure_points, with_error
@@ -440,6 +441,7 @@ class View3D(LastingPanel):
             If "browser" is requested before the view was shown.
         """
         path = _with_suffix(path, ".png")
+        kinds.DRAWING.check_target(path)
         if source not in ("auto", "browser", "matplotlib"):
             raise ValueError(f'source is "auto", "browser" or "matplotlib"; {source!r} was given.')
         if source == "browser" and self._widget is None:
@@ -474,6 +476,7 @@ class View3D(LastingPanel):
             If the name does not end with ``.html``.
         """
         path = _with_suffix(path, ".html")
+        kinds.SCENE_PAGE.check_target(path)
         return write_file(path, scene_html(self.scene))
 
     def save_turntable(self, path: str | Path, **settings: Any) -> Path:

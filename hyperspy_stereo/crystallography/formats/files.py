@@ -6,6 +6,7 @@ from pathlib import Path
 
 from hyperspy_stereo.crystallography.formats.ovito import ca_text, read_ca
 from hyperspy_stereo.crystallography.formats.paradis import data_text, read_data
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.files.writing import write_file
@@ -14,6 +15,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 
 def export_network(network: DislocationNetwork, path: Path, suffix: str) -> Path:
     """Write a ``.ca`` or a ``.data`` file."""
+    kinds.EXPORTED_LINES.check_target(path)
     return write_file(path, ca_text(network) if suffix == ".ca" else data_text(network))
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.tables import inert_json
 from hyperspy_stereo.files.text_table import decoded
@@ -27,6 +28,7 @@ SETTINGS = re.compile(
 
 def save_distribution(distribution: RadialDistribution, path: Path) -> Path:
     """Write the table of a g(r) and its settings."""
+    kinds.DISTRIBUTION.check_target(path)
     units = distribution.units if distribution.units.isalpha() else inert_json(distribution.units)
     settings = (
         f"{START}{units}; correction: {distribution.correction}; "

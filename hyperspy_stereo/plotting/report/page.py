@@ -7,6 +7,7 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.summary import summary_figures
@@ -45,6 +46,7 @@ PAGE = """<!DOCTYPE html>
 def write_report(result: Any, path: str | Path) -> Path:
     """Write the report of a network or a cloud."""
     path, _ = path_to_write(path, (".html",))
+    kinds.REPORT.check_target(path)
     record = result.provenance
     stereo = record.get("Stereo", {})
     is_network = hasattr(result, "line_index")

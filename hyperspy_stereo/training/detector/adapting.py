@@ -30,7 +30,13 @@ from hyperspy_stereo.lines.detection.neural_detector import (
     normalised,
 )
 from hyperspy_stereo.neural.unet import ResidualUNet, folded
-from hyperspy_stereo.neural.weights import ADAPTED, load_weights, save_weights
+from hyperspy_stereo.neural.weights import (
+    ADAPTED,
+    check_target,
+    file_of,
+    load_weights,
+    save_weights,
+)
 from hyperspy_stereo.training.config import EngineSettings
 from hyperspy_stereo.training.detector.examples import Example, draw_batch, examples_of
 from hyperspy_stereo.training.detector.losses import LossWeights, detector_loss
@@ -102,7 +108,7 @@ def adapt(
         Maps that were corrected by hand (``editor.maps``), labelme files, or scenes of
         `recipe.labels`. Every line of a picture must be labelled.
     to : str or Path
-        File to write, ``.safetensors``.
+        File to write, ``.safetensors``. A ``.json`` of the same name is written beside it.
     weights : DetectorWeights, str or path, optional
         Weights to start from; by default the shipped detector.
     steps : int
@@ -117,7 +123,8 @@ def adapt(
     ------
     ValueError
         If there are no labels, a file is not a labelme file, or `unlabelled` contains anything
-        but grey images or shows the detector no line.
+        but grey images or shows the detector no line. Before any training, if `to` would replace
+        the labels, the starting weights, or any other file than a detector's weights.
 
     Warns
     -----
@@ -132,9 +139,15 @@ def adapt(
     labels = [labels] if isinstance(labels, str | Path) else list(labels)
     if not labels:
         raise ValueError("There are no labels: give maps of editor.maps, or labelme files.")
+    name = weights_name(weights)
+    check_target(to, "detector")
+    if Path(to).exists() and Path(to).samefile(file_of(name, "detector")):
+        raise ValueError(
+            f"{Path(to).name} contains the weights to start from, which would be lost: give the "
+            "adapted ones another name."
+        )
     scenes = [_scene(label) for label in labels]
     images = [] if unlabelled is None else unlabelled_images(unlabelled)
-    name = weights_name(weights)
     _, info = detector_info(name)
     state, _ = load_weights(name, "detector")
     start_state, earlier_state = split_state(state)

@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 import torch
 
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.detection.adapted_look import split_state
 from hyperspy_stereo.lines.detection.neural_detector import normalised
@@ -58,6 +59,7 @@ def run(
     check_folder(config, out, resume)
     model = build(config) if resume else started(config)
     record = out / "data.json"
+    kinds.TRAINING_SCENES.check_target(record, makes_folder=True)
     if resume and record.is_file():  # the stores may have grown since
         scenes = json.loads(record.read_text(encoding="utf-8"))
     else:

@@ -16,7 +16,7 @@ from sklearn.exceptions import ConvergenceWarning
 from sklearn.isotonic import IsotonicRegression
 from sklearn.neural_network import MLPClassifier, MLPRegressor
 
-from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.lines.detection.detector_weights import thresholds
 from hyperspy_stereo.lines.detection.neural_detector import detector_info, unet_probability
 from hyperspy_stereo.lines.matches import MatchSettings
@@ -47,6 +47,7 @@ def calibrate(
     """Fit the constants for one way of comparing ("learned" or "correlation") and write them."""
     if kind not in FILES:
         raise ValueError(f"kind={kind!r}: choose 'learned' or 'correlation'.")
+    check_writable(Path(to) / FILES[kind])
     features, errors, numbers = collect(kind, scenes, Path(data))
     command = f"python -m hyperspy_stereo.training calibrate-matcher --kind {kind}"
     constants = {

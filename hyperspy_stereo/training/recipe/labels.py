@@ -85,8 +85,9 @@ def labelme_scene(path: str | Path, names: Mapping[str, str] | None = None) -> S
         kind = names.get(given, given)
         if kind not in KINDS:
             raise ValueError(
-                f"{where} is labelled {given!r}: known are {', '.join(KINDS)}. Give `names`, such "
-                f"as names={{{given!r}: 'dislocation'}}, or rename it in labelme."
+                f"{where} is labelled {given!r}: known are {', '.join(KINDS)}. Rename it in "
+                f"labelme, or give labelme_scene({str(path)!r}, names={{{given!r}: "
+                f"'dislocation'}}) in place of the file; import that from {__name__}."
             )
         if form not in KINDS[kind]:
             raise ValueError(

@@ -1,0 +1,71 @@
+"""The commands leave inputs and other files alone, and say so before they begin."""
+
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo import DislocationNetwork, demo
+from hyperspy_stereo.command import __main__ as command
+from hyperspy_stereo.command import batch
+from hyperspy_stereo.command.outputs import Result
+
+
+@pytest.fixture(autouse=True)
+def jobs(tmp_path, monkeypatch, reports_without_figures):
+    """The jobs that were begun."""
+    begun = []
+
+    def reconstruct(job):
+        begun.append(job)
+        return Result(DislocationNetwork([[0, 0, 0], [9, 9, 9]], [0, 0]))
+
+    for module in (command, batch, demo):
+        monkeypatch.setattr(module, "reconstruct", reconstruct)
+    monkeypatch.chdir(tmp_path)
+    Path("grain").mkdir()
+    np.save("scan.npy", np.ones((2, 2, 4, 4)))
+    return begun
+
+
+@pytest.mark.parametrize("name", ["scan", "demo"])
+@pytest.mark.parametrize("file", ["calibration.json", "job.json", "network.npz", "match.png"])
+def test_a_folder_with_other_files_is_refused_first(name, file, jobs, capsys):
+    Path("grain", file).write_text("mine")
+    assert command.main([name, "--scan", "scan.npy", "--out", "grain"]) == 2
+    assert file in capsys.readouterr().err
+    assert [path.read_text() for path in Path("grain").iterdir()] == ["mine"]
+    assert not jobs
+
+
+@pytest.mark.parametrize("out", ["scan.npy", "scan.npy/results"])
+def test_a_file_is_no_folder(out, jobs):
+    assert command.main(["scan", "scan.npy", "--out", out]) == 2
+    assert not jobs
+
+
+def test_a_job_replaces_its_earlier_results_unless_it_reads_one(jobs, capsys):
+    for _ in range(2):
+        assert command.main(["scan", "scan.npy"]) == 0
+    assert command.main(["scan", "results/network.npz"]) == 2
+    assert "is an input" in capsys.readouterr().err
+    assert len(jobs) == 2
+
+
+@pytest.mark.parametrize("alpha", ["60", "sixty"])
+def test_a_failing_row_removes_neither_its_input_nor_other_files(alpha, jobs):
+    np.savez("grain/network.npz", counts=np.ones((2, 2, 4, 4)))
+    Path("grain/calibration.json").write_text("of the microscope")
+    Path("jobs.csv").write_text(f"name,scan,alpha\ngrain,grain/network.npz,{alpha}\nb,scan.npy,60")
+    assert command.main(["batch", "jobs.csv", "--out", "."]) == 1
+    assert {path.name for path in Path("grain").iterdir()} == {"network.npz", "calibration.json"}
+    assert len(jobs) == 1
+
+
+@pytest.mark.parametrize("table", ["summary.csv", "jobs.csv"])
+def test_the_summary_replaces_no_other_table(table, jobs):
+    for name in ("summary.csv", "jobs.csv"):
+        Path(name).write_text("scan\nscan.npy\n")
+    assert command.main(["batch", table, "--out", "."]) == 2
+    assert Path("summary.csv").read_text() == "scan\nscan.npy\n"
+    assert not jobs

@@ -1,0 +1,77 @@
+"""Trainings and exports refuse a name that would cost a file, before they compute anything."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import numpy as np
+import pytest
+from PIL import Image
+
+from hyperspy_stereo.training import export
+from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
+from hyperspy_stereo.training.detector import adapting
+from hyperspy_stereo.training.detector.config import DetectorConfig
+from hyperspy_stereo.training.engine import check_folder
+from hyperspy_stereo.training.recipe import labels
+
+
+class Begun(Exception):
+    """All was accepted."""
+
+
+@pytest.fixture(autouse=True)
+def label_file(tmp_path, monkeypatch, tiny_detector):
+    def begin(*_):
+        raise Begun
+
+    monkeypatch.setattr(adapting, "examples_of", begin)
+    monkeypatch.chdir(tmp_path)
+    Image.fromarray(np.random.default_rng(0).integers(0, 255, (40, 40), "u1")).save("a.png")
+    shape = {"label": "Versetzung", "shape_type": "line", "points": [[5, 5], [30, 30]]}
+    Path("a.json").write_text(json.dumps({"shapes": [shape], "imagePath": "a.png"}))
+    for suffix in (".safetensors", ".json"):
+        shutil.copy(tiny_detector.with_suffix(suffix), f"start{suffix}")
+
+
+@pytest.mark.parametrize(
+    ("to", "error", "message"),
+    [
+        ("a.safetensors", ValueError, "would replace a.json"),
+        ("start.safetensors", ValueError, "weights to start from"),
+        ("mine", ValueError, "must end in"),
+        ("a.png/mine.safetensors", OSError, "no folder"),
+    ],
+)
+def test_adapt_checks_the_name_first(to, error, message):
+    scene = labels.labelme_scene("a.json", {"Versetzung": "dislocation"})
+    with pytest.raises(error, match=message):
+        adapting.adapt([scene], to, "start.safetensors")
+
+
+def test_adapt_takes_what_its_refusal_advises():
+    with pytest.raises(ValueError, match="Versetzung") as refusal:
+        adapting.adapt(["a.json"], "mine.safetensors", "start.safetensors")
+    scene = eval(re.search(r"labelme_scene\(.*\)", str(refusal.value))[0], vars(labels))
+    with pytest.raises(Begun):
+        adapting.adapt([scene], "new/mine.safetensors", "start.safetensors")
+
+
+@pytest.mark.parametrize("name", ["a", "README"])
+def test_an_export_replaces_neither_labels_nor_a_text(name):
+    Path("README.md").write_text("mine")
+    with pytest.raises(ValueError, match="another name"):
+        export.export_detector("no run", name, ".")
+
+
+@pytest.mark.parametrize("name", ["log.csv", "checkpoint_best.pt"])
+def test_a_run_keeps_out_of_the_folder_of_another_program(name):
+    Path(name).write_text("mine")
+    with pytest.raises(ValueError, match=name):
+        check_folder(EngineSettings(steps=1), ".", resume=False)
+
+
+def test_a_configuration_replaces_no_other_file():
+    with pytest.raises(ValueError, match="another name"):
+        save_config(load_config("detector_small", DetectorConfig), "a.json")
