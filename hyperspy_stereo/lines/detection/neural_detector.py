@@ -33,6 +33,7 @@ from hyperspy_stereo.lines.detection.second_look import (
     equalise_contrast,
     merge_looks,
     resize_crests,
+    with_smooth_fill,
 )
 from hyperspy_stereo.neural.device import checked_device
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
@@ -363,7 +364,7 @@ def detect_with_scale(
             line, boundary = with_bundles(line, boundary, closer)
     line, boundary = calibrated(line, tables[0]), calibrated(boundary, tables[1])
     if second_look and factors is None:
-        enlarged = resized(image, shape_at(factor * ENLARGEMENT))
+        enlarged = resized(with_smooth_fill(image, dead), shape_at(factor * ENLARGEMENT))
         line, boundary = merge_looks((line, boundary), look_again(enlarged, SECOND_WEIGHTS, device))
     if network.adapted is not None:
         line, boundary = _with_adapted(image, (line, boundary), factor, network, info)

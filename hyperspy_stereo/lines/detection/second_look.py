@@ -10,11 +10,13 @@ import numpy as np
 from scipy import ndimage as ndi
 from skimage.morphology import skeletonize
 
+from hyperspy_stereo.image.margins import widened
 from hyperspy_stereo.image.tiles import resized
 
 SECOND_WEIGHTS = "detector-strained-1"
 ENLARGEMENT = 1.5  # over the scale of the first look
-# Lengths are in px of the enlarged image.
+FILL_SIGMA_PX = 4.0  # of the image as it is given
+# Further lengths are in px of the enlarged image.
 CONTRAST_WINDOW_PX = 65
 MIN_LOCAL_CONTRAST = 0.1  # of the whole image's, lest blank areas become noise
 ARRAY_SIGMA_PX = 12.0  # a neighbourhood of about five lines
@@ -29,6 +31,19 @@ LOOK_ALIKE_SIGMA_PX = 3.0
 MIN_CORE_EXCESS = 0.7
 MIN_EDGE_EXCESS = 0.4
 MIN_CORE_LENGTH_PX = 60  # a shorter piece may be a straight dislocation
+
+
+def with_smooth_fill(image: np.ndarray, dead: np.ndarray) -> np.ndarray:
+    """Return an image whose `dead` areas have no streaks, which would pass for slip traces.
+
+    Streaks arise where such an area repeats the noisy pixels along its edge.
+    """
+    is_filled = widened(dead)
+    if not dead.any() or is_filled.all():
+        return image
+    nearest = ndi.distance_transform_edt(is_filled, return_distances=False, return_indices=True)
+    filled = image[tuple(nearest)]
+    return np.where(dead, ndi.gaussian_filter(filled, FILL_SIGMA_PX), filled)
 
 
 def equalise_contrast(image: np.ndarray) -> np.ndarray:

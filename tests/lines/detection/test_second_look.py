@@ -96,3 +96,15 @@ def test_the_warning_says_where_lines_may_be_traces():
 
 def test_a_map_without_boundaries_has_no_doubtful_single_lines():
     assert not DislocationMap(stripes(40)).doubtful_mask().any()
+
+
+@pytest.mark.parametrize(("seed", "angle", "period"), [(3, -35, 25), (5, 60, 33)])
+def test_blank_corners_cost_no_lines(seed, angle, period):
+    y, x = np.indices((224, 224))
+    image = np.random.default_rng(seed).normal(160, 7, x.shape)
+    for line in range(4):
+        centre = 25 + 47.5 * line + 12 * np.sin(y / period + line + seed)
+        image -= 65 * np.exp(-((x - centre) ** 2) / 8)
+    rotated = Micrograph(ndi.rotate(image, angle, order=1).astype("u1"))
+    twice, once = (detect(rotated, second_look=look).measure() for look in (True, False))
+    assert twice.total_length == pytest.approx(once.total_length, rel=0.03)
