@@ -192,6 +192,21 @@ def load_network(cls: type[DislocationNetwork], path: str | Path) -> Dislocation
         return _from_state(cls, *readers[suffix](path))
 
 
+def network_to_bytes(network: DislocationNetwork) -> bytes:
+    """Return a network without its images as an ``.npz``, to be kept within another file."""
+    arrays, meta = network_state(network)
+    if network.match is not None:
+        arrays |= match_arrays(network.match, with_images=False)
+    buffer = io.BytesIO()
+    np.savez_compressed(buffer, metadata=np.array(json.dumps(meta)), **arrays)  # type: ignore[arg-type]  # none is "allow_pickle"
+    return buffer.getvalue()
+
+
+def network_from_bytes(cls: type[DislocationNetwork], raw: bytes) -> DislocationNetwork:
+    """Undo `network_to_bytes`."""
+    return _from_state(cls, *_from_npz_bytes(raw))
+
+
 def network_state(network: DislocationNetwork) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
     """Everything a network holds: arrays by name, and metadata that JSON can write."""
     arrays = {
@@ -302,7 +317,11 @@ def _from_state(
 
 
 def _from_npz(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
-    arrays = _arrays_of(path.read_bytes())
+    return _from_npz_bytes(path.read_bytes())
+
+
+def _from_npz_bytes(raw: bytes) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
+    arrays = _arrays_of(raw)
     meta = json.loads(str(arrays.pop("metadata")))
     check_format(meta, FORMAT, VERSION)
     return arrays, meta

@@ -1,26 +1,36 @@
-"""The file in which an editor keeps its corrections, as they are made."""
+"""The file in which an editor keeps its corrections, with the lines before and after them."""
 
 from __future__ import annotations
 
+import base64
 import json
 import zlib
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
 from hyperspy_stereo.files.paths import check_format, path_to_write, whole_file
-from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.files.writing import check_writable, write_file
+from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
+from hyperspy_stereo.lines.comparing import are_same_lines, calibrated_like
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.network_files import network_from_bytes, network_to_bytes
 
 FORMAT = "hyperspy_stereo edits"
-# Positions on a pair are x and y in px of its left view. Those in a scan are x, y and maybe z in
-# the unit of its lines, and a refinement is a step without any.
-VERSIONS = {"pair": 1, "scan": 2}
+VERSION = 3
+SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 
 @dataclass(frozen=True)
 class Edit:
-    """A call of one of the editor's tools, with its positions."""
+    """A call of one of the editor's tools.
+
+    Positions on a pair are x and y in px of its left view. Those in a scan are x, y and maybe z in
+    the unit of its lines, and a refinement is a step without any.
+    """
 
     tool: str
     positions: tuple[tuple[float, ...], ...]
@@ -31,43 +41,169 @@ class Edit:
         positions = (", ".join(f"{value:g}" for value in position) for position in self.positions)
         return f"editor.{self.tool}({', '.join(f'({position})' for position in positions)})"
 
+    def scaled(self, factors: tuple[float, float, float]) -> Edit:
+        """Return the same call for lines whose x, y and z were multiplied by some factors."""
+        positions = (np.multiply(each, factors[: len(each)]) for each in self.positions)
+        return Edit(self.tool, tuple(tuple(position.tolist()) for position in positions))
+
+
+@dataclass(frozen=True)
+class Corrections:
+    """The work that an editor goes on with.
+
+    Attributes
+    ----------
+    start : DislocationNetwork
+        The lines that the edits were made on.
+    edits : sequence of Edit
+        All steps up to the last one that was made by hand.
+    corrected : DislocationNetwork or None
+        Their result; None if the file does not contain it.
+    later : sequence of Edit
+        Refinements that followed, and steps that could not be made.
+    doubt : str
+        What a user has to be told about them.
+    """
+
+    start: DislocationNetwork
+    edits: Sequence[Edit] = ()
+    corrected: DislocationNetwork | None = None
+    later: Sequence[Edit] = ()
+    doubt: str = ""
+
 
 class EditFile:
-    """The edits of one `source`, a "pair" or a "scan", which is recognised by an `image`."""
+    """The corrections of one `source`, a "pair" or a "scan". A file of anything else is refused."""
 
-    def __init__(self, path: str | Path, image: np.ndarray, source: str = "pair") -> None:
+    def __init__(self, path: str | Path, source: str) -> None:
         self.source = source
         self.path = path_to_write(path, (".json",))[0].absolute()
-        pixels = np.ascontiguousarray(np.nan_to_num(image), np.float32)
-        self._image = f"{zlib.crc32(pixels.tobytes()):08x}"
+        self._image = ""  # the fingerprint of the source
+        self._content = self._read()  # as this editor has last seen it
+        if self._content is None:
+            check_writable(self.path)
+            return
+        found = SOURCES_WITHOUT_LINES.get(self._content["version"]) or self._content.get("source")
+        if found != source:
+            raise ValueError(
+                f"The corrections in {self.path.name} were not made on a {source}: give another "
+                "file."
+            )
 
-    def read(self) -> tuple[list[Edit], bool]:
-        """Return the edits, and whether they were made on exactly this image."""
+    @property
+    def lacks_lines(self) -> bool:
+        """Whether the file has corrections, but is of a version that does not store their lines."""
+        return self._content is not None and self._content["version"] in SOURCES_WITHOUT_LINES
+
+    def has_checksum_of(self, array: np.ndarray) -> bool:
+        """Return whether a file that `lacks_lines` was made for this array."""
+        assert self._content is not None
+        values = np.ascontiguousarray(np.nan_to_num(array), np.float32)
+        return self._content.get("image") == f"{zlib.crc32(values.tobytes()):08x}"
+
+    def corrections_for(self, lines: DislocationNetwork, image: np.ndarray) -> Corrections:
+        """Return the corrections, in the calibration of the `lines` that an `image` gives now."""
+        self._image = image_fingerprint(image)
+        if (content := self._content) is None:
+            return Corrections(lines)
+        with whole_file(self.path, "file of edits"):
+            steps = [_edit_of(entry, self.source) for entry in content["edits"]]
+            if self.lacks_lines:
+                return Corrections(lines, steps, doubt=self._doubt_without_lines(lines, image))
+            start = _lines_of(content["start"])
+            corrected = _lines_of(content["corrected"])
+            n_made = range(len(steps) + 1)[content["n_made"]]
+            is_same_source = is_same_image(content["image"], self._image)
+        start, change = calibrated_like(start, lines)
+        corrected, _ = calibrated_like(corrected, lines)
+        if self.source == "scan":
+            steps = [step.scaled((change.lateral, change.lateral, change.axial)) for step in steps]
+        saved = Corrections(start, steps[:n_made], corrected, steps[n_made:])
+        if are_same_lines(start, lines):
+            return replace(saved, start=lines)
+        if not is_same_source:
+            raise ValueError(
+                f"The corrections in {self.path.name} were made on another {self.source}, or "
+                f"before this one was changed. Open the file with that {self.source}, and give "
+                f"each {self.source} a file of its own."
+            )
+        if not saved.edits:  # a refinement suits any lines
+            return Corrections(lines, later=saved.later)
+        if are_same_lines(corrected, lines):  # a cell that runs again on its own result
+            return saved
+        doubt = (
+            f"The corrections in {self.path.name} were made on other lines than these, as after a "
+            "change of the weights, the settings or the calibration. The editor has the corrected "
+            "lines of the file. To correct the new lines instead, give another file."
+        )
+        return replace(saved, doubt=doubt)
+
+    def check_unchanged(self) -> None:
+        """Refuse to go on if that would discard what someone else has written to the file."""
+        if self.path.exists() and self._read() != self._content:
+            raise ValueError(
+                f"{self.path.name} has changed since this editor opened it, probably by another "
+                "editor, whose corrections would be lost. Run the cell again to go on with them."
+            )
+
+    def write(self, corrections: Corrections) -> None:
+        """Replace the file by one with these corrections."""
+        self.check_unchanged()
+        assert corrections.corrected is not None  # an editor always knows its lines
+        steps = [*corrections.edits, *corrections.later]
+        content = {
+            "format": FORMAT,
+            "version": VERSION,
+            "source": self.source,
+            "edits": [vars(step) for step in steps],
+            "n_made": len(corrections.edits),
+            "image": self._image,
+            "start": _text_of(corrections.start),
+            "corrected": _text_of(corrections.corrected),
+        }
+        text = json.dumps(content) + "\n"
+        write_file(self.path, text)
+        self._content = json.loads(text) if steps else None
+
+    def _read(self) -> dict[str, Any] | None:
+        """Return what the file contains; None if there are no corrections to lose."""
         if not self.path.exists():
-            return [], True
+            return None
         with whole_file(self.path, "file of edits"):
             content = json.loads(self.path.read_text(encoding="utf-8-sig"))
-            check_format(content, FORMAT, max(VERSIONS.values()))
-            edits = [_edit_of(entry, content["version"]) for entry in content["edits"]]
-            is_same_image = content["image"] == self._image
-        if edits and content["version"] != VERSIONS[self.source]:
-            raise ValueError(
-                f"The corrections in {self.path.name} were not made on a {self.source}: give "
-                "another file."
-            )
-        return edits, is_same_image or not edits
+            check_format(content, FORMAT, VERSION)
+            return content if content["edits"] else None
 
-    def write(self, edits: list[Edit]) -> None:
-        """Replace the file by one with these edits."""
-        content = {"format": FORMAT, "version": VERSIONS[self.source], "image": self._image}
-        write_file(
-            self.path, json.dumps(content | {"edits": [vars(edit) for edit in edits]}) + "\n"
+    def _doubt_without_lines(self, lines: DislocationNetwork, image: np.ndarray) -> str:
+        """Say what is assumed in repeating the positions of a file that has nothing else."""
+        if self.source == "scan":
+            step = f"{lines.view_geometry.scan_step:g} {lines.units}"
+            assumption = f"They are right if they were made with this scan step, {step}"
+        elif self.has_checksum_of(image):
+            assumption = "They are right if they were made with the same weights and settings"
+        else:
+            assumption = (
+                "They were made on another image, or before it was changed, and are right only "
+                "with that image and the same weights and settings"
+            )
+        return (
+            f"{self.path.name} does not contain the lines that its corrections were made on. "
+            f"{assumption}; if not, open the file with those. Check the result: the next "
+            "correction stores the lines in the file."
         )
 
 
-def _edit_of(entry: dict, version: int) -> Edit:
+def _edit_of(entry: dict[str, Any], source: str) -> Edit:
     positions = tuple(tuple(map(float, position)) for position in entry["positions"])
-    allowed = {2} if version == VERSIONS["pair"] else {2, 3}
+    allowed = {2} if source == "pair" else {2, 3}
     if not set(map(len, positions)) <= allowed:
         raise ValueError(f"{list(positions)} are no positions")
     return Edit(str(entry["tool"]), positions)
+
+
+def _text_of(lines: DislocationNetwork) -> str:
+    return base64.b64encode(network_to_bytes(lines)).decode("ascii")
+
+
+def _lines_of(text: str) -> DislocationNetwork:
+    return network_from_bytes(DislocationNetwork, base64.b64decode(text))

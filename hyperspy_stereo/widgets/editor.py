@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
@@ -12,6 +12,7 @@ import numpy as np
 from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.lines.comparing import are_same_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
@@ -28,7 +29,7 @@ from hyperspy_stereo.widgets.cell_output import (
     in_red,
     running_cell,
 )
-from hyperspy_stereo.widgets.edit_file import Edit, EditFile
+from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 
 AnyEditor = TypeVar("AnyEditor", bound="Editor")
 COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew
@@ -42,6 +43,14 @@ class Tool(NamedTuple):
     n_positions: int
 
 
+class Step(NamedTuple):
+    """An edit, the lines before it, and those that the last correction by hand had left."""
+
+    edit: Edit
+    before: DislocationNetwork
+    by_hand_before: DislocationNetwork
+
+
 class Editor(LastingPanel):
     """Base of the panels that correct lines. Each of its `_tools` is a method of that name."""
 
@@ -53,46 +62,80 @@ class Editor(LastingPanel):
         self._maker = maker
         self._edits: list[Edit] = []
         self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
-        self._before: list[DislocationNetwork] = []  # each of the edits
+        self._made: list[Step] = []  # the edits that this editor has carried out itself
+        self._start = lines
+        # Refinements that follow are not stored but repeated, so that they follow the crystal.
+        self._corrected_by_hand = lines
+        self._n_final = 0  # edits whose result is known only from the file
+        self._why_final = ""
+        self._needs_file = False  # whether the edits would give other lines without it
         self._file: EditFile | None = None
         self._copies: list[DisplayHandle] = []
         self._later = Latest()
 
-    def _take_up(self, file: EditFile) -> None:
-        """Repeat the corrections of a file, and write to it from then on."""
-        edits, is_same_image = file.read()
-        for edit in edits:
+    def _take_up(self, file: EditFile, saved: Corrections, given: DislocationNetwork) -> None:
+        """Go on with the corrections of a file, which may not be of the `given` lines."""
+        for edit in [*saved.edits, *saved.later]:
             if len(edit.positions) != self._tools.get(edit.tool, Tool("", -1)).n_positions:
                 raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
+        if saved.corrected is None:
+            refusals = self._repeat(saved.edits)
+        else:
+            self._restore(saved.edits, saved.corrected)
+            # Positions that have once fitted no line would now mean another one.
+            self._unused = [edit for edit in saved.later if edit.positions]
+            refusals = self._repeat([edit for edit in saved.later if not edit.positions])
+        doubts = [saved.doubt] if saved.doubt else []
+        if self._unused:
+            codes = ", ".join(edit.code for edit in self._unused)
+            fact = f"Not applied, but kept in {file.path.name}: {codes}."
+            doubts.append(" ".join([fact, *dict.fromkeys(refusals)]))
+        log = WarningLog()
+        for doubt in doubts:
+            warnings.warn(doubt, AlignmentWarning, stacklevel=5)
+        log.added_to(self.lines, "edit")
+        self._file = file
+        self._needs_file |= saved.start is not given
+        if not saved.edits and not saved.later:
+            self._keep([], self._start)
+
+    def _repeat(self, edits: Sequence[Edit]) -> list[str]:
+        """Make some steps; set aside those that are refused, and return why they were."""
+        refusals = []
+        for number, edit in enumerate(edits):
             try:
                 getattr(self, edit.tool)(*edit.positions)
-            except ValueError:
+            except ValueError as refusal:
+                refusals.append(str(refusal))
+                if not edit.positions:  # all later positions mean the lines that it would give
+                    self._unused += edits[number:]
+                    break
                 self._unused.append(edit)
-        problems = [] if is_same_image else ["were made on another image, or before it was changed"]
-        if self._unused:
-            problems.append(
-                f"include {len(self._unused)} that fit no line now, and stay in the file"
-            )
-        log = WarningLog()
-        if problems:
-            warnings.warn(
-                f"The corrections in {file.path.name} {'; they '.join(problems)}. Check the "
-                f"result, or give each {file.source} a file of its own.",
-                AlignmentWarning,
-                stacklevel=5,
-            )
-        if problems or edits:
-            log.added_to(self.lines, "edit")
-        self._file = file
-        if not edits:
-            file.write([])  # a folder that cannot be written shows now, and not after the work
+        return refusals
+
+    def _restore(self, edits: Sequence[Edit], corrected: DislocationNetwork) -> None:
+        """Arrive at the `corrected` lines, if possible by their steps, which can then be undone."""
+        refusals = self._repeat(edits)
+        self._unused = []
+        if not refusals and are_same_lines(self.lines, corrected):
+            return
+        self._edits = list(edits)
+        self.lines = self._corrected_by_hand = corrected
+        self._n_final, self._needs_file = len(edits), True
+        self._why_final = refusals[0] if refusals else "They give other lines than they did."
+        self._refresh()
 
     def undo(self: AnyEditor) -> AnyEditor:
         """Undo the last correction."""
-        if not self._before:
+        if not self._edits:
             raise ValueError("There is nothing to undo.")
-        self._keep(self._edits[:-1])
-        self.lines = self._before.pop()
+        if len(self._edits) == self._n_final:
+            raise ValueError(
+                "These lines are those of the file. Its steps cannot be undone, because they "
+                f"cannot be repeated. {self._why_final}"
+            )
+        self._keep(self._edits[:-1], self._made[-1].by_hand_before)
+        self.lines = self._made.pop().before
         self._refresh()
         return self
 
@@ -101,24 +144,29 @@ class Editor(LastingPanel):
     ) -> AnyEditor:
         """Go on with the `lines` that a tool has made."""
         edit = Edit(tool, tuple(tuple(np.asarray(each, float).tolist()) for each in positions))
-        self._keep([*self._edits, edit])
         if positions:  # a step without any is not made by hand, and has a record of its own
             lines.note_edit(edit.code)
-        self._before.append(self.lines)
+        elif edit in self._unused:
+            self._unused.remove(edit)
+        step = Step(edit, self.lines, self._corrected_by_hand)
+        self._keep([*self._edits, edit], lines if positions else self._corrected_by_hand)
+        self._made.append(step)
         self.lines = lines
         self._refresh()
         return self
 
-    def _keep(self, edits: list[Edit]) -> None:
+    def _keep(self, edits: list[Edit], by_hand: DislocationNetwork) -> None:
         """Write the corrections first: one that is shown is then never lost."""
         if self._file is not None:
-            self._file.write([*edits, *self._unused])
-        self._edits = edits
+            n_made = max((n for n, edit in enumerate(edits, 1) if edit.positions), default=0)
+            later = [*edits[n_made:], *self._unused]
+            self._file.write(Corrections(self._start, edits[:n_made], by_hand, later))
+        self._edits, self._corrected_by_hand = edits, by_hand
 
     def _uses_of(self, tool: str) -> list[tuple[DislocationNetwork, np.ndarray]]:
         """Return for each use of a tool the lines before it, and its first position."""
-        steps = zip(self._before, self._edits, strict=True)
-        return [(lines, np.array(edit.positions[0])) for lines, edit in steps if edit.tool == tool]
+        uses = (step for step in self._made if step.edit.tool == tool)
+        return [(step.before, np.array(step.edit.positions[0])) for step in uses]
 
     @property
     def history(self) -> list[str]:
@@ -128,6 +176,10 @@ class Editor(LastingPanel):
     @property
     def code(self) -> str:
         """Code that repeats the corrections."""
+        if self._file is not None and self._needs_file:
+            call = self._maker.removesuffix(")")
+            separator = "" if call.endswith("(") else ", "
+            return f"editor = {call}{separator}path={str(self._file.path)!r})"
         return "\n".join([f"editor = {self._maker}", *self.history])
 
     def _refresh(self) -> None:

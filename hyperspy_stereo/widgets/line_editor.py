@@ -23,7 +23,7 @@ from hyperspy_stereo.warning_classes import (
 from hyperspy_stereo.widgets.cell_output import (
     in_red,
 )
-from hyperspy_stereo.widgets.edit_file import EditFile
+from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
@@ -74,14 +74,16 @@ class LineEditor(Editor):
         maker: str,
         path: str | Path | None = None,
     ) -> None:
-        super().__init__(lines, maker)
+        file = None if path is None else EditFile(path, "pair")
+        saved = Corrections(lines) if file is None else file.corrections_for(lines, views.images[0])
+        super().__init__(saved.start, maker)
         self._pair, self._views = pair, views
         self._clicks: list[tuple[float, float]] = []
         self._shown_view = 0
         self._canvas = EditorCanvas(views.images, lines.pixel_size, lines.units)
         self.figure = self._canvas.figure
-        if path is not None:
-            self._take_up(EditFile(path, views.images[0]))
+        if file is not None:
+            self._take_up(file, saved, lines)
         self._refresh()
 
     # Corrections -----------------------------------------------------------------------------

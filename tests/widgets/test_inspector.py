@@ -159,7 +159,7 @@ def test_the_file_repeats_corrections_and_the_refinement(scan, lines, longest, t
     path, foil = tmp_path / "edits.json", scan.deepcopy().calibrate_crystal("Ni").foil_orientation
     first = scan.inspect(lines, path, foil)
     first.cut(points_of(first, longest)[-12]).refine()
-    assert json.loads(path.read_text())["version"] == 2
+    assert json.loads(path.read_text())["version"] == 3
     assert first.lines.metadata.Stereo.edits == first.history[:1]
     assert first.widget is not None
     assert first._panel.proof.value[:4] == b"\x89PNG"
@@ -168,8 +168,8 @@ def test_the_file_repeats_corrections_and_the_refinement(scan, lines, longest, t
     np.testing.assert_allclose(second.lines.points, first.lines.points, atol=1e-6)
     assert second.delete(points_of(second, 0)[5]).lines.match is None
     assert second.undo().lines.match is not None
-    with pytest.warns(AlignmentWarning, match="give each scan a file"):
-        scan.inspect(lines.keep(lines.line_index != longest), path)
+    with pytest.warns(AlignmentWarning, match="calibrate_crystal"):
+        assert scan.inspect(lines, path).history == first.history[:1]
 
 
 def test_the_file_of_a_pair_is_refused_and_left_alone(scan, lines, tmp_path):

@@ -25,7 +25,7 @@ MIN_DEPTH_OFFSET = 0.1
 
 
 class Evidence:
-    """A scan, read once. Lengths are in the unit of the `lines`, and images in its frame.
+    """A calibrated scan, read once. Lengths are in the unit of the `lines`, images in its frame.
 
     Attributes
     ----------
@@ -38,11 +38,9 @@ class Evidence:
     def __init__(
         self, scan: Diffraction4DStereo, lines: DislocationNetwork, show_progressbar: bool | None
     ) -> None:
-        _check_lines(scan, lines)
         step = lines.view_geometry.scan_step
         points = lines.view_geometry.upright(lines.points)
         with stages(STAGES, "Ready to inspect", checks.wanted(show_progressbar)) as job:
-            _calibrate_as(scan, lines)
             job.begin("Detecting the cores")
             cores = light_field.scan_cores(scan, "auto", None, step)
             job.begin("Refocusing")
@@ -80,7 +78,8 @@ class Evidence:
         return self._in_focus[row]
 
 
-def _check_lines(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
+def check_lines(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
+    """Refuse what cannot be the lines of a scan of this shape."""
     if not isinstance(lines, DislocationNetwork):
         raise TypeError(f"lines is a {type(lines).__name__}: give what s.reconstruct() returns.")
     if lines.geometry != "tiltless" or lines.scan_shape is None:
@@ -95,14 +94,16 @@ def _check_lines(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
         )
 
 
-def _calibrate_as(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
+def calibrate_as(
+    scan: Diffraction4DStereo, lines: DislocationNetwork, show_progressbar: bool | None
+) -> None:
     """Calibrate a scan that was loaded anew, with what its lines recorded of it."""
     recorded, has = lines.metadata.get_item, scan.metadata.has_item
     if not has(scan_state.DISC):
         angle = (
             None if has(scan_state.CONVERGENCE_ANGLE) else recorded(scan_state.CONVERGENCE_ANGLE)
         )
-        scan.calibrate_disc(angle, show_progressbar=False)
+        scan.calibrate_disc(angle, show_progressbar=show_progressbar)
     calibrating.renew_cleaning(scan, False)
     if not has("Stereo.kikuchi_azimuth"):
         calibrating.measure_kikuchi(scan, False)

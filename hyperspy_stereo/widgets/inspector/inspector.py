@@ -18,9 +18,10 @@ from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plai
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.warning_classes import WarningLog
 from hyperspy_stereo.widgets.cell_output import variable_name
-from hyperspy_stereo.widgets.edit_file import EditFile
+from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
-from hyperspy_stereo.widgets.inspector.evidence import Evidence
+from hyperspy_stereo.widgets.inspector import origin
+from hyperspy_stereo.widgets.inspector.evidence import Evidence, calibrate_as, check_lines
 from hyperspy_stereo.widgets.inspector.panel import Panel
 
 if TYPE_CHECKING:
@@ -69,17 +70,28 @@ class Inspector(Editor):
     ) -> None:
         arguments = [] if lines is None else [variable_name(lines, "lines")]
         arguments += [] if foil is None else [f"foil={variable_name(foil, 'foil')}"]
+        file = None if path is None else EditFile(path, "scan")
         if lines is None:
             lines = scan.reconstruct(show_progressbar=show_progressbar)
-        super().__init__(lines, f"{variable_name(scan, 's')}.inspect({', '.join(arguments)})")
+        check_lines(scan, lines)
+        calibrate_as(scan, lines, show_progressbar)
+        bright_field = origin.bright_field_of(scan)
+        if file is None:
+            saved = Corrections(lines)
+        elif file.lacks_lines:
+            earlier = origin.lines_of_earlier_file(file, scan, lines, show_progressbar)
+            saved = file.corrections_for(earlier, bright_field)
+        else:
+            saved = file.corrections_for(lines, bright_field)
+        start = saved.start
+        super().__init__(start, f"{variable_name(scan, 's')}.inspect({', '.join(arguments)})")
         self._scan, self._foil, self._show_progressbar = scan, foil, show_progressbar
-        self._evidence = Evidence(scan, lines, show_progressbar)
+        self._evidence = Evidence(scan, start, show_progressbar)
+        origin.check_same_scan(start, bright_field, self._evidence.cores)
         self._panel: Panel | None = None
-        self.selected = int(lines.line_lengths.argmax()) if lines.n_lines else None
-        if path is not None:
-            # What tells these lines from others, and is the same on every computer.
-            sizes = np.append(scan.data.shape, np.bincount(lines.line_index))
-            self._take_up(EditFile(path, sizes, "scan"))
+        self.selected = int(start.line_lengths.argmax()) if start.n_lines else None
+        if file is not None:
+            self._take_up(file, saved, lines)
 
     def select(self, line: int | None) -> Inspector:
         """Show the line of a number in all panes; None shows none."""
@@ -125,6 +137,8 @@ class Inspector(Editor):
 
     def refine(self, show_progressbar: bool | None = None) -> Inspector:
         """Fit the lines to the scan, as ``s.refine(lines)`` does."""
+        if self._file is not None:
+            self._file.check_unchanged()  # before the fit, which takes long
         show = self._show_progressbar if show_progressbar is None else show_progressbar
         return self._changed("refine", self._scan.refine(self.lines, self._foil, show))
 

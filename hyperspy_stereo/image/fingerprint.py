@@ -1,0 +1,29 @@
+"""A few hundred bytes by which an image is recognised, whatever its gain, offset or type."""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy import ndimage
+
+DETAIL_SIGMAS_PX = (0.7, 3.0)  # slower changes are shared by all images of one microscope
+MAX_SAMPLES = 64  # along each side
+MIN_AGREEMENT = 0.8  # fraction of the samples; unrelated images agree in 0.45 to 0.6
+
+
+def image_fingerprint(image: np.ndarray) -> str:
+    """Return the shape of an image, and which of some pixels are brighter than their surround."""
+    values = np.nan_to_num(np.asarray(image, np.float32))
+    fine, coarse = (ndimage.gaussian_filter(values, sigma) for sigma in DETAIL_SIGMAS_PX)
+    row_step, column_step = -(-np.array(values.shape) // MAX_SAMPLES)
+    is_bright = (fine > coarse)[::row_step, ::column_step]
+    return f"{values.shape[0]}x{values.shape[1]} {np.packbits(is_bright).tobytes().hex()}"
+
+
+def is_same_image(first: str, second: str) -> bool:
+    """Return whether two fingerprints are those of one image."""
+    first_shape, first_samples = first.split()
+    second_shape, second_samples = second.split()
+    if first_shape != second_shape:
+        return False
+    n_different = (int(first_samples, 16) ^ int(second_samples, 16)).bit_count()
+    return n_different <= (1 - MIN_AGREEMENT) * 4 * len(first_samples)  # 4 in a hexadecimal digit

@@ -1,0 +1,103 @@
+"""Whether lines belong to a scan, and which lines a file that has only positions was made on."""
+
+from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.geometry.affine import apply_affine
+from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
+from hyperspy_stereo.lines.density import has_fitted_thickness
+from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.warning_classes import AlignmentWarning, WarningLog
+from hyperspy_stereo.widgets.edit_file import EditFile
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+
+MIN_CORE_PROBABILITY = 0.3  # within a voxel of a point, at any depth
+MIN_FRACTION_ON_CORES = 0.8  # of the points; in a dense foil, up to 0.7 are by chance
+# The default weights and the last commit of the files that do not contain their lines.
+EARLIER_WEIGHTS = "light-field-3"
+EARLIER_COMMIT = "efe3052"
+
+
+def bright_field_of(scan: Diffraction4DStereo) -> np.ndarray:
+    """Return the counts in the disc of a calibrated scan, whose noise is that scan's alone."""
+    cleaning = scan_state.cleaning(scan)
+    if cleaning.bright_field is None:  # calibrated by an early version
+        return np.asarray(scan.data.sum(axis=(2, 3)))
+    return cleaning.in_order(cleaning.bright_field)
+
+
+def check_same_scan(lines: DislocationNetwork, bright_field: np.ndarray, cores: ScanCores) -> None:
+    """Refuse lines that are of another scan, and warn of those that may be."""
+    overview = lines.scan_overview  # of files, only .npz keeps it
+    if overview is not None and is_same_image(
+        image_fingerprint(overview.dose), image_fingerprint(bright_field)
+    ):
+        return
+    fraction = _fraction_on_cores(lines, cores)
+    are_shown = fraction >= MIN_FRACTION_ON_CORES
+    if overview is None and are_shown:
+        return
+    if overview is not None and not are_shown:
+        raise ValueError(
+            f"The lines were found in another scan: its image differs, and this one shows only "
+            f"{fraction:.0%} of their length. Give the lines of s.reconstruct() on this scan."
+        )
+    fact = f"This scan shows only {fraction:.0%} of the length of the lines"
+    if are_shown:
+        fact = "This scan shows the lines, but its image is not the one that they were found in"
+    message = f"{fact}: check that they are not of another scan."
+    warnings.warn(message, AlignmentWarning, stacklevel=4)
+
+
+def lines_of_earlier_file(
+    file: EditFile, scan: Diffraction4DStereo, lines: DislocationNetwork, progress: bool | None
+) -> DislocationNetwork:
+    """Return the lines for a file that `lacks_lines`: the given ones, or those traced as then."""
+
+    def fits(candidate: DislocationNetwork) -> bool:
+        return file.has_checksum_of(np.append(scan.data.shape, np.bincount(candidate.line_index)))
+
+    if fits(lines):
+        return lines
+    settings = lines.provenance.get("Stereo", {}).get("Reconstruction", {})
+    limits = {name: settings[name] for name in ("min_confidence", "min_length") if name in settings}
+    earlier = scan.reconstruct(show_progressbar=progress, weights=EARLIER_WEIGHTS, **limits)
+    name = file.path.name
+    if not fits(earlier):
+        raise ValueError(
+            f"The corrections in {name} were made on other lines or on another scan, and the file "
+            "does not contain those lines. It is left as it is. If you saved them, give them: "
+            f'DislocationNetwork.load("lines.npz"). If not, install the commit {EARLIER_COMMIT} '
+            "of hyperspy_stereo in another environment (git checkout "
+            f"{EARLIER_COMMIT}; pip install .), run the same cell there, and keep its result by "
+            'editor.lines.save("corrected.npz"). Load that here, and inspect it with a new file.'
+        )
+    log = WarningLog()
+    warnings.warn(
+        f"The corrections in {name} were made on other lines than these. The inspector has those "
+        f'lines, traced again with the weights "{EARLIER_WEIGHTS}". To correct the new lines '
+        "instead, give another file.",
+        AlignmentWarning,
+        stacklevel=4,
+    )
+    if lines.foil_thickness_error is not None and not has_fitted_thickness(lines):
+        earlier.set_foil_thickness(lines.foil_thickness, lines.foil_thickness_error)
+    return log.added_to(earlier, "edit")
+
+
+def _fraction_on_cores(lines: DislocationNetwork, cores: ScanCores) -> float:
+    if lines.n_lines == 0:
+        return 1.0
+    presence = ndimage.maximum_filter(cores.cores.probability.sum(axis=0), 3)
+    x, y = apply_affine(cores.to_voxels, lines.view_geometry.upright(lines.points)[:, :2]).T
+    at_points = ndimage.map_coordinates(presence, [y, x], order=1, mode="nearest")
+    return float((at_points > MIN_CORE_PROBABILITY).mean())

@@ -1,0 +1,117 @@
+"""The corrections of a scan stay with the lines that they were made on."""
+
+import json
+import warnings
+import zlib
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo import AlignmentWarning, DislocationNetwork
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
+from hyperspy_stereo.lines.light_field.corrections import traces_of
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+
+@pytest.fixture(scope="module")
+def whole():
+    return load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1)
+
+
+@pytest.fixture(scope="module")
+def scan(whole):
+    return whole.inav[56:104, 56:104]
+
+
+@pytest.fixture(scope="module")
+def lines(scan):
+    return scan.reconstruct(weights="light-field-3")
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "edits.json"
+
+
+def middle(lines, number):
+    points = traces_of(lines)[number].points
+    return points[len(points) // 2]
+
+
+def write_version_2(path, scan, lines):
+    sizes = np.append(scan.data.shape, np.bincount(lines.line_index)).astype(np.float32)
+    content = {
+        "format": "hyperspy_stereo edits",
+        "version": 2,
+        "image": f"{zlib.crc32(sizes.tobytes()):08x}",
+        "edits": [{"tool": "delete", "positions": [middle(lines, 0)[:2].tolist()]}],
+    }
+    path.write_text(json.dumps(content))
+
+
+def test_a_fingerprint_survives_gain_and_tells_noise_apart():
+    first, second = np.random.default_rng(0).normal(np.arange(150), 3, (2, 70, 150))
+    same, other, part = map(image_fingerprint, (np.rint(40 * first + 7), second, first[1:]))
+    assert is_same_image(image_fingerprint(first), same)
+    assert not is_same_image(same, other)
+    assert not is_same_image(same, part)
+
+
+@pytest.mark.parametrize(
+    "change", [{"pixel_size": 2.4}, {"units": "µm"}, {"stereo_angle": 5.0}], ids=str
+)
+def test_corrections_follow_a_corrected_calibration(scan, lines, path, change):
+    at = middle(lines, 1)
+    first = scan.inspect(lines, path).delete(middle(lines, 0)).drag(at, at + np.array([0, 0, 30]))
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", AlignmentWarning)
+        second = scan.inspect(lines.rescale(**change), path)
+    wanted = first.lines.rescale(**change)
+    assert second.lines.units == wanted.units
+    np.testing.assert_allclose(second.lines.points[:, :2], wanted.points[:, :2])
+    np.testing.assert_allclose(middle(second.lines, 1), middle(wanted, 1), rtol=1e-3)  # dragged
+    assert second.undo().undo().lines.n_lines == lines.n_lines
+
+
+def test_new_weights_leave_the_corrected_lines_as_they_are(scan, lines, path):
+    first = scan.inspect(lines, path).delete(middle(lines, 2))
+    with pytest.warns(AlignmentWarning, match="made on other lines"):
+        second = scan.inspect(scan.reconstruct(weights="light-field-2"), path)
+    np.testing.assert_array_equal(second.lines.points, first.lines.points)
+    assert "made on other lines" in second.lines.metadata.Stereo.warnings[-1]
+    assert second.widget is not None
+    assert second._picture()[:4] == b"\x89PNG"
+
+
+def test_lines_and_files_of_another_scan_are_noticed(whole, scan, lines, path, tmp_path):
+    other = whole.inav[:48, :48]
+    with pytest.raises(ValueError, match="found in another scan"):
+        other.inspect(lines)
+    without_images = DislocationNetwork.load(lines.save(tmp_path / "lines.csv"))
+    with pytest.warns(AlignmentWarning, match="another scan"):
+        other.inspect(without_images)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", AlignmentWarning)
+        scan.inspect(without_images, path).delete(middle(lines, 0))
+    with pytest.raises(ValueError, match="made on another scan"):
+        other.inspect(path=path)
+
+
+def test_a_file_of_version_2_gets_the_lines_of_its_weights(scan, lines, path):
+    write_version_2(path, scan, lines)
+    with pytest.warns(AlignmentWarning, match="with this scan step, 3 nm"):
+        wanted = scan.inspect(lines, path).lines
+    assert wanted.n_lines == lines.n_lines - 1
+    with pytest.warns(AlignmentWarning, match="traced again"):
+        editor = scan.inspect(lines.keep(lines.line_index > 0), path)
+    np.testing.assert_allclose(editor.lines.points, wanted.points, atol=1e-3)
+
+
+def test_a_file_of_version_2_whose_lines_are_gone_says_how_to_get_them(scan, lines, path):
+    write_version_2(path, scan, lines.keep(lines.line_index > 0))
+    text = path.read_text()
+    with pytest.raises(ValueError, match="commit efe3052"):
+        scan.inspect(lines, path)
+    assert path.read_text() == text
