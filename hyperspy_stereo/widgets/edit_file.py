@@ -15,9 +15,9 @@ import numpy as np
 from hyperspy_stereo.files.paths import check_format, path_to_write, whole_file
 from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.lines.comparing import are_same_lines, calibrated_like
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.network_files import network_from_bytes, network_to_bytes
+from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
 VERSION = 3

@@ -12,7 +12,6 @@ import numpy as np
 from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.lines.comparing import are_same_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
@@ -30,6 +29,7 @@ from hyperspy_stereo.widgets.cell_output import (
     running_cell,
 )
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.stored_lines import are_same_lines
 
 AnyEditor = TypeVar("AnyEditor", bound="Editor")
 COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew

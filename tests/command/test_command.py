@@ -12,8 +12,10 @@ from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.command.job import Job
 from hyperspy_stereo.command.job_table import read_job_table
+from hyperspy_stereo.command.outputs import save_figure
 from hyperspy_stereo.datasets import stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.plotting.style import new_figure
 from hyperspy_stereo.simulation.files import write_mib
 
 TABLE = """name,left,right,angle,pixel,align
@@ -133,7 +135,7 @@ def test_a_scan_gives_what_python_gives_and_its_image_and_calibration(counts, tm
 def test_a_foil_without_lines_is_a_result(counts, tmp_path, capsys, more):
     mean = np.broadcast_to(counts.mean(axis=(0, 1)), (32, 32, *counts.shape[2:]))
     np.save(tmp_path / "scan.npy", np.random.default_rng(0).poisson(mean).astype(np.uint8))
-    (tmp_path / "refocused.png").write_text("of an earlier scan")
+    save_figure(new_figure(1, 1).add_subplot().figure, tmp_path / "refocused.png")  # stale
     options = ["--alpha", "60", "--defocus-sign", "1", "--out", str(tmp_path), *more]
     assert main(["scan", str(tmp_path / "scan.npy"), *options]) == 0
     assert " 0 lines" in capsys.readouterr().out

@@ -64,7 +64,7 @@ def loaded_or_told(path, raw):
 @given(points, texts)
 def test_a_network_comes_back(folder, suffix, xyz, units):
     network = DislocationNetwork(xyz, np.arange(len(xyz)) // 3, np.abs(xyz[:, 0]), units=units)
-    np.testing.assert_equal(content(load(network.save(folder / f"a{suffix}"))), content(network))
+    np.testing.assert_equal(content(load(network.save(folder / f"n{suffix}"))), content(network))
 
 
 @pytest.mark.parametrize("suffix", [".csv", ".vtp"])
