@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import check_format, path_to_read, path_to_write, whole_file
 from hyperspy_stereo.files.tables import table_text
 from hyperspy_stereo.files.text_table import TextTable
@@ -161,6 +162,7 @@ VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool = True) -> Path:
     """Write a network to a file."""
     path, suffix = path_to_write(path, SUFFIXES, overwrite)
+    kinds.LINES.check_target(path)
     arrays, meta = network_state(network)
     if network.match is not None:
         arrays |= match_arrays(network.match, with_images=suffix == ".npz")
@@ -191,6 +193,21 @@ def load_network(cls: type[DislocationNetwork], path: str | Path) -> Dislocation
     readers = {".npz": _from_npz, ".csv": _from_csv, ".vtp": _from_vtp}
     with whole_file(path, "network file written by DislocationNetwork.save"):
         return _from_state(cls, *readers[suffix](path))
+
+
+def network_to_bytes(network: DislocationNetwork) -> bytes:
+    """Return a network without its images as an ``.npz``, to be kept within another file."""
+    arrays, meta = network_state(network)
+    if network.match is not None:
+        arrays |= match_arrays(network.match, with_images=False)
+    buffer = io.BytesIO()
+    np.savez_compressed(buffer, metadata=np.array(json.dumps(meta)), **arrays)  # type: ignore[arg-type]  # none is "allow_pickle"
+    return buffer.getvalue()
+
+
+def network_from_bytes(cls: type[DislocationNetwork], raw: bytes) -> DislocationNetwork:
+    """Undo `network_to_bytes`."""
+    return _from_state(cls, *_from_npz_bytes(raw))
 
 
 def network_state(network: DislocationNetwork) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
@@ -305,7 +322,11 @@ def _from_state(
 
 
 def _from_npz(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
-    arrays = _arrays_of(path.read_bytes())
+    return _from_npz_bytes(path.read_bytes())
+
+
+def _from_npz_bytes(raw: bytes) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
+    arrays = _arrays_of(raw)
     meta = json.loads(str(arrays.pop("metadata")))
     check_format(meta, FORMAT, VERSION)
     return arrays, meta
