@@ -19,7 +19,7 @@ from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.kept_disc import follow_crop
-from hyperspy_stereo.scan.cleaning.stage import Cleaning, CleanScan
+from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.direct_reading import untouched_file
@@ -31,10 +31,12 @@ ENERGY_LIMITS_KEV = (20.0, 3000.0)
 DISC, CLEANING, CRYSTAL = "Stereo.Disc", "Stereo.Cleaning", "Stereo.Crystal"
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
 SERPENTINE_CUT = (
-    "This is a serpentine scan that was cropped along x or binned, which mixes positions from both "
-    "ends of its rows. Reverse the rows of the whole scan first, "
-    "s.data[1::2] = s.data[1::2, ::-1], and call calibrate_disc() again."
+    "This is a serpentine scan that was cropped along {0} or binned, which mixes positions from "
+    "both ends of its {1}. Reverse the {1} of the whole scan first, {2}, and call calibrate_disc() "
+    "again."
 )
+ROWS_CUT = SERPENTINE_CUT.format("x", "rows", "s.data[1::2] = s.data[1::2, ::-1]")
+COLUMNS_CUT = SERPENTINE_CUT.format("y", "columns", "s.data[:, 1::2] = s.data[::-1, 1::2]")
 
 
 def complete(signal) -> None:
@@ -367,10 +369,11 @@ def _carry_cleaning(source, sliced, taken: tuple) -> None:
         write_cleaning(sliced, found.without_maps())
         return
     write_cleaning(sliced, found.part(taken))
-    columns = np.arange(source.data.shape[1])[taken[1]]
-    is_symmetric = (columns + columns[::-1] == source.data.shape[1] - 1).all()
-    if found.reversed_rows is not None and not is_symmetric:
-        write(sliced, misread=SERPENTINE_CUT)
+    if found.is_serpentine:
+        axis = 0 if found.reversed_rows is None else 1
+        kept = np.arange(source.data.shape[axis])[taken[axis]]
+        if (kept + kept[::-1] != source.data.shape[axis] - 1).any():
+            write(sliced, misread=COLUMNS_CUT if axis == 0 else ROWS_CUT)
 
 
 def _carry_binned_cleaning(source, binned, factors: np.ndarray) -> None:
@@ -382,8 +385,8 @@ def _carry_binned_cleaning(source, binned, factors: np.ndarray) -> None:
         found = changed(found, spike_ceiling=found.spike_ceiling * n_summed)
     shape = binned.data.shape[:-2]
     if found.dose is not None and found.bright_field is not None and shape != found.dose.shape:
-        if found.reversed_rows is not None:
-            write(binned, misread=SERPENTINE_CUT)
+        if found.is_serpentine:
+            write(binned, misread=COLUMNS_CUT if found.reversed_rows is None else ROWS_CUT)
         dose = resize_local_mean(np.nan_to_num(found.dose), shape).round(6)
         dose[resize_local_mean(1.0 * np.isnan(found.dose), shape) > 1e-6] = np.nan
         vacuum = (

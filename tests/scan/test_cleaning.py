@@ -255,3 +255,71 @@ def test_the_cleaning_follows_crops_binning_and_files(tmp_path):
     again = hs.load(tmp_path / "scan.hspy", lazy=True)
     assert notes(again) == notes(scan)
     assert contrast_error(again, specimen=specimen)[0] < 0.04
+
+
+def test_a_scan_that_winds_along_its_columns_is_put_in_order():
+    with pytest.warns(UserWarning, match="every second column"):
+        scan = calibrated(put(np.s_[:, 1::2], COUNTS[::-1, 1::2]))
+    assert contrast_error(scan)[0] < 0.04
+    assert contrast_error(scan.inav[3:, :], specimen=SPECIMEN[:, 3:])[0] < 0.04
+    with pytest.raises(ValueError, match="Reverse the columns"):
+        contrast_error(scan.inav[:, 5:])
+
+
+def textured(seed):
+    """Return expected counts in which each quarter of the disc shows a texture of its own."""
+    noise = np.random.default_rng(seed).normal(size=(*SHAPE, 2, 2))
+    quarters = 1 + 0.8 * ndimage.gaussian_filter(noise, (1.5, 1.5, 0, 0))
+    return np.kron(quarters, np.ones((SIZE // 2, SIZE // 2))) * (0.6 * DISC + 1.0)
+
+
+TEXTURED = textured(9)
+# Expected counts, the crop that is advised, and the rows and columns that are added at either end.
+FLYBACKS = {
+    "on the way": (np.hstack([TEXTURED, TEXTURED[:, [30, 20, 10]]]), ":40, :", ((0, 0), (0, 3))),
+    "smeared": (np.hstack([TEXTURED.mean(1, keepdims=True), TEXTURED]), "1:, :", ((0, 0), (1, 0))),
+    "parked": (np.hstack([TEXTURED, TEXTURED[:, [0] * 5]]), ":40, :", ((0, 0), (0, 5))),
+    "of the frame": (np.vstack([TEXTURED, TEXTURED[[24, 12]]]), ":, :36", ((0, 2), (0, 0))),
+}
+
+
+@pytest.mark.parametrize("name", FLYBACKS)
+def test_frames_of_the_flyback_copy_their_neighbours(name):
+    expected, crop, (rows, columns) = FLYBACKS[name]
+    with pytest.warns(UserWarning, match=rf"flyback.*s\.inav\[{crop}\]"):
+        scan = calibrated(np.random.default_rng(1).poisson(expected))
+    image = scan.virtual_stereo("light field", direction=0.0, rotation=0.0).data.sum(axis=0)
+    sound = image[rows[0] :, columns[0] :][: SHAPE[0], : SHAPE[1]]
+    np.testing.assert_allclose(image, np.pad(sound, (rows, columns), mode="edge"), rtol=1e-5)
+
+
+@pytest.mark.parametrize("width", [1, 3, 6])
+@pytest.mark.parametrize("beyond", ["vacuum", "grain"])
+def test_a_strip_of_vacuum_or_of_another_grain_is_no_flyback(beyond, width):
+    band = 1 + 0.2 * np.sin(np.arange(SIZE) / 3)
+    other = (
+        np.broadcast_to(0.7 * DISC, TEXTURED.shape) if beyond == "vacuum" else textured(3) * band
+    )
+    expected = put(np.s_[:, -width:], other[:, -width:], TEXTURED)
+    assert "do not continue" not in notes(calibrated(np.random.default_rng(1).poisson(expected)))
+
+
+@pytest.mark.parametrize("lazy", [False, True])
+@pytest.mark.parametrize("dark_level", [0, 300])
+def test_an_array_whose_detector_axes_come_first_is_named(dark_level, lazy):
+    scan = Diffraction4DStereo(COUNTS.transpose(2, 3, 0, 1) + dark_level)
+    scan = scan.as_lazy() if lazy else scan
+    with pytest.raises(ValueError, match=r"are exchanged.*s = s\.T"):
+        scan.calibrate_disc(60)
+    assert scan.T.calibrate_disc(60).metadata.Stereo.Disc.radius == pytest.approx(RADIUS, abs=0.2)
+
+
+def test_a_round_hole_does_not_pass_for_the_disc():
+    is_hole = np.hypot(*(np.indices(SHAPE) - 18)) < 11
+    transmission = ndimage.gaussian_filter(np.where(is_hole, 1, 0.5), 1.5)
+    counts = np.random.default_rng(1).poisson(transmission[..., None, None] * DISC)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        calibrated(counts)
+    with pytest.warns(UserWarning, match="may be exchanged"):
+        calibrated(counts.transpose(2, 3, 0, 1))

@@ -8,7 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.scan.cleaning.blocks import Area, joined, map_blocks, part_of
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader
-from hyperspy_stereo.scan.cleaning.stage import CleanScan
+from hyperspy_stereo.scan.cleaning.record import CleanScan
 from hyperspy_stereo.scan.direct_reading import FrameFile, sum_frames
 from hyperspy_stereo.scan.kernels import Runs, sum_block
 from hyperspy_stereo.scan.projection import finished_views, placed_masks, project

@@ -29,7 +29,7 @@ from hyperspy_stereo.scan.cleaning.kept_disc import (
     keep,
     kept_disc,
 )
-from hyperspy_stereo.scan.cleaning.stage import CleanScan
+from hyperspy_stereo.scan.cleaning.record import CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.direct_reading import FrameFile
 from hyperspy_stereo.scan.disc import Disc
@@ -230,10 +230,12 @@ class DiscFrames:
         height = min(n_rows, int(side**2 / min(n_columns, side)))
         width = min(n_columns, int(side**2 / height))
         width -= (n_columns - width) % 2
-        top, left = (n_rows - height) // 2, (n_columns - width) // 2
         cleaning = self.scan.cleaning
-        # Only the middle of a serpentine scan is the same part in all rows.
-        if cleaning.bright_field is not None and cleaning.reversed_rows is None:
+        if cleaning.reversed_columns is not None:
+            height -= (n_rows - height) % 2
+        top, left = (n_rows - height) // 2, (n_columns - width) // 2
+        # Only the middle of a serpentine scan is the same part in all rows and columns.
+        if cleaning.bright_field is not None and not cleaning.is_serpentine:
             image = cleaning.corrected(cleaning.bright_field)
             contrast = np.abs(ndimage.uniform_filter(image, 3) - ndimage.uniform_filter(image, 11))
             contrast = np.minimum(contrast, np.quantile(contrast, 0.98))

@@ -1,4 +1,4 @@
-"""What went wrong from position to position: the order of the patterns, and vacuum.
+"""What went wrong from position to position: the order of the patterns, flyback, and vacuum.
 
 All of it is told from thumbnails (Ny, Nx, K): the counts in K coarse bins of each pattern.
 """
@@ -6,7 +6,7 @@ All of it is told from thumbnails (Ny, Nx, K): the counts in K coarse bins of ea
 from __future__ import annotations
 
 import numpy as np
-from scipy import fft, ndimage
+from scipy import fft, ndimage, optimize
 
 MIN_SIDE = 16  # positions; smaller scans are not judged
 MAD_TO_STD = 1.4826
@@ -17,6 +17,12 @@ MIN_ORDER_SIGNIFICANCE = 6.0
 # second, and vacuum scatters less than the third of what the foil scatters beyond the disc.
 VACUUM_PLATEAU, MAX_FOIL_TRANSMISSION, MAX_VACUUM_SCATTERING = 0.95, 0.9, 0.3
 MIN_VACUUM_POSITIONS = 25
+MAX_STRAY_COLUMNS = 8  # at either end of the rows
+N_REFERENCE_PAIRS = 3  # of neighbouring columns, with which the pair across a seam is compared
+MAX_SEAM_CORRELATION = 0.4  # of the detail across a seam, relative to that of the other pairs
+# Either of these makes a seam: the standard errors by which the correlation falls, and the factor
+# by which the squared difference between neighbouring columns grows.
+SEAM_LIMITS = (5.0, 1.25), (2.5, 1.6)
 
 
 def is_serpentine(thumbnails: np.ndarray) -> bool:
@@ -42,6 +48,57 @@ def true_row_length(thumbnails: np.ndarray) -> int | None:
     return best if is_clear and are_unrelated else None
 
 
+def stray_columns(thumbnails: np.ndarray) -> np.ndarray:
+    """Return the columns (Nx,) at either end whose patterns come from elsewhere in their rows.
+
+    A camera that runs freely records them while the probe returns. They show the same specimen as
+    the other columns, unlike vacuum or another grain, but do not continue its image.
+    """
+    contrast = _contrast_of_bright_bins(thumbnails)
+    n_columns = contrast.shape[1]
+    is_stray = np.zeros(n_columns, bool)
+    is_stray[: _n_columns_before_seam(contrast)] = True
+    is_stray[n_columns - _n_columns_before_seam(contrast[:, ::-1]) :] = True
+    return is_stray
+
+
+def _n_columns_before_seam(contrast: np.ndarray) -> int:
+    """Return how many of the first columns of `contrast` (Ny, Nx, K) are stray."""
+    max_columns = min(MAX_STRAY_COLUMNS, contrast.shape[1] // 4)
+    margin = contrast[:, : max_columns + N_REFERENCE_PAIRS + 1]
+    smooth = ndimage.gaussian_filter1d(margin, 0.8, axis=0)
+    detail = smooth - ndimage.gaussian_filter1d(margin, 6.0, axis=0)
+    detail /= np.sqrt(np.mean(detail**2, axis=2, keepdims=True)) + 1e-12
+    correlation = np.mean(detail[:, 1:] * detail[:, :-1], axis=2)
+    log_step = np.log(np.mean(np.diff(smooth, axis=1) ** 2, axis=2) + 1e-12)
+
+    for seam in reversed(range(max_columns)):
+        beside = slice(seam + 1, seam + 1 + N_REFERENCE_PAIRS)
+        expected = correlation[:, beside].mean(axis=0).min()
+        across = correlation[:, seam].mean()
+        error = correlation[:, seam : beside.stop].std(axis=0).mean() / np.sqrt(len(contrast))
+        step = np.exp(np.median(log_step[:, seam] - log_step[:, beside].mean(axis=1)))
+        is_unrelated = across < MAX_SEAM_CORRELATION * expected
+        is_clear = any(
+            expected - across > n_errors * error and step > min_step
+            for n_errors, min_step in SEAM_LIMITS
+        )
+        if is_unrelated and is_clear and _is_mixture(contrast[:, seam], contrast[:, seam + 1 :]):
+            return seam + 1
+    return 0
+
+
+def _is_mixture(column: np.ndarray, others: np.ndarray) -> bool:
+    """Whether the mean pattern of a column (Ny, K) is a mixture of those of others (Ny, n, K)."""
+    wanted, patterns = column.mean(axis=0), others.mean(axis=0)
+    between_neighbours = np.median(np.linalg.norm(np.diff(patterns, axis=0), axis=1))
+    # The last equation makes the weights add up to 1.
+    equations = np.vstack([(patterns - wanted).T, np.ones(len(patterns))])
+    weights, _ = optimize.nnls(equations, np.append(np.zeros(len(wanted)), 1.0))
+    residual = np.linalg.norm(weights @ patterns / weights.sum() - wanted)
+    return bool(residual < between_neighbours)
+
+
 def find_vacuum(bright_field: np.ndarray, scattered: np.ndarray | None) -> np.ndarray:
     """Return the positions (Ny, Nx) without a specimen, from the counts in the disc and beyond it.
 
@@ -62,11 +119,16 @@ def find_vacuum(bright_field: np.ndarray, scattered: np.ndarray | None) -> np.nd
     return ndimage.binary_dilation(vacuum, iterations=4, mask=smooth > halfway)
 
 
-def _detail_along_rows(thumbnails: np.ndarray) -> np.ndarray:
-    """Return the contrast of the bright bins that is no wider than some positions along x."""
+def _contrast_of_bright_bins(thumbnails: np.ndarray) -> np.ndarray:
+    """Return the bright bins (Ny, Nx, k), each relative to its mean."""
     level = thumbnails.mean(axis=(0, 1))
     bright = level > 0.3 * level.max()
-    contrast = thumbnails[..., bright] / level[bright]
+    return thumbnails[..., bright] / level[bright]
+
+
+def _detail_along_rows(thumbnails: np.ndarray) -> np.ndarray:
+    """Return the contrast of the bright bins that is no wider than some positions along x."""
+    contrast = _contrast_of_bright_bins(thumbnails)
     fine, coarse = (ndimage.gaussian_filter1d(contrast, sigma, axis=1) for sigma in (0.8, 3.0))
     detail = fine - coarse
     limit = 3 * detail.std() + 1e-12

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import warnings
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
-from hyperspy_stereo.scan.cleaning import detector_faults, dose, scan_faults
+from hyperspy_stereo.scan.cleaning import detector_faults
 from hyperspy_stereo.scan.cleaning.disc_window import foretold_reader
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
+from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, with_scan_faults
+from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
 from hyperspy_stereo.scan.cleaning.survey import Survey, sample_of, spike_ceiling, survey_scan
 from hyperspy_stereo.scan.dead_pixels import (
-    describe_lost_frames,
     find_dead_pixels,
     listed,
-    lost_frames,
 )
 from hyperspy_stereo.scan.descan import ScanParts, mean_pattern, moving_disc, parts_of, steady_mean
 from hyperspy_stereo.scan.disc import Disc, fit_disc
@@ -29,91 +29,11 @@ if TYPE_CHECKING:
 MIN_DESCAN_SIDE = 8  # positions
 MAX_BRIGHT_PATTERNS = 0.2  # fraction of the scan above the ceiling; with more it was set too low
 MAX_HIDDEN_FRACTION = 0.02  # of the disc; more is worth a warning
-SCATTERING_RADIUS = 1.1  # disc radii
-SWITCH_OFF = "calibrate_disc(clean=False) leaves the data as they are."
-STACKLEVEL = 4  # of the caller of `calibrate_disc`, from a function that `clean_scan` calls
-
-
-@dataclass(frozen=True, eq=False)
-class Cleaning:
-    """What is corrected wherever a scan is read; its maps (Ny, Nx) are in the order of recording.
-
-    Attributes
-    ----------
-    notes : tuple of str
-        A sentence for each thing that was found.
-    dark_level : float
-        What each pixel reads without electrons.
-    spike_ceiling : float or None
-        Single values above it are replaced; None if the scan has none.
-    dose : ndarray or None
-        Relative dose that is divided out, NaN at positions that copy their neighbour in the row.
-    reversed_rows : (Ny,) bool ndarray or None
-        Rows that were recorded from right to left.
-    bright_field : ndarray or None
-        Counts in the disc as they were recorded.
-    vacuum : bool ndarray or None
-        Positions without a specimen.
-    has_spikes : bool ndarray or None
-        Positions whose patterns have values above the ceiling.
-    enabled : bool
-        False if the user has switched the cleaning off.
-    """
-
-    notes: tuple[str, ...] = ()
-    dark_level: float = 0.0
-    spike_ceiling: float | None = None
-    dose: np.ndarray | None = None
-    reversed_rows: np.ndarray | None = None
-    bright_field: np.ndarray | None = None
-    vacuum: np.ndarray | None = None
-    has_spikes: np.ndarray | None = None
-    enabled: bool = True
-
-    def corrected(self, views: np.ndarray) -> np.ndarray:
-        """Return views (..., Ny, Nx) with an even dose, in the order of the positions."""
-        if self.dose is not None and (self.dose != 1).any():
-            is_replaced = np.isnan(self.dose)
-            views = views / np.where(is_replaced, 1, self.dose).astype(np.float32)
-            for row in np.flatnonzero(is_replaced.any(axis=1) & ~is_replaced.all(axis=1)):
-                bad, good = np.flatnonzero(is_replaced[row]), np.flatnonzero(~is_replaced[row])
-                views[..., row, bad] = views[..., row, good[abs(good - bad[:, None]).argmin(1)]]
-        return self.in_order(views)
-
-    def in_order(self, views: np.ndarray) -> np.ndarray:
-        """Return views (..., Ny, Nx) whose rows all run from left to right."""
-        if self.reversed_rows is None:
-            return views
-        return np.where(self.reversed_rows[:, None], views[..., ::-1], views)
-
-    def without_maps(self) -> Cleaning:
-        """Return what still holds for patterns that are no longer a scan."""
-        return Cleaning(self.notes, self.dark_level, self.spike_ceiling, enabled=self.enabled)
-
-    def part(self, area: tuple[slice, slice]) -> Cleaning:
-        """Return the cleaning of some rows and columns of the scan."""
-        maps = {name: value[area] for name, value in vars(self).items() if np.ndim(value) == 2}
-        rows = None if self.reversed_rows is None else self.reversed_rows[area[0]]
-        return replace(self, **maps, reversed_rows=rows)
-
-
-@dataclass(frozen=True, eq=False)
-class CleanScan:
-    """The disc of a scan, and its cleaning.
-
-    Some `bad_pixels` are only too dark or too bright, and show in the mean of the whole scan. They
-    are known too late for the pass that keeps the disc, and are made up for by their `response`
-    (H, W) to electrons. It is 1 for good pixels, and for those that copy a neighbour when read.
-    """
-
-    disc: Disc
-    stretch: np.ndarray | None  # see `fit_ellipse`
-    descan: np.ndarray | None
-    pattern: np.ndarray  # the mean, without dark level and descan
-    bad_pixels: np.ndarray
-    cleaning: Cleaning
-    bin_origin: tuple[int, int] = (0, 0)  # x, y of a corner of the bins, which follow a crop
-    response: np.ndarray | None = None
+MAX_IMAGE_FLOOR = 0.3  # of its brightest part; the image of a specimen is seldom darker
+AXES_EXCHANGED = (
+    "Scan and patterns {} exchanged: the first two axes of the array show a bright-field disc, and "
+    "its order must be (rows, columns, height, width). Go on with s = s.T"
+)
 
 
 def clean_scan(
@@ -153,6 +73,8 @@ def clean_scan(
 
     # A vacuum pattern may have had its dark level subtracted already.
     source = filled(source, bad)
+    if survey is not None and vacuum is None:
+        _check_order_of_axes(survey, filled(mean, bad))
     disc = fit_disc(source - dark if vacuum is None else source)
     mean = filled(mean, bad) - dark
     bad |= find_dead_pixels(mean)
@@ -181,12 +103,40 @@ def clean_scan(
     _note_bad_pixels(bad, radii < 1, disc, notes)
     cleaning = Cleaning(dark_level=dark, spike_ceiling=ceiling)
     if survey is not None:
-        cleaning = _with_scan_faults(cleaning, survey, bad, radii, notes)
+        cleaning = with_scan_faults(cleaning, survey, bad, radii, notes)
         if ceiling is not None:
             cleaning = replace(cleaning, has_spikes=survey.n_above > _n_always_above(survey))
     cleaning = replace(cleaning, notes=tuple(notes))
     response = _response(mean, bad, is_copied)
     return CleanScan(disc, stretch, plane, steady, bad, cleaning, response=response)
+
+
+def _check_order_of_axes(survey: Survey, mean: np.ndarray) -> None:
+    """Refuse or doubt a scan whose image looks more like a pattern than its `mean` pattern does."""
+    image = np.nansum(survey.thumbnails, axis=(2, 3))
+    lowest = min(image.min() / mean.size, mean.min(), 0.0)  # a dark level was subtracted
+    image_floor = _relative_floor(image / mean.size - lowest)
+    pattern_floor = _relative_floor(mean - lowest)
+    if image_floor > max(pattern_floor, MAX_IMAGE_FLOOR) or not _shows_disc(image):
+        return
+    if not _shows_disc(mean):
+        raise ValueError(AXES_EXCHANGED.format("are"))
+    if image_floor < min(pattern_floor, MAX_IMAGE_FLOOR):
+        warnings.warn(AXES_EXCHANGED.format("may be"), CalibrationWarning, stacklevel=STACKLEVEL)
+
+
+def _relative_floor(image: np.ndarray) -> float:
+    """Return how bright the darkest part of an image is, relative to the brightest."""
+    darkest, brightest = np.quantile(image, [0.05, 0.99])
+    return float(darkest / max(brightest, 1e-30))
+
+
+def _shows_disc(image: np.ndarray) -> bool:
+    try:
+        fit_disc(image)
+    except ValueError:
+        return False
+    return True
 
 
 def _response(mean: np.ndarray, bad: np.ndarray, is_copied: np.ndarray) -> np.ndarray | None:
@@ -279,106 +229,3 @@ def _note_bad_pixels(bad: np.ndarray, inside: np.ndarray, disc: Disc, notes: lis
             ImageQualityWarning,
             stacklevel=STACKLEVEL,
         )
-
-
-def _with_scan_faults(
-    cleaning: Cleaning, survey: Survey, bad: np.ndarray, radii: np.ndarray, notes: list[str]
-) -> Cleaning:
-    """Add what the thumbnails tell about dose, order and vacuum."""
-    reader = survey.reader
-    # What bad pixels and the dark level add is the same in every pattern.
-    mean = np.nan_to_num(survey.mean)
-    static = reader.binned(np.where(bad, mean, cleaning.dark_level))
-    usable = np.isfinite(survey.thumbnails).all(axis=(0, 1)) & (reader.binned(~bad) > 0)
-    # Hot pixels are not: they are cut off at the ceiling in some patterns, and not in others.
-    usable &= reader.binned(bad & (mean > mean[~bad].max())) == 0
-    thumbnails = survey.thumbnails[:, :, usable] - static[usable].astype(np.float32)
-    in_disc = (reader.binned(radii < 1) > 0)[usable]
-    beyond = (reader.binned(radii < SCATTERING_RADIUS) == 0)[usable]
-    bright_field = thumbnails[..., in_disc].sum(axis=2)
-    cleaning = replace(cleaning, bright_field=bright_field, dose=np.ones_like(bright_field))
-    lost = lost_frames(bright_field[None])
-    if lost[0].all() or lost[-1].all():  # the scan was cut short; others are noticed in the views
-        warnings.warn(describe_lost_frames(lost), ImageQualityWarning, stacklevel=STACKLEVEL)
-    if min(bright_field.shape) < scan_faults.MIN_SIDE or not np.median(bright_field) > 0:
-        return cleaning
-
-    views = np.moveaxis(thumbnails, 2, 0)
-    cleaning = replace(cleaning, dose=_dose_by_row(thumbnails[..., in_disc], notes))
-    cleaning = _with_order(cleaning, cleaning.corrected(views[in_disc]), notes)
-    scattered = views[beyond].sum(axis=0) if beyond.any() else None
-    cleaning = _with_dose_by_position(cleaning, views[in_disc], scattered, notes)
-    even_bright_field = cleaning.corrected(bright_field)
-    if streaks := dose.streak_contrast(even_bright_field):
-        notes.append(f"Streaks of {streaks:.1%} remain along the rows.")
-        advice = "The current may jump within rows, and lines along x may be false; flash the tip."
-        warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL)
-    if scattered is not None:
-        scattered = cleaning.corrected(scattered)
-    vacuum = scan_faults.find_vacuum(even_bright_field, scattered)
-    if not vacuum.any():
-        return cleaning
-    notes.append(f"{vacuum.mean():.0%} of the scan is vacuum, which does not count in a density.")
-    return replace(cleaning, vacuum=cleaning.in_order(vacuum))
-
-
-def _dose_by_row(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
-    """Return the dose (Ny, Nx) that jumps within rows, flicker between them and flyback give."""
-    within_rows = dose.dose_within_rows(thumbnails).astype(np.float32)
-    n_jumps = int(np.count_nonzero(np.diff(within_rows, axis=1)))
-    if n_jumps:
-        thumbnails = thumbnails / within_rows[..., None]
-        notes.append(f"The current jumps within rows, {n_jumps} times; it is divided out.")
-        warnings.warn(f"{notes[-1]} {SWITCH_OFF}", ImageQualityWarning, stacklevel=STACKLEVEL + 1)
-    by_row = dose.row_dose(thumbnails, is_unsteady=n_jumps > 0)[:, None].astype(np.float32)
-    if (by_row != 1).any():
-        notes.append(f"The dose changes from row to row by {by_row.std():.1%}; it is divided out.")
-    is_flyback = dose.flyback_columns(thumbnails.sum(axis=2) / by_row)
-    if is_flyback.any():
-        columns = ", ".join(str(column) for column in np.flatnonzero(is_flyback))
-        notes.append(f"Flyback changes the dose of column {columns}, which copies its neighbour.")
-    return np.where(is_flyback, np.float32(np.nan), by_row * within_rows)
-
-
-def _with_order(cleaning: Cleaning, views: np.ndarray, notes: list[str]) -> Cleaning:
-    """Put a serpentine scan in order, and warn if its views (K, Ny, Nx) have a wrong shape."""
-    thumbnails, (n_rows, n_columns) = np.moveaxis(views, 0, 2), views.shape[1:]
-    if scan_faults.is_serpentine(thumbnails):
-        cleaning = replace(cleaning, reversed_rows=np.arange(n_rows) % 2 == 1)
-        notes.append("The scan is serpentine: every second row runs backwards, and is reversed.")
-        advice = "If it is the first row that runs backwards, the result is mirrored along x."
-    elif (row_length := scan_faults.true_row_length(thumbnails)) is not None:
-        notes.append(
-            f"The shape of the scan seems wrong: neighbouring rows of {n_columns} positions have "
-            f"nothing in common, but rows of {row_length} would."
-        )
-        shape = row_length, n_rows * n_columns // row_length
-        advice = f"Load it with hyperspy_stereo.load(..., navigation_shape={shape})."
-    else:
-        return cleaning
-    warnings.warn(f"{notes[-1]} {advice}", CalibrationWarning, stacklevel=STACKLEVEL + 1)
-    return cleaning
-
-
-def _with_dose_by_position(
-    cleaning: Cleaning, views: np.ndarray, scattered: np.ndarray | None, notes: list[str]
-) -> Cleaning:
-    """Divide out the flicker of recorded views (K, Ny, Nx), unless it is the specimen's."""
-    thumbnails = np.moveaxis(cleaning.corrected(views), 0, 2)
-    flicker = dose.position_dose(thumbnails).astype(np.float32)
-    if (flicker == 1).all():
-        return cleaning
-    is_current = dose.is_current(
-        flicker, None if scattered is None else cleaning.corrected(scattered)
-    )
-    if is_current is False:
-        return cleaning
-    notes.append(f"The dose changes between positions by {flicker.std():.1%}; it is divided out.")
-    if is_current is None:
-        warnings.warn(
-            f"{notes[-1]} A rough specimen would look the same, as too few electrons beyond the "
-            f"disc were recorded to tell it from a flickering current. {SWITCH_OFF}",
-            ImageQualityWarning,
-            stacklevel=STACKLEVEL + 1,
-        )
-    return replace(cleaning, dose=cleaning.dose * cleaning.in_order(flicker))

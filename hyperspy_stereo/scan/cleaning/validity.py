@@ -8,7 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.scan.cleaning.detector_faults import MIN_DARK_FRACTION
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii
-from hyperspy_stereo.scan.cleaning.stage import CleanScan
+from hyperspy_stereo.scan.cleaning.record import CleanScan
 from hyperspy_stereo.scan.cleaning.survey import middle_of_scan, sample_of
 
 if TYPE_CHECKING:
