@@ -46,6 +46,8 @@ class CellLimits:
     l1_0_ratio: float = 1.2
     assumed_b: float = 0.005  # nm^2, between those of most metals at room temperature
     likely_angstrom: float = 1.5  # nm; nearly every cell has a shorter edge
+    min_edge: float = 1.8  # Angstrom; no crystal has a shorter one, so that such a cell is in nm
+    max_b_in_nm2: float = 0.05  # in a cell in nm, a larger Debye-Waller factor is in Angstrom^2
 
 
 LIMITS = CellLimits()
@@ -171,8 +173,8 @@ def crystal_from_phase(phase: Phase) -> Crystal:
     Parameters
     ----------
     phase : orix.crystal_map.Phase
-        With a space group and a lattice. Its atoms are only needed for simulations; those that the
-        space group adds may be missing.
+        With a space group and a lattice, in Angstrom or, if an edge is below 1.8, in nm. Its atoms
+        are only needed for simulations; those that the space group adds may be missing.
 
     Raises
     ------
@@ -356,14 +358,18 @@ def _origin_choice(block: Any) -> str | None:
 def _crystal(
     name: str, cell: Sequence[float], group: SpaceGroup, atoms: Iterable[Any], positions: list
 ) -> tuple[Crystal, str]:
-    """A crystal from a cell in Angstrom and atoms of diffpy at fractional positions, and a note."""
-    bare = _bare(name, (*(length / 10 for length in cell[:3]), *np.round(cell[3:], 6)), group)
+    """A crystal from a cell and atoms of diffpy at fractional positions, and a note."""
+    is_in_nm = _is_in_nanometres(name, cell[:3])
+    edges = cell[:3] if is_in_nm else [length / 10 for length in cell[:3]]
+    bare = _bare(name, (*edges, *np.round(cell[3:], 6)), group)
     group = fitting_setting(bare, group)
     factors: dict[str, list[float]] = {}
     sites: list[Site] = []
     for atom, position in zip(atoms, positions, strict=True):
         element = "".join(c for c in atom.element if c.isalpha())  # "Ti4+" is Ti
-        factors.setdefault(element, []).append(float(atom.Bisoequiv) / 100)
+        b = float(atom.Bisoequiv)
+        is_b_in_nm2 = is_in_nm and b < LIMITS.max_b_in_nm2
+        factors.setdefault(element, []).append(b if is_b_in_nm2 else b / 100)
         site = Site(element, tuple(_on_its_symmetry(position, group)), float(atom.occupancy))
         sites += _images(site, group, sites)
     mean = {element: float(np.mean(values)) for element, values in factors.items()}
@@ -376,6 +382,16 @@ def _crystal(
     if made.space_group == 1 and sites:
         made, centres, note = _found_symmetry(made)
     return _with_burgers(made, centres), note
+
+
+def _is_in_nanometres(name: str, edges: Sequence[float]) -> bool:
+    """Whether the edges of a cell are in nm, and not in Angstrom; both are usual in orix."""
+    if 10 * min(edges) < LIMITS.min_edge:
+        raise ValueError(
+            f"The shortest edge of the cell of {name} is {min(edges):g}, which is too short for "
+            "any crystal: give the lattice parameters in Angstrom or in nm."
+        )
+    return min(edges) < LIMITS.min_edge
 
 
 def _bare(name: str, lattice: Sequence[float], group: SpaceGroup) -> Crystal:

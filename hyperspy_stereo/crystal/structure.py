@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 FACE_CENTRES = ((0.0, 0.0, 0.0), (0.5, 0.5, 0.0), (0.5, 0.0, 0.5), (0.0, 0.5, 0.5))
 OCTAHEDRAL = ((1, 1, 1),)  # the glide planes of f.c.c. stackings
 SAME = 1e-3  # of a cell: atoms nearer than this are one
+MAX_ATOM_VOLUME_NM3 = 1.5  # diamond, typed in Angstrom, would have 5.7, and caesium has 0.12
 
 
 def coincide(first: np.ndarray, second: np.ndarray) -> np.ndarray:
@@ -388,6 +389,12 @@ def _check(material: Crystal) -> None:
         raise ValueError(f"lattice {material.lattice[:3]} is too large: lengths are in nm.")
     if not np.isfinite(material.direct).all():
         raise ValueError(f"no cell has the angles {material.lattice[3:]} degrees.")
+    volume_per_atom = material.volume / len(material.sites) if material.sites else 0.0
+    if volume_per_atom > MAX_ATOM_VOLUME_NM3:
+        raise ValueError(
+            f"lattice {material.lattice[:3]} leaves {volume_per_atom:.3g} nm^3 for each atom, "
+            "which no crystal does: lengths are in nm, and 1 Angstrom is 0.1 nm."
+        )
     if not all(0 < site.occupancy <= 1 for site in material.sites):
         raise ValueError("each site must have an occupancy in (0, 1].")
     missing = set(material.elements) - set(dict(material.debye_waller))

@@ -8,6 +8,7 @@ from orix.crystal_map import Phase
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.burgers import slip_systems
+from hyperspy_stereo.crystal.structure import face_centred_cubic
 from hyperspy_stereo.simulation import (
     FoilOrientation,
     burgers_vectors,
@@ -54,6 +55,23 @@ def test_a_phase_with_one_atom_is_the_preset():
     assert aluminium.burgers == preset.burgers
     here, there = (extinction_parameters(c, (1, 1, 1), 300).xi_g for c in (aluminium, preset))
     assert here == pytest.approx(there, rel=0.02)  # another Debye-Waller factor
+
+
+@pytest.mark.parametrize("debye_waller", [0.49, 0.0049], ids=["in Angstrom^2", "in nm^2"])
+def test_a_phase_may_be_in_nanometres(debye_waller):
+    titanium = phase("Ti", 194, [("Ti", (1 / 3, 2 / 3, 0.25))], 0.295, 0.295, 0.468, 90, 90, 120)
+    titanium.structure[0].Bisoequiv = debye_waller
+    made = crystal(titanium)
+    assert made.lattice[:3] == pytest.approx((0.295, 0.295, 0.468))
+    assert dict(made.debye_waller) == pytest.approx({"Ti": 0.0049})
+    assert len(made.sites) == 2
+
+
+def test_a_cell_in_another_unit_is_refused():
+    with pytest.raises(ValueError, match="in Angstrom or in nm"):
+        crystal(phase("W", 229, [("W", (0, 0, 0))], *[0.03165] * 3, 90, 90, 90))
+    with pytest.raises(ValueError, match="lengths are in nm"):
+        face_centred_cubic("Ag", 4.086, {"Ag": 1.0}, {"Ag": 0.0075})
 
 
 def test_atoms_of_a_hexagonal_phase_stay_where_they_are(cif):
