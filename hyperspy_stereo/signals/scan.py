@@ -368,8 +368,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Warns
         -----
         CalibrationWarning
-            If another orientation fits nearly as well, or the pattern contradicts the hints or the
-            convergence angle.
+            If another orientation fits nearly as well, another lattice fits better, or the pattern
+            contradicts the hints or the convergence angle.
 
         Examples
         --------
@@ -384,11 +384,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.beam_energy(self)  # fails before the scan is read
         if not self.metadata.has_item(scan_state.DISC):
             self._calibrate_disc_for("calibrate_crystal")
-        log = WarningLog()
-        solution = indexing.solve_pattern(self, material, hints)
-        indexing.write_solution(self, material, hints, solution)
-        indexing.warn_of_doubts(self, material, hints, solution)
-        return log.recorded_in(self, "calibrate_crystal")
+        indexing.calibrate_crystal(self, material, hints)
+        return self
 
     @property
     def foil_orientation(self) -> FoilOrientation:

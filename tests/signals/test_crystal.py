@@ -17,7 +17,7 @@ from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.simulation import Microscope, random_specimen
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of
 
 ORIENTATION = FoilOrientation("Ni", (4, 7, 0), (0, 0, 2), azimuth=93)
 NICKEL = ORIENTATION.crystal
@@ -80,6 +80,18 @@ def test_another_crystal_is_refused_and_changes_nothing(scan):
     assert other.foil_orientation.crystal == NICKEL
 
 
+def test_a_crystal_with_the_right_band_and_the_wrong_lattice_is_doubted():
+    counts, truth = simulated_scan(67_003, replace(KINDS["bcc"], crystals=("Fe",)), (24, 24))
+    iron = as_signal(counts, truth).calibrate_disc(truth["alpha_mrad"])
+    doubt = r"not seem to be austenitic steel.* b\.c\.c\. are Fe, W"
+    with pytest.warns(CalibrationWarning, match=doubt):
+        assert not iron.calibrate_crystal("austenitic steel").metadata.Stereo.Crystal.is_sure
+    typed = FoilOrientation("austenitic steel", (1, 1, -2), (1, 1, 1), azimuth=30)
+    with pytest.warns(CalibrationWarning, match=doubt):
+        assert orienting.checked_foil(iron, typed, 0.0, False) == (typed, False)
+    assert "not seem" not in " ".join(warnings_of(iron.calibrate_crystal("Fe")))
+
+
 def test_wrong_hints_are_overruled(scan):
     other = scan.deepcopy()
     with pytest.warns(CalibrationWarning, match="does not fit the given g and zone axis"):
@@ -90,6 +102,13 @@ def test_wrong_hints_are_overruled(scan):
 def test_a_wrong_convergence_angle_is_corrected_in_a_warning(recorded):
     with pytest.warns(CalibrationWarning, match=r"semi-angle of (5[89]|6[01])\.\d mrad, not 52"):
         recorded.deepcopy().calibrate_disc(52).calibrate_crystal("Ni", g=(2, 0, 0))
+
+
+def test_a_rival_orientation_does_not_hide_a_wrong_angle(recorded, monkeypatch):
+    monkeypatch.setattr("hyperspy_stereo.scan.indexing.solution.MIN_SIGNIFICANCE", np.inf)
+    with pytest.warns(CalibrationWarning):
+        said = " ".join(warnings_of(recorded.deepcopy().calibrate_disc(69).calibrate_crystal("Ni")))
+    assert "orientation is unsure" in said and "mrad, not 69" in said
 
 
 def test_what_is_missing_is_named(recorded):

@@ -53,6 +53,12 @@ class Fit:
         """Mean loss of the pixels."""
         return float(cauchy_losses(self.residual, self.outlier_level).mean())
 
+    @property
+    def explained(self) -> float:
+        """Fraction of the contrast above the background that the fit accounts for."""
+        measured = self.simulated + self.residual
+        return float(1 - np.sum(self.residual**2) / np.sum(measured**2))
+
 
 def cauchy_losses(residual: np.ndarray, outlier_level: float) -> np.ndarray:
     """Return the loss (n,) of each pixel, which is its squared residual while that is small."""

@@ -31,6 +31,7 @@ DISTINCT_DEG = 3.0  # orientations that differ by more are rivals
 SAME_START_DEG = 0.5  # the fit finds one minimum from starts that are nearer
 # Candidates that are fitted roughly: those that hints and convergence angle admit, and any others.
 N_EXPECTED, N_UNEXPECTED = 16, 8
+N_OTHER_LATTICE = 6  # candidates of each lattice with which the given one is compared
 N_FINALISTS = 3  # of the admitted ones; the best of the others joins them
 # Directions of Bloch waves, steps of the fit, and whether it moves the disc.
 ROUGH, FINE = (2200, 2, False), (6000, 5, True)
@@ -50,8 +51,8 @@ class Solution:
     ----------
     pattern, reflectors
         What was indexed, and by what.
-    band_azimuth : float
-        Direction of the strongest band, degrees.
+    bands : sequence of Band
+        The bands from which the search started, strongest first.
     best : Fit
         The best fit that the hints admit, unless another is clearly better.
     rivals : list of Fit
@@ -66,7 +67,7 @@ class Solution:
 
     pattern: Pattern
     reflectors: Reflectors
-    band_azimuth: float
+    bands: Sequence[Band]
     best: Fit
     rivals: list[Fit]
     significance: float
@@ -74,10 +75,14 @@ class Solution:
     contradicts_hints: bool
 
     @property
+    def band_azimuth(self) -> float:
+        """Direction of the strongest band, degrees."""
+        return self.bands[0].azimuth
+
+    @property
     def explained(self) -> float:
         """Fraction of the contrast above the background that the best fit accounts for."""
-        measured = self.best.simulated + self.best.residual
-        return float(1 - np.sum(self.best.residual**2) / np.sum(measured**2))
+        return self.best.explained
 
     @property
     def is_explained(self) -> bool:
@@ -119,12 +124,7 @@ def index_pattern(
     def is_admitted(oriented: Candidate | Fit) -> bool:
         return hints.admit(reflectors.crystal, oriented.matrix, pattern.cone)
 
-    def fitted(starts: Sequence[Candidate | Fit], effort: tuple[int, int, bool]) -> list[Fit]:
-        def fit(start: Candidate | Fit) -> Fit:
-            return fit_orientation(pattern, background, reflectors, start, *effort)
-
-        return sorted(in_threads(fit, starts), key=lambda each: each.misfit)
-
+    fitted = partial(_fitted, pattern, background, reflectors)
     candidates = search_orientations(pattern, reflectors, bands, hints)
     expected = (each for each in candidates if is_usual_scale(each.scale) and is_admitted(each))
     starts = _add_distinct([], expected, N_EXPECTED, reflectors, SAME_START_DEG)
@@ -143,13 +143,48 @@ def index_pattern(
     return Solution(
         pattern,
         reflectors,
-        bands[0].azimuth,
+        bands,
         best,
         [fit for fit, margin in zip(others, margins, strict=True) if margin < MIN_SIGNIFICANCE],
         min(margins, default=np.inf),
         rough[len(rough) // 2].misfit / rough[0].misfit,
         not admitted,
     )
+
+
+def better_lattice(
+    solution: Solution, lattices: Iterable[Reflectors]
+) -> tuple[Reflectors, Fit] | None:
+    """Return the lattice that explains the pattern best, if it clearly beats that of a solution.
+
+    A wrong lattice with the right band always has some orientation that stands out from the others.
+    """
+    pattern, bands = solution.pattern, solution.bands
+    background = Background.of(pattern, bands[0].azimuth, bands[0].centre)
+    winner, to_beat = None, solution.best
+    for reflectors in lattices:
+        candidates = search_orientations(pattern, reflectors, bands, Hints())
+        starts = _add_distinct([], candidates, N_OTHER_LATTICE, reflectors, SAME_START_DEG)
+        rough = _fitted(pattern, background, reflectors, starts, ROUGH)
+        for fit in _fitted(pattern, background, reflectors, rough[:1], FINE):
+            if significance(pattern, fit, to_beat) > MIN_SIGNIFICANCE:
+                winner, to_beat = (reflectors, fit), fit
+    return winner
+
+
+def _fitted(
+    pattern: Pattern,
+    background: Background,
+    reflectors: Reflectors,
+    starts: Sequence[Candidate | Fit],
+    effort: tuple[int, int, bool],
+) -> list[Fit]:
+    """Return the fits from some starts, best first."""
+
+    def fit(start: Candidate | Fit) -> Fit:
+        return fit_orientation(pattern, background, reflectors, start, *effort)
+
+    return sorted(in_threads(fit, starts), key=lambda each: each.misfit)
 
 
 def significance(pattern: Pattern, better: Fit, worse: Fit) -> float:

@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.naming import named_setting
+from hyperspy_stereo.crystal.packings import other_packings, presets_packed_as
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
@@ -18,9 +19,9 @@ from hyperspy_stereo.scan.bands import Band, find_bands
 from hyperspy_stereo.scan.indexing.hints import Hints, band_reflection, nearest_zone_axis
 from hyperspy_stereo.scan.indexing.pattern import Pattern
 from hyperspy_stereo.scan.indexing.search import SCALES, is_usual_scale
-from hyperspy_stereo.scan.indexing.solution import Solution, index_pattern
+from hyperspy_stereo.scan.indexing.solution import Solution, better_lattice, index_pattern
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -39,6 +40,17 @@ def checked_hints(
         u, v, w = map(float, material.direction_indices(zone_axis))
         direction = u, v, w
     return Hints(None if g is None else material.plane_indices(g), direction)
+
+
+def calibrate_crystal(scan: Signal2D, material: Crystal, hints: Hints) -> None:
+    """Index the mean pattern of a scan, and record the result with its doubts."""
+    log = WarningLog()
+    solution = solve_pattern(scan, material, hints)
+    is_doubted = doubt_lattice(scan, solution)
+    if not is_doubted:  # else the hints, the rivals and the angle are those of a wrong lattice
+        _warn_of_doubts(scan, material, hints, solution)
+    _write_solution(scan, hints, solution, is_sure=not (is_doubted or solution.rivals))
+    log.recorded_in(scan, "calibrate_crystal")
 
 
 def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
@@ -84,9 +96,9 @@ def _calibrated_band(scan: Signal2D, pattern: Pattern) -> list[Band]:
     return [Band(float(stereo.kikuchi_azimuth), (offset, offset), 0.0)]
 
 
-def write_solution(scan: Signal2D, material: Crystal, hints: Hints, solution: Solution) -> None:
+def _write_solution(scan: Signal2D, hints: Hints, solution: Solution, is_sure: bool) -> None:
     """Record an indexing in place of an earlier one."""
-    pattern, best = solution.pattern, solution.best
+    material, pattern, best = solution.reflectors.crystal, solution.pattern, solution.best
     scan_state.write(scan, Crystal=None)
     scan_state.write(
         scan,
@@ -100,14 +112,35 @@ def write_solution(scan: Signal2D, material: Crystal, hints: Hints, solution: So
         convergence_angle=1e3 * best.scale * pattern.rad_per_px * pattern.disc.radius,
         explained=solution.explained,
         significance=solution.significance,
-        is_sure=not solution.rivals,
+        is_sure=is_sure,
         images=solution.images.astype(np.float32),
         centre=list(pattern.disc.centre),
         rad_per_px=best.scale * pattern.rad_per_px,
     )
 
 
-def warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: Solution) -> None:
+def doubt_lattice(scan: Signal2D, solution: Solution) -> bool:
+    """Warn if the atoms of the crystal explain the pattern better in another packing; return so."""
+    material, energy = solution.reflectors.crystal, scan_state.beam_energy(scan)
+    lattices = (reflectors_of(other, energy) for other in other_packings(material))
+    better = better_lattice(solution, lattices)
+    if better is None:
+        return False
+    reflectors, fit = better
+    packing = reflectors.crystal.name
+    warnings.warn(
+        f"The crystal does not seem to be {material.name}: its lattice explains "
+        f"{solution.explained:.0%} of the contrast of the Bragg lines, and {packing} explains "
+        f"{fit.explained:.0%}. Orientation, indices and Burgers vectors would be wrong. Give the "
+        f"name or the .cif file of the right phase; built in as {packing} are "
+        f"{', '.join(presets_packed_as(packing))}.",
+        CalibrationWarning,
+        stacklevel=4,
+    )
+    return True
+
+
+def _warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: Solution) -> None:
     """Warn if the hints or the convergence angle are contradicted, or a rival fits as well."""
     messages = []
     best = _described(solution, solution.best, hints)
@@ -124,16 +157,18 @@ def warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: So
             f"which is rotated by {angle:.0f}°, fits nearly as well. Indices and Burgers vectors "
             f"may be wrong. {_what_would_settle(solution, rival, hints)}"
         )
-    elif not is_usual_scale(solution.best.scale):
+    if not is_usual_scale(solution.best.scale):
         given = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
         fitted = given * solution.best.scale
+        has_excuse = any(is_usual_scale(rival.scale) for rival in solution.rivals)
+        suspects = "orientation, crystal" if has_excuse else "crystal"
         messages.append(
             f"The Bragg lines give a convergence semi-angle of {fitted:.1f} mrad, not {given:.3g}, "
-            f"so that all depths are {fitted / given:.2f} times their true size. Unless crystal "
+            f"so that all depths are {fitted / given:.2f} times their true size. Unless {suspects} "
             f"or beam energy is wrong, call calibrate_disc({fitted:.1f}) and reconstruct again."
         )
     for message in messages:
-        warnings.warn(message, CalibrationWarning, stacklevel=3)
+        warnings.warn(message, CalibrationWarning, stacklevel=4)
 
 
 def _names(solution: Solution, fit: Fit, hints: Hints) -> tuple[list[int], list[int], float]:

@@ -166,6 +166,8 @@ def _measured_orientations(scan: Signal2D, typed: FoilOrientation) -> list[np.nd
         solution = indexing.solve_pattern(scan, typed.crystal, hints)
     except ValueError:
         return []
+    if indexing.doubt_lattice(scan, solution):
+        return []
     return [fit.matrix for fit in (solution.best, *solution.rivals)]
 
 
