@@ -14,7 +14,7 @@ from scipy import ndimage, stats
 from hyperspy_stereo.plotting.report.calibration_chart import first_look_figure
 from hyperspy_stereo.plotting.style import shows_stills
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.steps import calibrating, projecting
+from hyperspy_stereo.signals.steps import calibrating, projecting, renewing
 from hyperspy_stereo.signals.steps.overview import scan_overview
 from hyperspy_stereo.signals.steps.refocusing import focused_views
 
@@ -65,7 +65,7 @@ def _show_first_look(scan: Diffraction4DStereo) -> None:
         if not part.metadata.has_item(scan_state.DISC):
             angle = part.metadata.get_item(scan_state.CONVERGENCE_ANGLE, PLACEHOLDER_ANGLE_MRAD)
             part.calibrate_disc(angle, show_progressbar=False)
-        calibrating.renew_cleaning(part, False)
+        renewing.renew(part, False)
         has_band = calibrating.band_if_any(part) is not None
         if has_band and not part.metadata.has_item("Stereo.kikuchi_azimuth"):
             calibrating.measure_kikuchi(part, False)

@@ -12,7 +12,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.source_images import image_in_focus, rows_with_dark_lines
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import calibrating, light_field
+from hyperspy_stereo.signals.steps import calibrating, light_field, renewing
 from hyperspy_stereo.signals.steps.refocusing import focused_views
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ def _calibrate_as(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
             None if has(scan_state.CONVERGENCE_ANGLE) else recorded(scan_state.CONVERGENCE_ANGLE)
         )
         scan.calibrate_disc(angle, show_progressbar=False)
-    calibrating.renew_cleaning(scan, False)
+    renewing.renew(scan, False)
     if not has("Stereo.kikuchi_azimuth"):
         calibrating.measure_kikuchi(scan, False)
     if not has("Stereo.scan_rotation"):
