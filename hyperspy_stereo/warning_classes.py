@@ -31,8 +31,13 @@ class WarningLog:
         _open_logs.set((*still_open, weakref.ref(self)))
 
     def recorded_in(self, signal: Recorded, step: str) -> Recorded:
-        """Write the warnings to a signal, in place of those of an earlier run that is undone."""
-        _write(signal, step, self.messages)
+        """Write the warnings to a signal, in place of those of an earlier run that is undone.
+
+        Those of a step that ran within this one stay with it, and go when it is undone.
+        """
+        by_step = _by_step(signal.metadata)  # type: ignore[attr-defined]  # a signal
+        of_others = {text for name in by_step.keys() - {step} for text in by_step[name]}
+        _write(signal, step, [text for text in self.messages if text not in of_others])
         return signal
 
     def added_to(self, result: Recorded, step: str) -> Recorded:

@@ -12,6 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hyperspy_stereo.scan.kernels import BUFFER_BYTES, Runs, read_frames, sum_from_file, window_of
+from hyperspy_stereo.scan.source_files import memory_maps
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -45,14 +46,11 @@ def untouched_file(stack: NDArray | Array) -> FrameFile | None:
     """The file behind a lazy stack, if the stack is that file or a part of it and nothing else."""
     if not (hasattr(os, "pread") and hasattr(stack, "dask") and len(stack.shape) in (3, 4)):
         return None
-    # The arguments of rosettasciio's memory map are in the stack's graph.
-    maps = (layer for name, layer in stack.dask.layers.items() if name.startswith("slice_memmap"))
-    call = getattr(getattr(next(maps, None), "task", None), "kwargs", {})
+    call = next(memory_maps(stack), {})
     if not {"file", "shape", "dtypes", "offset", "key", "order", "positions"} <= set(call):
         return None
     dtype, key, path = call["dtypes"], call["key"], call["file"]
-    plain = isinstance(dtype, np.dtype) and isinstance(path, str | os.PathLike)
-    if not plain or call["order"] != "C" or call["positions"]:
+    if not isinstance(dtype, np.dtype) or call["order"] != "C" or call["positions"]:
         return None
     if (cut := _taken(stack, call)) is None:
         return None

@@ -17,13 +17,15 @@ from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import record_of, sources_of
 from hyperspy_stereo.scan.cleaning.camera import Camera
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
+from hyperspy_stereo.scan.cleaning.validity import checksum_of_sample
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.regions import BestDetector, Regions, best_detector, find_regions
-from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals import checks, scan_basis, scan_slices, scan_state
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
+from hyperspy_stereo.signals.scan_basis import Basis
+from hyperspy_stereo.signals.steps import calibrating, light_field, projecting, renewing
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
 from hyperspy_stereo.signals.steps.overview import describe_scan, scan_overview
 from hyperspy_stereo.signals.steps.refocusing import refocused
@@ -33,6 +35,7 @@ from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,
+    warnings_of,
     withdraw_warnings,
 )
 
@@ -65,7 +68,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
     Everything of pyxem's :class:`~pyxem.signals.ElectronDiffraction2D` works on it too. What the
     ``calibrate_`` methods find lies in ``metadata.Stereo`` and follows slicing, copying, saving.
-    After ``map`` with a function that moves the disc, calibrate anew. In all methods
+    What other data or settings have made untrue is measured again when it is needed. In all methods
     `show_progressbar` follows HyperSpy's preferences by default.
 
     Examples
@@ -146,33 +149,17 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         clean = scan_state.cleaning(self).enabled if clean is None else bool(clean)
         with checks.progress(show_progressbar):
             scan = clean_scan(self.data, frames, dead, descan, clean)
-        disc = scan.disc
 
-        axes = self.axes_manager.signal_axes
-        by_axes = disc.radius * float(np.mean([abs(axis.scale) for axis in axes]))
-        if all(axis.units == "mrad" for axis in axes) and abs(by_axes / angle - 1) >= 0.1:
-            hint = ": is that the full angle?" if abs(2 * by_axes / angle - 1) < 0.1 else "."
-            warnings.warn(
-                f"The radius of the disc is {by_axes:.3g} mrad by the scale of the detector axes, "
-                f"but the convergence semi-angle is given as {angle:g} mrad{hint} Depths follow "
-                f"the angle that is given: give convergence_angle={by_axes:.3g}, or correct the "
-                "scale of the axes.",
-                CalibrationWarning,
-                stacklevel=2,
-            )
-        scan_state.write_convergence_angle(self, angle)
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
         fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
-        scan_state.write(self, scan_state.DISC, vacuum=fitted_to, bin_origin=None)
-        scan_state.write(self, scan_state.DISC, response=scan.response)
-        scan_state.write_disc(self, disc.centre, radius=disc.radius, edge_width=disc.edge_width)
-        scan_state.write(self, scan_state.DISC, descan=scan.descan, stretch=scan.stretch)
-        scan_state.write(self, scan_state.DISC, pattern=scan.pattern.astype(np.float32))
-        scan_state.write_cleaning(self, scan.cleaning)
-        if scan.bad_pixels.any():
-            scan_state.write(self, dead_pixels=scan.bad_pixels)
+        scan_state.write_convergence_angle(self, angle)
+        checksum = checksum_of_sample(self.data)
+        changed = renewing.with_differences(scan_basis.changes(self, checksum), self, scan)
+        renewing.write_disc(self, scan, fitted_to, changed)
+        log.recorded_in(self, "calibrate_disc")
+        renewing.repeat_steps(self, changed, checksum, show_progressbar)
         self._calibrate_slit(show_progressbar)
-        return log.recorded_in(self, "calibrate_disc")
+        return self
 
     def calibrate_kikuchi(
         self,
@@ -211,7 +198,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         0.0
         """
         scan_state.check_scan(self)
-        calibrating.renew_cleaning(self, show_progressbar)
+        renewing.renew(self, show_progressbar)
         log = WarningLog()
         if azimuth is not None and g is not None:
             raise ValueError("give the azimuth of the Kikuchi line or g, not both.")
@@ -228,9 +215,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 direction = np.cos(np.deg2rad(azimuth)), np.sin(np.deg2rad(azimuth))
                 azimuth = float(np.rad2deg(np.arctan2(*np.linalg.solve(stretch, direction)[::-1])))
             azimuth %= 180
+        old_azimuth = self.metadata.get_item("Stereo.kikuchi_azimuth")
         calibrating.write_kikuchi(self, azimuth, band)
         self._calibrate_slit(show_progressbar)
-        return log.recorded_in(self, "calibrate_kikuchi")
+        log.recorded_in(self, "calibrate_kikuchi")
+        renewing.follow_band(self, old_azimuth, show_progressbar)
+        return self
 
     def _calibrate_slit(self, show_progressbar: bool | None) -> None:
         """Write the slit that shows lines best, once both disc and Kikuchi line are known."""
@@ -295,7 +285,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         scan_state.check_scan(self)
         scan_state.read(self)  # refuses a scan whose disc is not calibrated
-        calibrating.renew_cleaning(self, show_progressbar)
+        renewing.renew(self, show_progressbar)
         log = WarningLog()
         if scan_flip is not None and not isinstance(scan_flip, bool | np.bool_):
             raise TypeError(f"scan_flip must be True or False, got {scan_flip!r}.")
@@ -384,6 +374,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.beam_energy(self)  # fails before the scan is read
         if not self.metadata.has_item(scan_state.DISC):
             self._calibrate_disc_for("calibrate_crystal")
+        renewing.renew_crystal(self, is_replaced=True)
         indexing.calibrate_crystal(self, material, hints)
         return self
 
@@ -396,6 +387,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         from hyperspy_stereo.signals.steps.crystal import orienting
 
+        if self.metadata.has_item(scan_state.CRYSTAL):
+            renewing.renew_crystal(self)
         if not self.metadata.has_item(scan_state.CRYSTAL):
             raise ValueError(
                 'The crystal of this scan is not calibrated: call s.calibrate_crystal("Ni") first, '
@@ -434,6 +427,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         if not self.metadata.has_item("Stereo.Cleaning.bright_field"):
             self._calibrate_disc_for("plot_calibration")
+        renewing.renew_crystal(self)
         stereo, indexed = self.metadata.Stereo, None
         if stereo.has_item("Crystal"):
             angles = projecting.scan_rotation(self, stereo.get_item("scan_rotation", default=0.0))
@@ -501,7 +495,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         if not self.metadata.has_item(scan_state.DISC):
             self._calibrate_disc_for("refocus", show_progressbar)
-        calibrating.renew_cleaning(self, show_progressbar)
+        renewing.renew(self, show_progressbar)
         return log.added_to(refocused(self, depths, upsample, rows, show_progressbar), "refocus")
 
     def reconstruct(
@@ -588,7 +582,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             if other_angle or not self.metadata.has_item(scan_state.DISC):
                 self.calibrate_disc(convergence_angle, show_progressbar=False)
             else:
-                calibrating.renew_cleaning(self, False)
+                renewing.renew(self, False)
             job.begin("Finding band and rotation")
             refusal = self._calibrate_missing_angles(defocus_sign)
             job.begin("Summing the views")
@@ -654,12 +648,13 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         from hyperspy_stereo.signals.steps.refining import STAGES, refined_network
 
-        log = WarningLog(self)
+        log = WarningLog()
         scan_state.check_scan(self)
         with stages(STAGES, "Refined", checks.wanted(show_progressbar)) as job:
             if not self.metadata.has_item(scan_state.DISC):
                 self._calibrate_disc_for("refine", False)
-            calibrating.renew_cleaning(self, False)
+            renewing.renew(self, False)
+            log.messages[:0] = warnings_of(self)  # only now that the outdated ones are gone
             return log.added_to(refined_network(self, lines, foil, job), "refine")
 
     def inspect(
@@ -809,7 +804,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         scan_state.check_scan(self)
         if masks is not None and np.ndim(masks) == 2:
             return projecting.single_image(self, np.asarray(masks))
-        calibrating.renew_cleaning(self, show_progressbar)
+        renewing.renew(self, show_progressbar)
         if layout == LAYOUT:
             fixed = (n_views, radius, positions, segments, masks)
             if shape != "auto" or any(value is not None for value in fixed):
@@ -876,6 +871,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         from hyperspy_stereo.widgets.live_scan import explorer
 
         scan_state.check_scan(self)
+        renewing.renew(self, show_progressbar)
         return explorer(self, radius, direction, rotation, show_progressbar)
 
     def denoise(
@@ -916,7 +912,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> bool(s.denoise().data.std() < 0.2 * s.data.std())
         True
         """
-        return denoised_scan(self, gain, show_progressbar)
+        denoised = denoised_scan(self, gain, show_progressbar)
+        scan_basis.mark_derived(self, denoised)
+        return denoised
 
     def regions(self, number: int, show_progressbar: bool | None = None) -> Regions:
         """Divide the scan into regions whose patterns are alike, such as grains.
@@ -999,8 +997,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         result = super()._slicer(slices, isNavigation, out=out)
         taken = self._get_array_slices(slices, isNavigation)
         if out is not None:
-            scan_state.replace(self, out)
-        scan_state.carry(self, result if out is None else out, taken)
+            scan_slices.replace(self, out)
+        scan_slices.carry(self, result if out is None else out, taken)
         return result
 
     def crop(self, axis, start=None, end=None, convert_units=False):
@@ -1009,14 +1007,14 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         taken = [slice(None)] * self.data.ndim
         taken[cut.index_in_array] = slice(cut._get_index(start), cut._get_index(end))
         super().crop(axis, start, end, convert_units)
-        scan_state.carry(before, self, tuple(taken))
+        scan_slices.carry(before, self, tuple(taken))
 
     def rebin(self, new_shape=None, scale=None, crop=True, dtype=None, out=None):
         """Bin pixels as HyperSpy's ``BaseSignal.rebin`` does; the calibration follows."""
         result = super().rebin(new_shape=new_shape, scale=scale, crop=crop, dtype=dtype, out=out)
         if out is not None:
-            scan_state.replace(self, out)
-        scan_state.carry_binned(self, result if out is None else out, crop)
+            scan_slices.replace(self, out)
+        scan_slices.carry_binned(self, result if out is None else out, crop)
         return result
 
 
@@ -1033,13 +1031,6 @@ def _semi_angle(value: float | None) -> float:
         raise ValueError(
             f"convergence_angle is a semi-angle in mrad, and no probe has as little as {angle:g} "
             f"mrad; {angle:g} rad would be {1000 * angle:g} mrad."
-        )
-    if angle < 3:
-        warnings.warn(
-            f"A probe of {angle:g} mrad gives almost no parallax; {angle:g} degrees would be "
-            f"{np.deg2rad(angle) * 1000:.1f} mrad.",
-            CalibrationWarning,
-            stacklevel=3,
         )
     return angle
 
@@ -1065,7 +1056,7 @@ def _vacuum(vacuum, shape: tuple[int, int]):
     return vacuum
 
 
-def _forgetting(name: str, *lost: str):
+def _forgetting(name: str, lost: Basis):
     """A method of the parent class after which the calibration does not hold any more."""
     inherited = getattr(ElectronDiffraction2D, name)
 
@@ -1073,7 +1064,7 @@ def _forgetting(name: str, *lost: str):
     def method(self, *args, **kwargs):
         result = inherited(self, *args, **kwargs)
         changed = self if result is None else result
-        scan_state.forget(changed, *lost)
+        scan_basis.forget(changed, Basis.DETECTOR | lost)
         scan_state.complete(changed)
         return result
 
@@ -1093,10 +1084,10 @@ for _name in (
     "rotate_diffraction",
     "shift_diffraction",
 ):
-    setattr(Diffraction4DStereo, _name, _forgetting(_name, "dead_pixels"))
+    setattr(Diffraction4DStereo, _name, _forgetting(_name, Basis.PIXELS))
 # These also change whether the detector is mirrored against the scan.
 for _name in ("flip_diffraction_x", "flip_diffraction_y", "rollaxis", "swap_axes", "transpose"):
-    setattr(Diffraction4DStereo, _name, _forgetting(_name, "dead_pixels", "scan_flip"))
+    setattr(Diffraction4DStereo, _name, _forgetting(_name, Basis.PIXELS | Basis.HANDEDNESS))
 
 
 class LazyDiffraction4DStereo(LazySignal2D, Diffraction4DStereo):

@@ -1,42 +1,31 @@
-"""The calibration of a scan in its metadata: written, read, and carried through slices."""
+"""The calibration of a scan in its metadata: written and read."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import suppress
-from copy import deepcopy
 from dataclasses import dataclass
-from dataclasses import replace as changed
 from functools import lru_cache
 from pathlib import Path
 
 import numpy as np
-from hyperspy.signals import Signal2D
-from scipy import ndimage
 
 from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
-from hyperspy_stereo.scan.cleaning.kept_disc import follow_crop
 from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.warning_classes import withdraw_warnings
+from hyperspy_stereo.scan.source_files import require_whole_files
 
 BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
 ENERGY_LIMITS_KEV = (20.0, 3000.0)
 DISC, CLEANING, CRYSTAL = "Stereo.Disc", "Stereo.Cleaning", "Stereo.Crystal"
+BASIS = "Stereo.Basis"
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
-SERPENTINE_CUT = (
-    "This is a serpentine scan that was cropped along {0} or binned, which mixes positions from "
-    "both ends of its {1}. Reverse the {1} of the whole scan first, {2}, and call calibrate_disc() "
-    "again."
-)
-ROWS_CUT = SERPENTINE_CUT.format("x", "rows", "s.data[1::2] = s.data[1::2, ::-1]")
-COLUMNS_CUT = SERPENTINE_CUT.format("y", "columns", "s.data[:, 1::2] = s.data[::-1, 1::2]")
 
 
 def complete(signal) -> None:
@@ -106,6 +95,7 @@ def check_scan(signal, dimensions: tuple[int, ...] = (2,)) -> None:
             f"{name} needs 2-D patterns of at least 8 x 8 px in its signal axes, got "
             f"{axes.signal_shape}: use transpose(signal_axes=2) where the axes are swapped."
         )
+    require_whole_files(signal.data)
     if axes.navigation_dimension in dimensions:
         return
     if axes.navigation_dimension > 2:
@@ -146,10 +136,16 @@ def dead_for_masks(signal, descan: np.ndarray | None) -> np.ndarray | None:
 def write(signal, node: str = "Stereo", **values: object) -> None:
     """Write entries of the metadata; None removes one, so that nothing stale is left."""
     for name, value in values.items():
-        if value is not None:
-            signal.metadata.set_item(f"{node}.{name}", value)
-        elif signal.metadata.has_item(f"{node}.{name}"):
-            delattr(signal.metadata.get_item(node), name)
+        write_item(signal, f"{node}.{name}", value)
+
+
+def write_item(signal, path: str, value: object) -> None:
+    """Write one entry of the metadata by its whole path; None removes it."""
+    if value is not None:
+        signal.metadata.set_item(path, value)
+    elif signal.metadata.has_item(path):
+        node, _, name = path.rpartition(".")
+        delattr(signal.metadata.get_item(node), name)
 
 
 def write_defocus(signal, defocus: float | None) -> None:
@@ -181,6 +177,13 @@ def beam_energy(signal) -> float:
     return float(energy)
 
 
+def stated_mrad_per_px(signal) -> float:
+    """Return the angle of a detector pixel as the axes state it; 0 if they are not in mrad."""
+    axes = signal.axes_manager.signal_axes
+    is_stated = all(axis.units == "mrad" for axis in axes)
+    return float(np.mean([abs(axis.scale) for axis in axes])) if is_stated else 0.0
+
+
 def flip_source(signal) -> str:
     """Return whether the flip of the detector was "given", "measured", or only "assumed"."""
     if not signal.metadata.has_item("Stereo.scan_flip"):
@@ -189,12 +192,20 @@ def flip_source(signal) -> str:
 
 
 def write_convergence_angle(signal, angle: float) -> None:
-    """Write the semi-angle in mrad; a defocus that was measured with another one follows it."""
+    """Write the semi-angle in mrad, and note for which one the calibration held."""
     earlier = signal.metadata.get_item(CONVERGENCE_ANGLE)
-    defocus = signal.metadata.get_item("Stereo.defocus")
-    if defocus is not None and earlier not in (None, angle):
-        write(signal, defocus=float(defocus * np.tan(earlier / 1000) / np.tan(angle / 1000)))
+    if not signal.metadata.has_item(f"{BASIS}.angle"):
+        write(signal, BASIS, angle=earlier)
     signal.metadata.set_item(CONVERGENCE_ANGLE, angle)
+
+
+def follow_convergence_angle(signal) -> None:
+    """Convert a defocus that was measured with another semi-angle to the present one."""
+    known = signal.metadata.get_item
+    earlier, angle = known(f"{BASIS}.angle"), known(CONVERGENCE_ANGLE)
+    if known("Stereo.defocus") is not None and earlier not in (None, angle):
+        factor = np.tan(earlier / 1000) / np.tan(angle / 1000)
+        write(signal, defocus=float(factor * known("Stereo.defocus")))
 
 
 def write_disc(signal, centre: Iterable[float], **values: object) -> None:
@@ -259,6 +270,18 @@ def write_cleaning(signal, found: Cleaning) -> None:
     write(signal, CLEANING, **{**vars(found), "notes": list(found.notes)})
 
 
+def write_clean_scan(signal, scan: CleanScan, vacuum: str | None) -> None:
+    """Write all that `calibrate_disc` found; `vacuum` names the patterns that gave the disc."""
+    disc = scan.disc
+    write(signal, DISC, vacuum=vacuum, bin_origin=None, response=scan.response)
+    write_disc(signal, disc.centre, radius=disc.radius, edge_width=disc.edge_width)
+    write(signal, DISC, descan=scan.descan, stretch=scan.stretch)
+    write(signal, DISC, pattern=scan.pattern.astype(np.float32))
+    write_cleaning(signal, scan.cleaning)
+    if scan.bad_pixels.any():
+        write(signal, dead_pixels=scan.bad_pixels)
+
+
 def clean_scan(signal) -> CleanScan:
     """Return all that `calibrate_disc` found."""
     state, found, bad = read(signal), cleaning(signal), dead_pixels(signal)
@@ -278,166 +301,3 @@ def clean_scan(signal) -> CleanScan:
 def disc_frames(signal) -> DiscFrames:
     """Return the cleaned disc of a scan."""
     return DiscFrames.of(signal.data, clean_scan(signal))
-
-
-def forget(signal, *also: str) -> None:
-    """Drop a calibration that does not hold for rotated or shifted patterns or a rotated scan."""
-    stereo = signal.metadata.get_item("Stereo")
-    if stereo is None:
-        return
-    for name in list(stereo.keys()):
-        calibrated = "Disc", "Cleaning", "Crystal", "kikuchi_", "scan_rotation", "defocus"
-        if name.startswith((*calibrated, *also)):
-            delattr(stereo, name)
-    for step in ("calibrate_disc", "calibrate_kikuchi", "calibrate_rotation", "calibrate_crystal"):
-        withdraw_warnings(signal, step)
-
-
-def replace(source, target) -> None:
-    """Give `target`, which gets the data of `source`, its calibration instead of an old one."""
-    if target.metadata.has_item("Stereo"):
-        del target.metadata.Stereo
-    if source.metadata.has_item("Stereo"):
-        known = deepcopy(source.metadata.Stereo.as_dictionary())
-        target.metadata.add_dictionary({"Stereo": known})
-    angle = source.metadata.get_item(CONVERGENCE_ANGLE)
-    if angle is not None:
-        target.metadata.set_item(CONVERGENCE_ANGLE, angle)
-
-
-def carry(source, sliced, taken: tuple) -> None:
-    """Move the calibration of `source` into the pixels of a slice of it."""
-    n_navigation = source.axes_manager.navigation_dimension
-    scan, pattern = taken[:n_navigation], taken[n_navigation:]
-    dead = source.metadata.get_item("Stereo.dead_pixels")
-    if dead is not None and len(pattern) == 2 and all(isinstance(t, slice) for t in pattern):
-        write(sliced, dead_pixels=np.asarray(dead)[pattern].copy())
-    if len(taken) != source.data.ndim:
-        return
-    steps = [(t.step or 1) if isinstance(t, slice) else 0 for t in taken]
-    scan_steps, pattern_steps = steps[:n_navigation], steps[n_navigation:]
-
-    if n_navigation == 2 and all(scan_steps):
-        write_defocus(sliced, current_defocus(source))
-    if source.metadata.has_item(CLEANING):
-        _carry_cleaning(source, sliced, scan)
-
-    # A mirrored scan is flipped against the detector, and its rotation changes sign.
-    rotation = source.metadata.get_item("Stereo.scan_rotation")
-    if rotation is not None and n_navigation == 2:
-        flip = bool(source.metadata.get_item("Stereo.scan_flip", default=False))
-        if scan_steps[0] < 0:
-            rotation, flip = -rotation, not flip
-        if scan_steps[1] < 0:
-            rotation, flip = 180 - rotation, not flip
-        write(sliced, scan_rotation=(rotation + 180) % 360 - 180, scan_flip=flip)
-    elif n_navigation == 2 and np.prod(scan_steps) < 0 and flip_source(source) != "assumed":
-        write(sliced, scan_flip=not source.metadata.Stereo.scan_flip)
-
-    if pattern_steps != [1, 1]:
-        # A sub-sampled or mirrored disc is not the one that was fitted, nor is its Kikuchi line.
-        forget(sliced, *(["scan_flip"] if np.prod(pattern_steps) < 0 else []))
-        return
-    node = source.metadata.get_item(DISC)
-    if node is None:
-        return
-    centre, mean = np.asarray(node.centre, dtype=float), node.get_item("pattern")
-    if n_navigation == 2 and node.has_item("descan"):
-        # Disc and plane are those of the middle of the scan, which moves with a crop.
-        plane = np.asarray(node.descan, float)
-        sides = zip(scan, source.data.shape[:2], strict=True)
-        middle = [np.mean(np.arange(n)[piece]) - (n - 1) / 2 for piece, n in sides]
-        shift = plane[:, :2] @ middle[::-1]
-        centre = centre + shift
-        if mean is not None and shift.any():
-            mean = ndimage.shift(np.asarray(mean), shift[::-1], order=1, mode="nearest")
-        write(sliced, DISC, descan=plane * (*scan_steps[::-1], 1) if all(scan_steps) else None)
-    top, left = (t.indices(n)[0] for t, n in zip(pattern, source.data.shape[-2:], strict=True))
-    mean = None if mean is None else np.asarray(mean)[pattern].copy()
-    bin_origin = np.subtract(node.get_item("bin_origin", default=(0, 0)), (left, top)).tolist()
-    write_disc(sliced, centre - (left, top), pattern=mean)
-    write(sliced, DISC, bin_origin=bin_origin if any(bin_origin) else None)
-    if node.has_item("response"):
-        write(sliced, DISC, response=np.asarray(node.response)[pattern].copy())
-    follow_crop(source.data, sliced.data, taken)
-
-
-def _carry_cleaning(source, sliced, taken: tuple) -> None:
-    """Cut the maps of the cleaning as the scan was cut; what is no scan has none."""
-    found = cleaning(source)
-    if len(taken) != 2 or not all(isinstance(index, slice) for index in taken):
-        write_cleaning(sliced, found.without_maps())
-        return
-    write_cleaning(sliced, found.part(taken))
-    if found.is_serpentine:
-        axis = 0 if found.reversed_rows is None else 1
-        kept = np.arange(source.data.shape[axis])[taken[axis]]
-        if (kept + kept[::-1] != source.data.shape[axis] - 1).any():
-            write(sliced, misread=COLUMNS_CUT if axis == 0 else ROWS_CUT)
-
-
-def _carry_binned_cleaning(source, binned, factors: np.ndarray) -> None:
-    from skimage.transform import resize_local_mean
-
-    found, n_summed = cleaning(source), float(np.prod(factors))
-    found = changed(found, dark_level=found.dark_level * n_summed)
-    if found.spike_ceiling is not None:
-        found = changed(found, spike_ceiling=found.spike_ceiling * n_summed)
-    shape = binned.data.shape[:-2]
-    if found.dose is not None and found.bright_field is not None and shape != found.dose.shape:
-        if found.is_serpentine:
-            write(binned, misread=COLUMNS_CUT if found.reversed_rows is None else ROWS_CUT)
-        dose = resize_local_mean(np.nan_to_num(found.dose), shape).round(6)
-        dose[resize_local_mean(1.0 * np.isnan(found.dose), shape) > 1e-6] = np.nan
-        vacuum = (
-            None if found.vacuum is None else resize_local_mean(1.0 * found.vacuum, shape) > 0.5
-        )
-        bright_field = resize_local_mean(found.bright_field, shape) * np.prod(factors[:-2])
-        if found.has_spikes is not None:
-            found = changed(found, has_spikes=resize_local_mean(1.0 * found.has_spikes, shape) > 0)
-        found = changed(found, dose=dose, bright_field=bright_field, vacuum=vacuum)
-    write_cleaning(binned, found)
-
-
-def carry_binned(source, binned, crop: bool) -> None:
-    """Write the calibration of `source` in the pixels of `binned`, its `rebin()`."""
-    stereo = source.metadata.get_item("Stereo")
-    if stereo is None:
-        return
-    axes = zip(source.axes_manager._axes, binned.axes_manager._axes, strict=True)
-    factors = np.array([after.scale / before.scale for before, after in axes])
-    scan, detector = factors[:-2][::-1], factors[-2:][::-1]  # x, y
-    if stereo.has_item("dead_pixels"):
-        dead = Signal2D(np.asarray(stereo.dead_pixels, float)).rebin(scale=detector, crop=crop)
-        write(binned, dead_pixels=dead.data > 0)
-    if len(scan) == 2:
-        write_defocus(binned, current_defocus(source))
-    if stereo.has_item("Cleaning"):
-        _carry_binned_cleaning(source, binned, factors)
-    # Oblong pixels change angles.
-    if np.ptp(detector) > 1e-6:
-        forget(binned)
-        return
-    if len(scan) == 2 and np.ptp(scan) > 1e-6:
-        write(binned, scan_rotation=None, scan_rotation_sigma=None)
-    px = float(detector[1])
-    for length in ("offset", "width", "edges", "slit_offset", "slit_axes"):
-        name = f"kikuchi_{length}"
-        if stereo.has_item(name):
-            binned.metadata.Stereo[name] = (np.asarray(stereo[name], dtype=float) / px).tolist()
-    if not stereo.has_item("Disc"):
-        return
-    known = stereo.Disc
-    centre = np.asarray(known.centre, dtype=float)
-    if known.has_item("descan"):
-        plane = np.asarray(known.descan, dtype=float)
-        before, after = (s.axes_manager.navigation_shape for s in (source, binned))
-        # The plane is taken about the middle of the scan, which moves if a remainder is cut off.
-        centre = centre + plane[:, :2] @ ((scan * after - before) / 2)
-        write(binned, DISC, descan=plane * (*scan, 1) / px)
-    if known.has_item("pattern"):
-        mean = Signal2D(np.asarray(known.pattern)).rebin(scale=(px, px), crop=crop)
-        write(binned, DISC, pattern=mean.data)
-    radius, edge_width = float(known.radius) / px, float(known.edge_width) / px
-    write_disc(binned, (centre + 0.5) / px - 0.5, radius=radius, edge_width=edge_width)
-    write(binned, DISC, bin_origin=None, response=None)

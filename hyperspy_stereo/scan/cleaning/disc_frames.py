@@ -47,6 +47,7 @@ Repairs = tuple[np.ndarray, np.ndarray, np.ndarray]
 # A calibration reads a scan whole up to the first side, and else a part of this fraction of each
 # side, within the limits.
 WHOLE_SIDE, PART_FRACTION, PART_LIMITS = 128, 0.375, (96, 144)
+SAMPLED_SIDE = 48  # positions that stand for the mean pattern of a scan
 MIN_BIN_RESPONSE = 0.5  # a bin that counts less than this fraction of its electrons copies another
 
 
@@ -189,6 +190,17 @@ class DiscFrames:
         if has_room_for(result):
             kept.results[kind] = key, result
         return result
+
+    def sampled_mean(self) -> np.ndarray:
+        """Return the mean pattern (h, w) of positions that are spread evenly over the scan."""
+        rows, columns = (slice(None, None, -(-n // SAMPLED_SIDE)) for n in self.stack.shape[:2])
+        self.keep_in_memory()
+        kept = self._kept(None)
+        if kept is None:
+            patterns = read_patterns(self.stack[rows, columns], self.reader, n_blocks=4)
+        else:
+            patterns = kept[rows, columns]
+        return self.correction.applied_to(patterns.mean(axis=(0, 1), dtype=float)[None])[0]
 
     def part(self) -> tuple[np.ndarray, np.ndarray | None]:
         """Return the clean patterns (ny, nx, h, w) of the part to calibrate on, and its descan."""

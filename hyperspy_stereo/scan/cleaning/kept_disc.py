@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import weakref
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import dask
@@ -13,7 +12,7 @@ from dask.utils import parse_bytes
 
 from hyperspy_stereo.scan.cleaning.blocks import Area
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader
-from hyperspy_stereo.scan.direct_reading import untouched_file
+from hyperspy_stereo.scan.source_files import file_stamps
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -93,6 +92,11 @@ def kept_disc(stack: np.ndarray | Array) -> KeptDisc | None:
     return None
 
 
+def drop(stack: np.ndarray | Array) -> None:
+    """Forget what is kept of a scan whose values have changed without a trace in its files."""
+    _kept.pop(id(stack), None)
+
+
 def has_room_for(result: object) -> bool:
     """Whether a result fits into the limit, beside all that is kept."""
     return _bytes_kept() + getattr(result, "nbytes", 0) <= memory_limit()
@@ -137,8 +141,7 @@ def assembled(blocks: list[tuple[Area, np.ndarray]]) -> np.ndarray:
 
 def _version(stack: Array) -> tuple:
     """An assignment renames the array, but a file that is written anew does not."""
-    file = untouched_file(stack)
-    return stack.name, None if file is None else Path(file.path).stat().st_mtime_ns
+    return stack.name, file_stamps(stack)
 
 
 def _bytes_kept() -> int:

@@ -121,7 +121,8 @@ def _without_stray_frames(cleaning: Cleaning, views: np.ndarray, notes: list[str
     advice = f"Crop them by s.inav[{_sound_range(columns)}, {_sound_range(rows)}]."
     warnings.warn(f"{notes[-1]} {advice}", ImageQualityWarning, stacklevel=STACKLEVEL + 1)
     is_stray = cleaning.in_order(columns | rows[:, None])
-    return replace(cleaning, dose=cleaning.dose * np.where(is_stray, np.nan, 1).astype(np.float32))
+    assert cleaning.dose is not None  # that of the rows is known
+    return replace(cleaning, dose=np.where(is_stray, np.float32(np.nan), cleaning.dose))
 
 
 def _sound_range(is_stray: np.ndarray) -> str:

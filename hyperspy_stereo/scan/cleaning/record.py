@@ -83,7 +83,9 @@ class Cleaning:
         maps = {name: value[area] for name, value in vars(self).items() if np.ndim(value) == 2}
         rows = None if self.reversed_rows is None else self.reversed_rows[area[0]]
         columns = None if self.reversed_columns is None else self.reversed_columns[area[1]]
-        return replace(self, **maps, reversed_rows=rows, reversed_columns=columns)
+        is_even = "dose" in maps and (maps["dose"] == 1).all()
+        notes = tuple(note for note in self.notes if not (is_even and "dose" in note))
+        return replace(self, **maps, notes=notes, reversed_rows=rows, reversed_columns=columns)
 
 
 def _copy_neighbours(values: np.ndarray, is_replaced: np.ndarray) -> None:

@@ -10,13 +10,11 @@ import numpy as np
 
 from hyperspy_stereo.scan.bands import band_along, find_bands
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
-from hyperspy_stereo.scan.cleaning.stage import clean_scan
-from hyperspy_stereo.scan.cleaning.validity import levels_hold
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
 from hyperspy_stereo.scan.refocusing.flip import measure_flip
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
-from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals import checks, scan_basis, scan_state
 from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
@@ -28,6 +26,8 @@ Line = tuple[float, float]  # azimuth in degrees, and offset from the disc's cen
 MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS = 12.0, 3.0
 MIN_SIGNED_PARALLAX_PX = 0.7  # at the rim; nearer to the focus the sign of the defocus is unsure
 MIN_CHECKED_SIDE = 24  # positions
+MIN_ANGLE_MRAD = 3.0
+MAX_ANGLE_ERROR = 0.1  # relative, against the scale of the detector axes
 MAY_BE_MIRRORED = (
     "The depth may be mirrored: the data fit this scan rotation and the opposite one alike. Give "
     "defocus_sign=1 if the specimen lies beyond the focus of the probe (overfocus), -1 if before "
@@ -35,17 +35,28 @@ MAY_BE_MIRRORED = (
 )
 
 
-def renew_cleaning(signal: Signal2D, show_progressbar: bool | None) -> None:
-    """Measure the faults of a calibrated scan again, if its values have changed since."""
-    if not signal.metadata.has_item(scan_state.CLEANING):
-        return
-    if levels_hold(signal.data, scan_state.clean_scan(signal)):
-        return
-    has_descan = signal.metadata.has_item("Stereo.Disc.descan")
-    with checks.progress(show_progressbar):
-        scan = clean_scan(signal.data, None, scan_state.dead_pixels(signal), has_descan)
-    scan_state.write(signal, scan_state.DISC, pattern=scan.pattern.astype(np.float32))
-    scan_state.write_cleaning(signal, scan.cleaning)
+def warn_of_angle(signal: Signal2D) -> None:
+    """Warn if the convergence angle is too small for parallax, or contradicts the detector axes."""
+    angle = float(signal.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
+    if angle < MIN_ANGLE_MRAD:
+        warnings.warn(
+            f"A probe of {angle:g} mrad gives almost no parallax; {angle:g} degrees would be "
+            f"{np.deg2rad(angle) * 1000:.1f} mrad.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+    by_axes = signal.metadata.Stereo.Disc.radius * scan_state.stated_mrad_per_px(signal)
+    if by_axes and abs(by_axes / angle - 1) >= MAX_ANGLE_ERROR:
+        is_doubled = abs(2 * by_axes / angle - 1) < MAX_ANGLE_ERROR
+        hint = ": is that the full angle?" if is_doubled else "."
+        warnings.warn(
+            f"The radius of the disc is {by_axes:.3g} mrad by the scale of the detector axes, "
+            f"but the convergence semi-angle is given as {angle:g} mrad{hint} Depths follow "
+            f"the angle that is given: give convergence_angle={by_axes:.3g}, or correct the "
+            "scale of the axes.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
 
 
 def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float, dict]:
@@ -65,7 +76,8 @@ def measure_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> None:
 
 
 def write_kikuchi(signal: Signal2D, azimuth: float, band: dict) -> None:
-    """Write the Kikuchi line, and forget the slit of an earlier one."""
+    """Write the Kikuchi line, and forget what depends on an earlier one."""
+    scan_basis.forget(signal, scan_basis.Basis.BAND)
     scan_state.write(
         signal,
         kikuchi_azimuth=azimuth,
@@ -73,8 +85,6 @@ def write_kikuchi(signal: Signal2D, azimuth: float, band: dict) -> None:
         kikuchi_width=band.get("width"),
         kikuchi_edges=band.get("edges"),
         kikuchi_sigma=band.get("azimuth_sigma"),
-        kikuchi_slit_offset=None,
-        kikuchi_slit_axes=None,
     )
 
 

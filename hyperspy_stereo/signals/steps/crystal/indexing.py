@@ -14,7 +14,7 @@ from hyperspy_stereo.crystal.packings import other_packings, presets_packed_as
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.crystal.text import crystal_text
+from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
 from hyperspy_stereo.scan.bands import Band, find_bands
 from hyperspy_stereo.scan.indexing.hints import Hints, band_reflection, nearest_zone_axis
 from hyperspy_stereo.scan.indexing.pattern import Pattern
@@ -24,6 +24,7 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
+    from hyperspy.misc.utils import DictionaryTreeBrowser
     from hyperspy.signals import Signal2D
 
     from hyperspy_stereo.scan.indexing.fit import Fit
@@ -40,6 +41,13 @@ def checked_hints(
         u, v, w = map(float, material.direction_indices(zone_axis))
         direction = u, v, w
     return Hints(None if g is None else material.plane_indices(g), direction)
+
+
+def given_crystal(node: DictionaryTreeBrowser) -> tuple[Crystal, Hints]:
+    """Return the crystal and the hints in the `node` of the metadata that an indexing wrote."""
+    material = crystal_of_text(str(node.structure))
+    g, zone_axis = node.get_item("given_g"), node.get_item("given_zone_axis")
+    return material, checked_hints(material, g, zone_axis)
 
 
 def calibrate_crystal(scan: Signal2D, material: Crystal, hints: Hints) -> None:

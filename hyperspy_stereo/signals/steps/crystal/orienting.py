@@ -55,9 +55,8 @@ def _lattice_in_scan(to_detector: np.ndarray, to_scan: np.ndarray) -> np.ndarray
 def calibrated_foil(scan: Signal2D, rotation: float, flip: bool) -> FoilOrientation:
     """Return the orientation that `calibrate_crystal` has found, for a rotation and a flip."""
     node = scan.metadata.get_item(scan_state.CRYSTAL)
-    material, to_scan = crystal_of_text(str(node.structure)), detector_to_scan(rotation, flip)
-    given = (node.get_item(name) for name in ("given_g", "given_zone_axis"))
-    hints = indexing.checked_hints(material, *given)
+    material, hints = indexing.given_crystal(node)
+    to_scan = detector_to_scan(rotation, flip)
     to_detector = np.asarray(node.to_detector, float)
     reflectors = reflectors_of(material, float(node.beam_energy))
     band_azimuth = scan.metadata.get_item("Stereo.kikuchi_azimuth")
