@@ -50,7 +50,8 @@ def untouched_file(stack: NDArray | Array) -> FrameFile | None:
     if not {"file", "shape", "dtypes", "offset", "key", "order", "positions"} <= set(call):
         return None
     dtype, key, path = call["dtypes"], call["key"], call["file"]
-    if not isinstance(dtype, np.dtype) or call["order"] != "C" or call["positions"]:
+    is_plain = isinstance(dtype, np.dtype)
+    if not is_plain or call["order"] != "C" or call["positions"]:
         return None
     if (cut := _taken(stack, call)) is None:
         return None

@@ -59,7 +59,7 @@ class Cleaning:
             return self.in_order(views)
         views = self.in_order(views / np.nan_to_num(self.dose, nan=1.0).astype(np.float32))
         is_replaced = self.in_order(np.isnan(self.dose))
-        is_lost_row = is_replaced.all(axis=1)
+        is_lost_row = np.asarray(is_replaced.all(axis=1))
         for row in np.flatnonzero(is_replaced.any(axis=1) & ~is_lost_row):
             _copy_neighbours(views[..., row, :], is_replaced[row])
         if not is_lost_row.all():
