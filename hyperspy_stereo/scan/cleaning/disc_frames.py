@@ -29,7 +29,7 @@ from hyperspy_stereo.scan.cleaning.kept_disc import (
     keep,
     kept_disc,
 )
-from hyperspy_stereo.scan.cleaning.stage import CleanScan
+from hyperspy_stereo.scan.cleaning.record import CleanScan
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.direct_reading import FrameFile
 from hyperspy_stereo.scan.disc import Disc
@@ -51,6 +51,7 @@ Repairs = tuple[np.ndarray, np.ndarray, np.ndarray]
 WHOLE_SIDE, PART_FRACTION, PART_LIMITS = 128, 0.375, (96, 144)
 MIN_CELL_SIDE, MAX_CELLS, ROWS_PER_CELL = 8, 320, 4  # positions, cells, and the rows that are read
 N_SHIFTS = 17  # at which a mask is tried on its way across the disc
+SAMPLED_SIDE = 48  # positions that stand for the mean pattern of a scan
 MIN_BIN_RESPONSE = 0.5  # a bin that counts less than this fraction of its electrons copies another
 
 
@@ -236,6 +237,17 @@ class DiscFrames:
             kept.results[kind] = key, result
         return result
 
+    def sampled_mean(self) -> np.ndarray:
+        """Return the mean pattern (h, w) of positions that are spread evenly over the scan."""
+        rows, columns = (slice(None, None, -(-n // SAMPLED_SIDE)) for n in self.stack.shape[:2])
+        self.keep_in_memory()
+        kept = self._kept(None)
+        if kept is None:
+            patterns = read_patterns(self.stack[rows, columns], self.reader, n_blocks=4)
+        else:
+            patterns = kept[rows, columns]
+        return self.correction.applied_to(patterns.mean(axis=(0, 1), dtype=float)[None])[0]
+
     def part(self) -> tuple[np.ndarray, np.ndarray | None]:
         """Return the clean patterns (ny, nx, h, w) of the part to calibrate on, and its descan."""
         area = self._clearest_area()
@@ -276,10 +288,12 @@ class DiscFrames:
         height = min(n_rows, int(side**2 / min(n_columns, side)))
         width = min(n_columns, int(side**2 / height))
         width -= (n_columns - width) % 2
-        top, left = (n_rows - height) // 2, (n_columns - width) // 2
         cleaning = self.scan.cleaning
-        # Only the middle of a serpentine scan is the same part in all rows.
-        if cleaning.bright_field is not None and cleaning.reversed_rows is None:
+        if cleaning.reversed_columns is not None:
+            height -= (n_rows - height) % 2
+        top, left = (n_rows - height) // 2, (n_columns - width) // 2
+        # Only the middle of a serpentine scan is the same part in all rows and columns.
+        if cleaning.bright_field is not None and not cleaning.is_serpentine:
             image = cleaning.corrected(cleaning.bright_field)
             contrast = np.abs(ndimage.uniform_filter(image, 3) - ndimage.uniform_filter(image, 11))
             contrast = np.minimum(contrast, np.quantile(contrast, 0.98))
