@@ -40,8 +40,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.contrast_match import Match
-    from hyperspy_stereo.lines.field_map import FieldMap
     from hyperspy_stereo.lines.fit.refine import RefinedLines
+    from hyperspy_stereo.lines.light_field.field_map import FieldMap
     from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern

@@ -22,7 +22,7 @@ from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
-from hyperspy_stereo.lines.field_map import FieldMap
+from hyperspy_stereo.lines.light_field.field_map import FieldMap
 from hyperspy_stereo.lines.matches import ViewPoints
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text

@@ -18,7 +18,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
-from hyperspy_stereo.plotting.left_out import show_left_out
+from hyperspy_stereo.plotting.annotated.left_out import show_left_out
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (

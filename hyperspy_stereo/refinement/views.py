@@ -74,7 +74,7 @@ class BandViews:
     @property
     def is_fitted(self) -> np.ndarray:
         """Which positions (N,) count; the others are no slab of the crystal."""
-        return self.coverage.any(axis=1)
+        return self.coverage.max(axis=1) > 0
 
     @property
     def size(self) -> np.ndarray:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage, optimize
 
-from hyperspy_stereo.scan.bands import Band, find_bands
+from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc

@@ -158,7 +158,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         renewing.write_disc(self, scan, fitted_to, changed)
         log.recorded_in(self, "calibrate_disc")
         renewing.repeat_steps(self, changed, checksum, show_progressbar)
-        self._calibrate_slit(show_progressbar)
+        self._calibrate_along_band(show_progressbar)
         return self
 
     def calibrate_kikuchi(
@@ -217,13 +217,13 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             azimuth %= 180
         old_azimuth = self.metadata.get_item("Stereo.kikuchi_azimuth")
         calibrating.write_kikuchi(self, azimuth, band)
-        self._calibrate_slit(show_progressbar)
+        self._calibrate_along_band(show_progressbar)
         log.recorded_in(self, "calibrate_kikuchi")
         renewing.follow_band(self, old_azimuth, show_progressbar)
         return self
 
-    def _calibrate_slit(self, show_progressbar: bool | None) -> None:
-        """Write the slit that shows lines best, once both disc and Kikuchi line are known."""
+    def _calibrate_along_band(self, show_progressbar: bool | None) -> None:
+        """Locate the band and the slit that shows lines best, once disc and line are known."""
         stereo = self.metadata.Stereo
         is_scan = self.axes_manager.navigation_dimension == 2
         if is_scan and stereo.has_item("Disc") and stereo.has_item("kikuchi_azimuth"):

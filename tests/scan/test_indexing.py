@@ -9,7 +9,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal import FoilOrientation, crystal
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.scan.bands import find_bands
+from hyperspy_stereo.scan.bands.in_pattern import find_bands
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.indexing.hints import Hints, band_reflection, nearest_zone_axis
 from hyperspy_stereo.scan.indexing.pattern import Background, Pattern

@@ -4,8 +4,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import Diffraction4DStereo
+from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
 from hyperspy_stereo.scan.disc import Disc
-from hyperspy_stereo.scan.local_band import Cells, local_band
 
 DISC = Disc((17.5, 17.5), 15.0, 0.5)
 AZIMUTH = 30.0

@@ -6,10 +6,11 @@ import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cache
+from typing import Any
 
 from hyperspy_stereo.neural.weights import read_info
 
-EARLIEST_CALIBRATED = "light-field-3"
+EARLIEST = "light-field-3"  # of the weights that have a calibration
 
 
 @dataclass(frozen=True)
@@ -46,10 +47,11 @@ class Calibration:
 @cache
 def calibration_from_text(text: str) -> Calibration:
     """Read a calibration from JSON; no text stands for that of the earliest weights with one."""
-    numbers = (
-        json.loads(text) if text else read_info(EARLIEST_CALIBRATED, "light_field")["calibration"]
-    )
-    return Calibration(**{k: tuple(v) if isinstance(v, list) else v for k, v in numbers.items()})
+    stored = json.loads(text) if text else read_info(EARLIEST, "light_field")["calibration"]
+    numbers: dict[str, Any] = {
+        name: tuple(value) if isinstance(value, list) else value for name, value in stored.items()
+    }
+    return Calibration(**numbers)
 
 
 def predicted(regression: tuple[float, ...], features: Iterable[float]) -> float:

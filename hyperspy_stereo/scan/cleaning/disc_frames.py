@@ -10,6 +10,7 @@ import dask
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.scan.bands.over_scan import Cells
 from hyperspy_stereo.scan.cleaning.blocks import Area, joined, map_blocks, part_of
 from hyperspy_stereo.scan.cleaning.detector_faults import beyond_repair
 from hyperspy_stereo.scan.cleaning.disc_window import (
@@ -35,7 +36,6 @@ from hyperspy_stereo.scan.direct_reading import FrameFile
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.kernels import Runs
 from hyperspy_stereo.scan.light_field import USED_RADIUS
-from hyperspy_stereo.scan.local_band import Cells
 from hyperspy_stereo.scan.projection import finished_views, placed_masks
 from hyperspy_stereo.threads import in_threads
 
@@ -193,6 +193,9 @@ class DiscFrames:
             for size in (n_rows, n_columns)
         )
         y, x = (np.array([part.mean() for part in parts]) for parts in (rows, columns))
+        # In a scan that winds, every second pattern was recorded elsewhere than it is stored.
+        numbers = np.arange(n_rows * n_columns).reshape(n_rows, n_columns)
+        is_in_place = self.scan.cleaning.in_order(numbers) == numbers
         self.keep_in_memory()
         patterns = np.empty((len(y), len(x), *self.reader.shape), np.float32)
         for middle, of_row in zip(y, patterns, strict=True):
@@ -200,10 +203,9 @@ class DiscFrames:
             area = slice(top, min(top + ROWS_PER_CELL, n_rows)), slice(0, n_columns)
             raw = self._kept(area)
             raw = read_patterns(self.stack[area], self.reader, n_blocks=1) if raw is None else raw
-            images = self.scan.cleaning.part(area).in_order(np.moveaxis(raw, (0, 1), (2, 3)))
             for members, pattern in zip(columns, of_row, strict=True):
-                in_cell = images[..., members[0] : members[-1] + 1]
-                pattern[:] = self.correction.applied_to(in_cell.mean(axis=(2, 3), dtype=np.float32))
+                in_cell = raw[:, members][is_in_place[area][:, members]]
+                pattern[:] = self.correction.applied_to(in_cell.mean(axis=0, dtype=np.float32))
                 if self.descan is not None:
                     position = members.mean() - (n_columns - 1) / 2, middle - (n_rows - 1) / 2, 1
                     shift = -(self.descan @ position)[::-1]

@@ -17,7 +17,7 @@ from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.crystal.bloch_waves import STRAINS, THICKNESS_NM
 from hyperspy_stereo.crystal.reflectors import Reflectors
 from hyperspy_stereo.crystal.symmetry import proper_rotations
-from hyperspy_stereo.scan.bands import Band
+from hyperspy_stereo.scan.bands.in_pattern import Band
 from hyperspy_stereo.scan.indexing.pattern import Background, Pattern
 
 N_AZIMUTHS, OFFSET_STEP_PX, SHIFT_STEP_PX = 360, 1 / 3, 1.5  # of the table of line integrals

@@ -11,7 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.reflectors import MAX_LENGTH, Reflectors
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.scan.bands import Band
+from hyperspy_stereo.scan.bands.in_pattern import Band
 from hyperspy_stereo.scan.indexing.fit import Fit, cauchy_losses, fit_orientation
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.pattern import Background, Pattern

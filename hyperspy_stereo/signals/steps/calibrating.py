@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.scan.bands import band_along, find_bands
+from hyperspy_stereo.scan.bands.in_pattern import band_along, find_bands
+from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
-from hyperspy_stereo.scan.local_band import Cells, local_band
 from hyperspy_stereo.scan.refocusing.flip import measure_flip
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit

@@ -13,7 +13,6 @@ from scipy import ndimage
 from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import source_images
-from hyperspy_stereo.lines.field_map import FieldMap
 from hyperspy_stereo.lines.light_field.cores import (
     FAULT,
     OTHER_GRAIN,
@@ -21,6 +20,7 @@ from hyperspy_stereo.lines.light_field.cores import (
     CoreVolume,
     is_usable,
 )
+from hyperspy_stereo.lines.light_field.field_map import FieldMap
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
@@ -273,7 +273,7 @@ def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float
     assert shape is not None
     positions = np.argwhere(np.ones(shape, bool))[:, ::-1]
     if geometry.scan_shape is not None:
-        positions = apply_affine(invert_affine(geometry.to_scan), positions)
+        positions = apply_affine(invert_affine(network.to_scan), positions)
     x, y = cores.voxels_at(positions).T
     nearest = ndimage.distance_transform_edt(~cores.inside, None, False, True)
 

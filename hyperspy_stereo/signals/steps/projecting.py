@@ -12,7 +12,7 @@ import numpy as np
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.scan.bands import EDGES_PER_BAND_WIDTH
+from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH
 from hyperspy_stereo.scan.cleaning.detector_views import detector_views
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.stage import Cleaning

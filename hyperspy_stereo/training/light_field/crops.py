@@ -144,8 +144,8 @@ def _with_mirrored_labels(scene: Scene, flip_x: bool, flip_y: bool) -> Scene:
     # A mirror reverses the circuit about a line, and that along y also the direction of g.
     tables["cores"][:, SIGN] *= -1 if flip_x else 1
     axes = (-1,) * flip_x + (-2,) * flip_y
-    maps = {"faces": np.flip(scene.faces, axes), "regions": np.flip(scene.regions, axes)}
-    return replace(scene, **tables, **maps)
+    faces, regions = np.flip(scene.faces, axes), np.flip(scene.regions, axes)
+    return replace(scene, faces=faces, regions=regions, **tables)
 
 
 def _targets(

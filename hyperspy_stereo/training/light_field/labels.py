@@ -121,7 +121,7 @@ def _table(foil: PreparedFoil, points: np.ndarray, step: float, cone: float) -> 
 
 def _is_in_field(foil: PreparedFoil, points: np.ndarray, step: float) -> np.ndarray:
     xy, border = points[:, :2], BORDER_PX * step
-    return ((xy > -border) & (xy < np.add(foil.specimen.size, border))).all(axis=1)
+    return np.asarray(((xy > -border) & (xy < np.add(foil.specimen.size, border))).all(axis=1))
 
 
 def _diffracts(foil: PreparedFoil, points: np.ndarray) -> np.ndarray:

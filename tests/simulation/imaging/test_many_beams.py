@@ -5,7 +5,7 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from hyperspy_stereo.scan.bands import find_bands
+from hyperspy_stereo.scan.bands.in_pattern import find_bands
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.simulation import (
     Dislocation,

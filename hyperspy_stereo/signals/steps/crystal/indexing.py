@@ -15,7 +15,7 @@ from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
-from hyperspy_stereo.scan.bands import Band, find_bands
+from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
 from hyperspy_stereo.scan.indexing.hints import Hints, band_reflection, nearest_zone_axis
 from hyperspy_stereo.scan.indexing.pattern import Pattern
 from hyperspy_stereo.scan.indexing.search import SCALES, is_usual_scale

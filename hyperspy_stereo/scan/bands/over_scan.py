@@ -11,7 +11,7 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import interpolate, ndimage
 
-from hyperspy_stereo.scan.bands import PROFILE_STEP, DiscPixels, disc_pixels
+from hyperspy_stereo.scan.bands.in_pattern import PROFILE_STEP, DiscPixels, disc_pixels
 from hyperspy_stereo.scan.disc import Disc
 
 # Lengths in the disc are in its radii.
