@@ -304,6 +304,19 @@ def test_a_strip_of_vacuum_or_of_another_grain_is_no_flyback(beyond, width):
     assert "do not continue" not in notes(calibrated(np.random.default_rng(1).poisson(expected)))
 
 
+def test_doubled_positions_are_no_flyback():
+    doubled = np.random.default_rng(1).poisson(TEXTURED[:, :20]).repeat(2, axis=1)
+    assert "do not continue" not in notes(calibrated(doubled))
+
+
+@pytest.mark.parametrize("column", [1, 4, 35])
+def test_a_line_along_the_edge_is_no_flyback(column):
+    line = 1 - 0.5 * np.exp(-((np.arange(SHAPE[1]) - column) ** 2) / 2)
+    in_band = np.abs(np.arange(SIZE) - CENTRE) < 5
+    expected = TEXTURED * np.where(in_band, line[:, None, None], 1)
+    assert "do not continue" not in notes(calibrated(np.random.default_rng(1).poisson(expected)))
+
+
 @pytest.mark.parametrize("lazy", [False, True])
 @pytest.mark.parametrize("dark_level", [0, 300])
 def test_an_array_whose_detector_axes_come_first_is_named(dark_level, lazy):

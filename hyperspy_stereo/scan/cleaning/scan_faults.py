@@ -18,11 +18,12 @@ MIN_ORDER_SIGNIFICANCE = 6.0
 VACUUM_PLATEAU, MAX_FOIL_TRANSMISSION, MAX_VACUUM_SCATTERING = 0.95, 0.9, 0.3
 MIN_VACUUM_POSITIONS = 25
 MAX_STRAY_COLUMNS = 8  # at either end of the rows
-N_REFERENCE_PAIRS = 3  # of neighbouring columns, with which the pair across a seam is compared
-MAX_SEAM_CORRELATION = 0.4  # of the detail across a seam, relative to that of the other pairs
-# Either of these makes a seam: the standard errors by which the correlation falls, and the factor
-# by which the squared difference between neighbouring columns grows.
-SEAM_LIMITS = (5.0, 1.25), (2.5, 1.6)
+N_COMPONENTS = 12  # of the contrast of the bins; further ones add mostly noise
+MIN_STEP = 1e-3  # of the contrast; smaller ones are the rounding of a scan without noise
+SEAM_SIGMA_PX = 1.5  # of the smoothing along a seam
+# The logarithm by which the squared step across a seam exceeds the next one, times the root of the
+# number of rows, reaches 5 in sound scans. More rows do not count: a line may run along all.
+MIN_SEAM_STRENGTH, MAX_COUNTED_ROWS = 6.2, 100
 
 
 def is_serpentine(thumbnails: np.ndarray) -> bool:
@@ -55,36 +56,38 @@ def stray_columns(thumbnails: np.ndarray) -> np.ndarray:
     the other columns, unlike vacuum or another grain, but do not continue its image.
     """
     contrast = _contrast_of_bright_bins(thumbnails)
+    steps = _log_steps_between_columns(contrast)
     n_columns = contrast.shape[1]
     is_stray = np.zeros(n_columns, bool)
-    is_stray[: _n_columns_before_seam(contrast)] = True
-    is_stray[n_columns - _n_columns_before_seam(contrast[:, ::-1]) :] = True
+    is_stray[: _n_columns_before_seam(contrast, steps)] = True
+    is_stray[n_columns - _n_columns_before_seam(contrast[:, ::-1], steps[:, ::-1]) :] = True
     return is_stray
 
 
-def _n_columns_before_seam(contrast: np.ndarray) -> int:
-    """Return how many of the first columns of `contrast` (Ny, Nx, K) are stray."""
-    max_columns = min(MAX_STRAY_COLUMNS, contrast.shape[1] // 4)
-    margin = contrast[:, : max_columns + N_REFERENCE_PAIRS + 1]
-    smooth = ndimage.gaussian_filter1d(margin, 0.8, axis=0)
-    detail = smooth - ndimage.gaussian_filter1d(margin, 6.0, axis=0)
-    detail /= np.sqrt(np.mean(detail**2, axis=2, keepdims=True)) + 1e-12
-    correlation = np.mean(detail[:, 1:] * detail[:, :-1], axis=2)
-    log_step = np.log(np.mean(np.diff(smooth, axis=1) ** 2, axis=2) + 1e-12)
+def _log_steps_between_columns(contrast: np.ndarray) -> np.ndarray:
+    """Return the logarithm (Ny, Nx - 1) of the squared differences of `contrast` (Ny, Nx, K).
 
-    for seam in reversed(range(max_columns)):
-        beside = slice(seam + 1, seam + 1 + N_REFERENCE_PAIRS)
-        expected = correlation[:, beside].mean(axis=0).min()
-        across = correlation[:, seam].mean()
-        error = correlation[:, seam : beside.stop].std(axis=0).mean() / np.sqrt(len(contrast))
-        step = np.exp(np.median(log_step[:, seam] - log_step[:, beside].mean(axis=1)))
-        is_unrelated = across < MAX_SEAM_CORRELATION * expected
-        is_clear = any(
-            expected - across > n_errors * error and step > min_step
-            for n_errors, min_step in SEAM_LIMITS
-        )
-        if is_unrelated and is_clear and _is_mixture(contrast[:, seam], contrast[:, seam + 1 :]):
-            return seam + 1
+    They are summed over its principal components, each relative to its median.
+    """
+    samples = ndimage.uniform_filter(contrast, (5, 3, 1)).reshape(-1, contrast.shape[2]) - 1
+    _, mixtures = np.linalg.eigh(samples.T @ samples)
+    components = contrast @ mixtures[:, -N_COMPONENTS:]
+    squares = np.diff(ndimage.gaussian_filter1d(components, SEAM_SIGMA_PX, axis=0), axis=1) ** 2
+    medians = np.median(squares, axis=(0, 1)) + MIN_STEP**2
+    return np.log((squares / medians).sum(axis=2) + 1)
+
+
+def _n_columns_before_seam(contrast: np.ndarray, steps: np.ndarray) -> int:
+    """Return how many of the first columns of `contrast` (Ny, Nx, K) are stray."""
+    n_rows, n_columns, _ = contrast.shape
+    min_excess = MIN_SEAM_STRENGTH / np.sqrt(min(n_rows, MAX_COUNTED_ROWS))
+    for n_stray in range(min(MAX_STRAY_COLUMNS, n_columns // 4), 0, -1):
+        across, beside = steps[:, [n_stray - 1]], steps[:, n_stray : n_stray + 2]
+        over_next, over_second = np.median(across - beside, axis=0)
+        # If positions were doubled, every second step is large.
+        is_seam = over_next > min_excess and over_second > min_excess / 2
+        if is_seam and _is_mixture(contrast[:, n_stray - 1], contrast[:, n_stray:]):
+            return n_stray
     return 0
 
 
