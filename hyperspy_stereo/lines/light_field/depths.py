@@ -102,6 +102,13 @@ class Section:
         unexpected = np.diff(depth) - (slopes[:-1] + slopes[1:]) / 2
         return np.flatnonzero(np.abs(unexpected) >= JUMP_BINS) + 1
 
+    def changes_of_sign(self, min_logit: float) -> np.ndarray:
+        """Return the points at which the path goes on along a line with the opposite g.b."""
+        logit = ndimage.gaussian_filter1d((self.signs * self.profiles).sum(axis=1), 2.0)
+        changes = np.flatnonzero(logit[1:] * logit[:-1] < 0) + 1
+        sureness = np.array([np.abs(stretch).max() for stretch in np.split(logit, changes)])
+        return changes[np.minimum(sureness[:-1], sureness[1:]) > min_logit]
+
     def fitted_depth(
         self, bins_per_px: float, is_shared: np.ndarray, free_ends: Sequence[int] = ()
     ) -> np.ndarray:

@@ -41,6 +41,7 @@ class _Line:
     presence: np.ndarray  # probability of a core
     right: np.ndarray  # probability that its depth is right
     confirmed: np.ndarray  # bool, by both halves
+    from_face: np.ndarray  # bins to the nearer face; negative beyond it
 
     def reversed(self) -> _Line:
         return _Line(**{name: values[::-1] for name, values in vars(self).items()})
@@ -110,7 +111,7 @@ def lines_from_cores(
             tally[CONFIRMED] += fraction * size
             tally[UNCONFIRMED] += (1 - fraction) * size
             lines.append(line)
-    _meet_at_junctions(lines)
+    _meet_at_junctions(lines, _rules_for(cores).face_bins)
     lines += rings
 
     def joined(name: str) -> np.ndarray:
@@ -139,7 +140,7 @@ def lines_from_cores(
 def _ring_of(loop: Loop, cores: CoreVolume, tan_angle: float) -> _Line:
     voxels = loop.ring(tan_angle / cores.bin_depth)
     right = loop.probability_within(RIGHT_DEPTH * cores.thickness / cores.bin_depth)
-    values = loop.sigma, loop.probability, right, True
+    values = loop.sigma, loop.probability, right, True, np.inf
     return _Line(voxels, *(np.full(len(voxels), value) for value in values))
 
 
@@ -178,6 +179,7 @@ def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
             section.presence.clip(0, 1),
             section.probability_within(depth, tolerance),
             ndimage.map_coordinates(by_both, places, order=0, mode="nearest"),
+            np.minimum(depth - section.faces[0], section.faces[1] - depth),
         )
         lines.append(line if section.sign(depth) >= 0 else line.reversed())
     return sorted(lines, key=lambda line: -line.presence.sum())
@@ -186,9 +188,12 @@ def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
 def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) -> list[np.ndarray]:
     """Trace the ridges, cut them wherever they may have strayed, and link the pieces anew."""
     paths = [smoothed_path(path[:, :2]) for path in trace_ridges(cores.probability, directions)]
-    pieces = []
+    pieces, rules = [], _rules_for(cores)
     for path, shared in zip(paths, linking.is_shared(paths), strict=True):
-        jumps = Section.along(path, cores, directions).jumps()
+        whole_section = Section.along(path, cores, directions)
+        jumps = np.union1d(
+            whole_section.jumps(), whole_section.changes_of_sign(rules.min_sign_logit)
+        )
         for whole, part in linking.cut_at_meetings(shared, jumps):
             section = Section.along(path[part], cores, directions)
             depth = section.fitted_depth(bins_per_px, shared[part])
@@ -197,8 +202,12 @@ def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) 
             pieces.append(
                 linking.Piece(voxels, section.sigma(depth), section.sign(depth), *trimmed)
             )
-    paths = linking.linked(pieces, cores.probability.sum(axis=0))
+    paths = linking.linked(pieces, cores.probability.sum(axis=0), rules.max_cost)
     return [smoothed_path(path) for path in paths if len(path) >= MIN_POINTS]
+
+
+def _rules_for(cores: CoreVolume) -> linking.Rules:
+    return linking.EARLIER_RULES if cores.regions is None else linking.Rules()
 
 
 def smoothed_path(path: np.ndarray) -> np.ndarray:
@@ -208,7 +217,7 @@ def smoothed_path(path: np.ndarray) -> np.ndarray:
     return ndimage.gaussian_filter1d(padded, PATH_SIGMA_PX, axis=0)[6:-6]
 
 
-def _meet_at_junctions(lines: list[_Line]) -> None:
+def _meet_at_junctions(lines: list[_Line], face_bins: float) -> None:
     """Move each end that lies next to a line that is longer onto that line, in place."""
     if len(lines) < 2:
         return
@@ -219,9 +228,11 @@ def _meet_at_junctions(lines: list[_Line]) -> None:
     for number, line in enumerate(lines):
         if np.array_equal(line.voxels[0], line.voxels[-1]):
             continue
-        for voxels in (line.voxels, line.voxels[::-1]):
+        for voxels, from_face in zip(
+            (line.voxels, line.voxels[::-1]), line.from_face[[0, -1]], strict=True
+        ):
             near = [k for k in tree.query_ball_point(voxels[0] * scale, 1.0) if k < starts[number]]
-            if near:
+            if near and from_face > face_bins:
                 nearest = near[np.linalg.norm((points[near] - voxels[0]) * scale, axis=1).argmin()]
                 fade = np.linspace(1, 0, min(6, len(voxels) // 2), endpoint=False)
                 voxels[: len(fade)] += fade[:, None] * (points[nearest] - voxels[0])

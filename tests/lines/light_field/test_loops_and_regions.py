@@ -85,3 +85,25 @@ def test_the_volume_that_was_searched_has_no_vacuum_and_part_of_a_boundary():
     assert findings == {"bending": 22.0, "vacuum": 0.25, "other_grain": 0.125}
     edge, grain, bending = warnings_for(findings)
     assert "25% of it is vacuum" in edge and "second grain" in grain and "22 mrad" in bending
+
+
+def volume_with_a_roof(sign_of_second):
+    """Two arms that rise to the entrance face at x = 24, and have some signs of g.b along x."""
+    cores = volume_with_loops()
+    bins, rows, columns = np.indices(cores.probability.shape)
+    depth = 4 + 0.9 * np.abs(columns - 24)
+    tube = np.exp(-0.5 * (rows - 20) ** 2 - 0.5 * (bins - depth) ** 2) / np.sqrt(2 * np.pi)
+    tube = (tube * (np.abs(columns - 24) < 20)).astype(np.float32)
+    orientation = np.zeros((7, 8, SIDE, SIDE))
+    orientation[0] = 1
+    orientation[2] = np.where(columns[0] < 24, 3.0, 3.0 * sign_of_second)
+    halves = np.stack([tube.reshape(8, 4, SIDE, SIDE).sum(axis=1)] * 2)
+    return replace(cores, probability=tube, halves=halves, orientation=orientation)
+
+
+def test_lines_of_opposite_sign_that_end_together_on_a_face_stay_apart():
+    assert lines_from_cores(volume_with_a_roof(1), GEOMETRY, ANGLE)[0].n_lines == 1
+    first, second = lines_from_cores(volume_with_a_roof(-1), GEOMETRY, ANGLE)[0].lines
+    assert np.linalg.norm(first[:, None] - second, axis=2).min() > 1
+    earlier = replace(volume_with_a_roof(-1), spots=None, regions=None)
+    assert lines_from_cores(earlier, GEOMETRY, ANGLE)[0].n_lines == 1
