@@ -92,7 +92,8 @@ def volume_with_a_roof(sign_of_second):
     cores = volume_with_loops()
     bins, rows, columns = np.indices(cores.probability.shape)
     depth = 4 + 0.9 * np.abs(columns - 24)
-    tube = np.exp(-0.5 * (rows - 20) ** 2 - 0.5 * (bins - depth) ** 2) / np.sqrt(2 * np.pi)
+    sideways = rows - 20 - 0.2 * np.abs(columns - 24)
+    tube = np.exp(-0.5 * sideways**2 - 0.5 * (bins - depth) ** 2) / np.sqrt(2 * np.pi)
     tube = (tube * (np.abs(columns - 24) < 20)).astype(np.float32)
     orientation = np.zeros((7, 8, SIDE, SIDE))
     orientation[0] = 1
