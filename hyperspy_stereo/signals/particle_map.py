@@ -11,9 +11,9 @@ from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.masks import as_labels
 from hyperspy_stereo.particles.profile import OUTLINE
 from hyperspy_stereo.provenance import record_of
-from hyperspy_stereo.signals.steps.particle_clouds import particle_cloud, planar_cloud
-from hyperspy_stereo.signals.steps.particle_detection import detected_particles
-from hyperspy_stereo.signals.steps.particle_tables import (
+from hyperspy_stereo.signals.steps.particles.clouds import particle_cloud, planar_cloud
+from hyperspy_stereo.signals.steps.particles.detection import detected_particles
+from hyperspy_stereo.signals.steps.particles.tables import (
     COLUMNS,
     as_table,
     read_detections,

@@ -22,10 +22,11 @@ from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.detectors import Layout, segment_masks
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.regions import BestDetector, Regions, best_detector, find_regions
-from hyperspy_stereo.signals import checks, scan_basis, scan_slices, scan_state
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.renewal import renewing, scan_basis, scan_slices
+from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.saving import SafeSaving
-from hyperspy_stereo.signals.scan_basis import Basis
-from hyperspy_stereo.signals.steps import calibrating, light_field, projecting, renewing
+from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
 from hyperspy_stereo.signals.steps.overview import describe_scan, scan_overview
 from hyperspy_stereo.signals.steps.refocusing import refocused

@@ -449,7 +449,7 @@ class StereoPair(ViewStack):
         >>> len(views.detect_particles(diameter=5, show_progressbar=False).particles)
         4
         """
-        from hyperspy_stereo.signals.steps.particle_detection import detected_particles
+        from hyperspy_stereo.signals.steps.particles.detection import detected_particles
 
         log = WarningLog()
         if self.axes_manager.navigation_dimension == 2:

@@ -11,8 +11,8 @@ from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
-from hyperspy_stereo.signals import scan_basis
-from hyperspy_stereo.signals.scan_basis import Basis, Stored
+from hyperspy_stereo.signals.renewal import scan_basis
+from hyperspy_stereo.signals.renewal.scan_basis import Basis, Stored
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.steps.crystal import indexing
 from hyperspy_stereo.simulation.files import write_mib

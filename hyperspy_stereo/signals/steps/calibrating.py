@@ -15,7 +15,8 @@ from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
 from hyperspy_stereo.scan.refocusing.flip import measure_flip
 from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, scan_rotation
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
-from hyperspy_stereo.signals import checks, scan_basis, scan_state
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.renewal import scan_basis
 from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:

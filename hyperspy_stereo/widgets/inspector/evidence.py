@@ -12,7 +12,8 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.source_images import image_in_focus, rows_with_dark_lines
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import calibrating, light_field, renewing
+from hyperspy_stereo.signals.renewal import renewing
+from hyperspy_stereo.signals.steps import calibrating, light_field
 from hyperspy_stereo.signals.steps.refocusing import focused_views
 
 if TYPE_CHECKING:

@@ -43,7 +43,7 @@ from hyperspy_stereo.signals.steps.detecting import (
     plain,
     warn_of_strips,
 )
-from hyperspy_stereo.signals.steps.particle_tables import (
+from hyperspy_stereo.signals.steps.particles.tables import (
     COLUMNS,
     OUTLINED,
     SHAPE,

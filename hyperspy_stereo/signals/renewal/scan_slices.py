@@ -11,7 +11,7 @@ from scipy import ndimage
 
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.kept_disc import follow_crop
-from hyperspy_stereo.signals.scan_basis import Basis, forget, mark_derived, stored_in
+from hyperspy_stereo.signals.renewal.scan_basis import Basis, forget, mark_derived, stored_in
 from hyperspy_stereo.signals.scan_state import (
     CLEANING,
     DISC,

@@ -16,8 +16,9 @@ from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
 from hyperspy_stereo.scan.cleaning.scan_faults import MIN_SIDE
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
 from hyperspy_stereo.scan.source_files import file_stamps
-from hyperspy_stereo.signals import checks, scan_basis, scan_state
-from hyperspy_stereo.signals.scan_basis import Basis
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.renewal import scan_basis
+from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 

@@ -16,7 +16,7 @@ from hyperspy_stereo.particles.profile import Detections
 from hyperspy_stereo.particles.reconstruction import reconstruct_particles
 from hyperspy_stereo.particles.statistics import count_row_partners, of_the_slab
 from hyperspy_stereo.signals import checks as _checks
-from hyperspy_stereo.signals.steps.particle_tables import (
+from hyperspy_stereo.signals.steps.particles.tables import (
     OUTLINED,
     read_centres,
     read_detections,

@@ -1,7 +1,7 @@
 """What each value in the metadata of a scan depends on, and what is lost when that changes.
 
 A new value needs one line in `STORED`. It is then cut and binned with the scan, and removed when
-what it depends on has changed; `steps/renewing.py` finds the changes, and measures again.
+what it depends on has changed; `renewing.py` finds the changes, and measures again.
 """
 
 from __future__ import annotations
