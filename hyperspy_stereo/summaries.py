@@ -26,6 +26,15 @@ def format_with_error(value: float, error: float, units: str) -> str:
     return f"({value:.{decimals}f} ± {error:.{decimals}f}){factor} {units}"
 
 
+def format_interval(value: float, low: float, high: float, units: str) -> str:
+    """Return a text such as 2.1 (1.3 to 3.4) × 10¹⁴ m⁻²."""
+    base, _, power = units.partition("^")
+    exponent = int(np.floor(np.log10(value))) if value > 0 else 0
+    value, low, high = (number / 10.0**exponent for number in (value, low, high))
+    factor = f" × 10{str(exponent).translate(SUPERSCRIPTS)}" if exponent else ""
+    return f"{value:.1f} ({low:.1f} to {high:.1f}){factor} {base}{power.translate(SUPERSCRIPTS)}"
+
+
 def format_length(length: float, units: str) -> str:
     """A length with the unit that keeps its number short."""
     if not np.isfinite(length):

@@ -66,6 +66,7 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
         fit = Ridge(RIDGE).fit(features, [each[name] for each in scores])
         return _rounded([fit.intercept_, *fit.coef_])
 
+    lengths = [each["length"] for each in scores]
     factor = np.median(thickness_ratios)
     scatter = np.std(np.log(thickness_ratios))
     return replace(
@@ -74,6 +75,7 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
         recall_fit=regression("depth"),
         precision_fit=regression("right"),
         thickness_factor=round(float(factor), 2),
+        length_error=round(float(np.sqrt(np.mean(np.log(lengths) ** 2))), 2),
         thickness_error=round(float(np.hypot(scatter, THICKNESS_MODEL_ERROR)), 2),
     )
 

@@ -15,6 +15,8 @@ loops   fraction of the visible loops of 8 to 25 nm that a closed line finds, at
 2sig    fraction of the points near a true line that are within two sigma of it
 nm      their median error of depth
 est.    what the result itself estimates for `depth`
+all     fraction of the scans whose interval for the density of all lines contains the true one
+width   its upper over its lower end; the crystal and g are given for both
 warns   fraction of the results that warn of being poor
 
 Every scan is calibrated from its own data: only step, convergence angle and the sign of the defocus
@@ -33,6 +35,10 @@ import pandas as pd
 
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
+from benchmarks.scans.refinement import crystal_name
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.crystal.burgers import visible_fraction
+from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.warning_classes import warnings_of
 
 POOR = 0.5  # of `depth`; such a result must warn
@@ -47,7 +53,18 @@ def scored(path: Path, weights: str | None) -> dict[str, float]:
         return line_scores(None, truth) | {"est.": np.nan, "warns": 1.0}
     estimate = lines.metadata.get_item("Stereo.Reconstruction.estimated_recall", default=np.nan)
     is_told = any("is estimated to" in text or "no lines" in text for text in warnings_of(lines))
-    return line_scores(lines, truth) | {"est.": estimate, "warns": float(is_told)}
+    scores = line_scores(lines, truth) | {"est.": estimate, "warns": float(is_told)}
+    return scores | _density_scores(lines, truth)
+
+
+def _density_scores(lines: DislocationNetwork, truth: dict) -> dict[str, float]:
+    visible = visible_fraction(crystal(crystal_name(truth)), np.int64(truth["g_hkl"]).tolist())
+    lines.note(Crystal={"visible_fraction": visible})
+    _, low, high = lines.density_of_all_lines
+    slab = truth["thickness_nm"] * np.prod(lines.scan_shape) * truth["step_nm"] ** 2
+    length = sum(sum(line["in_field"]) for line in truth["lines"])
+    density = 1e18 * length / truth.get("grain_volume_nm3", slab)
+    return {"all": float(low < density < high) if np.isfinite(low) else np.nan, "width": high / low}
 
 
 def print_scores(name: str, paths: list[Path], weights: str | None, each: bool) -> None:
@@ -60,7 +77,8 @@ def print_scores(name: str, paths: list[Path], weights: str | None, each: bool) 
     print(
         f"Of {is_poor.sum()} results below {POOR}, {table['warns'][is_poor].sum():.0f} warn; of "
         f"the {(~is_poor).sum()} others, {table['warns'][~is_poor].sum():.0f}. The estimate "
-        f"errs by {np.sqrt((error**2).mean()):.2f} (rms).",
+        f"errs by {np.sqrt((error**2).mean()):.2f} (rms). "
+        f"The median width is {table['width'].median():.1f}.",
         flush=True,
     )
 

@@ -40,6 +40,7 @@ SUMMARY_COLUMNS = (
     *("job", "name", "status", "error", "left", "right", "scan"),
     *("lines", "total_length", "median_sigma", "thickness", "units"),
     *("density", "density_error", "density_units", "explained", "warnings"),
+    *("density_all", "density_all_low", "density_all_high"),
 )
 MAX_NAME_LENGTH = 80
 WINDOWS_DEVICE = re.compile(r"(con|prn|aux|nul|com\d|lpt\d)(\..*)?", re.IGNORECASE)

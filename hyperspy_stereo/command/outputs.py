@@ -75,6 +75,7 @@ class Result:
         import numpy as np
 
         network = self.network
+        of_all_lines = "density_all", "density_all_low", "density_all_high"
         return {
             "lines": network.n_lines,
             "total_length": network.total_length,
@@ -86,6 +87,7 @@ class Result:
             "density_units": network.density_units,
             "explained": math.nan if network.match is None else network.match.explained,
             "warnings": self.warnings,
+            **dict(zip(of_all_lines, network.density_of_all_lines, strict=True)),
         }
 
 
@@ -180,6 +182,7 @@ def save_figure(figure: Any, path: Path) -> None:
 
 def print_result(result: Result) -> None:
     """Print the warnings, the calibration or the registration, and what was found."""
+    from hyperspy_stereo.lines.summary import summary_figures
     from hyperspy_stereo.plotting.report.calibration import calibration_rows
 
     for message in result.warnings:
@@ -198,6 +201,9 @@ def print_result(result: Result) -> None:
     if network.n_lines:
         text += f", median sigma of depth {result.summary()['median_sigma']:.1f} {network.units}"
     print_row("found", text)
+    for name, value in summary_figures(network):
+        if name.startswith("density "):
+            print_row("density", f"{name.removeprefix('density ')}: {value}")
     if network.match is not None:
         table = network.line_table()
         print_row("match", f"{network.match.explained:.0%} of the contrast is explained")

@@ -18,6 +18,8 @@ from hyperspy_stereo.crystal.symmetry import dot, laue_operations, transformed
 if TYPE_CHECKING:
     import pandas as pd
 
+LONG_VECTOR_WEIGHT = 0.25  # how often a vector such as <c+a> occurs, against one of the shortest
+
 
 Direction = tuple[Fraction, Fraction, Fraction]
 Plane = tuple[int, int, int]
@@ -278,3 +280,16 @@ def _systems(material: Crystal, family: BurgersFamily) -> tuple[SlipSystem, ...]
                 label = b.label + plane_label(plane, material.hexagonal)
                 found.append(SlipSystem(family.kind, plane, b.uvw, label))
     return tuple(found)
+
+
+def visible_fraction(material: Crystal, g: Sequence[int]) -> float:
+    """Return the fraction of the glide dislocations of a crystal for which g.b is not 0.
+
+    Equivalent Burgers vectors count alike, and the longer kinds by `LONG_VECTOR_WEIGHT`.
+    """
+    vectors = np.array(sorted({system.burgers for system in slip_systems(material)}), float)
+    if len(vectors) == 0:
+        return 0.0
+    lengths = np.linalg.norm(vectors @ material.direct, axis=1)
+    weights = np.where(lengths < 1.05 * lengths.min(), 1.0, LONG_VECTOR_WEIGHT)
+    return float(np.average(np.abs(vectors @ material.plane_indices(g)) > 1e-6, weights=weights))

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
+from collections.abc import Iterable
+
 import numpy as np
 from scipy import ndimage
 
@@ -27,3 +30,15 @@ def is_same_image(first: str, second: str) -> bool:
         return False
     n_different = (int(first_samples, 16) ^ int(second_samples, 16)).bit_count()
     return n_different <= (1 - MIN_AGREEMENT) * 4 * len(first_samples)  # 4 in a hexadecimal digit
+
+
+def digest_of(values: Iterable[object]) -> str:
+    """Return a short text that changes with any bit of some arrays and plain values."""
+    digest = hashlib.blake2b(digest_size=8)
+    for value in values:
+        if isinstance(value, np.ndarray):
+            digest.update(repr(value.shape).encode())
+            digest.update(np.ascontiguousarray(value).ravel().view(np.uint8).data)
+        else:
+            digest.update(repr(value).encode())
+    return digest.hexdigest()

@@ -32,10 +32,44 @@ class GapLimits:
 
 
 LIMITS = GapLimits()
+SIGMAS_OF_INTERVAL = 1.645  # on either side, for 90 %
+MIN_VISIBLE_FRACTION = 0.3  # a reflection that hides the usual vectors says little of all lines
 
 
 def network_density(network: DislocationNetwork) -> tuple[float, float]:
     """Density and its 1-sigma in ``network.density_units``; NaN if the volume is not known."""
+    density, of_count, of_thickness = _density_with_errors(network)
+    return density, density * float(np.hypot(of_count, of_thickness))
+
+
+def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, float]:
+    """See `DislocationNetwork.density_of_all_lines`."""
+    visible = visible_fraction_of(network)
+    if visible is None or not is_of_one_scan(network):
+        return np.nan, np.nan, np.nan
+    length_error = network.provenance["Stereo"]["Reconstruction"]["length_error"]
+    found, of_count, of_thickness = _density_with_errors(network)
+    # Among the few lines of a field, the invisible ones are more or fewer by chance.
+    of_invisible = of_count * np.sqrt(1 - visible)
+    factor = np.exp(SIGMAS_OF_INTERVAL * np.linalg.norm([of_invisible, length_error, of_thickness]))
+    return found / visible, float(found / visible / factor), float(found / visible * factor)
+
+
+def is_of_one_scan(network: DislocationNetwork) -> bool:
+    """Return whether lines were traced in the light field of a single scan."""
+    is_combined = "Reflections" in network.provenance.get("Stereo", {})
+    return thickness_by_network(network) is not None and not is_combined
+
+
+def visible_fraction_of(network: DislocationNetwork) -> float | None:
+    """Return the fraction of all lines that the one reflection of a network shows, if known."""
+    stereo = network.provenance.get("Stereo", {})
+    visible = (stereo.get("Refinement") or stereo.get("Crystal") or {}).get("visible_fraction", 0)
+    return visible if visible >= MIN_VISIBLE_FRACTION else None
+
+
+def _density_with_errors(network: DislocationNetwork) -> tuple[float, float, float]:
+    """Return the density, and its relative errors by the number of lines and by the thickness."""
     image, scan = network.image_shape, network.scan_shape
     if image is not None:
         pixels = np.prod(image) if scan is None else inside_scan(network.to_scan, image, scan).sum()
@@ -44,7 +78,7 @@ def network_density(network: DislocationNetwork) -> tuple[float, float]:
     thickness = network.foil_thickness
     volume = network.foil_fraction * pixels * network.pixel_size**2 * thickness
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
-        return np.nan, np.nan
+        return np.nan, np.nan, np.nan
     error = network.foil_thickness_error
     if error is None and (by_network := thickness_by_network(network)) is not None:
         error = by_network[1]
@@ -56,7 +90,8 @@ def network_density(network: DislocationNetwork) -> tuple[float, float]:
     whole = continued_lines(network.lines, network.pixel_size)
     lengths = np.bincount(whole, weights=_lengths_in_field(network))
     each = lengths / volume / METRES.get(network.units, 1.0) ** 2
-    return float(each.sum()), float(np.hypot(np.linalg.norm(each), each.sum() * error / thickness))
+    density = float(each.sum())
+    return density, float(np.linalg.norm(each) / (density or 1.0)), float(error / thickness)
 
 
 def _lengths_in_field(network: DislocationNetwork) -> np.ndarray:

@@ -463,6 +463,20 @@ class DislocationNetwork(Calibrated, WithProvenance):
         return network_density(self)[1]
 
     @property
+    def density_of_all_lines(self) -> tuple[float, float, float]:
+        """Estimate for the volume of a scan, and the lower and upper end of its 90 % interval.
+
+        One reflection hides the lines with g·b = 0. So :attr:`density` is divided by the fraction
+        of the crystal's Burgers vectors that it shows, which assumes that equivalent ones are
+        equally frequent. The interval covers chance in that fraction among the few lines of the
+        field, missed and false lines, and the thickness. NaN unless the lines were found or refined
+        with a known crystal and reflection.
+        """
+        from hyperspy_stereo.lines.density import density_of_all_lines
+
+        return density_of_all_lines(self)
+
+    @property
     def density_units(self) -> str:
         """Unit of :attr:`density`."""
         return "m^-2" if self.units in METRES else f"{self.units}^-2"

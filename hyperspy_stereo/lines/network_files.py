@@ -21,6 +21,7 @@ from hyperspy_stereo.files.tables import table_text
 from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
 from hyperspy_stereo.files.writing import replacing, write_file
+from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine, invert_affine
 from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
 from hyperspy_stereo.lines.light_field.field_map import FieldMap
 from hyperspy_stereo.lines.matches import ViewPoints
@@ -153,7 +154,8 @@ def _errors_from_state(state: dict[str, Any] | None) -> ViewErrors | None:
 SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
 # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan,
-# 4 no match, 5 no indexed pattern, 6 no probabilities in the match, 7 no map of the field.
+# 4 no match, 5 no indexed pattern, 6 no probabilities in the match, 7 no map of the field,
+# and the .vtp of a scan stood as its views do.
 VERSION = 8
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
@@ -180,9 +182,15 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
         with replacing(path) as temporary, temporary.open("wb") as file:
             text = np.array(json.dumps(meta))
             np.savez_compressed(file, metadata=text, **arrays)  # type: ignore[arg-type]  # none is "allow_pickle"
-    elif suffix == ".csv":
-        write_file(path, _to_csv(arrays, meta))
+        return path
+    # Other programs are to show the lines on the image of the scan, and not on its rotated views.
+    geometry = network.view_geometry
+    upright = geometry.upright(network.points) if geometry.is_rotated_scan else None
+    if suffix == ".csv":
+        write_file(path, _to_csv(arrays, meta, upright))
     else:
+        if upright is not None:
+            arrays |= {"points": upright, "points_in_views": network.points}
         write_file(path, write_vtp(arrays, json.dumps(meta), network.units))
     return path
 
@@ -351,12 +359,22 @@ def _from_vtp(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
     root = read_document(path)
     meta = json.loads(read_metadata(root))
     check_format(meta, FORMAT, VERSION)
-    return read_vtp(root), meta
+    arrays = read_vtp(root)
+    if (exact := arrays.pop("points_in_views", None)) is not None:
+        to_scan, points = as_affine(meta["to_scan"]), arrays["points"]
+        in_px = points[:, :2] * affine_scale(to_scan) / meta["pixel_size"]
+        points[:, :2] = apply_affine(invert_affine(to_scan), in_px) * meta["pixel_size"]
+        if exact.shape == points.shape and np.allclose(exact, points):  # else they were edited
+            arrays["points"] = exact
+    return arrays, meta
 
 
-def _to_csv(arrays: dict[str, np.ndarray], meta: dict[str, Any]) -> str:
+def _to_csv(arrays: dict[str, np.ndarray], meta: dict[str, Any], upright: np.ndarray | None) -> str:
     """Rows of points; what has no row (matches of the views) as text lines at the end."""
-    columns = (arrays["line"], *arrays["points"].T, arrays["sigma"], arrays["confidence"])
+    values = (arrays["line"], *arrays["points"].T, arrays["sigma"], arrays["confidence"])
+    columns = dict(zip(COLUMNS, values, strict=True))
+    if upright is not None:
+        columns |= {"scan_x": upright[:, 0], "scan_y": upright[:, 1]}
     blob = ""
     without_column = ("view", "fit_", "burgers", "match_")
     rest = {name: a for name, a in arrays.items() if name.startswith(without_column)}
@@ -365,7 +383,7 @@ def _to_csv(arrays: dict[str, np.ndarray], meta: dict[str, Any]) -> str:
         np.savez_compressed(buffer, **rest)  # type: ignore[arg-type]  # none is "allow_pickle"
         blob = base64.b64encode(buffer.getvalue()).decode("ascii")
     title = "matched points of the views, and the fit (base64 of an .npz)"
-    return table_text(meta, dict(zip(COLUMNS, columns, strict=True)), blob, title)
+    return table_text(meta, columns, blob, title)
 
 
 def _from_csv(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:

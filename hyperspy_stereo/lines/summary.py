@@ -9,11 +9,13 @@ import numpy as np
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
     has_fitted_thickness,
+    is_of_one_scan,
     shows_thickness,
     thickness_by_network,
+    visible_fraction_of,
 )
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
-from hyperspy_stereo.summaries import format_length, format_with_error, html_table
+from hyperspy_stereo.summaries import format_interval, format_length, format_with_error, html_table
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -57,11 +59,13 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     density, error = network.density, network.density_error
     if np.isfinite(density):
         source = "ends of threading lines" if reliable_surfaces(network) else "extent of the points"
-        source = "by the U-Net" if thickness_by_network(network) else source
-        source = "set" if network.foil_thickness_error is not None else source
-        source = "fitted to the contrast" if has_fitted_thickness(network) else source
+        if network.foil_thickness_error is not None and not has_fitted_thickness(network):
+            source = "set"
+        elif has_fitted_thickness(network) or thickness_by_network(network):
+            source = "as the U-Net sees the faces"
         figures += [
             ("density of found lines", format_with_error(density, error, network.density_units)),
+            *_density_of_all_lines(network),
             ("foil thickness", f"{network.foil_thickness:.4g} {units} ({source})"),
         ]
     elif not shows_thickness(network):
@@ -83,6 +87,18 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         share = 1 - table.loc[table["reason"].isin([CONFIRMED, UNCONFIRMED]), "share"].sum()
         figures.append(("left out", f"{100 * share:.0f} % of the detected length"))
     return figures
+
+
+def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
+    """Return what is to be said of the lines that the one reflection of a scan hides."""
+    if not is_of_one_scan(network):
+        return []
+    estimate, low, high = network.density_of_all_lines
+    if not np.isfinite(estimate):
+        return [("density omits", "invisible lines (g·b = 0), often a third to a half of all")]
+    text = format_interval(estimate, low, high, network.density_units)
+    assumption = f"if {visible_fraction_of(network):.0%} of them show, and the others have g·b = 0"
+    return [("density of all lines (90 % interval)", f"{text}, {assumption}")]
 
 
 def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:

@@ -19,7 +19,8 @@ from hyperspy_stereo.refinement.displacement import (
 )
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.rays import Rays
-from hyperspy_stereo.refinement.views import USED_RADIUS, BandViews
+from hyperspy_stereo.refinement.views import BandViews
+from hyperspy_stereo.scan.light_field import USED_RADIUS
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, propagate_beams
 
 DIRECTION_STEP_RAD = 1.8e-3  # at which the rocking curve is sampled; coarser leaves false fringes

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.lines.light_field.depths import PIXEL_EVIDENCE
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.refinement.chain import Steps, log_evidence_of
 from hyperspy_stereo.refinement.curves import path_tangents
@@ -22,9 +23,6 @@ from hyperspy_stereo.refinement.vectors import Vectors
 
 N_LEVELS = 64  # of depth across the foil; finer ones cost time, and nodes are placed between them
 MARGIN = 0.25  # of the thickness, by which the U-Net may misplace a face
-# Neighbouring pixels share most of what the U-Net knows of them. Each counts as this fraction of a
-# measurement.
-PIXEL_EVIDENCE = 0.3
 DEPTH_OUTLIERS = 0.02  # probability that a pixel's depths say nothing about its line
 INVISIBLE_COST = 0.2  # per node, minus the logarithm: most traced lines have g.b other than 0
 FACE_SIGMA = 0.12  # of the thickness: the error of the U-Net's entrance face

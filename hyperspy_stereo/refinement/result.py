@@ -91,7 +91,10 @@ def refine_lines(
     min_explained = POOR_MATCH if cores.cores.is_mirrored else MIN_EXPLAINED
     applied = bool(fitted) and state.fit.explained > min_explained
     lines, origins, doubted_joins = list(start), [], []
+    returned = [replace(track, sideways=0 * track.sideways) for track in state.tracks]
+    moves = [0 * track.depths for track in state.tracks]
     if applied:
+        returned = list(state.tracks)
         moves = [track.depths - track.traced[:, 2] for track in state.tracks]
         moves = trusted_moves(moves, state.fit.explained)
         for index, comparisons in enumerate(search.compare_vectors()):
@@ -104,7 +107,12 @@ def refine_lines(
             origins += [number] * len(cut_off)
             if posterior.jumps[state.tracks[index].is_joined].sum() > 0.5:
                 doubted_joins.append(number)
-    match, burgers = _match(state, lines, vectors)
+    # The match is that of the lines that are returned: a poor fit moves them only in part.
+    returned = [
+        replace(track, depths=track.traced[:, 2] + move)
+        for track, move in zip(returned, moves, strict=True)
+    ]
+    match, burgers = _match(state.changed(tracks=returned), lines, vectors)
     return Refinement(lines, origins, doubted_joins, match, burgers, state, applied)
 
 

@@ -12,11 +12,11 @@ import numpy as np
 from scipy import fft, ndimage
 
 from hyperspy_stereo.scan.disc import Disc
+from hyperspy_stereo.scan.light_field import USED_RADIUS
 from hyperspy_stereo.threads import in_threads
 
 BEYOND_BAND_MRAD = 8.0  # how far the rows reach past its edges; further out lines show faintly
 MIN_ROW_PITCH_MRAD = 2.4  # a rocking curve has no finer detail, and more rows cost time
-USED_RADIUS = 0.93  # of the disc; its rim moves with every error of the descan
 N_PARTS = 12  # of a row, so narrow that parallax does not blur one
 MIN_ROW_AREA = 0.25  # fraction of the largest row; less is mostly the rim
 FOCUS_STEP_PX = 0.5  # of parallax between the images that are blended; more would blur them
@@ -87,7 +87,7 @@ def scan_positions(shape: tuple[int, int], step: float) -> np.ndarray:
     return step * np.argwhere(np.ones(shape, bool))[:, ::-1]
 
 
-def row_pitch(mrad_per_px: float) -> float:
+def row_pitch_px(mrad_per_px: float) -> float:
     """Return the distance of the rows in px of the detector."""
     return max(1.0, MIN_ROW_PITCH_MRAD / mrad_per_px)
 
@@ -113,7 +113,7 @@ def band_masks(
 
     half_chord = np.sqrt(max(radius**2 - band_centre**2, 1.0))
     part = np.floor((along / half_chord + 1) / 2 * N_PARTS).clip(0, N_PARTS - 1)
-    pitch = row_pitch(mrad_per_px)
+    pitch = row_pitch_px(mrad_per_px)
     half_range = band_width / 2 + BEYOND_BAND_MRAD
     n_each_side = max(round(half_range / (pitch * mrad_per_px)), 2)
     middles = band_centre + pitch * np.arange(-n_each_side, n_each_side + 1)

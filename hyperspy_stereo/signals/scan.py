@@ -593,7 +593,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             rotation = known("Stereo.scan_rotation", default=0.0)
             views = light_field.views_in_memory(self, direction, rotation)
             job.begin("Detecting the cores")
-            cores, detection = light_field.detect_cores(views, options, False)
+            cores, detection = light_field.detect_cores(views, options, False, self)
             job.begin("Tracing the lines")
             lines, settings = light_field.traced_network(views, cores, confidence, min_length)
         if refusal is not None:
@@ -614,6 +614,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Depths and positions are fitted together with the exit face and the bending of the foil.
         Lines keep their numbers and their sense; a piece that is cut off one is added at the end.
         The beam energy in keV is read from ``metadata.Acquisition_instrument.TEM.beam_energy``.
+        Band, rotation and weights are those that the lines were found with. Lines that come from
+        this very fit are returned as they are.
 
         Parameters
         ----------
@@ -635,7 +637,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         ------
         ValueError
             If the crystal, the beam energy or the scan step is not known, there is no Kikuchi band,
-            or g is far from the normal of the band.
+            or g is far from the normal of the band; or if the scan has another rotation or
+            convergence angle than the lines were found with.
 
         Warns
         -----
@@ -648,16 +651,19 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         >>> lines = s.reconstruct(60, defocus_sign=1)  # doctest: +SKIP
         >>> s.calibrate_crystal("Ni").refine(lines).match.plot()  # doctest: +SKIP
         """
-        from hyperspy_stereo.signals.steps.refining import STAGES, refined_network
+        from hyperspy_stereo.signals.steps.reading import ScanReading
+        from hyperspy_stereo.signals.steps.refining import STAGES, check_inputs, refined_network
 
         log = WarningLog()
         scan_state.check_scan(self)
         with stages(STAGES, "Refined", checks.wanted(show_progressbar)) as job:
-            if not self.metadata.has_item(scan_state.DISC):
+            check_inputs(self, lines)
+            is_angle_recorded = lines.metadata.has_item(scan_state.DISC)
+            if not self.metadata.has_item(scan_state.DISC) and not is_angle_recorded:
                 self._calibrate_disc_for("refine", False)
-            renewing.renew(self, False)
+            reading = ScanReading.of(self, lines, False)
             log.messages[:0] = warnings_of(self)  # only now that the outdated ones are gone
-            return log.added_to(refined_network(self, lines, foil, job), "refine")
+            return log.added_to(refined_network(reading, lines, foil, job), "refine")
 
     def inspect(
         self,

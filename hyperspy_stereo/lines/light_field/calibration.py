@@ -28,6 +28,8 @@ class Calibration:
         Linear regressions of the two estimates of `quality.Quality`.
     thickness_factor, thickness_error : float
         Factor on the U-Net's mean thickness, and the relative standard deviation that is left.
+    length_error : float
+        Relative standard deviation of the found length about the visible one.
     refined_sigma_factors : (float, float)
         On the sigma of the refinement's posterior and on the traced one, which add in quadrature.
     order_fit, vector_fit : tuple of float
@@ -39,6 +41,7 @@ class Calibration:
     precision_fit: tuple[float, ...]
     thickness_factor: float
     thickness_error: float
+    length_error: float
     refined_sigma_factors: tuple[float, ...]
     order_fit: tuple[float, ...]
     vector_fit: tuple[float, ...]

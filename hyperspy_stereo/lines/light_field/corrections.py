@@ -150,9 +150,9 @@ def with_dragged_point(
     trace = traces_of(network)[number]
     depths = dragged_depths(trace, point, to[2], network.view_geometry.scan_step)
     # Where the volume disagrees with the new depth, sigma says so.
-    sigma = cores.bin_height * cores.section(trace.points[:, :2]).sigma(cores.bins_of(depths))
-    sigma = np.where(np.isclose(depths, trace.points[:, 2]), trace.sigma, sigma)
-    moved = replace(trace, points=np.column_stack([trace.points[:, :2], depths]), sigma=sigma)
+    points = np.column_stack([trace.points[:, :2], depths])
+    sigma = np.where(np.isclose(depths, trace.points[:, 2]), trace.sigma, cores.sigma_along(points))
+    moved = replace(trace, points=points, sigma=sigma)
     return _with_traces(network, {number: moved})
 
 

@@ -80,6 +80,10 @@ class ScanCores:
         """Cut the volume along a path (n, 2) whose points are about a voxel apart."""
         return Section.along(apply_affine(self.to_voxels, xy), self.cores, self.directions)
 
+    def sigma_along(self, points: np.ndarray) -> np.ndarray:
+        """Return the standard deviation (n,) that the volume gives the depths of a line (n, 3)."""
+        return self.bin_height * self.section(points[:, :2]).sigma(self.bins_of(points[:, 2]))
+
     def faces(self, xy: np.ndarray) -> np.ndarray:
         """Return the depths (2, n) of the entrance and the exit face at positions (n, 2)."""
         cores = self.cores

@@ -10,6 +10,7 @@ import re
 from typing import Any
 
 from hyperspy_stereo.geometry.views import stereo_angle
+from hyperspy_stereo.lines import density
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
@@ -50,10 +51,11 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
         *_detection(stereo, things),
         *_depths(result, stereo),
         *_selection(stereo, result.units),
-        *_edits(edits[:n_before_fit]),
+        *_before_last_fit(stereo, edits[:n_before_fit]),
         *_refinement(stereo),
         *_burgers_vectors(stereo),
         *_edits(edits[n_before_fit:]),
+        *(_density(result) if things == "Dislocations" else []),
     ]
     paragraph = " ".join(sentences)
     cited = list(dict.fromkeys(CITATION.findall(paragraph)))
@@ -78,14 +80,14 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
     if "gain" in stereo.get("Denoising", {}):
         sentences.append("Its patterns were denoised by averaging neighbouring and similar ones.")
     rotation, sigma = stereo.get("scan_rotation"), stereo.get("scan_rotation_sigma")
-    mirrored = ", with a mirrored detector" if stereo.get("scan_flip") else ""
     if rotation is None:
         how = "could not be measured"
     elif sigma is None:
-        how = f"was taken as {rotation:.1f}°{mirrored}"
+        how = f"was taken as {rotation:.1f}°"
     else:
-        how = f"was measured from the parallax as {rotation:.1f}° ± {sigma:.1f}°{mirrored}"
+        how = f"was measured from the parallax as {rotation:.1f}° ± {sigma:.1f}°"
     sentences.append(f"The rotation between scan and detector {how}.")
+    sentences += [] if rotation is None else _assumptions(stereo)
     if (crystal := stereo.get("Crystal")) is not None:
         sentences.append(
             f"The orientation of the {crystal['name']} crystal (beam from {crystal['zone_axis']}, "
@@ -93,6 +95,27 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
             f"pattern, and explained {crystal['explained']:.0%} of their contrast."
         )
     return sentences
+
+
+def _assumptions(stereo: dict[str, Any]) -> list[str]:
+    """Return sentences on the two things that decide the signs of depths and of vectors."""
+    sentences = []
+    if defocus := stereo.get("defocus"):
+        is_guessed = any("depth may be mirrored" in text for text in stereo.get("warnings", []))
+        sentences.append(
+            f"The specimen was taken to lie {'beyond' if defocus > 0 else 'before'} the focus"
+            + (
+                "; this was not known, so that all depths may be mirrored."
+                if is_guessed
+                else ", which fixes the direction of depth."
+            )
+        )
+    how = {"given": "as the user stated", "measured": "as its parallax showed"}.get(
+        stereo.get("scan_flip_source", ""),
+        "which was assumed; otherwise the signs of all Burgers vectors are reversed",
+    )
+    is_mirrored = "mirrored" if stereo.get("scan_flip") else "not mirrored"
+    return [*sentences, f"The detector was {is_mirrored} against the scan, {how}."]
 
 
 def _views(result: Any, stereo: dict[str, Any]) -> list[str]:
@@ -221,6 +244,30 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
     ]
 
 
+def _before_last_fit(stereo: dict[str, Any], edits: list[str]) -> list[str]:
+    """Return sentences on the edits and the fits that came before the last fit, in their order."""
+    sentences, n_told = [], 0
+    fits = stereo.get("Refinement", {}).get("earlier_fits", [])
+    for number, (n_edits, explained) in enumerate(fits):
+        sentences += _edits(edits[n_told : int(n_edits)])
+        sentences.append(
+            f"A {'further' if number else 'first'} fit of the lines' contrast to the scan "
+            f"explained {explained:.0%} of it."
+        )
+        n_told = int(n_edits)
+    return sentences + _edits(edits[n_told:])
+
+
+def edits_and_fits(stereo: dict[str, Any]) -> list[str]:
+    """Return the edits of a result with its fits among them, in their order; none without edits."""
+    steps = list(stereo.get("edits", []))
+    if steps and (last := stereo.get("Refinement")) is not None:
+        fits = [*last.get("earlier_fits", []), (last.get("edits_before", 0), last["explained"])]
+        for n_edits, explained in reversed(fits):
+            steps.insert(int(n_edits), f"refine: {explained:.0%} of the contrast explained")
+    return steps
+
+
 def _refinement(stereo: dict[str, Any]) -> list[str]:
     """Return sentences on the fit of dynamical contrast to the scan."""
     if (fit := stereo.get("Refinement")) is None:
@@ -244,6 +291,25 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
         "Signed Burgers vectors (FS/RH) were assigned from that contrast and from glide planes, "
         f"where one had a probability of {fit['min_probability']:.0%} or more.",
     ]
+
+
+def _density(network: Any) -> list[str]:
+    """Return sentences on how the lines of one scan have given their densities."""
+    if not density.is_of_one_scan(network):
+        return []
+    is_set = network.foil_thickness_error is not None and not density.has_fitted_thickness(network)
+    source = "that was given" if is_set else "between the faces as the U-Net located them"
+    sentences = [
+        "The density of the found lines is their length over the searched volume, with a thickness "
+        f"of {network.foil_thickness:.3g} {network.units} {source}; its error is that of the "
+        "number of lines and of this thickness. It omits lines with g·b = 0, which are invisible."
+    ]
+    if (visible := density.visible_fraction_of(network)) is not None:
+        sentences.append(
+            f"For the density of all lines it was divided by {visible:.2f}, the fraction of the "
+            "Burgers vectors that g shows, assuming equivalent vectors to be equally frequent."
+        )
+    return sentences
 
 
 def _burgers_vectors(stereo: dict[str, Any]) -> list[str]:

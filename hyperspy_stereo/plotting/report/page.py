@@ -19,7 +19,7 @@ from hyperspy_stereo.plotting.report.figures import (
     match_html,
     overview_html,
 )
-from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.summaries import html_table
 
 MAX_ROWS = 500
@@ -61,7 +61,7 @@ def write_report(result: Any, path: str | Path) -> Path:
         "Figures": figures_html(result),
         "Methods": f"<p>{escape(paragraph)}</p>",
         "What to cite": _numbered(references),
-        "Edits": _numbered(stereo.get("edits", [])),
+        "Edits": _numbered(edits_and_fits(stereo)),
         things: _table(result.line_table() if is_network else result.to_dataframe(), result.units),
         "Detected length that was kept or left out": _rejected(result) if is_network else "",
         "All settings": f'<div class="wide">{html_table("", list(_flattened(record)))}</div>',

@@ -11,7 +11,7 @@ from scipy.interpolate import BSpline
 from hyperspy_stereo.scan.disc import Disc
 
 # Lengths are disc radii.
-USED_RADIUS = 0.86
+PROFILED_RADIUS = 0.86
 BACKGROUND_SIGMA = 0.12
 PROFILE_STEP = 0.02
 BAND_WINDOW = 0.3  # standard deviation of the window in which the edges of one band are sought
@@ -119,7 +119,7 @@ def disc_pixels(patterns: np.ndarray, disc: Disc, dead: np.ndarray | None) -> Di
     centre = np.reshape(disc.centre[::-1], (2, 1, 1))
     y, x = (np.indices(patterns.shape[-2:]) - centre) / disc.radius
     mean = patterns.reshape(-1, *x.shape).mean(axis=0)
-    used = (np.hypot(x, y) < USED_RADIUS) & (mean > 0)
+    used = (np.hypot(x, y) < PROFILED_RADIUS) & (mean > 0)
     if dead is not None:
         used &= ~dead
     if used.sum() < 100:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from dask.array import Array
 
 MAX_RADIUS_PX = 28.0  # larger discs are binned: no view is narrower than a pixel of this one
-USED_RADIUS = 0.96  # of the disc; no calibration looks further out
+KEPT_RADIUS = 0.96  # of the disc; no calibration looks further out
 # Disc radii by which a sample may misjudge the disc, and how far it may wander unseen.
 SAMPLE_ERROR, UNSEEN_WANDER = 0.04, 0.1
 CORNER_SIDE = 4  # positions at each corner of a scan, which show how far the disc wanders
@@ -34,7 +34,7 @@ def disc_binning(radius: float) -> int:
 def used_radius(disc: Disc, stretch: np.ndarray | None) -> float:
     """Return how far from the centre of a disc its pixels are used, in px."""
     longest = 1.0 if stretch is None else max(np.linalg.norm(stretch, axis=1))
-    return USED_RADIUS * disc.radius * longest + 1
+    return KEPT_RADIUS * disc.radius * longest + 1
 
 
 def window_around(

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+import weakref
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.legacy.focal_stack import volume as focal_stack
 from hyperspy_stereo.legacy.focal_stack.core_net import CoreNet
 from hyperspy_stereo.lines.light_field import volume
@@ -19,6 +22,8 @@ from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp
 
 KIND, DEFAULT_WEIGHTS = "light_field", "light-field-3"
 Network = LineNet | CoreNet
+# By the identity of each living scan: the digest of the network's last inputs, and its volume.
+_last_volumes: dict[int, tuple[str, CoreVolume]] = {}
 
 
 def load_network(weights: str | os.PathLike, device: str) -> tuple[Network, dict[str, Any]]:
@@ -48,3 +53,17 @@ def find_cores(
     if isinstance(network, CoreNet):
         return focal_stack.find_cores(views, network, binning, show_progressbar)
     return volume.find_cores(views, network, optics, binning, show_progressbar)
+
+
+def remembered(
+    scan: object, inputs: Sequence[object], find: Callable[[], CoreVolume]
+) -> CoreVolume:
+    """Return what `find` does, unless the last volume of this scan had the very same `inputs`."""
+    digest, last = digest_of(inputs), _last_volumes.get(id(scan))
+    if last is not None and last[0] == digest:
+        return last[1]
+    cores = find()
+    if last is None:
+        weakref.finalize(scan, _last_volumes.pop, id(scan), None)
+    _last_volumes[id(scan)] = digest, cores
+    return cores

@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import warnings
 from dataclasses import replace
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import source_images
 from hyperspy_stereo.lines.light_field.cores import (
@@ -21,7 +23,6 @@ from hyperspy_stereo.lines.light_field.cores import (
     is_usable,
 )
 from hyperspy_stereo.lines.light_field.field_map import FieldMap
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
@@ -57,9 +58,15 @@ MIN_ELECTRONS = 1000.0  # per position, in the disc
 
 
 def detect_cores(
-    views: ViewStack, settings: dict[str, Any], show_progressbar: bool | None
+    views: ViewStack,
+    settings: dict[str, Any],
+    show_progressbar: bool | None,
+    scan: Signal2D | None = None,
 ) -> tuple[CoreVolume, dict[str, Any]]:
-    """Run the network on the views of a light field; return its volume and what to record."""
+    """Run the network on the views of a light field; return its volume and what to record.
+
+    The volume is kept with the `scan`, if one is given, for the next step that has the same views.
+    """
     from hyperspy_stereo.lines.light_field.features import Optics
     from hyperspy_stereo.lines.light_field.views import Views
     from hyperspy_stereo.neural.device import device_for_volumes
@@ -107,9 +114,10 @@ def detect_cores(
     binning = 1
     if step_nm is not None and step_nm < MIN_STEP_NM:
         binning = min(max(round(BINNED_STEP_NM / step_nm), 2), min(shape) // MIN_SCAN_PX)
-    cores = core_networks.find_cores(
-        arrays, network, optics, binning, checks.wanted(show_progressbar)
-    )
+    show = checks.wanted(show_progressbar)
+    find = partial(core_networks.find_cores, arrays, network, optics, binning, show)
+    inputs = *vars(arrays).values(), optics, binning, info["sha256"]
+    cores = find() if scan is None else core_networks.remembered(scan, inputs, find)
     if "calibration" in info:
         cores = replace(cores, calibration_text=json.dumps(info["calibration"]))
     elif cores.faces is not None:
@@ -123,6 +131,10 @@ def detect_cores(
     _warn_if_unlike_training(cores, step_nm or 0.0, optics.convergence_angle)
     identity = {key: info[key] for key in ("name", "version", "sha256")}
     record = {"method": LAYOUT, "weights": identity, "threshold": THRESHOLD}
+    if Path(weights).suffix:
+        identity["file"] = str(Path(weights).absolute())
+    if settings.get("device") is not None:
+        record["device"] = str(device)
     if cores.spherical:
         lens = Lens(spherical=cores.spherical).in_units(
             cores.binning * pixel_size, optics.convergence_angle
@@ -137,16 +149,6 @@ def views_in_memory(scan: Signal2D, direction: str | float, rotation: float | No
         disc_frames(scan).keep_in_memory()
     views = projecting.light_field_views(scan, direction, rotation, False)
     return in_memory(views, False) if views._lazy else views
-
-
-def scan_cores(
-    scan: Signal2D, direction: str | float, rotation: float | None, step: float
-) -> ScanCores:
-    """Read the light field with the U-Net, for all depths that it allows, and the faces."""
-    views = views_in_memory(scan, direction, rotation)
-    cores, _ = detect_cores(views, {}, False)
-    angle = float(scan.metadata.get_item(CONVERGENCE_ANGLE))
-    return ScanCores.of(cores, as_affine(views.view_geometry.to_scan), step, angle)
 
 
 def detected_map(
@@ -189,13 +191,19 @@ def traced_network(
     )
     network.source_images = _source_images(views, cores, network, angle)
     if cores.regions is not None:
-        record |= _describe_field(network, cores, angle)
+        _describe_field(network, cores, angle)
     if findings := findings_of(cores, float(views.metadata.get_item(BENDING, default=0.0))):
         record["findings"] = findings
     for message in warnings_for(findings):
         warnings.warn(message, ImageQualityWarning, stacklevel=3)
     if quality is None:
         return network, record
+    thickness = float(cores.thickness * _thickness_per_px(network, cores, angle))
+    record |= {
+        "thickness": thickness,
+        "thickness_error": cores.calibration.thickness_error * thickness,
+        "length_error": cores.calibration.length_error,
+    }
     record |= {"estimated_recall": quality.recall, "estimated_precision": quality.precision}
     if quality.is_poor:
         warnings.warn(
@@ -264,11 +272,10 @@ def _source_images(
     return replace(source, refocused=upright)
 
 
-def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float) -> dict:
-    """Give lines the map of where they were looked for; return the thickness there, to record."""
-    geometry, calibration = network.view_geometry, cores.calibration
+def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float) -> None:
+    """Give lines the map of where they were looked for."""
+    geometry, unit = network.view_geometry, _thickness_per_px(network, cores, angle)
     assert cores.regions is not None and cores.faces is not None
-    unit = calibration.thickness_factor * cores.binning * geometry.pixel_size / np.tan(angle / 1000)
     shape = geometry.scan_shape or geometry.image_shape
     assert shape is not None
     positions = np.argwhere(np.ones(shape, bool))[:, ::-1]
@@ -288,12 +295,12 @@ def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float
     left_out = is_left_out & is_vacuum, is_left_out & ~is_vacuum
     network.field_map = FieldMap(*left_out, regions[FAULT] > 0.5, thickness.astype(np.float32))
     network.foil_fraction = cores.searched_fraction
-    mean = float(unit * cores.thickness)
-    return (
-        {"thickness": mean, "thickness_error": calibration.thickness_error * mean}
-        if mean > 0
-        else {}
-    )
+
+
+def _thickness_per_px(network: DislocationNetwork, cores: CoreVolume, angle: float) -> float:
+    """Return the thickness, in the unit of the lines, for each px of parallax between the faces."""
+    depth_per_px = cores.binning * network.pixel_size / np.tan(angle / 1000)
+    return float(cores.calibration.thickness_factor * depth_per_px)
 
 
 def _voltage(views: ViewStack) -> float | None:

@@ -304,6 +304,8 @@ def _as_signal(
         scan_state.write(pair, scan_state.DISC, kikuchi_azimuth=line, kikuchi_offset=offset)
         edges = signal.metadata.get_item("Stereo.kikuchi_edges")
         scan_state.write(pair, scan_state.DISC, kikuchi_edges=edges)
+        width = signal.metadata.get_item("Stereo.kikuchi_width")
+        scan_state.write(pair, scan_state.DISC, kikuchi_width=width)
     scan_state.write(pair, scan_flip_source=scan_state.flip_source(signal))
     if signal.metadata.has_item(scan_state.CRYSTAL):
         from hyperspy_stereo.signals.steps.crystal.orienting import hand_on_crystal

@@ -9,12 +9,14 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 from scipy.spatial.transform import Rotation
 
+from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
+from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
@@ -31,13 +33,13 @@ from hyperspy_stereo.refinement.views import (
     BandViews,
     band_masks,
     merge_views,
-    row_pitch,
+    row_pitch_px,
     scan_positions,
 )
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.rectified import rectify_many
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
+from hyperspy_stereo.signals.steps import calibrating, projecting
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
@@ -47,6 +49,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.progress import Stages
     from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
+    from hyperspy_stereo.signals.steps.reading import ScanReading
 
 STAGES = ("Checking the orientation", "Reading the light field", "Fitting the contrast")
 STEP_LIMITS_NM = (0.5, 10.0)
@@ -69,13 +72,13 @@ class _Band(NamedTuple):
 
 
 def refined_network(
-    scan: Signal2D,
+    reading: ScanReading,
     lines: DislocationNetwork,
     foil: FoilOrientation | None,
     job: Stages,
 ) -> DislocationNetwork:
     """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`."""
-    _check_inputs(scan, lines)
+    scan = reading.scan
     warn_if_denoised(scan, "the probabilities of the Burgers vectors do not hold")
     step, energy = _step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
@@ -85,7 +88,7 @@ def refined_network(
     points = lines.points_in_scan * nm_per_px
     nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
     band = _band_of_g(scan, foil)
-    cores = light_field.scan_cores(scan, band.direction, band.rotation, step)
+    cores = reading.cores(step, band.direction, band.rotation)
     # Lines of two views, or of an earlier calibration, may count their depths from another plane.
     nearby = cores.depth_of_nearby_lines(points[:, :2])
     offset = float(np.median(points[:, 2] - nearby)) if len(points) else 0.0
@@ -93,11 +96,19 @@ def refined_network(
     cores = replace(cores, depths=cores.depths - defocus)
     per_point = points - (0, 0, defocus + offset), lines.sigma * nm_per_unit, lines.confidence
     start = [Line(*values) for values in zip(*map(lines.split_by_line, per_point), strict=True)]
-    joins = step * np.reshape(lines.provenance.get("Stereo", {}).get("joins", []), (-1, 2))
+    record = lines.provenance.get("Stereo", {})
+    joins = step * np.reshape(record.get("joins", []), (-1, 2))
+    if (last_fit := record.get("Refinement")) is not None:
+        # Their sigma contains the scan already, which would count once more with every fit.
+        start = [replace(line, sigma=cores.sigma_along(line.points)) for line in start]
 
     views = read_band_views(scan, foil, band, cores, step, defocus)
     foil = _along_band(foil, views, scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0)
     row = Row.of_foil(foil, energy)
+    inputs = views.contrast, views.step, energy, foil.crystal.direct, foil.matrix, foil.g
+    is_whole = lines.match is not None and lines.match.measured.size > 0
+    if is_whole and last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points]):
+        return lines.replaced()
     job.begin("Fitting the contrast")
     result = refine_lines(views, start, joins, cores, foil, row)
     _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
@@ -125,11 +136,14 @@ def refined_network(
             "zone_axis": direction_label(foil.zone_axis, hexagonal),
             "g": plane_label(foil.g, hexagonal),
             "azimuth": foil.azimuth,
+            "visible_fraction": visible_fraction(foil.crystal, foil.g),
             "orientation_checked": is_checked,
             "beam_energy": energy,
             "explained": result.match.explained,
             "applied": result.applied,
-            "edits_before": len(lines.provenance.get("Stereo", {}).get("edits", [])),
+            "edits_before": len(record.get("edits", [])),
+            "earlier_fits": _earlier_fits(last_fit),
+            "digest": digest_of([*inputs, network.points]),
             "thickness_nm": thickness,
             "split_width_nm": result.state.split_width,
             "cut_from": result.origins,
@@ -138,6 +152,14 @@ def refined_network(
         }
     )
     return network
+
+
+def _earlier_fits(last_fit: dict | None) -> list[list[float]]:
+    """Return for each fit so far how many edits it came after, and what it explained."""
+    if last_fit is None:
+        return []
+    last = [last_fit.get("edits_before", 0), last_fit["explained"]]
+    return [*last_fit.get("earlier_fits", []), last]
 
 
 def _band_of_g(scan: Signal2D, foil: FoilOrientation) -> _Band:
@@ -187,7 +209,7 @@ def read_band_views(
     normal = rotate_incidence(across, rotation, flip=flip)[0]
     sense = np.copysign(1.0, normal @ foil.g_vector()[:2])
     rad_per_px = 1e-3 * mrad_per_px
-    resolution = rad_per_px * np.sqrt(row_pitch(mrad_per_px) ** 2 / 6 + DETECTOR_VARIANCE_PX)
+    resolution = rad_per_px * np.sqrt(row_pitch_px(mrad_per_px) ** 2 / 6 + DETECTOR_VARIANCE_PX)
     shape = counts.shape[2], counts.shape[3]
     positions, aperture = scan_positions(shape, step), rad_per_px * frames.disc.radius
     return merge_views(
@@ -218,7 +240,8 @@ def _orientation(
     return orienting.checked_foil(scan, foil, *projecting.scan_rotation(scan, None))
 
 
-def _check_inputs(scan: Signal2D, lines: DislocationNetwork) -> None:
+def check_inputs(scan: Signal2D, lines: DislocationNetwork) -> None:
+    """Refuse what cannot be refined against a scan."""
     if not isinstance(lines, DislocationNetwork):
         raise TypeError(f"lines is a {type(lines).__name__}: give what s.reconstruct() returns.")
     if lines.geometry != "tiltless":

@@ -15,6 +15,7 @@ from hyperspy_stereo.scan.light_field import (
     row_pitch,
     view_weights,
 )
+from hyperspy_stereo.scan.refocusing.lens import SPHERICAL_AS_DEFOCUS
 from hyperspy_stereo.simulation.contrast.strain_volume import Rays
 from hyperspy_stereo.simulation.imaging.dirt import shade_dirt
 from hyperspy_stereo.simulation.imaging.incidences import IncidenceLattice, foil_signals
@@ -44,7 +45,6 @@ SCENE_VERSION = 2
 N_SLICES, SLICE_LIMITS_NM = 38, (2.8, 4.5)  # of a foil
 COLUMN_WIDTH = 2 * USED_RADIUS / N_COLUMNS  # disc radii; one incidence stands for each column
 STEPS_PER_PITCH = 1.6  # incidences across the band from one row of views to the next
-SPHERICAL_AS_DEFOCUS = 0.56  # slope of the straight line nearest to a cubic along a row
 DRIFTING_FRACTION, DRIFT_PER_ROW_PX = 0.2, 0.05
 
 

@@ -11,13 +11,13 @@ from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.source_images import image_in_focus, rows_with_dark_lines
 from hyperspy_stereo.progress import stages
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.renewal import renewing
-from hyperspy_stereo.signals.steps import calibrating, light_field
+from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.refocusing import focused_views
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
+    from hyperspy_stereo.signals.steps.reading import ScanReading
 
 STAGES = ("Reading the scan", "Detecting the cores", "Refocusing")
 # Lines of two views may count their depths from another plane. Less than this fraction of the
@@ -37,13 +37,15 @@ class Evidence:
     """
 
     def __init__(
-        self, scan: Diffraction4DStereo, lines: DislocationNetwork, show_progressbar: bool | None
+        self, reading: ScanReading, lines: DislocationNetwork, show_progressbar: bool | None
     ) -> None:
-        step = lines.view_geometry.scan_step
+        scan, step = reading.scan, lines.view_geometry.scan_step
         points = lines.view_geometry.upright(lines.points)
+        if not scan.metadata.has_item("Stereo.scan_rotation"):  # the oldest files record none
+            scan.calibrate_rotation(show_progressbar=False)
         with stages(STAGES, "Ready to inspect", checks.wanted(show_progressbar)) as job:
             job.begin("Detecting the cores")
-            cores = light_field.scan_cores(scan, "auto", None, step)
+            cores = reading.cores(step)
             job.begin("Refocusing")
             scan_units = abs(scan.axes_manager.navigation_axes[0].scale) / step
             focus = focused_views(scan, cores.depths[[0, -1]] * scan_units, 1, True, False)
@@ -93,24 +95,6 @@ def check_lines(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
             f"The lines were found in a scan of {tuple(lines.scan_shape)} positions, and this one "
             f"has {scan.data.shape[:2]}. Call reconstruct() on this scan, after any cropping."
         )
-
-
-def calibrate_as(
-    scan: Diffraction4DStereo, lines: DislocationNetwork, show_progressbar: bool | None
-) -> None:
-    """Calibrate a scan that was loaded anew, with what its lines recorded of it."""
-    recorded, has = lines.metadata.get_item, scan.metadata.has_item
-    if not has(scan_state.DISC):
-        angle = (
-            None if has(scan_state.CONVERGENCE_ANGLE) else recorded(scan_state.CONVERGENCE_ANGLE)
-        )
-        scan.calibrate_disc(angle, show_progressbar=show_progressbar)
-    renewing.renew(scan, False)
-    if not has("Stereo.kikuchi_azimuth"):
-        calibrating.measure_kikuchi(scan, False)
-    if not has("Stereo.scan_rotation"):
-        rotation, flip = recorded("Stereo.scan_rotation"), recorded("Stereo.scan_flip")
-        scan.calibrate_rotation(rotation, flip, show_progressbar=False)
 
 
 def _depth_offset(cores: ScanCores, points: np.ndarray) -> float:

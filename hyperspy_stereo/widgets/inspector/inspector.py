@@ -16,12 +16,13 @@ from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.warning_classes import WarningLog
 from hyperspy_stereo.widgets.cell_output import variable_name
 from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.inspector import origin
-from hyperspy_stereo.widgets.inspector.evidence import Evidence, calibrate_as, check_lines
+from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_lines
 from hyperspy_stereo.widgets.inspector.panel import Panel
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ class Inspector(Editor):
         if lines is None:
             lines = scan.reconstruct(show_progressbar=show_progressbar)
         check_lines(scan, lines)
-        calibrate_as(scan, lines, show_progressbar)
+        reading = ScanReading.of(scan, lines, show_progressbar)
         bright_field = origin.bright_field_of(scan)
         if file is None:
             saved = Corrections(lines)
@@ -86,7 +87,9 @@ class Inspector(Editor):
         start = saved.start
         super().__init__(start, f"{variable_name(scan, 's')}.inspect({', '.join(arguments)})")
         self._scan, self._foil, self._show_progressbar = scan, foil, show_progressbar
-        self._evidence = Evidence(scan, start, show_progressbar)
+        if start is not lines:  # those of the file may come from other weights
+            reading = reading.with_network_of(start)
+        self._evidence = Evidence(reading, start, show_progressbar)
         origin.check_same_scan(start, bright_field, self._evidence.cores)
         self._panel: Panel | None = None
         self.selected = int(start.line_lengths.argmax()) if start.n_lines else None

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy.spatial.transform import Rotation
 
+from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.naming import foil_of_matrix, named_setting
@@ -88,6 +89,7 @@ def crystal_record(scan: Signal2D, rotation: float, flip: bool) -> dict:
         "zone_axis": direction_label(foil.zone_axis, four),
         "g": plane_label(foil.g, four),
         "azimuth": foil.azimuth,
+        "visible_fraction": visible_fraction(foil.crystal, foil.g),
     }
 
 
