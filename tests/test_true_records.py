@@ -99,6 +99,11 @@ def assert_true_numbers(report, lines, claims):
     }
     if n_selections := sum(edit.startswith("keep") for edit in edits):
         claims["edited in # step"] = [n_selections]
+    if "density of the found lines" in methods:
+        claims[f"thickness of # {lines.units}"] = [lines.foil_thickness]
+        claims["g·b = #"] = [0]
+    if "density of all lines" in methods:
+        claims["divided by #"] = [lines.density / lines.density_of_all_lines[0]]
     for phrase, true in claims.items():
         stated = re.search(phrase.replace("#", NUMBER), methods)
         assert stated, f"{phrase!r} is not in: {methods}"

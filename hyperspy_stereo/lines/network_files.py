@@ -22,6 +22,7 @@ from hyperspy_stereo.files.text_table import TextTable
 from hyperspy_stereo.files.vtp import read_document, read_metadata, read_vtp, write_vtp
 from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine, invert_affine
+from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
 from hyperspy_stereo.lines.light_field.field_map import FieldMap
 from hyperspy_stereo.lines.matches import ViewPoints
@@ -361,11 +362,14 @@ def _from_vtp(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
     check_format(meta, FORMAT, VERSION)
     arrays = read_vtp(root)
     if (exact := arrays.pop("points_in_views", None)) is not None:
-        to_scan, points = as_affine(meta["to_scan"]), arrays["points"]
-        in_px = points[:, :2] * affine_scale(to_scan) / meta["pixel_size"]
-        points[:, :2] = apply_affine(invert_affine(to_scan), in_px) * meta["pixel_size"]
-        if exact.shape == points.shape and np.allclose(exact, points):  # else they were edited
-            arrays["points"] = exact
+        to_scan, size = as_affine(meta["to_scan"]), meta["pixel_size"]
+        as_saved = ViewGeometry(np.zeros((0, 2)), pixel_size=size, to_scan=to_scan).upright(exact)
+        points = arrays["points"]
+        if as_saved.shape == points.shape and np.allclose(as_saved, points):
+            points[:] = exact
+        else:  # they were edited in another program
+            in_px = points[:, :2] * affine_scale(to_scan) / size
+            points[:, :2] = apply_affine(invert_affine(to_scan), in_px) * size
     return arrays, meta
 
 

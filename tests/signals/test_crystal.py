@@ -75,8 +75,8 @@ def test_it_survives_cropping_and_saving(scan, tmp_path, suffix):
 
 def test_another_crystal_is_refused_and_changes_nothing(scan):
     other = scan.deepcopy()
-    with pytest.raises(ValueError, match="No orientation of Ti explains"):
-        other.calibrate_crystal("Ti")
+    with pytest.raises(ValueError, match="No orientation of Zr explains"):
+        other.calibrate_crystal("Zr")
     assert other.foil_orientation.crystal == NICKEL
 
 

@@ -84,8 +84,8 @@ def test_map_and_network_survive_saving(lines, maps, tmp_path):
 
 def test_a_map_of_a_later_format_is_refused(maps):
     later = maps.deepcopy()
-    assert later.metadata.Stereo.Detection.Cores.format == 2
-    later.metadata.Stereo.Detection.Cores.format = 3
+    assert later.metadata.Stereo.Detection.Cores.format == 3
+    later.metadata.Stereo.Detection.Cores.format = 4
     with pytest.raises(ValueError, match="update hyperspy_stereo"):
         later.reconstruct()
 

@@ -71,7 +71,9 @@ def _restore_disc(
     is_of_scan = lines.metadata.has_item(scan_state.DISC)
     recorded = lines.metadata.get_item(scan_state.CONVERGENCE_ANGLE) if is_of_scan else None
     angle = scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
-    if None not in (angle, recorded) and abs(angle / recorded - 1) > MAX_ANGLE_ERROR:
+    edits = lines.metadata.get_item("Stereo.edits", default=[])
+    is_rescaled = any("stereo angle" in edit for edit in edits)  # so that they differ on purpose
+    if angle and recorded and not is_rescaled and abs(angle / recorded - 1) > MAX_ANGLE_ERROR:
         raise ValueError(
             f"The lines were found with a convergence angle of {recorded:.4g} mrad, and the scan "
             f"has {angle:.4g} mrad, so that their depths do not agree. Call reconstruct() again, "
