@@ -82,6 +82,6 @@ def periodic_parts(
 
 
 def loop_diameter(points: np.ndarray) -> float:
-    """Return the diameter of the circle that is as long as a closed line (n, 3); else NaN."""
+    """Return the diameter of the circle that is as long as a closed line; else NaN."""
     is_closed = len(points) > 3 and np.allclose(points[0], points[-1])
     return float(arc_length(points)[-1] / np.pi) if is_closed else np.nan

@@ -16,7 +16,7 @@ from matplotlib.patches import FancyArrow
 from matplotlib.path import Path
 from matplotlib.transforms import Affine2D, IdentityTransform
 
-from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.overlay import (
     depth_bar,
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 ARROW_HEAD = Path([(0.6, 0), (-0.5, 0.42), (-0.2, 0), (-0.5, -0.42), (0.6, 0)], closed=True)
 ARROW_FRACTION = 0.7  # of the length of a line, at which its arrow stands
 ARROW_SIZE_PT, G_ARROW_PT = 9.0, 24.0
+MIN_LOOP_PX = 11.0  # diameter in the image; an arrow would hide a smaller loop
 MANY_LINES = 30  # with more, the labels are smaller
 
 
@@ -80,7 +81,7 @@ def sense_arrows(ax: Axes, paths: Sequence[np.ndarray]) -> Collection:
         positions.append(path[point])
     arrows = PathCollection(
         heads,
-        [ARROW_SIZE_PT**2],
+        [0 if loop_diameter(path) < MIN_LOOP_PX else ARROW_SIZE_PT**2 for path in paths],
         offsets=np.reshape(positions, (-1, 2)),
         offset_transform=ax.transData,
         transform=IdentityTransform(),

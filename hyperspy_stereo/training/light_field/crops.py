@@ -10,6 +10,7 @@ import numpy as np
 import torch
 
 from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.lines.light_field.cores import FAULT, OTHER_GRAIN
 from hyperspy_stereo.lines.light_field.features import N_SETTINGS, Optics, network_input
 from hyperspy_stereo.lines.light_field.field import LightField, blurred
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
@@ -39,6 +40,7 @@ TRIANGLE_VARIANCE = 2 / 3  # of counts under triangular weights, relative to the
 CROSSING_DEPTH = 0.12  # of the foil; lines that are nearer in depth count as one at a pixel
 INVERTED_FRACTION = 0.07  # of the crops, whose scan rotation is wrong by 180 degrees
 AMORPHOUS_FRACTION, HOLE_FRACTION = 0.04, 0.02  # of the crops; these holes have steep sides
+LEVELLED_FRACTION = 0.03  # of the crops have no band in their mean pattern, and yet are no vacuum
 TABLES = "cores", "loops", "inclusions"  # of a scene
 ZOOMS, MAX_OVERHANG_PX = (0.88, 1.25), 3.0  # the second of a crop, beyond its scene
 CONTRAST_FACTORS = 0.8, 1.3
@@ -108,8 +110,8 @@ def random_crop(
 
     visible = field.inside[MARGIN:-MARGIN, MARGIN:-MARGIN].numpy() > 0.5
     targets = _targets(rng, scene, plane, visible, is_inverted)
-    # Texture alone is neither the grain that was meant nor another one.
-    targets["has_regions"] *= not is_amorphous
+    if is_amorphous:  # texture alone is neither the grain that was meant nor another one
+        targets["has_regions"][OTHER_GRAIN] = 0
     tensors = {name: torch.tensor(array, dtype=torch.float32) for name, array in targets.items()}
     return {"features": features, "settings": settings, **tensors}
 
@@ -176,7 +178,7 @@ def _targets(
         "faces": scene.faces[in_cells] - plane,
         "has_faces": (1 - vacuum - other_grain).clip(0) * (not is_inverted),
         "regions": regions.clip(0, 1),
-        "has_regions": 1.0 * visible[2::4, 2::4],
+        "has_regions": np.ones_like(regions) * visible[2::4, 2::4],
         "inverted": np.array(is_inverted),
     }
 
@@ -233,7 +235,7 @@ def _resampling(positions: np.ndarray) -> np.ndarray:
 def _amorphous(scene: Scene) -> Scene:
     """Return a scene without its crystal."""
     tables = {name: getattr(scene, name)[:0] for name in TABLES}
-    return replace(scene, views=np.ones_like(scene.views), **tables)
+    return replace(scene, views=np.ones_like(scene.views), regions=0 * scene.regions, **tables)
 
 
 def _disturbed(
@@ -241,6 +243,8 @@ def _disturbed(
 ) -> Scene:
     """Return a scene with what else a specimen may show."""
     views, incidence = torch.from_numpy(scene.views), torch.from_numpy(scene.incidence)
+    if scene.regions[:FAULT].max() < 0.1 and rng.random() < LEVELLED_FRACTION:
+        views = views / views.mean(dim=(2, 3), keepdim=True)
     n_layers = 1 + rng.integers(2) if is_amorphous or rng.random() < 0.2 else 0
     for face in rng.permutation(scene.faces.mean(axis=(1, 2)))[:n_layers]:
         depth = face * (rng.uniform(0, 1.2) if rng.random() < 0.4 else 1)

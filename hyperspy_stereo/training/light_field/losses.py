@@ -88,7 +88,7 @@ def _foil_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:
     )
     return {
         "faces": (batch["has_faces"] * surprise.sum(dim=1)).mean(),
-        "regions": (batch["has_regions"] * regions.sum(dim=1)).mean(),
+        "regions": (batch["has_regions"] * regions).sum(dim=1).mean(),
         "inversion": functional.binary_cross_entropy_with_logits(inversion, batch["inverted"]),
     }
 
