@@ -9,9 +9,10 @@ from typing import Any
 import hyperspy.api as hs
 from rsciio.utils.path import overwrite as asks_to_overwrite
 
-from hyperspy_stereo.files import kinds, nexus
+from hyperspy_stereo.files import hdf5, hdf5_scan, kinds, nexus
 from hyperspy_stereo.files.companions import data_files
 from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.provenance import sources_of
 
 # The layers of a dask graph that hand out a stored array with its values unchanged.
 UNCHANGING_LAYERS = ("original-array-", "array-", "rechunk-")
@@ -115,6 +116,12 @@ class SafeSaving:
             return
         if path.is_dir() and any(path.iterdir()) and not (path / ".zgroup").exists():
             raise ValueError(f"{path} is a folder of other files: give another name.")
+        is_source = path.name in sources_of(self) and path.suffix.lower() in hdf5.SUFFIXES
+        if is_source and hdf5_scan.stated_format(path) is None:
+            raise ValueError(
+                f"{path} is the recording of another program that this signal comes from, and is "
+                "not replaced: give another name."
+            )
         is_hyperspy_file = path.suffix.lower() in (".hspy", ".zspy")
         is_scan = self._signal_type in kinds.SCAN_SIGNAL_TYPES and self.data.ndim >= 4
         if is_hyperspy_file and not is_scan and SCAN_FILE.is_in(path):

@@ -4,6 +4,7 @@ import json
 from itertools import permutations
 from pathlib import Path
 
+import h5py
 import hyperspy.api as hs
 import numpy as np
 import pytest
@@ -160,3 +161,14 @@ def test_a_lazy_scan_saves_new_metadata_to_its_own_file(name):
         np.testing.assert_array_equal(each.data, COUNTS)
         np.testing.assert_array_equal(each.metadata.Sample.map, GREY)
         assert each.metadata.General.title == "grain 3"
+
+
+@pytest.mark.parametrize("lazy", [False, True])
+def test_a_scan_does_not_replace_the_plain_hdf5_file_that_it_comes_from(tmp_path, lazy):
+    with h5py.File(tmp_path / "scan.h5", "w") as file:
+        file.create_dataset("counts", data=np.ones((4, 4, 8, 8)), chunks=(2, 2, 8, 8))
+    doubled = load(tmp_path / "scan.h5", lazy=lazy) * 2
+    with pytest.raises(ValueError, match="recording of another program"):
+        doubled.save(tmp_path / "scan.h5", overwrite=True, file_format="HSPY")
+    with h5py.File(tmp_path / "scan.h5") as file:
+        assert list(file) == ["counts"]
