@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import zipfile
 from collections.abc import Callable
@@ -93,6 +94,11 @@ def _is_summary(path: Path) -> bool:
     return all(column in header for column in ("status", "total_length", "median_sigma"))
 
 
+def _is_configuration(path: Path) -> bool:
+    """Tell it from the description of weights, which quotes a configuration."""
+    return "engine" in json.loads(decoded(path.read_bytes()))
+
+
 def contains_scan(path: Path) -> bool:
     """Return whether a ``.hspy`` or ``.zspy`` file contains a 4D-STEM scan."""
     import hyperspy.api as hs
@@ -110,7 +116,7 @@ EXPORTED_LINES = FileKind("lines that this package exported", _with_marks("hyper
 PARTICLES = FileKind("saved particles", _of_format("hyperspy_stereo particle cloud"))
 DISTRIBUTION = FileKind("a saved g(r)", _with_marks("# r in ", "correction: "))
 SCORE_WEIGHTS = FileKind("weights of a score", _with_marks('"families"', '"weights"'))
-TRAINING_CONFIG = FileKind("the configuration of a training", _with_marks('"engine"'))
+TRAINING_CONFIG = FileKind("the configuration of a training", _is_configuration)
 TRAINING_SCENES = FileKind("the list of a training's scenes", _with_marks('"renderer"', '"seeds"'))
 REPORT = FileKind("a report", _with_marks("</style></head>\n<body><h1>", '<p class="note">From '))
 SCENE_PAGE = FileKind("a saved 3D view", _with_marks("this page are part of hyperspy_stereo"))

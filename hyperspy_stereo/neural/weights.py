@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import hashlib
+import itertools
 import json
 import os
+import warnings
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.files.kinds import FileKind
+from hyperspy_stereo.files.kinds import TRAINING_CONFIG, FileKind
 from hyperspy_stereo.files.writing import check_writable, replacing
+from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
     import torch
@@ -62,6 +65,9 @@ def check_target(path: str | os.PathLike, kind: str) -> None:
         return info["kind"] == kind and "sha256" in info
 
     check_writable(sidecar, makes_folder=True)
+    if TRAINING_CONFIG.is_in(sidecar):  # `save_weights` keeps it under another name
+        check_writable(path)
+        return
     weights = FileKind(f"weights of the kind {kind!r}", is_described)
     if sidecar.exists() and not weights.is_in(sidecar):
         raise ValueError(
@@ -69,6 +75,19 @@ def check_target(path: str | os.PathLike, kind: str) -> None:
             f"{sidecar}, which does not describe {weights.contents}: give the weights another name."
         )
     weights.check_target(path, makes_folder=True)
+
+
+def _keep_configuration(path: Path) -> None:
+    """Copy a training's configuration, which users often name like the weights that it makes."""
+    names = (path.with_name(f"{path.stem}_config_{number}.json") for number in itertools.count(1))
+    copy = next(name for name in names if not name.exists())
+    copy.write_bytes(path.read_bytes())
+    warnings.warn(
+        f"{path.name} was the configuration of a training, and the weights need that name for "
+        f"their description. The configuration is now {copy}.",
+        RecordedWarning,
+        stacklevel=3,
+    )
 
 
 def save_weights(
@@ -129,6 +148,8 @@ def save_weights(
     except (TypeError, ValueError) as error:
         raise ValueError(f"info is not plain data that JSON can contain: {error}.") from error
     path.parent.mkdir(parents=True, exist_ok=True)
+    if TRAINING_CONFIG.is_in(path.with_suffix(".json")):
+        _keep_configuration(path.with_suffix(".json"))
     with replacing(path) as temporary:
         temporary.write_bytes(blob)
         temporary.with_suffix(".json").write_bytes(text.encode())

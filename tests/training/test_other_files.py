@@ -15,6 +15,7 @@ from hyperspy_stereo.training.detector import adapting
 from hyperspy_stereo.training.detector.config import DetectorConfig
 from hyperspy_stereo.training.engine import check_folder
 from hyperspy_stereo.training.recipe import labels
+from hyperspy_stereo.weights import load_weights, save_weights
 
 
 class Begun(Exception):
@@ -75,3 +76,19 @@ def test_a_run_keeps_out_of_the_folder_of_another_program(name):
 def test_a_configuration_replaces_no_other_file():
     with pytest.raises(ValueError, match="another name"):
         save_config(load_config("detector_small", DetectorConfig), "a.json")
+
+
+def test_weights_may_be_named_like_their_configuration_which_is_kept():
+    state, info = load_weights("start.safetensors", "detector")
+    for steps in (40, 80):
+        config = {"start": "start.safetensors", "engine": {"steps": steps}}
+        info["config"] = config
+        Path("mine.json").write_text(json.dumps(config))
+        with pytest.warns(UserWarning, match="The configuration is now mine_config_"):
+            save_weights("mine.safetensors", state, info)
+    save_weights("mine.safetensors", state, info)
+    with pytest.raises(ValueError, match="another name"):
+        save_config(load_config("detector_small", DetectorConfig), "mine.json")
+    assert load_weights("mine.safetensors", "detector")[0].keys() == state.keys()
+    kept = [json.loads(path.read_text()) for path in sorted(Path().glob("mine_config_*"))]
+    assert [config["engine"]["steps"] for config in kept] == [40, 80]
