@@ -128,6 +128,16 @@ def test_a_current_that_jumps_within_rows_is_divided_out():
         assert np.abs(np.diff(np.log(total), axis=axis)).max() < 0.06
 
 
+@pytest.mark.parametrize("length", [5, 7])
+def test_a_line_that_darkens_the_whole_disc_is_no_jump_of_the_current(length):
+    """So it is under a small probe."""
+    transmission = np.ones(SHAPE)
+    transmission[14, 12 : 12 + length] = 0.75
+    transmission = ndimage.gaussian_filter(transmission, 0.6)
+    expected = transmission.reshape(*SHAPE, 1, 1) * EXPECTED.mean(axis=(0, 1))
+    assert "jumps" not in notes(calibrated(np.random.default_rng(2).poisson(expected)))
+
+
 def test_many_small_jumps_of_the_current_are_named():
     rng = np.random.default_rng(8)
     is_high = np.cumsum(rng.random(SHAPE) < 0.04) % 2 == 1

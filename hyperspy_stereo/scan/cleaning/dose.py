@@ -20,6 +20,8 @@ MAX_FLYBACK_COLUMNS = 4
 MIN_JUMP = 0.03  # relative change of the current within a row
 JUMP_SIGNIFICANCE = 6.0  # standard deviations, as every position is tested
 JUMP_WINDOW = 4  # positions that are averaged on either side of a jump
+JUMP_DURATION = 16  # positions, in most of which a jump must still show
+MIN_SURE_FRACTION = 0.6  # of a jump, that comes within one position and stays
 STREAK_LENGTH = 11  # positions
 MIN_STREAKS, MIN_STREAK_RATIO = 0.01, 2.5  # contrast, and relative to that along the columns
 SPECIMEN_WEIGHT = 3.0  # of its total variation, in units of the flicker
@@ -92,13 +94,38 @@ def dose_within_rows(thumbnails: np.ndarray) -> np.ndarray:
         for quarter in np.array_split(bright, min(4, bright.shape[2]), axis=2):
             own_steps = _steps_unlike_other_rows(quarter.sum(axis=2, dtype=float))
             is_jump &= own_steps * steps > 0.5 * steps**2
+        # Under a small probe a dislocation changes all of the disc alike. If the current does
+        # jump, though, it may also return soon, so one sure jump vouches for the others.
+        residual = _less_other_rows(_logarithm(total))
+        is_jump &= any(
+            _is_abrupt_and_lasting(residual[row] / steps[row, column], column)
+            for row, column in np.argwhere(is_jump)
+        )
     log_dose = np.cumsum(np.where(is_jump, steps, 0.0), axis=1)
     return np.exp(log_dose - np.median(log_dose, axis=1, keepdims=True))
 
 
+def _is_abrupt_and_lasting(profile: np.ndarray, column: int) -> bool:
+    """Tell whether most of a step of height 1 comes at once, just before `column`, and stays."""
+    before = profile[max(column - JUMP_DURATION, 0) : column]
+    after = profile[column : column + JUMP_DURATION]
+    abrupt_part = after[0] - before[-1]
+    lasting_part = np.median(after) - np.median(before)
+    return bool(min(abrupt_part, lasting_part) > MIN_SURE_FRACTION)
+
+
+def _logarithm(counts: np.ndarray) -> np.ndarray:
+    return np.log(np.maximum(counts, 1e-3 * np.median(counts)))
+
+
+def _less_other_rows(image: np.ndarray) -> np.ndarray:
+    """Subtract from each row what the two rows on either side of it predict."""
+    return ndimage.correlate1d(image, np.array([1, -4, 6, -4, 1]) / 6, axis=0, mode="mirror")
+
+
 def _steps_unlike_other_rows(counts: np.ndarray) -> np.ndarray:
     """Return by how much the logarithm rises just before each position, less that in other rows."""
-    logarithm = np.log(np.maximum(counts, 1e-3 * np.median(counts)))
+    logarithm = _logarithm(counts)
     windows = np.lib.stride_tricks.sliding_window_view(logarithm, JUMP_WINDOW, axis=1)
     # A single bright position is no step, so the extremes of each window are left out.
     levels = (windows.sum(axis=2) - windows.min(axis=2) - windows.max(axis=2)) / (JUMP_WINDOW - 2)
@@ -107,7 +134,7 @@ def _steps_unlike_other_rows(counts: np.ndarray) -> np.ndarray:
     direct = np.diff(logarithm, axis=1)[:, JUMP_WINDOW - 1 : 1 - JUMP_WINDOW]
     steps = np.zeros(counts.shape)
     steps[:, JUMP_WINDOW : 1 - JUMP_WINDOW] = 0.8 * (after - before) + 0.2 * direct
-    return ndimage.correlate1d(steps, np.array([1, -4, 6, -4, 1]) / 6, axis=0, mode="mirror")
+    return _less_other_rows(steps)
 
 
 def streak_contrast(total: np.ndarray) -> float:

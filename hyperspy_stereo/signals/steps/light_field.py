@@ -333,9 +333,15 @@ def _warn_if_unlike_training(cores: CoreVolume, step_nm: float, angle: float) ->
             "parallax is a small fraction of a pixel. Scan with a finer step."
         )
     if not ANGLES_MRAD[0] <= angle <= ANGLES_MRAD[1]:
-        reasons.append(
+        reason = (
             f"The convergence semi-angle is {angle:.3g} mrad, and the U-Net was trained on 20 "
             "to 100 mrad. Choose a condenser aperture in that range."
         )
+        if angle < ANGLES_MRAD[0]:
+            reason += (
+                " Under so small a probe the lines are seen, but their depths are hardly better "
+                "than a guess. If it cannot be widened, tilt the specimen and use a StereoPair."
+            )
+        reasons.append(reason)
     for reason in reasons:
         warnings.warn(reason, ImageQualityWarning, stacklevel=4)
