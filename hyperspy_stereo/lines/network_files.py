@@ -365,7 +365,7 @@ def _from_vtp(path: Path) -> tuple[dict[str, np.ndarray], dict[str, Any]]:
         to_scan, size = as_affine(meta["to_scan"]), meta["pixel_size"]
         as_saved = ViewGeometry(np.zeros((0, 2)), pixel_size=size, to_scan=to_scan).upright(exact)
         points = arrays["points"]
-        if as_saved.shape == points.shape and np.allclose(as_saved, points):
+        if as_saved.shape == points.shape and np.allclose(as_saved, points, equal_nan=True):
             points[:] = exact
         else:  # they were edited in another program
             in_px = points[:, :2] * affine_scale(to_scan) / size

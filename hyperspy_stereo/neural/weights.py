@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.files.kinds import TRAINING_CONFIG, FileKind
-from hyperspy_stereo.files.writing import check_writable, replacing
+from hyperspy_stereo.files.writing import check_writable, replacing, write_file
 from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ def _keep_configuration(path: Path) -> None:
     """Copy a training's configuration, which users often name like the weights that it makes."""
     names = (path.with_name(f"{path.stem}_config_{number}.json") for number in itertools.count(1))
     copy = next(name for name in names if not name.exists())
-    copy.write_bytes(path.read_bytes())
+    write_file(copy, path.read_bytes())
     warnings.warn(
         f"{path.name} was the configuration of a training, and the weights need that name for "
         f"their description. The configuration is now {copy}.",

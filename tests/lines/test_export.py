@@ -71,6 +71,20 @@ def test_what_was_saved_is_loaded_to_the_last_bit(tmp_path, suffix, network):
     assert_same(network, DislocationNetwork.load(path))
 
 
+@pytest.mark.filterwarnings("ignore::RuntimeWarning")
+@pytest.mark.parametrize("point", [(1e20, 1.0, 0.0), (1e308, 1e308, 0.0)])
+def test_points_that_a_rotation_spoils_are_loaded_exactly(tmp_path, point):
+    network = DislocationNetwork(
+        [point],
+        [0],
+        pixel_size=0.5,
+        geometry="tiltless",
+        scan_shape=(4, 5),
+        to_scan=g.rotation_affine(30, (1.0, 2.0)),
+    )
+    assert_same(network, DislocationNetwork.load(network.save(tmp_path / "network.vtp")))
+
+
 @pytest.fixture
 def network(lines, make_matches):
     pair = g.incidence_pair(10)
