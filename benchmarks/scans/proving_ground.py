@@ -15,6 +15,7 @@ from pathlib import Path
 import numpy as np
 
 from hyperspy_stereo import Diffraction4DStereo
+from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.simulation import Counter, Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.detectors import disc_motion
 from hyperspy_stereo.simulation.imaging.many_beams import Camera, many_beam_planes
@@ -129,14 +130,16 @@ def scan_paths(half: str, folder: Path = FOLDER, n_scans: int | None = None) -> 
         name, kind = kinds[number % len(kinds)]
         path = folder / half / f"{name}_{number // len(kinds)}.json"
         if not path.exists():
-            counts, truth = simulated_scan(first_seed + number, kind)
-            path.parent.mkdir(parents=True, exist_ok=True)
-            np.savez(
-                path.with_suffix(".npz"), counts=counts.astype(np.min_scalar_type(counts.max()))
-            )
-            path.write_text(json.dumps(truth), encoding="utf-8")
+            save_scan(path, *simulated_scan(first_seed + number, kind))
         paths.append(path)
     return paths
+
+
+def save_scan(path: Path, counts: np.ndarray, truth: dict) -> None:
+    """Write what `load_scan` reads."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    np.savez(path.with_suffix(".npz"), counts=counts.astype(np.min_scalar_type(counts.max())))
+    path.write_text(json.dumps(truth), encoding="utf-8")
 
 
 def load_scan(path: Path) -> tuple[Diffraction4DStereo, dict]:
@@ -159,8 +162,18 @@ def simulated_scan(
 ) -> tuple[np.ndarray, dict]:
     """Return the counts of one scan, and its truth."""
     rng = np.random.default_rng(seed)
+    microscope = drawn_microscope(rng, kind)
+    material, off_zone = str(rng.choice(kind.crystals)), rng.uniform(*kind.off_zone)
+    orientation = usual_orientation(rng, material, off_zone, azimuth=rng.uniform(-180, 180))
+    foil = drawn_foil(rng, kind, microscope, orientation, shape)
+    to_scan = rng.uniform(-180, 180), False
+    return recorded_scan(rng, kind, microscope, foil, orientation, shape, to_scan)
+
+
+def drawn_microscope(rng: np.random.Generator, kind: Kind) -> Microscope:
+    """Draw the settings of a microscope."""
     noise = ScanNoise(row_jitter=rng.uniform(0.05, 0.2), drift=kind.drift)
-    microscope = Microscope(
+    return Microscope(
         voltage=float(rng.choice(kind.voltages)),
         convergence_angle=rng.uniform(*kind.convergence_angle),
         pixel_size=rng.uniform(*kind.step),
@@ -171,9 +184,17 @@ def simulated_scan(
         scan=noise,
         counter=Counter(dead_pixels=5),
     )
+
+
+def drawn_foil(
+    rng: np.random.Generator,
+    kind: Kind,
+    microscope: Microscope,
+    orientation: FoilOrientation,
+    shape: tuple[int, int],
+) -> PreparedFoil:
+    """Draw a foil that fills a scan."""
     cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
-    material, off_zone = str(rng.choice(kind.crystals)), rng.uniform(*kind.off_zone)
-    orientation = usual_orientation(rng, material, off_zone, azimuth=rng.uniform(-180, 180))
     g = orientation.g_vector()
     foil = deformed_foil(
         rng,
@@ -186,29 +207,45 @@ def simulated_scan(
         rng.uniform(*kind.tilt),
     )
     foil = replace(with_random_preparation(rng, foil), dirt=log_uniform(rng, *kind.dirt))
-    foil = with_features(rng, foil, orientation, kind.features, kind.bending)
+    return with_features(rng, foil, orientation, kind.features, kind.bending)
 
-    rotation, radius = rng.uniform(-180, 180), rng.uniform(13, 16)
+
+def recorded_scan(
+    rng: np.random.Generator,
+    kind: Kind,
+    microscope: Microscope,
+    foil: PreparedFoil,
+    orientation: FoilOrientation,
+    shape: tuple[int, int],
+    to_scan: tuple[float, bool],
+) -> tuple[np.ndarray, dict]:
+    """Return the counts of a foil and its truth; `to_scan` are rotation and flip of the camera."""
+    cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
+    g, radius = orientation.g_vector(), rng.uniform(13, 16)
     centre, descan = disc_motion(shape, DETECTOR_SHAPE, None, None, rng)
-    camera = Camera(DETECTOR_SHAPE, centre, radius, 0.6, to_scan_frame(rotation, False), cone)
+    camera = Camera(DETECTOR_SHAPE, centre, radius, 0.6, to_scan_frame(*to_scan), cone)
     astigmatism = rng.uniform(*kind.astigmatism), rng.uniform(0, 180)
     aberrations = {"C12": astigmatism, "C50": 1e6 * min(0.06 / cone, 1) ** 5}
     # With few incidences, the fringes of the rocking curve would show as stripes in a bent foil.
     sampling = SLICE_THICKNESS_NM, 5 if "bent" in kind.features else 2
     planes = many_beam_planes(foil, microscope, camera, shape, *sampling, aberrations)
     pixels = np.arange(len(planes)).reshape(DETECTOR_SHAPE)
-    path = scan_path(noise, shape, step, rng)
+    path = scan_path(microscope.scan, shape, step, rng)
     counts, _ = counted_patterns(
         planes, pixels, camera.aperture, radius, path, (1, 1), descan, 0.002, microscope, rng
     )
     thickness = foil.specimen.thickness_at(*np.meshgrid(*np.linspace(0, foil.specimen.size, 9).T))
     return counts, {
-        "setup": {"material": material, "kv": microscope.voltage, "dose": microscope.dose},
+        "setup": {
+            "material": orientation.crystal.name,
+            "kv": microscope.voltage,
+            "dose": microscope.dose,
+        },
         "step_nm": step,
         "alpha_mrad": microscope.convergence_angle,
         "defocus_sign": 1 if microscope.focus_in(0) < foil.specimen.thickness / 2 else -1,
         "focus_nm": microscope.focus_depth,
-        "rotation_deg": rotation,
+        "rotation_deg": to_scan[0],
         "spherical_mm": microscope.spherical_aberration,
         "astigmatism": astigmatism,
         "thickness_nm": foil.specimen.thickness,

@@ -1,0 +1,174 @@
+"""Series of the proving ground: one area of a foil under two or three reflections.
+
+The foil is tilted in a double-tilt holder, moves a little, and is focused anew; the camera stays,
+and one in four is mirrored. The scans of an area are kept as AREA_a, AREA_b and AREA_c, like those
+of `proving_ground`. Their truth adds `junctions_nm`, and `series` with the hints of the operator
+and the map `to_a` (3, 4) from the scan to the first.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+from scipy.spatial import cKDTree
+from scipy.spatial.transform import Rotation
+
+from benchmarks.scans.proving_ground import (
+    FOLDER,
+    Kind,
+    drawn_foil,
+    drawn_microscope,
+    recorded_scan,
+    save_scan,
+)
+from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.crystal.orientation import rotated_foil
+from hyperspy_stereo.simulation.dislocation import Dislocation
+from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
+from hyperspy_stereo.simulation.specimens.tilting import tilted_specimen
+
+SHAPE = (72, 80)
+OFF_ZONE_DEG, MAX_TILT_DEG = (6.0, 11.0), 30.0  # the second is that from the first scan
+SHIFT_NM = (10.0, 30.0)
+MIRRORED_FRACTION = 0.25
+
+USUAL = Kind(density=(1.3e-4, 2.6e-4), thickness=(120, 180))
+IRON = replace(USUAL, crystals=("Fe",))
+HEXAGONAL = replace(USUAL, crystals=("Ti", "Zr"), dose=(25_000, 50_000))
+# The kind of foil, and zone axis and reflection of each scan.
+ROUTES = {
+    "one_zone": (USUAL, [((0, 1, 1), g) for g in [(2, 0, 0), (1, 1, -1), (1, -1, 1)]]),
+    "two_zones": (
+        USUAL,
+        [((0, 1, 1), (2, 0, 0)), ((0, 1, 1), (1, 1, -1)), ((1, 1, 2), (2, -2, 0))],
+    ),
+    "bcc": (IRON, [((1, 1, 1), g) for g in [(1, -1, 0), (0, 1, -1), (1, 0, -1)]]),
+    "hcp": (
+        HEXAGONAL,
+        [((1, 1, -2, 3), g) for g in [(1, 0, -1, -1), (0, 1, -1, -1), (1, -1, 0, 0)]],
+    ),
+    "two_scans": (USUAL, [((0, 1, 1), (1, 1, -1)), ((0, 1, 1), (1, -1, 1))]),
+    "from_112": (
+        USUAL,
+        [((1, 1, 2), (1, 1, -1)), ((1, 1, 2), (2, -2, 0)), ((0, 1, 1), (2, 0, 0))],
+    ),
+    "bcc_001": (IRON, [((0, 0, 1), g) for g in [(1, 1, 0), (1, -1, 0), (2, 0, 0)]]),
+}
+# For each half: its first seed, and for each round of the routes whether its networks are open.
+# Others have knots, in which most arms are too short to be seen.
+HALVES = {
+    "development": (84_100, (False, False, True, True)),
+    "frozen": (84_200, (True, False, True)),
+}
+MIN_OPEN_ARM_NM, MIN_OPEN_JUNCTIONS = 22.0, 3
+
+
+def series_paths(half: str, folder: Path = FOLDER, n_areas: int | None = None) -> list[list[Path]]:
+    """Return the files of the truth of each area of a half; missing ones are simulated."""
+    if half not in HALVES:
+        raise ValueError(f"{half!r} is no half of the series: choose from {list(HALVES)}.")
+    first_seed, is_open = HALVES[half]
+    names, count, areas = list(ROUTES), len(is_open) * len(ROUTES), []
+    for number in range(min(count, n_areas or count)):
+        round_number, name = number // len(names), names[number % len(names)]
+        stem = f"{name}_{round_number}"
+        letters = "abc"[: len(ROUTES[name][1])]
+        paths = [folder / f"{half}-series" / f"{stem}_{letter}.json" for letter in letters]
+        if not all(path.exists() for path in paths):
+            scans = simulated_series(first_seed + number, *ROUTES[name], is_open[round_number])
+            for path, (counts, truth) in zip(paths, scans, strict=True):
+                save_scan(path, counts, truth)
+        areas.append(paths)
+    return areas
+
+
+def simulated_series(
+    seed: int, kind: Kind, route: list[tuple], is_open: bool, shape: tuple[int, int] = SHAPE
+) -> list[tuple[np.ndarray, dict]]:
+    """Return counts and truth of each scan of one area, for the zone axes and g of a `route`."""
+    rng = np.random.default_rng(seed)
+    microscope = drawn_microscope(rng, kind)
+    orientations = _orientations(rng, str(rng.choice(kind.crystals)), route)
+    first = drawn_foil(rng, kind, microscope, orientations[0], shape)
+    while is_open and not _is_open(first):
+        first = drawn_foil(rng, kind, microscope, orientations[0], shape)
+    to_scan = rng.uniform(-180, 180), bool(rng.random() < MIRRORED_FRACTION)
+
+    scans = []
+    for number, (orientation, (zone_axis, g)) in enumerate(zip(orientations, route, strict=True)):
+        foil, to_first = first, np.eye(3, 4)
+        if number > 0:
+            band_offset = rng.uniform(*kind.band_offset) * 1e-3 * microscope.convergence_angle
+            foil, to_first = _remounted(rng, first, orientation, band_offset)
+            microscope = replace(microscope, focus_depth=-rng.uniform(*kind.focus_above))
+        counts, truth = recorded_scan(rng, kind, microscope, foil, orientation, shape, to_scan)
+        truth["series"] = {"to_a": to_first.tolist(), "g": g, "zone_axis": zone_axis}
+        truth |= {"shape": shape, "is_mirrored": to_scan[1]}
+        truth["junctions_nm"] = _junctions(foil).tolist()
+        scans.append((counts, truth))
+    return scans
+
+
+def _orientations(
+    rng: np.random.Generator, material: str, route: list[tuple]
+) -> list[FoilOrientation]:
+    """Return orientations off their zone axes, which follow from the first by a mere tilt."""
+    while True:
+        foils = [_off_zone(rng, material, zone_axis, g) for zone_axis, g in route]
+        first = foils[0].matrix
+        tilts = [Rotation.align_vectors([0, 0, 1], first @ foil.matrix[2])[0] for foil in foils]
+        if max(np.degrees(tilt.magnitude()) for tilt in tilts) < MAX_TILT_DEG:
+            return [
+                rotated_foil(foil, tilt.as_matrix() @ first @ foil.matrix.T)
+                for foil, tilt in zip(foils, tilts, strict=True)
+            ]
+
+
+def _off_zone(
+    rng: np.random.Generator, material: str, zone_axis: tuple, g: tuple
+) -> FoilOrientation:
+    on_axis = FoilOrientation(material, zone_axis, g, rng.uniform(-180, 180))
+    off_zone = np.radians(rng.uniform(*OFF_ZONE_DEG) * rng.choice([-1, 1]))
+    about_g = Rotation.from_rotvec(off_zone * on_axis.plane_normal(g))
+    return rotated_foil(on_axis, about_g.as_matrix())
+
+
+def _remounted(
+    rng: np.random.Generator, foil: PreparedFoil, orientation: FoilOrientation, band_offset: float
+) -> tuple[PreparedFoil, np.ndarray]:
+    """Return a foil after it was tilted and has moved, and the map (3, 4) back to where it was."""
+    specimen = foil.specimen
+    rotation = orientation.matrix @ specimen.orientation.T
+    normal = rotation @ np.append(-foil.slope, 1)
+    slope, thickness = -normal[:2] / normal[2], specimen.thickness / normal[2]
+    direction = rng.uniform(0, 2 * np.pi)
+    shift = rng.uniform(*SHIFT_NM) * np.array([np.cos(direction), np.sin(direction)])
+    excitation_error = band_offset * float(np.linalg.norm(orientation.g_vector()))
+    tilted = tilted_specimen(specimen, orientation, excitation_error, shift)
+    # The entrance face is at z = 0 in the middle of the field, wherever the lines have gone.
+    down = np.array([0, 0, slope @ shift + (thickness - specimen.thickness) / 2])
+    lines = tuple(
+        Dislocation(line.points + down, line.burgers, line.extend) for line in tilted.dislocations
+    )
+    tilted = replace(tilted, dislocations=lines, thickness=thickness)
+    middle = np.array([*specimen.size, specimen.thickness]) / 2
+    back = middle - rotation.T @ (middle + np.append(shift, 0) + down)
+    return replace(foil, specimen=tilted, slope=slope), np.column_stack([rotation.T, back])
+
+
+def _is_open(foil: PreparedFoil) -> bool:
+    """Return whether a foil has some junctions in its field, and nearly all are apart."""
+    nodes = _junctions(foil)
+    nodes = nodes[((nodes[:, :2] > 0) & (nodes[:, :2] < foil.specimen.size)).all(axis=1)]
+    n_crowded = len(cKDTree(nodes).query_pairs(MIN_OPEN_ARM_NM))
+    return len(nodes) >= MIN_OPEN_JUNCTIONS and n_crowded <= len(nodes) // 4
+
+
+def _junctions(foil: PreparedFoil) -> np.ndarray:
+    """Return the points (n, 3) in the foil at which three or more arms end."""
+    ends = np.reshape([line.points[[0, -1]] for line in foil.specimen.dislocations], (-1, 3))
+    groups = cKDTree(ends).query_ball_point(ends, 0.01)
+    nodes = ends[sorted({min(group) for group in groups if len(group) >= 3})]
+    return nodes[foil.contains(nodes)]
