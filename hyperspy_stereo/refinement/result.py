@@ -25,7 +25,7 @@ from hyperspy_stereo.refinement.views import BandViews
 # below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
 MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
 # Of a g.b and of a whole vector that are given. Of those of the development half, 0.9 are right.
-MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.85, 0.8
+MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.85, 0.75
 
 
 @dataclass(frozen=True, eq=False)
