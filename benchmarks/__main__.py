@@ -19,6 +19,7 @@ SUBJECTS = {
         "light-field",
         "orientation",
         "refinement",
+        "series",
         "calibrate",
         "inspector",
         "speed",

@@ -1,11 +1,12 @@
 """Fit all that stands on one set of the light field's weights, and store it with them.
 
-    python -m benchmarks scans calibrate WEIGHTS [--scenes N]
+    python -m benchmarks scans calibrate WEIGHTS [--scenes N] [--parts ...]
 
 WEIGHTS is the name of shipped weights or a .safetensors file; the .json beside it gets the numbers
 of `lines.light_field.calibration.Calibration`. They are fitted on the development halves and the
-clean foils of the proving ground, which are reconstructed twice and refined once. The studies
-light-field and refinement show how they hold on the frozen halves.
+clean foils of the proving ground, which are reconstructed twice and refined once, and on its
+development series. The studies light-field, refinement and series show how they hold on the frozen
+halves.
 """
 
 from __future__ import annotations
@@ -24,6 +25,8 @@ from tqdm import tqdm
 from benchmarks.scans.line_scores import aligned_points, line_scores
 from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from benchmarks.scans.refinement import judged, nominal_foil
+from benchmarks.scans.series_fit import fitted_to_series, placed_areas
+from benchmarks.scans.series_ground import series_paths
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.light_field import reconstruction
@@ -33,6 +36,7 @@ from hyperspy_stereo.refinement.calibration import order_features, vector_featur
 from hyperspy_stereo.signals.steps import core_networks, refining
 
 HALVES = "development", "development-alloys", "clean"
+PARTS = "tracing", "refinement", "series"
 WITHIN_TWO_SIGMA = 0.96  # of the points near a true line; their errors have long tails
 # A foil is a slab in the simulator, and real ones are worse: so much is added in quadrature.
 THICKNESS_MODEL_ERROR = 0.1
@@ -149,6 +153,7 @@ def main() -> None:
     parser.add_argument("weights", help="name of shipped weights, or a .safetensors file")
     parser.add_argument("--scenes", type=int, help="take only the first scans of each half")
     parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
+    parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS, help="to fit anew")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
@@ -158,9 +163,14 @@ def main() -> None:
     calibration = calibration_from_text(known)
     paths = [path for half in HALVES for path in scan_paths(half, options.folder, options.scenes)]
     with mock.patch.object(core_networks, "DEFAULT_WEIGHTS", weights):
-        # The refinement starts from the traced sigma, so that it is fitted second.
-        for fit in (fitted_to_tracing, fitted_to_refinement):
-            calibration = fit(paths, calibration)
+        # Each part starts from what the one before it states.
+        for part in [part for part in PARTS if part in options.parts]:
+            if part == "series":
+                areas = placed_areas(series_paths("development", options.folder, options.scenes))
+                calibration = fitted_to_series(areas, calibration)
+            else:
+                fit = fitted_to_tracing if part == "tracing" else fitted_to_refinement
+                calibration = fit(paths, calibration)
             info = {**info, "calibration": asdict(calibration)}
             write_file(weights.with_suffix(".json"), json.dumps(info, indent=1) + "\n")
     for name, value in asdict(calibration).items():

@@ -86,10 +86,10 @@ def stated_and_right(network: DislocationNetwork, truth: dict) -> np.ndarray:
     return np.stack([stated[first_points], is_right], axis=2)[match.support[first_points] != 0]
 
 
-def judged(
-    network: DislocationNetwork, truth: dict, g_dot_b: np.ndarray, given: np.ndarray
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return `vector_counts` for some values at each point, and which (lines, 2) are right."""
+def true_vectors(
+    network: DislocationNetwork, points: np.ndarray, truth: dict
+) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+    """Return for `aligned_points` the vector of the nearest true line, if it is near, and which."""
     true, step = TrueLines.of(truth), truth["step_nm"]
     burgers = np.array(
         [line["burgers_uvw"] for line in truth["lines"] if len(line["points_nm"]) > 1]
@@ -97,28 +97,30 @@ def judged(
     owner = np.repeat(np.arange(len(burgers)), [len(line) for line in true.points])
     tangents = np.vstack([np.gradient(line, axis=0) for line in true.points])
     scale = np.array([3 * step, 3 * step, 0.15 * true.thickness])
-    tree = cKDTree(np.vstack(true.points) / scale)
-    all_points, _ = aligned_points(network, truth)
+    distance, nearest = cKDTree(np.vstack(true.points) / scale).query(points / scale)
+    steps = np.vstack([np.gradient(line, axis=0) for line in network.split_by_line(points)])
+    sense = np.sign((steps * tangents[nearest]).sum(axis=1))
+    return burgers[owner[nearest]] * sense[:, None], distance < 1, owner[nearest]
 
-    counts, covered = np.zeros((2, 4)), np.zeros((2, len(burgers)))
+
+def judged(
+    network: DislocationNetwork, truth: dict, g_dot_b: np.ndarray, given: np.ndarray
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return `vector_counts` for some values at each point, and which (lines, 2) are right."""
+    true, (points, _) = TrueLines.of(truth), aligned_points(network, truth)
+    vectors, is_near, owner = true_vectors(network, points, truth)
+    errors = np.abs(vectors @ truth["g_hkl"] - g_dot_b), np.abs(vectors - given).max(axis=1)
+
+    counts, covered = np.zeros((2, 4)), np.zeros((2, len(true.points)))
     verdicts = np.zeros((network.n_lines, 2), bool)
-    for line, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
-        distance, nearest = tree.query(all_points[path] / scale)
-        steps = np.gradient(all_points[path], axis=0)
-        sense = np.sign((steps * tangents[nearest]).sum(axis=1))
-        vectors = burgers[owner[nearest]] * sense[:, None]
-        errors = (
-            np.abs(vectors @ truth["g_hkl"] - g_dot_b[path]),
-            np.abs(vectors - given[path]).max(axis=1),
-        )
+    for line, path in enumerate(network.split_by_line(np.arange(len(points)))):
+        steps = np.linalg.norm(np.gradient(points[path], axis=0), axis=1)
         for kind, error in enumerate(errors):
-            if np.isfinite(error).all():
-                is_right = (error < 0.01) & (distance < 1)
+            if np.isfinite(error[path]).all():
+                is_right = (error[path] < 0.01) & is_near[path]
                 verdicts[line, kind] = is_right.mean() >= MIN_RIGHT
                 counts[kind, 2:] += 1, verdicts[line, kind]
-                along = np.bincount(
-                    owner[nearest], is_right * np.linalg.norm(steps, axis=1), len(burgers)
-                )
+                along = np.bincount(owner[path], is_right * steps, len(true.points))
                 covered[kind] = np.maximum(covered[kind], along)
     lengths = np.array([in_field.sum() for in_field in true.in_field])
     counts[:, 0] = true.is_wanted.sum()

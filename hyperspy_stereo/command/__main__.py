@@ -1,4 +1,4 @@
-"""Reconstruct dislocations in 3D from a 4D-STEM scan, a tilted pair, or a table of many."""
+"""Reconstruct dislocations in 3D from 4D-STEM scans, a tilted pair, or a table of many."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from pathlib import Path
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.outputs import check_folder, print_result, print_warning, write_result
+from hyperspy_stereo.command.series import HINTS, SHARED_OPTIONS, run_series, series_jobs
 from hyperspy_stereo.warning_classes import WarningLog
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
@@ -24,6 +25,8 @@ OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
 DEMO_HELP = """\
 Without files it takes a simulated scan and compares the lines with the true ones. With --scan, or
 with --left, --right and --angle, it does what "scan" or "pair" does, and adds pictures."""
+SERIES_HELP = """\
+It needs --crystal. The hints --g and --zone-axis are optional, and are given once for each scan."""
 BATCH_HELP = """\
 The table has a row for each job, and may be saved by any spreadsheet. Its columns are the options
 of "pair" (left, right, angle, pixel, ...) or of "scan" (scan, alpha, defocus_sign, ...), and an
@@ -49,7 +52,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             warnings.showwarning = lambda text, *_, **__: print_warning(text)
             # Of libraries that Python 3.12 or later compiles when they are first imported.
             warnings.simplefilter("ignore", SyntaxWarning)
-            return _batch(options) if options.command == "batch" else _single(options)
+            return {"batch": _batch, "series": _series}.get(options.command, _single)(options)
     except (ValueError, TypeError, OSError, ImportError) as error:
         if options.command != "batch":  # no result will list them, and they may name the cause
             for message in dict.fromkeys(log.messages):
@@ -93,6 +96,16 @@ def _single(options: argparse.Namespace) -> int:
     return 0
 
 
+def _series(options: argparse.Namespace) -> int:
+    given = {name: value for name, value in vars(options).items() if value}
+    texts = {name: given[name] for name in SHARED_OPTIONS if name in given}
+    hints = {name: given[name] for name in HINTS if name in given}
+    with _seldom_collecting_garbage():
+        run_series(series_jobs(options.scans, texts, hints), options.out)
+    sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")
+    return 0
+
+
 @contextmanager
 def _seldom_collecting_garbage() -> Iterator[None]:
     """Save the seconds that Python spends on searching the objects of libraries and of numba."""
@@ -120,6 +133,9 @@ def _parser() -> argparse.ArgumentParser:
         "demo", help="reconstruct a simulated scan of known dislocations", epilog=DEMO_HELP
     )
     scan = commands.add_parser("scan", help="reconstruct one 4D-STEM scan")
+    series = commands.add_parser(
+        "series", help="join the scans of one area under several reflections", epilog=SERIES_HELP
+    )
     pair = commands.add_parser("pair", help="reconstruct two images of a tilted specimen")
     batch = commands.add_parser("batch", help="run a table of jobs", epilog=BATCH_HELP)
     commands.add_parser("train", help="train, export or evaluate the neural networks")
@@ -135,10 +151,16 @@ def _parser() -> argparse.ArgumentParser:
                 command.add_argument(
                     f"--{field.name.replace('_', '-')}", help=field.metadata["help"]
                 )
+    series.add_argument("scans", nargs="+", metavar="SCAN", help="two or more 4D-STEM scans")
+    for field in fields(Job):
+        if field.name in (*SHARED_OPTIONS, *HINTS):
+            action = "append" if field.name in HINTS else "store"
+            option = f"--{field.name.replace('_', '-')}"
+            series.add_argument(option, action=action, help=field.metadata["help"])
     batch.add_argument("table", type=Path, help="the jobs, as a .csv file")
     batch.add_argument("--scheduler", help="address of a dask.distributed scheduler, or its file")
     batch.add_argument("--workers", type=int, help="number of processes to start on this computer")
-    for command in (demo, scan, pair, batch):
+    for command in (demo, scan, series, pair, batch):
         folder = Path("demo" if command is demo else "results")
         command.add_argument("--out", type=Path, default=folder, help="folder for the results")
     return parser

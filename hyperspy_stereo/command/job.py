@@ -145,6 +145,22 @@ class Job:
         names = [value for value in vars(self).values() if isinstance(value, Path)]
         return [file for name in names for file in files_behind(name)]
 
+    def check_for_refining(self, scan: Diffraction4DStereo) -> None:
+        """Give a scan the job's beam energy; refuse it if its lines could not be refined."""
+        from hyperspy_stereo.geometry.pixel_size import METRES
+        from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+
+        if self.beam_energy is not None:
+            scan.metadata.set_item(BEAM_ENERGY, self.beam_energy)
+        if self.crystal is None:
+            return
+        if not scan.metadata.has_item(BEAM_ENERGY):
+            raise ValueError(
+                "The scan lacks the energy of the electrons: give beam_energy, in keV."
+            )
+        if scan.axes_manager.navigation_axes[0].units not in METRES:
+            raise ValueError("Lines are refined in nm, and the scan lacks its step: give pixel.")
+
     def _check(self) -> None:
         kind, foreign = ("scan", PAIR_ONLY) if self.scan else ("pair", SCAN_ONLY)
         missing = [name for name in ("left", "right", "angle") if getattr(self, name) is None]
@@ -186,7 +202,7 @@ def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
     if job.scan is None:
         result = _reconstruct_pair(job)
     else:
-        result = _reconstruct_scan(_load_scan(job.scan, job) if scan is None else scan, job)
+        result = _reconstruct_scan(load_scan(job.scan, job) if scan is None else scan, job)
     result.network.note(warnings=list(dict.fromkeys([*log.messages, *result.warnings])))
     return result
 
@@ -211,7 +227,7 @@ def _match_views(pair: StereoPair, job: Job) -> Result:
     return Result(maps.reconstruct(show_progressbar=False, **limits), pair=pair, maps=maps)
 
 
-def _load_scan(path: Path, job: Job) -> Diffraction4DStereo:
+def load_scan(path: Path, job: Job) -> Diffraction4DStereo:
     """Load a scan, and say in the words of a job what it lacks."""
     from hyperspy_stereo.signals.loading import load
     from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
@@ -263,12 +279,10 @@ def _set_step(scan: Diffraction4DStereo, step: float, file_name: str) -> None:
 
 def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
     from hyperspy_stereo.signals.loading import load
-    from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 
     # What the job knows is entered here; `reconstruct` calibrates the rest.
-    if job.beam_energy is not None:
-        scan.metadata.set_item(BEAM_ENERGY, job.beam_energy)
-    foil = _foil(job, scan)
+    job.check_for_refining(scan)
+    foil = _foil(job)
     matches_views = job.method == "ridge"  # in two views, in place of the light field
     sets_rotation = matches_views or job.rotation is not None or job.flip is not None
     if job.vacuum or sets_rotation or job.clean is not None:
@@ -316,20 +330,14 @@ def _refined(
         return lines
 
 
-def _foil(job: Job, scan: Diffraction4DStereo) -> FoilOrientation | None:
+def _foil(job: Job) -> FoilOrientation | None:
     """Return the orientation if the job gives a whole one; fail before the long work."""
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystal.structure import crystal
-    from hyperspy_stereo.geometry.pixel_size import METRES
-    from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
     from hyperspy_stereo.signals.steps.crystal.indexing import checked_hints
 
     if job.crystal is None:
         return None
-    if not scan.metadata.has_item(BEAM_ENERGY):
-        raise ValueError("The scan lacks the energy of the electrons: give beam_energy, in keV.")
-    if scan.axes_manager.navigation_axes[0].units not in METRES:
-        raise ValueError("Lines are refined in nm, and the scan lacks its step: give pixel.")
     if job.zone_axis is None or job.g is None or job.azimuth is None:
         checked_hints(crystal(job.crystal), job.g, job.zone_axis)
         return None

@@ -29,12 +29,15 @@ if TYPE_CHECKING:
 NETWORK_FILES = ("network.npz", "network.vtp", "network.csv")
 RESULT_FILES = (*NETWORK_FILES, "report.html")
 SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png")
+SCANS_FIGURE, SERIES_TABLES = "scans.png", ("contrast.csv", "slip_systems.csv", "junctions.csv")
+SERIES_FILES = (SCANS_FIGURE, *SERIES_TABLES)
 PAGE = "network.html"
 RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
 DEMO_FILES = ("network.png", "views.hspy", "anaglyph.png", "detection.png", "comparison.png")
 JOB_FILES = (RECEIPT, PAGE, *RESULT_FILES, *SCAN_FILES)
 KINDS = {
-    **dict.fromkeys((*SCAN_FILES, *DEMO_FILES), kinds.DRAWING),
+    **dict.fromkeys((*SCAN_FILES, *DEMO_FILES, SCANS_FIGURE), kinds.DRAWING),
+    **dict.fromkeys(SERIES_TABLES, kinds.SERIES_TABLE),
     **dict.fromkeys(NETWORK_FILES, kinds.LINES),
     **dict.fromkeys(("refocused.hspy", "views.hspy"), kinds.VIEWS),
     "calibration.json": kinds.CALIBRATION,
@@ -125,6 +128,11 @@ def write_result(result: Result, out: Path, interactive_page: bool = False) -> N
     out.mkdir(parents=True, exist_ok=True)
     for name in (RECEIPT, PAGE, *SCAN_FILES):  # those of an earlier job would pass for this one's
         (out / name).unlink(missing_ok=True)
+    for name in SERIES_FILES:
+        if KINDS[name].is_in(out / name) and KINDS[SERIES_TABLES[-1]].is_in(
+            out / SERIES_TABLES[-1]
+        ):
+            (out / name).unlink()
     for name in NETWORK_FILES:
         result.network.save(out / name)
     if result.scan is not None:
@@ -208,6 +216,12 @@ def print_result(result: Result) -> None:
         table = network.line_table()
         print_row("match", f"{network.match.explained:.0%} of the contrast is explained")
         print_row("vectors", f"signed g·b of {table.g_dot_b.notna().sum()} lines")
+    if network.series is not None:
+        table = network.line_table()
+        print_row("reflections", ", ".join(network.provenance["Stereo"]["Series"]["g"]))
+        print_row("junctions", str(len(network.junction_table())))
+        print_row("vectors", f"of {(table.burgers != '').sum()} lines")
+    if network.match is not None or network.series is not None:
         for label, count in table.burgers[table.burgers != ""].value_counts().items():
             print_row("", f"{label}: {count}")
 

@@ -282,8 +282,8 @@ def _systems(material: Crystal, family: BurgersFamily) -> tuple[SlipSystem, ...]
     return tuple(found)
 
 
-def visible_fraction(material: Crystal, g: Sequence[int]) -> float:
-    """Return the fraction of the glide dislocations of a crystal for which g.b is not 0.
+def visible_fraction(material: Crystal, *reflections: Sequence[int]) -> float:
+    """Return the fraction of the glide dislocations of a crystal that any of some g shows.
 
     Equivalent Burgers vectors count alike, and the longer kinds by `LONG_VECTOR_WEIGHT`.
     """
@@ -292,4 +292,5 @@ def visible_fraction(material: Crystal, g: Sequence[int]) -> float:
         return 0.0
     lengths = np.linalg.norm(vectors @ material.direct, axis=1)
     weights = np.where(lengths < 1.05 * lengths.min(), 1.0, LONG_VECTOR_WEIGHT)
-    return float(np.average(np.abs(vectors @ material.plane_indices(g)) > 1e-6, weights=weights))
+    products = vectors @ np.transpose([material.plane_indices(g) for g in reflections])
+    return float(np.average((np.abs(products) > 1e-6).any(axis=1), weights=weights))

@@ -5,3 +5,6 @@ from .reflections.result import combine_reflections as combine_reflections
 from .structure.graph import network_graph as network_graph
 from .structure.planes import plane_table as plane_table
 from .structure.shapes import line_table as line_table
+from .structure.tables import contrast_table as contrast_table
+from .structure.tables import junction_table as junction_table
+from .structure.tables import slip_table as slip_table

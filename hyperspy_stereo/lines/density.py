@@ -14,6 +14,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
+from hyperspy_stereo.lines.series import is_in_fields
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.scan.rectified import inside_scan
 
@@ -45,7 +46,7 @@ def network_density(network: DislocationNetwork) -> tuple[float, float]:
 def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, float]:
     """See `DislocationNetwork.density_of_all_lines`."""
     visible = visible_fraction_of(network)
-    if visible is None or not is_of_one_scan(network):
+    if visible is None or not is_of_scans(network):
         return np.nan, np.nan, np.nan
     length_error = network.provenance["Stereo"]["Reconstruction"]["length_error"]
     found, of_count, of_thickness = _density_with_errors(network)
@@ -55,16 +56,17 @@ def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, flo
     return found / visible, float(found / visible / factor), float(found / visible * factor)
 
 
-def is_of_one_scan(network: DislocationNetwork) -> bool:
-    """Return whether lines were traced in the light field of a single scan."""
+def is_of_scans(network: DislocationNetwork) -> bool:
+    """Return whether lines were traced in the light field of one scan, or in those of a series."""
     is_combined = "Reflections" in network.provenance.get("Stereo", {})
     return thickness_by_network(network) is not None and not is_combined
 
 
 def visible_fraction_of(network: DislocationNetwork) -> float | None:
-    """Return the fraction of all lines that the one reflection of a network shows, if known."""
+    """Return the fraction of all lines that the reflections of a network show, if known."""
     stereo = network.provenance.get("Stereo", {})
-    visible = (stereo.get("Refinement") or stereo.get("Crystal") or {}).get("visible_fraction", 0)
+    record = stereo.get("Series") or stereo.get("Refinement") or stereo.get("Crystal") or {}
+    visible = record.get("visible_fraction", 0)
     return visible if visible >= MIN_VISIBLE_FRACTION else None
 
 
@@ -77,6 +79,8 @@ def _density_with_errors(network: DislocationNetwork) -> tuple[float, float, flo
         pixels = np.nan if scan is None else np.prod(scan) / affine_scale(network.to_scan) ** 2
     thickness = network.foil_thickness
     volume = network.foil_fraction * pixels * network.pixel_size**2 * thickness
+    if network.series is not None:
+        volume *= network.series.shared_fraction
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan, np.nan
     error = network.foil_thickness_error
@@ -88,26 +92,26 @@ def _density_with_errors(network: DislocationNetwork) -> tuple[float, float, flo
         order = np.argsort(network.points[:, 2])
         error = np.hypot(*network.sigma[order[[0, -1]]])
     whole = continued_lines(network.lines, network.pixel_size)
-    lengths = np.bincount(whole, weights=_lengths_in_field(network))
+    counted = point_lengths(network.points, network.line_index) * counted_points(network)
+    lengths = np.bincount(whole[network.line_index], counted)
     each = lengths / volume / METRES.get(network.units, 1.0) ** 2
     density = float(each.sum())
     return density, float(np.linalg.norm(each) / (density or 1.0)), float(error / thickness)
 
 
-def _lengths_in_field(network: DislocationNetwork) -> np.ndarray:
-    """Return the length of each line; other reflections may add some beyond the imaged area."""
+def counted_points(network: DislocationNetwork) -> np.ndarray:
+    """Return which points count for the density; other reflections add some beyond its volume."""
     shape = network.scan_shape or network.image_shape
+    if network.series is not None:
+        return network.series.is_shared
     if network.burgers is None or shape is None:
-        return network.line_lengths
+        return np.ones(len(network.points), bool)
     xy = (
         network.points_in_scan[:, :2]
         if network.scan_shape
         else network.points[:, :2] / network.pixel_size
     )
-    is_inside = ((xy >= -0.5) & (xy <= np.subtract(shape[::-1], 0.5))).all(axis=1)
-    return np.bincount(
-        network.line_index, point_lengths(network.points, network.line_index) * is_inside
-    )
+    return is_in_fields(xy[:, None], np.array([shape]))
 
 
 def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | None:

@@ -36,12 +36,14 @@ if TYPE_CHECKING:
     import networkx as nx
     import pandas as pd
     from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.light_field.field_map import FieldMap
+    from hyperspy_stereo.lines.series import Series
     from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
@@ -133,6 +135,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.burgers: np.ndarray | None = None
         #: How well the lines explain their scan; None unless they were refined against it.
         self.match: Match | None = None
+        #: Where and how each scan of ``reconstruct_series`` shows the lines; else None.
+        self.series: Series | None = None
         #: The axes of the crystal in the frame of the points; None until the crystal is known.
         self.crystal_frame: CrystalFrame | None = None
         #: The two views in which contrast and planes are measured; of files, ``.npz`` keeps them.
@@ -248,7 +252,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         new.foil_fraction, new.scan_overview = self.foil_fraction, self.scan_overview
         new.indexed_pattern, new.field_map = self.indexed_pattern, self.field_map
         if np.array_equal(new.line_index, self.line_index):
-            new.burgers, new.match = self.burgers, self.match
+            new.burgers, new.match, new.series = self.burgers, self.match, self.series
         if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:
             new.source_images = self.source_images
         return new
@@ -470,7 +474,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         of the crystal's Burgers vectors that it shows, which assumes that equivalent ones are
         equally frequent. The interval covers chance in that fraction among the few lines of the
         field, missed and false lines, and the thickness. NaN unless the lines were found or refined
-        with a known crystal and reflection.
+        with a known crystal and reflection. For a series, the fraction is that which any of its
+        reflections shows, and the volume that which all its scans share.
         """
         from hyperspy_stereo.lines.density import density_of_all_lines
 
@@ -506,6 +511,39 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.crystallography import line_table
 
         return line_table(self, self._frame_of(foil))
+
+    def contrast_table(self) -> pd.DataFrame:
+        """Return for each line of a series how each reflection shows it, and its vector.
+
+        A column for each g says "visible", "faint", "residual" (seen, but g·b = 0), "invisible" or
+        "not in view". `g·b` follows from the line's vector; without one, it is what the contrast of
+        that scan alone gives. `probability` is that of the likeliest vector, which is named in
+        `burgers` if it is probable enough; else `candidates` lists the likeliest.
+        """
+        from hyperspy_stereo.crystallography import contrast_table
+
+        return contrast_table(self)
+
+    def slip_table(self) -> pd.DataFrame:
+        """Return the `lines`, `length`, `fraction` and `density` of each slip system.
+
+        `burgers` stands for both signs, and is "unknown" in the last row. `plane` is "" for lines
+        that lie in no one glide plane, or in several, as screws do. The rows add up to
+        :attr:`density`.
+        """
+        from hyperspy_stereo.crystallography import slip_table
+
+        return slip_table(self)
+
+    def junction_table(self) -> pd.DataFrame:
+        """Return a row for each junction, with the `reaction` between its `lines`.
+
+        `x`, `y` and `z` are as the images stand. The shortest arm is taken for the product, and "?"
+        is an unknown vector; a reaction is `balanced` if all are known, and add up.
+        """
+        from hyperspy_stereo.crystallography import junction_table
+
+        return junction_table(self)
 
     def graph(
         self, foil: FoilOrientation | None = None, min_probability: float = 0.5
@@ -798,6 +836,27 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 
         return plot_overlay(self, ax, colour, vectors)
+
+    def plot_scans(self, lines: bool = True, figsize: tuple[float, float] | None = None) -> Figure:
+        """Show the scans of a series side by side, with the same numbers for a line in each.
+
+        Parameters
+        ----------
+        lines : bool
+            Whether to draw the lines, coloured by Burgers vector, and dotted where a scan does not
+            show them. Without them, the numbers stand on the bare images.
+        figsize : (float, float), optional
+            Width and height of the figure in inches.
+
+        Raises
+        ------
+        ValueError
+            If the lines are not those of ``reconstruct_series``, or were read from another format
+            than ``.npz``.
+        """
+        from hyperspy_stereo.plotting.annotated.scans import plot_scans
+
+        return plot_scans(self, lines, figsize)
 
     def __len__(self) -> int:
         return self.n_lines

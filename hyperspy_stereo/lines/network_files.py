@@ -26,6 +26,7 @@ from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
 from hyperspy_stereo.lines.light_field.field_map import FieldMap
 from hyperspy_stereo.lines.matches import ViewPoints
+from hyperspy_stereo.lines.series import Series
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview
@@ -156,8 +157,8 @@ SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
 # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan,
 # 4 no match, 5 no indexed pattern, 6 no probabilities in the match, 7 no map of the field,
-# and the .vtp of a scan stood as its views do.
-VERSION = 8
+# and the .vtp of a scan stood as its views do, 8 nothing of a series.
+VERSION = 9
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 
@@ -169,6 +170,8 @@ def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool 
     arrays, meta = network_state(network)
     if network.match is not None:
         arrays |= match_arrays(network.match, with_images=suffix == ".npz")
+    if network.series is not None:
+        arrays |= network.series.arrays(with_images=suffix == ".npz")
     if suffix == ".npz":
         if network.source_images is not None:
             arrays |= {
@@ -303,6 +306,14 @@ def _from_state(
         )
     elif "match_support" in arrays:
         network.match = match_from_arrays(arrays)
+    if "series_junctions" in arrays and len(arrays["series_junctions"]) != len(network.points):
+        warnings.warn(
+            "Points were taken out of the file or added to it: what its scans show is left out.",
+            RecordedWarning,
+            stacklevel=4,
+        )
+    elif "series_junctions" in arrays:
+        network.series = Series.of_arrays(arrays)
     if "source_images" in arrays:
         stored = [name for name in ARRAY_NAMES if f"source_{name}" in arrays]
         network.source_images = SourceImages(**{name: arrays[f"source_{name}"] for name in stored})
@@ -380,7 +391,7 @@ def _to_csv(arrays: dict[str, np.ndarray], meta: dict[str, Any], upright: np.nda
     if upright is not None:
         columns |= {"scan_x": upright[:, 0], "scan_y": upright[:, 1]}
     blob = ""
-    without_column = ("view", "fit_", "burgers", "match_")
+    without_column = ("view", "fit_", "burgers", "match_", "series_")
     rest = {name: a for name, a in arrays.items() if name.startswith(without_column)}
     if rest:
         buffer = io.BytesIO()

@@ -84,6 +84,7 @@ def selected_part(
     )
     part_of_network.burgers = None if network.burgers is None else network.burgers[kept]
     part_of_network.match = None if network.match is None else match_of_points(network.match, kept)
+    part_of_network.series = None if network.series is None else network.series.of_points(kept)
     return part_of_network
 
 

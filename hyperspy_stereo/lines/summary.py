@@ -9,7 +9,7 @@ import numpy as np
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
     has_fitted_thickness,
-    is_of_one_scan,
+    is_of_scans,
     shows_thickness,
     thickness_by_network,
     visible_fraction_of,
@@ -56,6 +56,8 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     figures[1:1] = _loop_figures(network)
     if (match := network.match) is not None:
         figures.insert(0, ("contrast explained", f"{100 * match.explained:.0f} %"))
+    if network.series is not None:
+        figures[:0] = _series_figures(network)
     density, error = network.density, network.density_error
     if np.isfinite(density):
         source = "ends of threading lines" if reliable_surfaces(network) else "extent of the points"
@@ -75,7 +77,8 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     if findings := estimates.get("findings"):
         met = [text.format(findings[name]) for name, text in FINDINGS.items() if name in findings]
         figures.append(("also in the field", "; ".join(met)))
-    if "estimated_recall" in estimates and match is None and not stereo.get("edits"):
+    is_as_traced = match is None and network.series is None and not stereo.get("edits")
+    if "estimated_recall" in estimates and is_as_traced:
         figures += [
             ("visible length found (estimate)", f"{100 * estimates['estimated_recall']:.0f} %"),
             ("points right (estimate)", f"{100 * estimates['estimated_precision']:.0f} %"),
@@ -90,15 +93,32 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
 
 
 def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
-    """Return what is to be said of the lines that the one reflection of a scan hides."""
-    if not is_of_one_scan(network):
+    """Return what is to be said of the lines that the reflections of scans hide."""
+    if not is_of_scans(network):
         return []
     estimate, low, high = network.density_of_all_lines
     if not np.isfinite(estimate):
         return [("density omits", "invisible lines (g·b = 0), often a third to a half of all")]
     text = format_interval(estimate, low, high, network.density_units)
-    assumption = f"if {visible_fraction_of(network):.0%} of them show, and the others have g·b = 0"
+    visible = visible_fraction_of(network)
+    assumption = f"if {visible:.0%} of them show, and the others have g·b = 0"
+    if visible == 1:
+        assumption = "as the reflections show every Burgers vector"
     return [("density of all lines (90 % interval)", f"{text}, {assumption}")]
+
+
+def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
+    assert network.series is not None and network.burgers is not None
+    record = network.provenance["Stereo"]["Series"]
+    scans = zip(record["g"], record["explained"], strict=True)
+    n_named = len(np.unique(network.line_index[np.isfinite(network.burgers[:, 0])]))
+    ends = network.points[network.series.junctions > 0]
+    nodes, n_arms = np.unique(ends, axis=0, return_counts=True)
+    return [
+        ("reflections (contrast explained)", ", ".join(f"{g} ({part:.0%})" for g, part in scans)),
+        ("lines with a Burgers vector", f"{n_named}"),
+        ("junctions", f"{len(nodes[n_arms > 2])}"),
+    ]
 
 
 def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:

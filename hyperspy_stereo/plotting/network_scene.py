@@ -266,7 +266,7 @@ def network_scene(
     if network.match is not None:
         scalars["support"] = Scalar(network.match.support, "support", "cividis", (0.0, 1.0))
     if network.burgers is not None and network.crystal_frame is not None:
-        scalars["burgers"] = _known_burgers(network.burgers, network.crystal_frame)
+        scalars["burgers"] = known_burgers(network.burgers, network.crystal_frame)
         if axis_vectors is None and axes == ("x", "y", "z"):
             axes, axis_vectors = ("a", "b", "c"), network.crystal_frame.cell
     elif crystal is not None:
@@ -313,7 +313,7 @@ def network_scene(
     return (with_planes(scene, network.planes()) if planes else scene).coloured_by(colour)
 
 
-def _known_burgers(burgers: np.ndarray, frame: CrystalFrame) -> Scalar:
+def known_burgers(burgers: np.ndarray, frame: CrystalFrame) -> Scalar:
     """Return the index of each point's Burgers vector but for its sign; -1 where it is unknown."""
     vectors, inverse = np.unique(np.nan_to_num(burgers), axis=0, return_inverse=True)
     labels = [frame.vector_label(v if is_positive(v) else -v) if v.any() else "" for v in vectors]

@@ -41,6 +41,7 @@ from hyperspy_stereo.warning_classes import (
 )
 
 if TYPE_CHECKING:
+    import pandas as pd
     from matplotlib.figure import Figure
 
     from hyperspy_stereo.crystal.orientation import FoilOrientation
@@ -664,6 +665,49 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             reading = ScanReading.of(self, lines, False)
             log.messages[:0] = warnings_of(self)  # only now that the outdated ones are gone
             return log.added_to(refined_network(reading, lines, foil, job), "refine")
+
+    def next_reflections(
+        self, lines: DislocationNetwork | None = None, max_tilt: float = 30.0
+    ) -> pd.DataFrame:
+        """Name the reflections to record next, for ``reconstruct_series``, the best first.
+
+        It needs :meth:`calibrate_crystal`. Within one zone g·b cannot tell vectors apart that
+        differ by the zone axis, so that the best reflection is often not the nearest.
+
+        Parameters
+        ----------
+        lines : DislocationNetwork, optional
+            The result of :meth:`refine`, for the lines of this very area. By default equivalent
+            vectors are taken as equally frequent.
+        max_tilt : float
+            Largest tilt from this orientation, in degrees.
+
+        Returns
+        -------
+        pandas.DataFrame
+            `g`; the least `tilt` to its Kikuchi band in degrees, which is `tilt_x` and `tilt_y`
+            right-handed about x (right) and y (down) of this scan; the fraction of all lines, seen
+            or not, that would be `decided` if each g·b were read without error; the best reflection
+            to record `then`, and the fraction that is `decided_by_both`.
+
+        Raises
+        ------
+        ValueError
+            If the crystal is not calibrated, or no strong reflection is within reach.
+
+        Examples
+        --------
+        >>> s.calibrate_crystal("Ni").next_reflections().head(3)  # doctest: +SKIP
+        """
+        from hyperspy_stereo.crystallography.reflections.planning import plan_reflections
+
+        limit = checks.real_number(max_tilt, "max_tilt", "degrees")
+        if lines is not None and getattr(lines, "match", None) is None:
+            raise ValueError(
+                "These lines say nothing of their vectors yet: give what s.refine(lines) returns, "
+                "or no lines."
+            )
+        return plan_reflections(lines, self.foil_orientation, scan_state.beam_energy(self), limit)
 
     def inspect(
         self,

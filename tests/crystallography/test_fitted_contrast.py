@@ -7,7 +7,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystallography.likelihood import candidates_of
 from hyperspy_stereo.crystallography.reflections.fitted import FittedContrast
-from hyperspy_stereo.crystallography.reflections.joining import Reflection
+from hyperspy_stereo.crystallography.reflections.placing import Reflection
 from hyperspy_stereo.crystallography.reflections.registration import Curves, Pose
 from hyperspy_stereo.lines.contrast_match import Match
 
@@ -25,7 +25,7 @@ def reflection(points, favourites):
     images, ones = np.zeros((0, 1, 1)), np.ones(len(points))
     signed = np.vstack([uvw, -uvw])
     network.match = Match(0.8, images, images, np.zeros(0), 3.0, ones, ones, likelihood, signed)
-    return Reflection(network, FOIL, Curves.of_network(network), Pose(np.eye(3), np.zeros(3)))
+    return Reflection(0, network, FOIL, Curves.of_network(network), Pose(np.eye(3), np.zeros(3)))
 
 
 def test_two_undecided_fits_agree_on_one_signed_vector_whatever_their_sense():

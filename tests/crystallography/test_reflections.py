@@ -101,7 +101,7 @@ def test_the_plot_has_the_table_next_to_the_lines():
 def test_a_third_network_with_too_few_lines_is_left_out():
     _, networks, _ = combined()
     sparse = seen(true_lines(1)[:3], FOILS[2])
-    with pytest.warns(UserWarning, match=r"networks \[2\] have too few lines"):
+    with pytest.warns(UserWarning, match=r"too few lines to register networks\[2\]"):
         assert len(combine_reflections([*networks[:2], sparse], FOILS).foils) == 2
 
 

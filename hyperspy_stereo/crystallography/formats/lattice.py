@@ -22,7 +22,8 @@ BOX_MARGIN = 0.05  # of the longest side: periodic boxes fold back what touches 
 def sign_note(network: DislocationNetwork) -> str:
     """Return a sentence on what is known about the signs of the Burgers vectors."""
     stereo = network.provenance.get("Stereo", {})
-    if stereo.get("Refinement", {}).get("applied") and "Reflections" not in stereo:
+    is_refined = stereo.get("Refinement", {}).get("applied") and "Reflections" not in stereo
+    if is_refined or "Series" in stereo:
         return "Signs of b (FS/RH) were measured from the contrast of the lines."
     return "Signs of b are consistent at junctions; their common sign was not measured."
 

@@ -48,7 +48,7 @@ def data_text(network: DislocationNetwork) -> str:
     if network.burgers is None or frame is None or np.isnan(network.burgers).all():
         raise ValueError(
             "A .data file needs Burgers vectors, and this network knows none: save the network of "
-            "hyperspy_stereo.crystal.combine_reflections(networks, foils), or write a .ca file."
+            "reconstruct_series() or combine_reflections(), or write a .ca file."
         )
     vectors = network.burgers @ frame.cell
     magnitude = float(np.nanmin(np.linalg.norm(vectors, axis=1)))

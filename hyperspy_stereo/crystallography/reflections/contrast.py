@@ -14,8 +14,8 @@ from hyperspy_stereo.crystallography.likelihood import (
     DETECTED_FRACTIONS,
     Sighting,
 )
-from hyperspy_stereo.crystallography.reflections.joining import SAME_LINE, Reflection
-from hyperspy_stereo.crystallography.reflections.registration import smooth_tangents
+from hyperspy_stereo.crystallography.reflections.placing import Reflection
+from hyperspy_stereo.crystallography.reflections.registration import SAME_LINE, smooth_tangents
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.lines.source_images import LEVELS
 from hyperspy_stereo.lines.summary import agreement_of_halves

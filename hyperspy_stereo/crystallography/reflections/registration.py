@@ -17,9 +17,9 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 # How far the images of one line under two reflections are apart: each lies beside the core.
 MIN_LATERAL_PX, MIN_LATERAL_NM = 1.5, 4.0
 MIN_DEPTH_PER_LATERAL = 2.0
+SAME_LINE = 2.8  # tolerances, within which a point is on a line of another network
 DIRECTION_SIGMA_DEG = 14.0
 TANGENT_SIGMA_PX = 4.0
-ROTATION_SIGMA_DEG = 3.0  # between two nominal orientations
 MAX_VOTERS = 1500
 MAX_REFINED_POINTS = 3000
 N_CANDIDATES = 8  # shifts that are refined
@@ -30,7 +30,9 @@ MIN_SHARED_FRACTION = 0.11  # of the smaller network's length
 MAX_DRIFT, MIN_SHARED_NEAR = 4.0, 0.04
 AS_GOOD = 0.98  # fraction of the best match, which two refinements of one pose reach
 N_CANDIDATES_NEAR, N_DECOYS = 2, 8
-MIN_OVER_CHANCE, SAFE_OVER_CHANCE = 1.35, 1.7
+MIN_OVER_CHANCE, SAFE_OVER_CHANCE = 1.35, 1.6
+# Networks of different areas do not share so much, however well a mirror image happens to fit.
+LARGE_FRACTION, LARGE_OVER_CHANCE = 0.3, 1.15
 
 
 @dataclass(frozen=True, eq=False)
@@ -47,6 +49,15 @@ class Pose:
     def backward(self, points: np.ndarray) -> np.ndarray:
         """Return points (..., 3) of the common frame in that of the network."""
         return (points - self.shift) @ self.rotation
+
+    @property
+    def inverse(self) -> Pose:
+        """The movement back."""
+        return Pose(self.rotation.T, -self.shift @ self.rotation)
+
+    def after(self, other: Pose) -> Pose:
+        """Return the movement that `other` and then this one make together."""
+        return Pose(self.rotation @ other.rotation, self.forward(other.shift))
 
 
 @dataclass(frozen=True, eq=False)
@@ -124,7 +135,8 @@ class Registration:
     @property
     def is_significant(self) -> bool:
         """Whether the networks share more than those of different areas would."""
-        return self.shared >= max(self.min_shared, MIN_OVER_CHANCE * self.by_chance)
+        over_chance = MIN_OVER_CHANCE if self.shared < LARGE_FRACTION else LARGE_OVER_CHANCE
+        return self.shared >= max(self.min_shared, over_chance * self.by_chance)
 
     def is_confirmed_by(self, anywhere: Registration) -> bool:
         """Whether a pose near an expected one is significant, or no shift `anywhere` is better.
@@ -134,56 +146,62 @@ class Registration:
         return self.is_significant or self.shared >= max(self.min_shared, AS_GOOD * anywhere.shared)
 
 
-def register(fixed: Curves, moving: Curves, rotation: np.ndarray) -> Registration:
-    """Find the pose that lays `moving` on `fixed`, near a nominal `rotation`."""
-    pose, shared = _best_pose(fixed, moving, rotation)
+def register(fixed: Curves, moving: Curves, rotation: np.ndarray, sigma: float) -> Registration:
+    """Find the pose that lays `moving` on `fixed`, near a `rotation` known to `sigma` degrees."""
+    pose, shared = _best_pose(fixed, moving, rotation, sigma)
     # Inverted in a point, lines keep their directions and planes, but not their arrangement.
     inverted = Curves(-moving.points, moving.tangents, moving.lateral, moving.axial)
-    _, by_chance = _best_pose(fixed, inverted, rotation)
+    _, by_chance = _best_pose(fixed, inverted, rotation, sigma)
     fraction = max(len(moving.points) / len(fixed.points), 1.0)
     return Registration(pose, fraction * shared, fraction * by_chance)
 
 
-def register_near(fixed: Curves, moving: Curves, expected: Pose) -> Registration:
+def register_near(fixed: Curves, moving: Curves, expected: Pose, sigma: float) -> Registration:
     """Find the pose near an expected one, whose depth is open.
 
     Few shifts are tried, so that chance matches little, and few common lines are significant.
     """
-    pose, shared = _best_pose(fixed, moving, expected.rotation, expected.shift)
+    pose, shared = _best_pose(fixed, moving, expected.rotation, sigma, expected.shift)
     inverted_points = 2 * moving.points.mean(axis=0) - moving.points
     inverted = Curves(inverted_points, moving.tangents, moving.lateral, moving.axial)
     by_chance = 0.0
     for angle in np.linspace(0, 2 * np.pi, N_DECOYS, endpoint=False):
         aside = 2 * MAX_DRIFT * fixed.lateral * np.array([np.cos(angle), np.sin(angle), 0])
-        _, matched = _best_pose(fixed, inverted, expected.rotation, expected.shift + aside)
+        _, matched = _best_pose(fixed, inverted, expected.rotation, sigma, expected.shift + aside)
         by_chance = max(by_chance, matched)
     fraction = max(len(moving.points) / len(fixed.points), 1.0)
     return Registration(pose, fraction * shared, fraction * by_chance, MIN_SHARED_NEAR)
 
 
 def _best_pose(
-    fixed: Curves, moving: Curves, rotation: np.ndarray, near: np.ndarray | None = None
+    fixed: Curves,
+    moving: Curves,
+    rotation: np.ndarray,
+    sigma: float,
+    near: np.ndarray | None = None,
 ) -> tuple[Pose, float]:
     """Return the best pose (`near` a shift, if given), and the fraction of `moving` it matches."""
     moving = moving.thinned(MAX_REFINED_POINTS)
     rotated = moving.moved(Pose(rotation, np.zeros(3)))
     results = []
-    for shift in _voted_shifts(fixed, rotated, near):
-        pose = _refined(fixed, moving, Pose(rotation, shift))
+    for shift in _voted_shifts(fixed, rotated, sigma, near):
+        pose = _refined(fixed, moving, Pose(rotation, shift), sigma)
         moved = moving.moved(pose)
         distance, _ = fixed.nearest(moved.points, moved.tangents)
         results.append((pose, float(np.exp(-0.5 * distance**2).mean())))
     return max(results, key=lambda result: result[1], default=(Pose(rotation, np.zeros(3)), 0.0))
 
 
-def _voted_shifts(fixed: Curves, moving: Curves, near: np.ndarray | None) -> np.ndarray:
+def _voted_shifts(
+    fixed: Curves, moving: Curves, sigma: float, near: np.ndarray | None
+) -> np.ndarray:
     """Return the shifts (K, 3) that most pairs of parallel points vote for."""
     fixed, moving = fixed.thinned(MAX_VOTERS), moving.thinned(MAX_VOTERS)
     directions = [cKDTree(_direction_features(each.tangents)) for each in (fixed, moving)]
     pairs = directions[0].sparse_distance_matrix(directions[1], 1.0, output_type="ndarray")
     votes = fixed.points[pairs["i"]] - moving.points[pairs["j"]]
     # The error of the rotation smears the votes of a wide field.
-    smear = np.radians(ROTATION_SIGMA_DEG) * np.ptp(fixed.points, axis=0).max() / 6
+    smear = np.radians(sigma) * np.ptp(fixed.points, axis=0).max() / 6
     if near is not None:
         votes = votes[np.hypot(*(votes - near)[:, :2].T) < MAX_DRIFT * fixed.lateral + smear]
     if len(votes) == 0:
@@ -199,7 +217,7 @@ def _voted_shifts(fixed: Curves, moving: Curves, near: np.ndarray | None) -> np.
     return votes.min(axis=0) + (best + 0.5) * cell
 
 
-def _refined(fixed: Curves, moving: Curves, pose: Pose) -> Pose:
+def _refined(fixed: Curves, moving: Curves, pose: Pose, sigma: float) -> Pose:
     """Improve a pose by iterated closest points, across the lines and with a prior on the tilt."""
     nominal = pose.rotation
     spacing = (
@@ -208,7 +226,7 @@ def _refined(fixed: Curves, moving: Curves, pose: Pose) -> Pose:
         else 1
     )
     evidence = min(spacing / (CORRELATION_LENGTH * fixed.lateral), 1.0)
-    prior = np.diag([np.radians(ROTATION_SIGMA_DEG) ** -2] * 3 + [0.0] * 3)
+    prior = np.diag([np.radians(sigma) ** -2] * 3 + [0.0] * 3)
     for widening in WIDENINGS:
         moved = moving.moved(pose)
         distance, nearest = fixed.nearest(moved.points, moved.tangents)

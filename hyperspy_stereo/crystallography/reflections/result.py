@@ -31,9 +31,11 @@ from hyperspy_stereo.crystallography.reflections.inputs import (
     checked_shifts,
     reflection_label,
 )
-from hyperspy_stereo.crystallography.reflections.joining import (
+from hyperspy_stereo.crystallography.reflections.merging import merge_lines
+from hyperspy_stereo.crystallography.reflections.placing import (
+    Origin,
     Reflection,
-    joined_network,
+    common_lateral,
     registered,
 )
 from hyperspy_stereo.crystallography.reflections.registration import smooth_tangents
@@ -48,6 +50,12 @@ if TYPE_CHECKING:
 # Weight of the evidence, from a segment that only one reflection can see to one that two can see
 # over this many lateral tolerances. Short lines are often false, or mixtures of two.
 EVIDENCE_WEIGHTS, COMPARED_LENGTH = (0.3, 1.0), 25.0
+ROTATION_SIGMA_DEG = 3.0  # between two nominal orientations
+ADVICE = (
+    "Check that all show the same area, that zone axis, azimuth and tilt of each foil are right to "
+    "a few degrees, and that no depth is mirrored. Reflections with no line in common need a third "
+    "one, or shifts=, such as [(0, 0), (0, 0)] if nothing was moved."
+)
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -149,7 +157,8 @@ def combine_reflections(
 
     The networks are registered in 3D, and each line is looked for in the images of every
     reflection. Its contrast there, its glide plane and its junctions give a probability for each
-    Burgers vector of the crystal. Networks from ``s.refine()`` add their fitted contrast.
+    Burgers vector of the crystal. Networks from ``s.refine()`` add their fitted contrast. For
+    scans, :func:`~hyperspy_stereo.reconstruct_series` needs no orientations, and tells more.
 
     Parameters
     ----------
@@ -185,12 +194,13 @@ def combine_reflections(
     networks, foils = checked_inputs(networks, foils)
     candidates_of(foils, kind)  # an unknown kind is refused before the work begins
     _warn_of_missing_images(networks)
-    reflections = _with_refined_foils(
-        registered(networks, foils, checked_shifts(shifts, len(networks)))
-    )
+    names = [f"networks[{number}]" for number in range(len(networks))]
+    origin = Origin(names, ROTATION_SIGMA_DEG, min_placed=2, advice=ADVICE)
+    placed = registered(networks, foils, origin, checked_shifts(shifts, len(networks)))
+    reflections = _with_refined_foils(placed)
     foils = [reflection.foil for reflection in reflections]
     candidates = candidates_of(foils, kind)
-    network = joined_network(reflections)
+    network = _joined_network(reflections)
     skeleton = find_skeleton(network)
 
     gauges = [ContrastGauge(reflection) for reflection in reflections]
@@ -226,6 +236,14 @@ def _warn_of_missing_images(networks: list[DislocationNetwork]) -> None:
             ImageQualityWarning,
             stacklevel=3,
         )
+
+
+def _joined_network(reflections: list[Reflection]) -> DislocationNetwork:
+    """Return the lines of the first network, and then those that only later ones show."""
+    lateral = common_lateral(reflections)
+    lines = merge_lines([each.copies(lateral) for each in reflections], keeps_order=True)
+    names = "points", "line_index", "sigma", "confidence"
+    return reflections[0].network.replaced(**{name: getattr(lines, name) for name in names})
 
 
 def _with_refined_foils(reflections: list[Reflection]) -> list[Reflection]:
@@ -314,7 +332,7 @@ def _write_vectors(
         if len(assigned := line[is_assigned[line]]):
             following = np.searchsorted(assigned, line).clip(max=len(assigned) - 1)
             burgers[line] = burgers[assigned[following]]
-    network.match = None  # it was that of the first scan alone
+    network.match = network.series = None  # they were those of the first network alone
     network.burgers, network.crystal_frame = burgers, CrystalFrame.of_foil(foil)
 
     of_lines /= of_lines.sum(axis=1, keepdims=True)

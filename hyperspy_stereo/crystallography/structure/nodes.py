@@ -72,6 +72,10 @@ def find_skeleton(
     lines = runs(np.arange(len(points)), network.line_index)
     arc = np.concatenate([arc_length(points[line, :2]) for line in lines])
     exact = _coincident_ends(points, lines)
+    if network.series is not None:  # all its scans have decided where lines meet
+        return _decided_skeleton(
+            network.series.junctions, min_probability, exact, points, lines, arc
+        )
     contacts = _end_contacts(points, sigma, lines, arc, network.line_index)
     settled = set(np.ravel(exact))
     contacts = [(end, other) for end, other in contacts if end not in settled]
@@ -102,6 +106,24 @@ def find_skeleton(
     return Skeleton(
         segments, {node: probability.get(node, min_probability) for node in junctions}, features
     )
+
+
+def _decided_skeleton(
+    probability: np.ndarray,
+    min_probability: float,
+    exact: list[tuple[int, int]],
+    points: np.ndarray,
+    lines: list[np.ndarray],
+    arc: np.ndarray,
+) -> Skeleton:
+    """Return the skeleton of lines whose ends have the `probability` (N,) of their junction."""
+    is_closed = {(int(line[0]), int(line[-1])) for line in lines}
+    kept = [
+        ends for ends in exact if ends in is_closed or 0 < probability[ends[0]] >= min_probability
+    ]
+    segments, _ = _split_at(kept, points, lines, arc)
+    junctions = [node for node, arms in Skeleton(segments).arms().items() if len(arms) > 2]
+    return Skeleton(segments, {node: float(probability[node]) for node in junctions})
 
 
 def _split_at(

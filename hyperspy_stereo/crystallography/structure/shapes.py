@@ -131,14 +131,16 @@ def _open_choice(match: Match, point: int, frame: CrystalFrame | None) -> tuple[
         return "", ""
     if np.isnan(match.g_dot_b[point]):
         return "", ""
-    probability, hkl = match.probability[point], match.next_g[point]
-    likeliest = np.argsort(-probability, kind="stable")
-    labels = [
-        f"{frame.vector_label(match.candidates[k])} {probability[k]:.0%}"
-        for k in likeliest[probability[likeliest] >= MIN_LISTED_PROBABILITY]
-    ]
+    hkl = match.next_g[point]
     reflection = plane_label(hkl.astype(int).tolist(), frame.hexagonal) if hkl.any() else ""
-    return ", ".join(labels), reflection
+    return candidate_labels(match.candidates, match.probability[point], frame), reflection
+
+
+def candidate_labels(candidates: np.ndarray, probability: np.ndarray, frame: CrystalFrame) -> str:
+    """Return the likeliest of some vectors (K, 3) with their probabilities, as text."""
+    likeliest = np.argsort(-probability, kind="stable")
+    listed = likeliest[probability[likeliest] >= MIN_LISTED_PROBABILITY]
+    return ", ".join(f"{frame.vector_label(candidates[k])} {probability[k]:.0%}" for k in listed)
 
 
 def loop_type(points: np.ndarray, burgers: np.ndarray) -> str:

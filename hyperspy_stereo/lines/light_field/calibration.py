@@ -34,6 +34,12 @@ class Calibration:
         On the sigma of the refinement's posterior and on the traced one, which add in quadrature.
     order_fit, vector_fit : tuple of float
         Logistic regressions for a right g.b and a right vector; see `refinement.calibration`.
+    series_factors : tuple of float
+        On the terms of the evidence for a vector in a series; see `whole_network.Judge`.
+    junction_fit, trust_fit : tuple of float
+        Logistic regressions for a true junction and a right vector in a series.
+    series_sigma_factor : float
+        On the sigma of triangulated depths.
     """
 
     sigma_scale: float
@@ -45,12 +51,16 @@ class Calibration:
     refined_sigma_factors: tuple[float, ...]
     order_fit: tuple[float, ...]
     vector_fit: tuple[float, ...]
+    series_factors: tuple[float, ...]
+    junction_fit: tuple[float, ...]
+    trust_fit: tuple[float, ...]
+    series_sigma_factor: float
 
 
 @cache
 def calibration_from_text(text: str) -> Calibration:
-    """Read a calibration from JSON; no text stands for that of the earliest weights with one."""
-    stored = json.loads(text) if text else read_info(EARLIEST, "light_field")["calibration"]
+    """Read a calibration from JSON; what it lacks is that of the earliest weights with one."""
+    stored = read_info(EARLIEST, "light_field")["calibration"] | json.loads(text or "{}")
     numbers: dict[str, Any] = {
         name: tuple(value) if isinstance(value, list) else value for name, value in stored.items()
     }

@@ -220,7 +220,7 @@ def _with_traces(
     result = network.replaced(
         points=points, line_index=line_index, sigma=sigma, confidence=confidence
     )
-    result.burgers = result.match = None  # they are the proof of other lines
+    result.burgers = result.match = result.series = None  # they are the proof of other lines
     return result
 
 

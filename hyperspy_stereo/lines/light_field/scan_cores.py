@@ -10,11 +10,13 @@ from scipy import ndimage
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
 from hyperspy_stereo.lines.light_field.cores import FAULT, MAX_VACUUM, CoreVolume
 from hyperspy_stereo.lines.light_field.depths import Section
-from hyperspy_stereo.lines.light_field.tracing import directions_of
+from hyperspy_stereo.lines.light_field.tracing import SIGN_GRADIENT, directions_of
 
 SPREAD_PX = 3.0  # how far from its core a line's image reaches
 MAX_OTHER_MATTER = 0.3  # fraction of vacuum or of another grain, in a pixel that counts as a slab
 MIN_SLAB_THICKNESS = 0.75  # relative, next to the edge of a foil
+DEPTH_RANGE = 0.15  # of the thickness: a core within it may be that of a given line
+ASKEW_COST = 2.0  # minus the logarithm of the odds of such a core, if it is 45 degrees askew
 EMPTY_PRESENCE = 0.01  # below it, a pixel is taken to show the middle of the foil
 
 
@@ -79,6 +81,43 @@ class ScanCores:
     def section(self, xy: np.ndarray) -> Section:
         """Cut the volume along a path (n, 2) whose points are about a voxel apart."""
         return Section.along(apply_affine(self.to_voxels, xy), self.cores, self.directions)
+
+    def read_along(self, points: np.ndarray, tangents: np.ndarray) -> np.ndarray:
+        """Return what the volume shows of lines that were found elsewhere, (3, n).
+
+        These are the probability of a parallel core near each of the points (n, 3), that of any
+        other core at its pixel, and for the unit `tangents` the logit of g.b > 0 of a `Section`.
+        """
+        cores = self.cores
+        along = self.voxel_size * tangents[:, :2] @ self.to_voxels[:, :2].T
+        flatness = np.linalg.norm(along, axis=1) + 1e-9
+        along /= flatness[:, None]
+        tx, ty = along.T
+        thickness = self.bin_height * max(cores.thickness / cores.bin_depth, 1.0)
+        offsets = self.depths - points[:, 2:]
+        is_near = np.exp(-0.5 * (offsets / (DEPTH_RANGE * thickness)) ** 2)
+        voxels, last = apply_affine(self.to_voxels, points[:, :2]), cores.probability.shape[:0:-1]
+
+        readings = []
+        for aside in (0, -1, 1):  # each reflection shows a line a little beside its core
+            pixels = np.rint(voxels + aside * np.column_stack([-ty, tx])).astype(int)
+            x, y = pixels.clip(0, np.subtract(last, 1)).T
+            profiles = cores.probability[:, y, x].T.astype(float)
+            by_plane = (profiles * is_near).reshape(len(x), -1, cores.bins_per_plane).sum(axis=2)
+            presence = by_plane.sum(axis=1)
+            seen = np.einsum("np,npc->nc", by_plane, self.directions[y, x])
+            seen /= presence[:, None] + 1e-9
+            askew = (
+                np.hypot(*seen[:, :2].T) - seen[:, 0] * (tx**2 - ty**2) - seen[:, 1] * 2 * tx * ty
+            )
+            parallel = presence.clip(max=1) * np.exp(
+                -ASKEW_COST * askew * (2 * flatness).clip(max=1)
+            )
+            logit = (seen[:, SIGN_GRADIENT] * along).sum(axis=1)
+            readings.append([parallel, profiles.sum(axis=1).clip(max=1), logit])
+        parallel, any_core, logit = np.swapaxes(readings, 0, 1)
+        best = parallel.argmax(axis=0), np.arange(len(points))
+        return np.array([parallel[best], any_core.max(axis=0) - parallel[best], logit[best]])
 
     def sigma_along(self, points: np.ndarray) -> np.ndarray:
         """Return the standard deviation (n,) that the volume gives the depths of a line (n, 3)."""

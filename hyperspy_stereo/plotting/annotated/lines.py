@@ -98,19 +98,23 @@ def g_arrow(ax: Axes, network: DislocationNetwork, size: float) -> list[Artist]:
     known = record.get("Refinement") or record.get("Crystal") or {}
     if network.refocused_image is None or not {"g", "azimuth"} <= known.keys():
         return []
-    azimuth = np.radians(known["azimuth"])
-    x, y = G_ARROW_PT * np.cos(azimuth), -G_ARROW_PT * np.sin(azimuth)
+    return [draw_g(ax, known["g"], known["azimuth"], size)]
+
+
+def draw_g(ax: Axes, indices: str, azimuth: float, size: float) -> Artist:
+    """Draw an arrow at `azimuth` degrees into a corner, with `indices` such as (1-11)."""
+    x, y = G_ARROW_PT * np.cos(np.radians(azimuth)), -G_ARROW_PT * np.sin(np.radians(azimuth))
     shape: dict[str, Any] = {"width": 1.2, "head_width": 5.5, "length_includes_head": True}
     start = (G_ARROW_PT - x) / 2, (G_ARROW_PT - y) / 2
     arrow = DrawingArea(G_ARROW_PT, G_ARROW_PT)
     arrow.add_artist(FancyArrow(*start, x, y, fc="black", lw=0, **shape))
-    label = f"$\\mathbf{{g}}$ = {plane_text(known['g'])}"
+    label = f"$\\mathbf{{g}}$ = {plane_text(indices)}"
     text = TextArea(label, textprops={"size": size, "color": "black"})
     both = HPacker(children=[arrow, text], align="center", pad=0, sep=3)
     box = AnchoredOffsetbox("upper left", child=both, pad=0.3, borderpad=0.5)
     box.patch.set(alpha=0.75, linewidth=0, facecolor="white")
     box.set_zorder(6)
-    return [ax.add_artist(box)]
+    return ax.add_artist(box)
 
 
 def _arrow_point(path: np.ndarray) -> int:

@@ -12,6 +12,7 @@ from matplotlib import rc_context
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 
+from hyperspy_stereo.plotting.annotated.scans import plot_scans
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
     scale_bar,
@@ -44,7 +45,14 @@ def figures_html(result: Any) -> str:
     if is_network and result.burgers is not None and np.isfinite(result.burgers).any():
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
         figures.append((by_vector, "The same, coloured by Burgers vector."))
-    if getattr(result, "refocused_image", None) is not None:
+    if getattr(result, "series", None) is not None and result.series.images:
+        caption = (
+            "The refocused scans. A line has one number in all, and its vector holds for its arrow."
+        )
+        with rc_context({"font.size": OVERLAY_FONT_PT}):
+            figure = plot_scans(result, True, None, new_figure(WIDTH_INCH, 3, layout="constrained"))
+        figures.append((figure, caption))
+    elif getattr(result, "refocused_image", None) is not None:
         things = "numbered lines with their sense" if is_network else "particles"
         caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
         figures.append((_refocused(result), caption))

@@ -54,6 +54,7 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
         *_before_last_fit(stereo, edits[:n_before_fit]),
         *_refinement(stereo),
         *_burgers_vectors(stereo),
+        *_series(stereo),
         *_edits(edits[n_before_fit:]),
         *(_density(result) if things == "Dislocations" else []),
     ]
@@ -71,8 +72,14 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
         return []
     rows, columns = stereo["scan_shape"]
     fitted_to = "patterns recorded in vacuum" if "vacuum" in disc else "the mean pattern"
+    used = f"One 4D-STEM scan of {columns} × {rows} positions was used"
+    if (series := stereo.get("Series")) is not None:
+        used = (
+            f"One area was recorded by 4D-STEM in {len(series['g'])} scans, each treated as "
+            f"follows. The values are those of the first, of {columns} × {rows} positions"
+        )
     sentences = [
-        f"One 4D-STEM scan of {columns} × {rows} positions was used (convergence semi-angle "
+        f"{used} (convergence semi-angle "
         f"{disc['radius'] * disc['mrad_per_px']:.3g} mrad). Its bright-field disc was fitted to "
         f"{fitted_to}.",
         *(stereo.get("Cleaning", {}).get("notes") or []),
@@ -228,6 +235,8 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
     )
     if "gain" in stereo.get("Denoising", {}):  # neither the halves nor the estimates hold
         return [f"{traced}."]
+    if "Series" in stereo:  # the estimates are those of the first scan alone
+        return [f"{traced}."]
     if "estimated_recall" in settings:
         return [
             f"{traced}.",
@@ -282,32 +291,60 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
     split = f", dissociated by {width:g} nm," if (width := fit["split_width_nm"]) else ""
     n_cuts = len(fit.get("cut_from", []))
     unchecked = ["The orientation was given, and could not be checked against the mean pattern."]
+    assigned = (
+        "Signed Burgers vectors (FS/RH) were assigned from that contrast and from glide planes, "
+        f"where one had a probability of {fit['min_probability']:.0%} or more."
+    )
     return [
         *([] if fit.get("orientation_checked", True) else unchecked),
         f"{model} was then fitted to the views along the Kikuchi band, and {explained}.",
         f"The fit moved the lines{split} with a preference for slip planes, and placed the exit "
         "face of the foil.",
         *([f"Lines were cut where their depth or g·b jumps: {n_cuts} times."] if n_cuts else []),
-        "Signed Burgers vectors (FS/RH) were assigned from that contrast and from glide planes, "
-        f"where one had a probability of {fit['min_probability']:.0%} or more.",
+        *([] if "Series" in stereo else [assigned]),
+    ]
+
+
+def _series(stereo: dict[str, Any]) -> list[str]:
+    """Return sentences on how the lines of several scans became one network."""
+    if (series := stereo.get("Series")) is None:
+        return []
+    tilts = " and ".join(f"{tilt:.0f}°" for tilt in series["tilt"][1:])
+    explained = ", ".join(f"{part:.0%}" for part in series["explained"])
+    return [
+        f"The reflections were g = {', '.join(series['g'])}, with tilts of {tilts} from the first "
+        f"scan; the fits explained {explained} of their contrast.",
+        "Scan rotation and flip were fitted to all scans together, and their orientations were "
+        "given one indexing.",
+        "The lines of the scans were registered, triangulated where several showed them, merged, "
+        "and cut at junctions; stretches that the U-Net hardly saw in any scan were discarded.",
+        "Signed Burgers vectors (FS/RH) were assigned from the fitted contrast, from where the "
+        "U-Net did and did not see a line, from glide planes and from their conservation at "
+        "junctions, where one had a probability, calibrated on simulated series, of "
+        f"{series['min_probability']:.0%} or more.",
     ]
 
 
 def _density(network: Any) -> list[str]:
-    """Return sentences on how the lines of one scan have given their densities."""
-    if not density.is_of_one_scan(network):
+    """Return sentences on how the lines of scans have given their densities."""
+    if not density.is_of_scans(network):
         return []
     is_set = network.foil_thickness_error is not None and not density.has_fitted_thickness(network)
     source = "that was given" if is_set else "between the faces as the U-Net located them"
+    volume, shown_by = "the searched volume", "g shows"
+    if network.series is not None:
+        volume, shown_by = "the volume that all scans share", "any of the reflections shows"
     sentences = [
-        "The density of the found lines is their length over the searched volume, with a thickness "
+        f"The density of the found lines is their length over {volume}, with a thickness "
         f"of {network.foil_thickness:.3g} {network.units} {source}; its error is that of the "
-        "number of lines and of this thickness. It omits lines with g·b = 0, which are invisible."
+        "number of lines and of this thickness."
     ]
-    if (visible := density.visible_fraction_of(network)) is not None:
+    if density.visible_fraction_of(network) != 1:
+        sentences.append("It omits lines with g·b = 0, which are invisible.")
+    if (visible := density.visible_fraction_of(network)) is not None and visible < 1:
         sentences.append(
             f"For the density of all lines it was divided by {visible:.2f}, the fraction of the "
-            "Burgers vectors that g shows, assuming equivalent vectors to be equally frequent."
+            f"Burgers vectors that {shown_by}, assuming equivalent vectors to be equally frequent."
         )
     return sentences
 

@@ -63,6 +63,7 @@ def write_report(result: Any, path: str | Path) -> Path:
         "What to cite": _numbered(references),
         "Edits": _numbered(edits_and_fits(stereo)),
         things: _table(result.line_table() if is_network else result.to_dataframe(), result.units),
+        **(_series_tables(result) if getattr(result, "series", None) else {}),
         "Detected length that was kept or left out": _rejected(result) if is_network else "",
         "All settings": f'<div class="wide">{html_table("", list(_flattened(record)))}</div>',
     }
@@ -74,6 +75,17 @@ def write_report(result: Any, path: str | Path) -> Path:
         sections="\n".join(f"<h2>{name}</h2>\n{html}" for name, html in sections.items() if html),
     )
     return write_file(path, page)
+
+
+def _series_tables(network: Any) -> dict[str, str]:
+    """Return the sections that only the lines of a series have."""
+    slip = network.slip_table()
+    slip["density"] = [f"{value:.2g} {network.density_units}" for value in slip.density]
+    return {
+        "Contrast under each reflection": _table(network.contrast_table(), network.units),
+        "Slip systems": _table(slip, network.units),
+        "Junctions": _table(network.junction_table(), network.units),
+    }
 
 
 def _scan_section(result: Any, record: dict[str, Any]) -> str:

@@ -55,10 +55,8 @@ class Solution:
         The bands from which the search started, strongest first.
     best : Fit
         The best fit that the hints admit, unless another is clearly better.
-    rivals : list of Fit
-        Other orientations that the pattern does not exclude.
-    significance : float
-        Standard errors by which `best` beats the nearest other orientation.
+    others : list of (Fit, float)
+        The next orientations, each with the standard errors by which `best` beats it.
     prominence : float
         Misfit of a usual wrong orientation over that of the best.
     contradicts_hints : bool
@@ -69,10 +67,19 @@ class Solution:
     reflectors: Reflectors
     bands: Sequence[Band]
     best: Fit
-    rivals: list[Fit]
-    significance: float
+    others: list[tuple[Fit, float]]
     prominence: float
     contradicts_hints: bool
+
+    @property
+    def rivals(self) -> list[Fit]:
+        """Other orientations that the pattern does not exclude."""
+        return [fit for fit, margin in self.others if margin < MIN_SIGNIFICANCE]
+
+    @property
+    def significance(self) -> float:
+        """Standard errors by which `best` beats the nearest other orientation."""
+        return min((margin for _, margin in self.others), default=np.inf)
 
     @property
     def band_azimuth(self) -> float:
@@ -139,14 +146,12 @@ def index_pattern(
         is_beaten = significance(pattern, fits[0], admitted[0]) > MIN_SIGNIFICANCE
         admitted = [] if is_beaten else admitted
     best, *others = admitted or fits
-    margins = [significance(pattern, best, other) for other in others]
     return Solution(
         pattern,
         reflectors,
         bands,
         best,
-        [fit for fit, margin in zip(others, margins, strict=True) if margin < MIN_SIGNIFICANCE],
-        min(margins, default=np.inf),
+        [(other, significance(pattern, best, other)) for other in others],
         rough[len(rough) // 2].misfit / rough[0].misfit,
         not admitted,
     )

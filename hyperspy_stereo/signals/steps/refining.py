@@ -80,7 +80,7 @@ def refined_network(
     """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`."""
     scan = reading.scan
     warn_if_denoised(scan, "the probabilities of the Burgers vectors do not hold")
-    step, energy = _step_nm(scan), scan_state.beam_energy(scan)
+    step, energy = step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
     foil, is_checked = _orientation(scan, lines, foil)
     job.begin("Reading the light field")
@@ -270,7 +270,8 @@ def _nm_per_px(lines: DislocationNetwork, step: float) -> float:
     return lines.pixel_size * METRES[lines.units] / METRES["nm"]
 
 
-def _step_nm(scan: Signal2D) -> float:
+def step_nm(scan: Signal2D) -> float:
+    """Return the scan step in nm; refuse one at which contrast cannot be fitted."""
     axis = projecting.image_axes(scan)[0]
     if axis["units"] not in METRES:
         raise ValueError(
@@ -418,5 +419,5 @@ def _in_frame_of(
         sigma=joined("sigma") / nm_per_unit,
         confidence=joined("confidence"),
     )
-    network.match, network.burgers = result.match, result.burgers
+    network.match, network.burgers, network.series = result.match, result.burgers, None
     return network

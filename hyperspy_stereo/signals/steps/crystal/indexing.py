@@ -52,8 +52,12 @@ def given_crystal(node: DictionaryTreeBrowser) -> tuple[Crystal, Hints]:
 
 def calibrate_crystal(scan: Signal2D, material: Crystal, hints: Hints) -> None:
     """Index the mean pattern of a scan, and record the result with its doubts."""
-    log = WarningLog()
-    solution = solve_pattern(scan, material, hints)
+    accept_solution(scan, hints, solve_pattern(scan, material, hints))
+
+
+def accept_solution(scan: Signal2D, hints: Hints, solution: Solution) -> None:
+    """Record an indexing of the mean pattern, and warn of what is doubtful in it."""
+    log, material = WarningLog(), solution.reflectors.crystal
     is_doubted = doubt_lattice(scan, solution)
     if not is_doubted:  # else the hints, the rivals and the angle are those of a wrong lattice
         _warn_of_doubts(scan, material, hints, solution)
@@ -176,7 +180,7 @@ def _warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: S
             f"or beam energy is wrong, call calibrate_disc({fitted:.1f}) and reconstruct again."
         )
     for message in messages:
-        warnings.warn(message, CalibrationWarning, stacklevel=4)
+        warnings.warn(message, CalibrationWarning, stacklevel=5)
 
 
 def _names(solution: Solution, fit: Fit, hints: Hints) -> tuple[list[int], list[int], float]:

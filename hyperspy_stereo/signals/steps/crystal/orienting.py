@@ -48,7 +48,8 @@ def detector_to_scan(rotation: float, flip: bool) -> np.ndarray:
     return Rotation.from_euler("z", rotation, degrees=True).as_matrix() @ mirror
 
 
-def _lattice_in_scan(to_detector: np.ndarray, to_scan: np.ndarray) -> np.ndarray:
+def lattice_in_scan(to_detector: np.ndarray, to_scan: np.ndarray) -> np.ndarray:
+    """Return an orientation (3, 3) on the detector as the scan has it."""
     # A lattice is its own inverse, which turns a mirror image into a rotated one.
     return np.linalg.det(to_scan) * to_scan @ to_detector
 
@@ -62,7 +63,7 @@ def calibrated_foil(scan: Signal2D, rotation: float, flip: bool) -> FoilOrientat
     reflectors = reflectors_of(material, float(node.beam_energy))
     band_azimuth = scan.metadata.get_item("Stereo.kikuchi_azimuth")
     g = band_reflection(reflectors, to_detector, hints.g, band_azimuth) * (-1 if flip else 1)
-    matrix = _lattice_in_scan(to_detector, to_scan)
+    matrix = lattice_in_scan(to_detector, to_scan)
     matrix, g = named_setting(material, matrix, g, hints.g, hints.zone_axis)
     return foil_of_matrix(material, matrix, g, "scan")
 
@@ -137,7 +138,7 @@ def checked_foil(
             )
         return typed, False
     to_scan = detector_to_scan(rotation, flip)
-    measured = [_lattice_in_scan(matrix, to_scan) for matrix in measured]
+    measured = [lattice_in_scan(matrix, to_scan) for matrix in measured]
     for matrix in measured:
         setting = nearest_setting(typed.crystal, matrix, typed.matrix)[0]
         error = Rotation.from_matrix(setting @ typed.matrix.T).as_rotvec(degrees=True)

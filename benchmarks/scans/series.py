@@ -1,0 +1,151 @@
+"""The whole network from the scans of a series: lines, Burgers vectors, junctions, and the time.
+
+    python -m benchmarks scans series [frozen development speed] [--areas N] [--hints]
+
+frozen  For each area of a half of `series_ground`, the figures of `series_scores`; then their means
+        for the first scan alone and for the series, how often vectors and junctions of a stated
+        probability are right, and how often the interval of the density contains the truth.
+speed   Three lazy scans of 256 x 256 positions: the time against that of their single
+        reconstructions and refinements, how often each is read, and the peak memory.
+
+Without --hints, nothing is told of g and the zone axes.
+"""
+
+from __future__ import annotations
+
+import argparse
+import time
+import warnings
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import replace
+from multiprocessing import get_context
+from pathlib import Path
+
+import dask.array as da
+import numpy as np
+import pandas as pd
+
+from benchmarks.scans.proving_ground import FOLDER, as_signal, load_scan, save_scan
+from benchmarks.scans.refinement import crystal_name
+from benchmarks.scans.series_ground import ROUTES, series_paths, simulated_series
+from benchmarks.scans.series_scores import (
+    junction_verdicts,
+    score_row,
+    series_scores,
+    true_density,
+    vector_verdicts,
+)
+from benchmarks.sizes import peak_gigabytes
+from hyperspy_stereo import DislocationNetwork, reconstruct_series
+
+PROBABILITY_BINS = (0.0, 0.25, 0.5, 0.75, 0.9, 1.0)
+SPEED_SEED, SPEED_SIDE = 84_300, 256
+
+
+def reconstructed(paths: list[Path], with_hints: bool) -> tuple[DislocationNetwork, list, list]:
+    """Return the network of an area, its scans and their truths."""
+    scans, truths = map(list, zip(*map(load_scan, paths), strict=True))
+    names = ("g", "zone_axis") if with_hints else ()
+    hints = {name: [truth["series"][name] for truth in truths] for name in names}
+    known = crystal_name(truths[0]), truths[0]["alpha_mrad"], truths[0]["defocus_sign"]
+    return reconstruct_series(scans, *known, **hints), scans, truths
+
+
+def accuracy(areas: list[list[Path]], with_hints: bool) -> None:
+    """Print a row for each area, their means, and how the stated probabilities hold."""
+    alone, joined, vectors, junctions, is_covered = [], [], [], [], []
+    for paths in areas:
+        name = paths[0].stem.removesuffix("_a")
+        try:
+            network, scans, truths = reconstructed(paths, with_hints)
+        except ValueError as refusal:
+            print(f"{name:16s} refused: {refusal}")
+            continue
+        alone.append(series_scores(scans[0].refine(scans[0].reconstruct()), truths))
+        joined.append(series_scores(network, truths))
+        n_used = 1 if network.series is None else len(network.series.steps)
+        print(score_row(name, joined[-1:]), f" scans {n_used} of {len(paths)}", flush=True)
+        if network.series is not None:
+            vectors += list(vector_verdicts(network, truths))
+            junctions += list(junction_verdicts(network, truths))
+            _, low, high = network.density_of_all_lines
+            is_covered.append(low <= true_density(truths) <= high)
+    print(score_row(f"first of {len(alone)}", alone))
+    print(score_row(f"series of {len(joined)}", joined))
+    for name, verdicts in (("b", vectors), ("junctions", junctions)):
+        table = pd.DataFrame(verdicts, columns=["stated", "right"])
+        groups = table.groupby(pd.cut(table.stated, PROBABILITY_BINS), observed=True)
+        cells = [f"{x.stated.mean():.2f}: {x.right.mean():.2f} of {len(x)}" for _, x in groups]
+        print(f"{name} stated: right  {'  '.join(cells)}")
+    print(f"the 90 % interval of the density holds for {sum(is_covered)} of {len(is_covered)}")
+
+
+def _timed(paths: list[Path], small: list[Path], as_series: bool) -> tuple[float, float, float]:
+    """Return seconds, how often each pattern was read, and GB; run in a process of its own."""
+    warnings.simplefilter("ignore")
+    reconstructed(small, False)  # compiles the code
+    n_read, scans = [], []
+
+    def counted(block: np.ndarray) -> np.ndarray:
+        n_read.append(block.size)
+        return np.array(block)
+
+    for path in paths:
+        truth = load_scan(path)[1]
+        counts = np.load(path.with_suffix(".npy"), mmap_mode="r")
+        lazy = da.from_array(counts, (32, 32, -1, -1), name=False).map_blocks(
+            counted, meta=counts[:0]
+        )
+        scans.append(as_signal(lazy, truth).as_lazy())
+    known, start = (truth["alpha_mrad"], truth["defocus_sign"]), time.perf_counter()
+    if as_series:
+        reconstruct_series(scans, crystal_name(truth), *known, show_progressbar=False)
+    else:
+        for scan in scans:
+            lines = scan.reconstruct(*known, show_progressbar=False)
+            scan.calibrate_crystal(crystal_name(truth)).refine(lines, show_progressbar=False)
+    seconds = time.perf_counter() - start
+    return seconds, sum(n_read) / sum(scan.data.size for scan in scans), peak_gigabytes()
+
+
+def speed(folder: Path) -> None:
+    """Print the cost of a large series, against that of its scans alone."""
+    kind, route = ROUTES["two_zones"]
+    kind = replace(kind, crystals=("Ni",), density=(1e-4, 1e-4))
+    paths = [folder / "large-series" / f"area_{letter}.json" for letter in "abc"]
+    if not all(path.exists() for path in paths):
+        scans = simulated_series(SPEED_SEED, kind, route, False, (SPEED_SIDE, SPEED_SIDE))
+        for path, (counts, truth) in zip(paths, scans, strict=True):
+            save_scan(path, counts, truth)
+            np.save(path.with_suffix(".npy"), counts.astype(np.uint16))
+    small, results = series_paths("development", folder, 5)[-1], []
+    for as_series in (False, True):
+        with ProcessPoolExecutor(1, get_context("spawn")) as pool:
+            results.append(pool.submit(_timed, paths, small, as_series).result())
+    (alone, _, _), (seconds, n_reads, gigabytes) = results
+    print(
+        f"three lazy scans of {SPEED_SIDE} x {SPEED_SIDE}: {seconds / alone:.2f} times the time of "
+        f"their single refinements, each read {n_reads:.2f} times, {gigabytes:.1f} GB"
+    )
+
+
+def main() -> None:
+    import hyperspy.api as hs
+
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("subjects", nargs="*", default=["frozen"])
+    parser.add_argument("--areas", type=int, help="take only the first areas of a half")
+    parser.add_argument("--hints", action="store_true", help="tell g and the zone axes")
+    parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
+    options = parser.parse_args()
+    hs.preferences.General.show_progressbar = False
+    warnings.simplefilter("ignore")
+    for subject in options.subjects:
+        if subject == "speed":
+            speed(options.folder)
+        else:
+            accuracy(series_paths(subject, options.folder, options.areas), options.hints)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,156 @@
+"""How well the one network of a series agrees with all true lines, visible or not.
+
+Only the volume that all scans share counts. `depth`, `right`, `whole`, `length`, `2sig` and `nm`
+are those of `line_scores`. A true line of 30 nm or more has its vector if a third of it has the
+right signed one; a given vector is right if it is so for 70 % of its stretch. True junctions within
+15 nm of each other count as one, and are found by one within 15 nm and 0.15 of the thickness.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy.cluster.hierarchy import fclusterdata
+from scipy.optimize import linear_sum_assignment
+from scipy.spatial.distance import cdist
+
+from benchmarks.scans.line_scores import WHOLE_TOLERANCE, aligned_points, line_scores
+from benchmarks.scans.refinement import MIN_RIGHT, crystal_name, judged, true_vectors
+from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
+
+FRACTIONS = ("depth", "right", "whole", "length", "2sig", "nm")
+COUNTS = ("lines", "named", "given", "correct", "junctions", "found", "reported", "false")
+JUNCTION_NM = 15.0
+MIN_STRETCH_POINTS = 3
+MIN_SHARED_FRACTION = 0.3  # of a line, for its stated probability to count
+
+
+def is_shared(points: np.ndarray, truths: list[dict]) -> np.ndarray:
+    """Return which points (n, 3) of the first scan lie in the fields of all."""
+    is_inside = np.ones(len(points), bool)
+    for truth in truths:
+        to_first = np.array(truth["series"]["to_a"])
+        xy = ((points - to_first[:, 3]) @ to_first[:, :3])[:, :2] / truth["step_nm"]
+        is_inside &= ((xy >= 0) & (xy <= np.subtract(truth["shape"][::-1], 1))).all(axis=1)
+    return is_inside
+
+
+def shared_truth(truths: list[dict]) -> dict:
+    """Return the truth of the first scan, as if it showed all lines of the shared volume."""
+    lines = [
+        line | {"g_dot_b": 1.0, "in_field": is_shared(np.array(line["points_nm"]), truths).tolist()}
+        for line in truths[0]["lines"]
+    ]
+    return truths[0] | {"lines": lines}
+
+
+def in_true_indices(uvw: np.ndarray, network: DislocationNetwork, truth: dict) -> np.ndarray:
+    """Return vectors (n, 3) of a network as the truth names them."""
+    material = crystal(crystal_name(truth))
+    axes = network.crystal_frame.rotated(network.view_geometry.scan_angle).axes.T
+    setting, _ = nearest_setting(material, axes, np.array(truth["crystal_to_scan"]))
+    return uvw @ material.direct @ axes.T @ setting @ np.linalg.inv(material.direct)
+
+
+def series_scores(network: DislocationNetwork, truths: list[dict]) -> dict[str, float]:
+    """Return the `FRACTIONS` and the `COUNTS` of a network in the frame of the first scan."""
+    truth = shared_truth(truths)
+    points, _ = aligned_points(network, truth)
+    is_inside = is_shared(points, truths)
+    scores = line_scores(_stretches(network, is_inside, network.line_index)[0], truth)
+
+    burgers = np.full(points.shape, np.nan)
+    if network.burgers is not None:
+        burgers = in_true_indices(network.burgers, network, truth)
+    labels = np.column_stack([network.line_index, np.nan_to_num(burgers).round(3)])
+    stretches, kept = _stretches(network, is_inside, labels)
+    vectors = judged(stretches, truth, np.full(kept.sum(), np.nan), burgers[kept])[0][1]
+
+    counts = *vectors, *_junction_counts(points[list(find_skeleton(network).probability)], truths)
+    return {name: scores[name] for name in FRACTIONS} | dict(zip(COUNTS, counts, strict=True))
+
+
+def true_candidates(network: DislocationNetwork, truths: list[dict]) -> tuple[np.ndarray, ...]:
+    """Return for each line of a series its right candidate or -1, and whether the line counts."""
+    truth, numbers = shared_truth(truths), np.full(network.n_lines, -1)
+    candidates = in_true_indices(network.series.candidates, network, truth)
+    points, _ = aligned_points(network, truth)
+    vectors, is_on_line, _ = true_vectors(network, points, truth)
+    is_right = (np.abs(vectors[:, None] - candidates).max(axis=2) < 0.01) & is_on_line[:, None]
+    for line, of_line in enumerate(network.split_by_line(is_right)):
+        if of_line.mean(axis=0).max() >= MIN_RIGHT:
+            numbers[line] = of_line.mean(axis=0).argmax()
+    shared = [part.mean() for part in network.split_by_line(is_shared(points, truths))]
+    return numbers, np.array(shared) > MIN_SHARED_FRACTION
+
+
+def vector_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarray:
+    """Return (lines, 2): the probability of the likeliest vector, and whether it is right."""
+    true, counts = true_candidates(network, truths)
+    firsts = np.searchsorted(network.line_index, range(network.n_lines))
+    probability = network.series.probability[firsts]
+    return np.column_stack([probability.max(axis=1), probability.argmax(axis=1) == true])[counts]
+
+
+def junction_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarray:
+    """Return (junctions, 2): the probability of each, and whether it is a true one."""
+    stated = find_skeleton(network).probability
+    points = aligned_points(network, shared_truth(truths))[0][list(stated)]
+    is_true = is_true_junction(points, truths).any(axis=1)
+    return np.column_stack([list(stated.values()), is_true])[is_shared(points, truths)]
+
+
+def is_true_junction(points: np.ndarray, truths: list[dict]) -> np.ndarray:
+    """Return which points (n, 3) are at which of the true junctions."""
+    true = np.reshape(truths[0]["junctions_nm"], (-1, 3))
+    scale = np.array([JUNCTION_NM, JUNCTION_NM, WHOLE_TOLERANCE * truths[0]["thickness_nm"]])
+    return cdist(points / scale, true / scale) < 1
+
+
+def true_density(truths: list[dict]) -> float:
+    """Return the density of all lines in the shared volume, in 1/m**2."""
+    first = truths[0]
+    size = np.append(first["step_nm"] * np.array(first["shape"][::-1]), first["thickness_nm"])
+    # The foil is taken as level, which it is within 5 degrees.
+    shared = is_shared(size * np.random.default_rng(0).random((20_000, 3)), truths).mean()
+    length = sum(sum(line["in_field"]) for line in shared_truth(truths)["lines"])
+    return 1e18 * length / (shared * first["grain_volume_nm3"])
+
+
+def _stretches(
+    network: DislocationNetwork, chosen: np.ndarray, labels: np.ndarray
+) -> tuple[DislocationNetwork, np.ndarray]:
+    """Return a line for each run of chosen points with one label, and which points these have."""
+    is_change = np.diff(np.column_stack([labels, chosen]), axis=0).any(axis=1)
+    run = np.append(0, np.cumsum(is_change))
+    kept = chosen & (np.bincount(run)[run] >= MIN_STRETCH_POINTS)
+    values = {name: getattr(network, name)[kept] for name in ("points", "sigma", "confidence")}
+    line_index = np.unique(run[kept], return_inverse=True)[1]
+    return network.replaced(line_index=line_index, **values), kept
+
+
+def _junction_counts(reported: np.ndarray, truths: list[dict]) -> tuple[int, int, int, int]:
+    """Return the numbers of true, found, reported and false junctions."""
+    true = np.reshape(truths[0]["junctions_nm"], (-1, 3))
+    groups = fclusterdata(true, JUNCTION_NM, "distance") if len(true) > 1 else np.ones(len(true))
+    members = groups[:, None] == np.unique(groups)
+    meets = is_true_junction(reported, truths) @ members
+    wanted = meets[:, is_shared(true, truths) @ members]
+    n_found = wanted[linear_sum_assignment(wanted, maximize=True)].sum()
+    counts = is_shared(reported, truths)
+    return wanted.shape[1], n_found, counts.sum(), (counts & ~meets.any(axis=1)).sum()
+
+
+def score_row(name: str, rows: list[dict[str, float]]) -> str:
+    """Return the means of the fractions of some areas, and their counts together."""
+    means = {key: np.nanmean([row[key] for row in rows]) for key in FRACTIONS}
+    total = {key: int(sum(row[key] for row in rows)) for key in COUNTS}
+    fractions = "  ".join(f"{key} {value:.{1 + (key != 'nm')}f}" for key, value in means.items())
+    return (
+        f"{name:16s} {fractions}  b {total['named'] / max(total['lines'], 1):.2f} of "
+        f"{total['lines']} ({total['correct'] / max(total['given'], 1):.2f} of {total['given']})  "
+        f"junctions {total['found']} of {total['junctions']}, false {total['false']} of "
+        f"{total['reported']}"
+    )

@@ -1,0 +1,110 @@
+"""Which reflections to record after the first, so that the most lines get their vectors."""
+
+from __future__ import annotations
+
+from itertools import product
+from math import gcd
+
+import numpy as np
+import pandas as pd
+
+from hyperspy_stereo.crystal.burgers import LONG_VECTOR_WEIGHT
+from hyperspy_stereo.crystal.extinction import extinction_parameters, is_allowed
+from hyperspy_stereo.crystal.indices import is_positive, plane_label
+from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystallography.likelihood import candidates_of
+from hyperspy_stereo.crystallography.reflections.further import MAX_INDEX
+from hyperspy_stereo.crystallography.reflections.scan_evidence import with_doubt
+from hyperspy_stereo.lines.network import DislocationNetwork
+
+MAX_EXTINCTION_RATIO = 1.9  # to that of the strongest reflection; weaker ones show lines poorly
+DECIDING_FRACTION = 0.8  # of the probability that is left once a line's g.b are known
+EQUALLY_GOOD = 0.03  # fraction of the lines that is not worth a larger tilt
+COLUMNS = ("g", "tilt", "tilt_x", "tilt_y", "decided", "then", "decided_by_both")
+
+
+def plan_reflections(
+    lines: DislocationNetwork | None, foil: FoilOrientation, beam_energy: float, max_tilt: float
+) -> pd.DataFrame:
+    """See `Diffraction4DStereo.next_reflections`; the energy is in keV."""
+    uvw, population = _population(lines, foil)
+    reflections, tilts = _within_reach(foil, beam_energy, max_tilt)
+    angles = np.linalg.norm(tilts, axis=1)
+    labels = [plane_label(hkl, foil.crystal.hexagonal) for hkl in reflections]
+
+    def decided(*further: tuple[int, ...]) -> float:
+        return _decided_fraction(population, uvw @ np.transpose([foil.g, *further]))
+
+    rows = []
+    for number, hkl in enumerate(reflections):
+        with_other = np.array([decided(hkl, other) for other in reflections])
+        is_good = with_other >= with_other.max() - EQUALLY_GOOD
+        best = number if is_good[number] else int(np.where(is_good, angles, np.inf).argmin())
+        then = "" if best == number else labels[best]
+        tilt = angles[number], *tilts[number]
+        rows.append((labels[number], *tilt, decided(hkl), then, with_other[best]))
+    table = pd.DataFrame(rows, columns=COLUMNS)
+    shortfalls = [
+        (table[name].max() - table[name]) // EQUALLY_GOOD for name in ("decided", "decided_by_both")
+    ]
+    return table.iloc[np.lexsort([table.tilt, *shortfalls])].reset_index(drop=True)
+
+
+def _population(
+    lines: DislocationNetwork | None, foil: FoilOrientation
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return the signed vectors (K, 3), and for kinds of line the fraction (n, K) that has each.
+
+    The last kind are the lines that the reflection of the foil hides.
+    """
+    candidates = candidates_of([foil], None)
+    uvw = np.array([sign * each.uvw for sign in (1, -1) for each in candidates])
+    lengths = np.tile([np.linalg.norm(each.vector) for each in candidates], 2)
+    frequency = np.where(lengths < 1.05 * lengths.min(), 1.0, LONG_VECTOR_WEIGHT)
+    frequency /= frequency.sum()
+    is_visible = np.abs(uvw @ foil.g) > 1e-6
+    found = (frequency * is_visible)[None]
+    if lines is not None and lines.n_lines and lines.match is not None:
+        firsts = np.searchsorted(lines.line_index, np.arange(lines.n_lines))
+        probability = with_doubt(lines.match, firsts, uvw)
+        found = found.sum() * probability / probability.sum()
+    return uvw, np.vstack([found, frequency * ~is_visible])
+
+
+def _decided_fraction(population: np.ndarray, g_dot_b: np.ndarray) -> float:
+    """Return the fraction of all lines whose vector follows from its values (K, R) of g.b."""
+    outcomes, outcome_of = np.unique(g_dot_b.round(3), axis=0, return_inverse=True)
+    fraction = 0.0
+    for number in np.flatnonzero(outcomes.any(axis=1)):  # a line that none shows is not found
+        remaining = population[:, outcome_of.ravel() == number]
+        likeliest = remaining.max(axis=1)
+        fraction += likeliest @ (likeliest >= DECIDING_FRACTION * remaining.sum(axis=1))
+    return float(fraction)
+
+
+def _within_reach(
+    foil: FoilOrientation, beam_energy: float, max_tilt: float
+) -> tuple[list[tuple[int, ...]], np.ndarray]:
+    """Return the strong reflections of other bands, and the least tilt (n, 2) to each, degrees."""
+    strongest_of_row: dict[tuple[int, ...], tuple[float, tuple[int, ...]]] = {}
+    indices = range(-MAX_INDEX, MAX_INDEX + 1)
+    for hkl in product(indices, indices, indices):
+        if is_positive(hkl) and is_allowed(foil.crystal, hkl):
+            row = tuple(index // gcd(*hkl) for index in hkl)
+            entry = extinction_parameters(foil.crystal, hkl, beam_energy).xi_g, hkl
+            strongest_of_row[row] = min(entry, strongest_of_row.get(row, entry))
+    limit = MAX_EXTINCTION_RATIO * min(strongest_of_row.values())[0]
+
+    reflections, tilts = [], []
+    for extinction, hkl in strongest_of_row.values():
+        x, y, z = foil.plane_normal(hkl)
+        angle = np.degrees(np.arcsin(np.clip(z, -1, 1)))
+        if extinction <= limit and abs(angle) <= max_tilt and np.cross(hkl, foil.g).any():
+            reflections.append(hkl)
+            tilts.append(angle * np.array([-y, x]) / np.hypot(x, y))
+    if not reflections:
+        raise ValueError(
+            f"No other strong reflection of {foil.crystal.name} is within {max_tilt:g}° of this "
+            "orientation: give a larger max_tilt."
+        )
+    return reflections, np.array(tilts)

@@ -1,0 +1,147 @@
+"""The tables of a paper: contrast under each reflection, slip systems, and junctions."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import pandas as pd
+
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.indices import is_positive, plane_label
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
+from hyperspy_stereo.crystallography.structure.shapes import (
+    CORRELATION_PX,
+    candidate_labels,
+    path_vector,
+)
+from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
+from hyperspy_stereo.lines.density import counted_points
+from hyperspy_stereo.lines.series import series_of
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+VISIBLE, FAINT = 0.5, 0.2  # mean probabilities of a core along a line
+MIN_JUDGED_FRACTION = 0.25  # of a line that a scan contains, clear of other lines
+# A stretch lies in a glide plane if its mean chi-square is below the first, and the sum for every
+# other plane is larger by the second.
+MAX_PLANE_CHI2, MIN_PLANE_MARGIN = 4.0, 4.0
+UNKNOWN = "unknown"
+
+
+def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
+    """See `DislocationNetwork.contrast_table`."""
+    series, frame = series_of(network, "contrast_table"), _frame_of(network, "contrast_table")
+    labels = [plane_label(hkl.tolist(), frame.hexagonal) for hkl in series.reflections]
+    rows = []
+    for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
+        uvw, probability = path_vector(network, path), series.probability[path[0]]
+        row: dict[str, Any] = {"line": number, "length": network.line_lengths[number]}
+        for scan, (label, hkl) in enumerate(zip(labels, series.reflections, strict=True)):
+            g_dot_b = round(uvw @ hkl, 3) + 0.0
+            if np.isnan(g_dot_b):
+                g_dot_b = _prevailing(series.g_dot_b[path, scan])
+            row[label] = _appearance(series.visibility[path, scan], g_dot_b)
+            row[f"g·b {label}"] = g_dot_b
+        row |= {"burgers": frame.vector_label(uvw), "probability": float(probability.max())}
+        row["candidates"] = (
+            "" if row["burgers"] else candidate_labels(series.candidates, probability, frame)
+        )
+        rows.append(row)
+    by_scan = [*labels, *(f"g·b {label}" for label in labels)]
+    columns = ["line", "length", *by_scan, "burgers", "probability", "candidates"]
+    return _with_units(pd.DataFrame(rows, columns=columns), network)
+
+
+def _prevailing(values: np.ndarray) -> float:
+    """Return the value that more than half of some have; else NaN."""
+    distinct, counts = np.unique(values, return_counts=True)
+    return float(distinct[counts.argmax()]) if 2 * counts.max() > len(values) else np.nan
+
+
+def _appearance(visibility: np.ndarray, g_dot_b: float) -> str:
+    if np.isfinite(visibility).mean() < MIN_JUDGED_FRACTION:
+        return "not in view"
+    mean = np.nanmean(visibility)
+    if mean < FAINT:
+        return "invisible"
+    return "residual" if g_dot_b == 0 else "visible" if mean >= VISIBLE else "faint"
+
+
+def slip_table(network: DislocationNetwork) -> pd.DataFrame:
+    """See `DislocationNetwork.slip_table`."""
+    frame = _frame_of(network, "slip_table")
+    assert network.burgers is not None
+    lengths = point_lengths(network.points, network.line_index) * counted_points(network)
+    labels = np.column_stack([network.line_index, np.nan_to_num(network.burgers)])
+    cuts = np.flatnonzero(np.diff(labels, axis=0).any(axis=1)) + 1
+    systems: dict[tuple[str, str], list[float]] = defaultdict(list)
+    for path in np.split(np.arange(len(lengths)), cuts):
+        if lengths[path].sum() == 0:
+            continue
+        uvw, system = network.burgers[path[0]], (UNKNOWN, "")
+        if np.isfinite(uvw).all():
+            label = frame.vector_label(uvw if is_positive(uvw.tolist()) else 0.0 - uvw)
+            system = label, _glide_plane(network, path, uvw, frame)
+        systems[system].append(lengths[path].sum())
+
+    rows = [(*system, len(each), sum(each)) for system, each in systems.items()]
+    rows.sort(key=lambda row: (row[0] == UNKNOWN, row[0], row[1] == "", row[1]))
+    table = pd.DataFrame(rows, columns=["burgers", "plane", "lines", "length"])
+    table["fraction"] = table.length / lengths.sum()
+    table["density"] = table.fraction * network.density
+    table.attrs["density_units"] = network.density_units
+    return _with_units(table, network)
+
+
+def _glide_plane(
+    network: DislocationNetwork, path: np.ndarray, uvw: np.ndarray, frame: CrystalFrame
+) -> str:
+    """Return the one glide plane of a vector in which a path lies; "" if none or several fit."""
+    planes = [plane for plane in frame.slip_planes if abs(uvw @ plane) < 1e-4]
+    normals, points = frame.glide_normals(uvw @ frame.cell), network.points[path]
+    if len(planes) == 0 or len(planes) != len(normals):
+        return ""
+    size = network.pixel_size
+    variance = normals**2 @ np.square([size, size, max(np.median(network.sigma[path]), size)])
+    chi2 = np.var(points @ normals.T, axis=0) / variance
+    n_independent = max(arc_length(points)[-1] / size / CORRELATION_PX, 1.0)
+    best, second = np.sort(np.append(chi2, np.inf))[:2]
+    if best > MAX_PLANE_CHI2 or n_independent * (second - best) < MIN_PLANE_MARGIN:
+        return ""
+    return plane_label(planes[chi2.argmin()], frame.hexagonal)
+
+
+def junction_table(network: DislocationNetwork) -> pd.DataFrame:
+    """See `DislocationNetwork.junction_table`."""
+    frame, skeleton, rows = _frame_of(network, "junction_table"), find_skeleton(network), []
+    arms_of = skeleton.arms()
+    for node, probability in sorted(skeleton.probability.items()):
+        paths = [skeleton.segments[number].points[::sense] for number, sense in arms_of[node]]
+        # What two lines have zipped into is mostly the shortest arm.
+        paths.sort(key=lambda path: -arc_length(network.points[path])[-1])
+        outwards = np.array([path_vector(network, path) for path in paths])
+        terms = [frame.vector_label(0.0 - uvw) or "?" for uvw in outwards[:-1]]
+        position = *network.view_geometry.upright(network.points[node, :2]), network.points[node, 2]
+        lines = tuple(int(network.line_index[path[1]]) for path in paths)
+        reaction = f"{' + '.join(terms)} → {frame.vector_label(outwards[-1]) or '?'}"
+        is_balanced = bool(np.abs(outwards.sum(axis=0)).max() < 1e-6)
+        rows.append((*position, lines, reaction, is_balanced, probability))
+    columns = ["x", "y", "z", "lines", "reaction", "balanced", "probability"]
+    return _with_units(pd.DataFrame(rows, columns=columns), network)
+
+
+def _frame_of(network: DislocationNetwork, method: str) -> CrystalFrame:
+    if network.burgers is None or network.crystal_frame is None:
+        raise ValueError(
+            f"{method}() needs Burgers vectors, and these lines have none. They come from "
+            "reconstruct_series(), s.refine() or combine_reflections()."
+        )
+    return network.crystal_frame
+
+
+def _with_units(table: pd.DataFrame, network: DislocationNetwork) -> pd.DataFrame:
+    table.attrs["units"] = network.units
+    return table

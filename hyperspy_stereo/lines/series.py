@@ -1,0 +1,116 @@
+"""What the network of a series keeps of its scans: where each shows the lines, and how."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields, replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions")
+PREFIX = "series_"
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Series:
+    """The S scans of ``reconstruct_series``, for the N points of its lines and K vectors.
+
+    Attributes
+    ----------
+    reflections : (S, 3) int ndarray
+        Indices (hkl) of the g of each scan.
+    azimuths, steps : (S,) ndarray
+        Direction of that g in its scan in degrees, and the scan step in nm.
+    shapes : (S, 2) int ndarray
+        Rows and columns of each scan.
+    shared_fraction : float
+        Fraction of the volume of the first scan that all scans contain.
+    positions : (N, S, 2) ndarray
+        x and y of each point in each scan, px.
+    visibility : (N, S) ndarray
+        Probability that a scan shows a core there; NaN outside it, and behind another line.
+    g_dot_b : (N, S) ndarray
+        As the contrast of that scan alone gives it; NaN where it is unsure.
+    candidates : (K, 3) ndarray
+        The perfect Burgers vectors [uvw], with both signs.
+    probability : (N, K) ndarray
+        Of each of them; they add up to less than 1 if the line or its depth is doubtful.
+    junctions : (N,) ndarray
+        At the ends of lines that meet in a junction, its probability; else 0.
+    images : tuple of ndarray
+        The refocused image of each scan; of files, only ``.npz`` keeps them.
+    """
+
+    reflections: np.ndarray
+    azimuths: np.ndarray
+    steps: np.ndarray
+    shapes: np.ndarray
+    shared_fraction: float
+    positions: np.ndarray
+    visibility: np.ndarray
+    g_dot_b: np.ndarray
+    candidates: np.ndarray
+    probability: np.ndarray
+    junctions: np.ndarray
+    images: tuple[np.ndarray, ...] = ()
+
+    @property
+    def is_shared(self) -> np.ndarray:
+        """Which points lie in the fields of all scans."""
+        return is_in_fields(self.positions, self.shapes)
+
+    def of_points(self, chosen: np.ndarray) -> Series:
+        """Return the series for some of its points."""
+        return replace(self, **{name: getattr(self, name)[chosen] for name in PER_POINT})
+
+    def arrays(self, with_images: bool) -> dict[str, np.ndarray]:
+        """Return flat arrays for a file."""
+        arrays = {name: value for name, value in vars(self).items() if name != "images"}
+        if with_images:
+            arrays |= {f"image{number}": image for number, image in enumerate(self.images)}
+        return {PREFIX + name: np.ravel(values) for name, values in arrays.items()}
+
+    @classmethod
+    def of_arrays(cls, arrays: dict[str, np.ndarray]) -> Series:
+        """Undo `arrays`."""
+        flat = {each.name: arrays[PREFIX + each.name] for each in fields(cls)[:-1]}
+        n_points, n_scans = len(flat["junctions"]), len(flat["steps"])
+        shapes = flat["shapes"].reshape(-1, 2).astype(int)
+        candidates = flat["candidates"].reshape(-1, 3)
+        names = [f"{PREFIX}image{number}" for number in range(n_scans)]
+        stored = zip(names, shapes, strict=True) if names[0] in arrays else ()
+        return cls(
+            reflections=flat["reflections"].reshape(-1, 3).astype(int),
+            azimuths=flat["azimuths"],
+            steps=flat["steps"],
+            shapes=shapes,
+            shared_fraction=float(flat["shared_fraction"][0]),
+            positions=flat["positions"].reshape(n_points, n_scans, 2),
+            visibility=flat["visibility"].reshape(n_points, n_scans),
+            g_dot_b=flat["g_dot_b"].reshape(n_points, n_scans),
+            candidates=candidates,
+            probability=flat["probability"].reshape(n_points, len(candidates)),
+            junctions=flat["junctions"],
+            images=tuple(arrays[name].reshape(shape) for name, shape in stored),
+        )
+
+    def __repr__(self) -> str:
+        return f"<Series of {len(self.steps)} scans>"
+
+
+def series_of(network: DislocationNetwork, method: str) -> Series:
+    """Return the series of a network, or say that a `method` needs one."""
+    if network.series is None:
+        raise ValueError(
+            f"{method}() needs the lines of several scans, as reconstruct_series([a, b, c], "
+            "crystal) returns them. For other lines, call line_table() and plot_overlay()."
+        )
+    return network.series
+
+
+def is_in_fields(positions: np.ndarray, shapes: np.ndarray) -> np.ndarray:
+    """Return which points lie in all of some scans (S, 2), by their `positions` (N, S, 2) in px."""
+    return ((positions >= -0.5) & (positions <= shapes[:, ::-1] - 0.5)).all(axis=(1, 2))

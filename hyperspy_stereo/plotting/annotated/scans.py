@@ -1,0 +1,103 @@
+"""The scans of a series side by side, with the same numbered lines on each."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import matplotlib.pyplot as plt
+import numpy as np
+from matplotlib import patheffects, rcParams
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+from matplotlib.lines import Line2D
+
+from hyperspy_stereo.crystal.indices import plane_label
+from hyperspy_stereo.lines.series import series_of
+from hyperspy_stereo.plotting.annotated.labels import LineLabels
+from hyperspy_stereo.plotting.annotated.lines import MANY_LINES, draw_g, sense_arrows
+from hyperspy_stereo.plotting.network_scene import known_burgers
+from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, scale_bar, show_grey, stretch
+from hyperspy_stereo.plotting.report.miller import vector_text
+from hyperspy_stereo.plotting.scene import UNNAMED
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+PANEL_INCH, LEGEND_INCH, MAX_COLUMNS = 3.7, 0.55, 3
+MIN_VISIBILITY = 0.35  # mean probability of a core, below which a line is dotted
+LINE_PT = 1.1
+OUTLINE = [patheffects.withStroke(linewidth=LINE_PT + 1.0, foreground="black", alpha=0.55)]
+
+
+def plot_scans(
+    network: DislocationNetwork,
+    lines: bool,
+    figsize: tuple[float, float] | None,
+    figure: Figure | None = None,
+) -> Figure:
+    """See `DislocationNetwork.plot_scans`; it draws into a `figure` if one is given."""
+    series = series_of(network, "plot_scans")
+    assert network.burgers is not None and network.crystal_frame is not None
+    if not series.images:
+        raise ValueError(
+            "These lines keep no images of their scans. They do when they come from "
+            'reconstruct_series(), or from a file that was saved as ".npz".'
+        )
+    n_scans = len(series.images)
+    n_columns = 2 if n_scans == 4 else min(n_scans, MAX_COLUMNS)
+    n_rows, aspect = -(-n_scans // n_columns), np.max(np.divide(*series.shapes.T))
+    width = n_columns * PANEL_INCH if figure is None else figure.get_figwidth()
+    size = figsize or (width, n_rows * min(aspect, 2) * width / n_columns + LEGEND_INCH * lines)
+    figure = figure or plt.figure(layout="constrained")
+    figure.set_size_inches(size)
+
+    scalar = known_burgers(network.burgers, network.crystal_frame)
+    legend = dict(scalar.legend)
+    firsts = np.searchsorted(network.line_index, np.arange(network.n_lines))
+    names = [scalar.names[int(value)] if value >= 0 else "" for value in scalar.values[firsts]]
+    colours = [legend[name] if name else "white" for name in names]
+    for number in range(n_scans):
+        _draw_scan(
+            figure.add_subplot(n_rows, n_columns, number + 1), network, number, colours, lines
+        )
+    if lines:
+        keys = {f"±{vector_text(name)}": (legend[name], "-") for name in sorted(set(names) - {""})}
+        keys |= {"vector unsure": ("white", "-"), "not seen in this scan": (UNNAMED, ":")}
+        handles = [
+            Line2D([], [], color=colour, ls=style, path_effects=OUTLINE if style == "-" else [])
+            for colour, style in keys.values()
+        ]
+        per_row = -(-len(keys) // (1 + (len(keys) > 8)))
+        style = {"frameon": False, "columnspacing": 1.2, "handlelength": 1.4, "fontsize": "small"}
+        figure.legend(handles, list(keys), loc="outside lower center", ncols=per_row, **style)
+    return figure
+
+
+def _draw_scan(
+    ax: Axes, network: DislocationNetwork, number: int, colours: list[str], lines: bool
+) -> None:
+    series = network.series
+    assert series is not None and network.crystal_frame is not None
+    image = series.images[number]
+    grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
+    show_grey(ax, grey).set_interpolation("lanczos")
+    ax.set_axis_off()
+    ax.set_autoscale_on(False)
+    size = rcParams["font.size"]
+    label = plane_label(series.reflections[number].tolist(), network.crystal_frame.hexagonal)
+    corners = [
+        scale_bar(ax, image.shape, series.steps[number], "nm"),
+        draw_g(ax, label, series.azimuths[number], size),
+    ]
+    paths = network.split_by_line(series.positions[:, number].astype(float))
+    if lines:
+        visibilities = network.split_by_line(series.visibility[:, number])
+        for path, visibility, colour in zip(paths, visibilities, colours, strict=True):
+            judged = visibility[np.isfinite(visibility)]
+            if len(judged) and judged.mean() < MIN_VISIBILITY:
+                ax.plot(*path.T, ":", color=colour, lw=LINE_PT)
+            else:
+                ax.plot(*path.T, color=colour, lw=LINE_PT, path_effects=OUTLINE)
+        sense_arrows(ax, paths).set(facecolor=colours, sizes=[(0.7 * size) ** 2])
+    texts = [str(line) for line in range(network.n_lines)]
+    LineLabels(ax, paths, texts, size * (0.65 if network.n_lines > MANY_LINES else 0.8), corners)

@@ -1,0 +1,48 @@
+"""The warnings of the scans of a series: each names its scans, and is given once."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from hyperspy_stereo.warning_classes import RecordedWarning
+
+
+class Remarks:
+    """Holds back this package's warnings, with the names of the scans that they were given for."""
+
+    def __init__(self) -> None:
+        self._names: dict[tuple[str, type[Warning]], list[str]] = {}
+
+    @contextmanager
+    def of(self, name: str = "") -> Iterator[None]:
+        """Collect the warnings of a block; those without a `name` are of the series as a whole."""
+        caught: list[warnings.WarningMessage] = []
+        try:
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("always", RecordedWarning)
+                yield
+        finally:
+            for each in caught:
+                if issubclass(each.category, RecordedWarning):
+                    self.add(str(each.message), each.category, name)
+                else:
+                    warnings.warn_explicit(each.message, each.category, each.filename, each.lineno)
+
+    def add(self, text: str, category: type[Warning], name: str = "") -> None:
+        """Add a warning."""
+        names = self._names.setdefault((" ".join(text.split()), category), [])
+        names += [name] if name and name not in names else []
+
+    def withdraw(self, beginning: str) -> None:
+        """Drop the warnings that begin with some words, as the series has settled them."""
+        self._names = {key: v for key, v in self._names.items() if not key[0].startswith(beginning)}
+
+    @property
+    def messages(self) -> list[tuple[str, type[Warning]]]:
+        """Text and category of each warning."""
+        return [
+            (f"{', '.join(names)}: {text}" if names else text, category)
+            for (text, category), names in self._names.items()
+        ]

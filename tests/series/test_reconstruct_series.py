@@ -1,0 +1,216 @@
+"""One simulated area under three reflections, with a mirrored camera, from the scans to a paper."""
+
+import warnings
+from dataclasses import replace
+from functools import cache
+
+import numpy as np
+import pandas as pd
+import pytest
+from scipy.spatial.transform import Rotation
+
+from benchmarks.scans.proving_ground import as_signal
+from benchmarks.scans.series_ground import ROUTES, simulated_series
+from benchmarks.scans.series_scores import series_scores
+from hyperspy_stereo import DislocationNetwork, ImageQualityWarning, load, reconstruct_series
+from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.crystallography.reflections.planning import plan_reflections
+from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.signals.steps.series import joining
+from hyperspy_stereo.warning_classes import warnings_of
+
+pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.warning_classes.RecordedWarning")
+SEED, SHAPE = 84_903, (56, 64)
+
+
+@cache
+def recorded():
+    kind, route = ROUTES["one_zone"]
+    kind = replace(kind, crystals=("Ni",), density=(1.8e-4, 1.8e-4), dirt=(0.008, 0.008))
+    counts, truths = zip(*simulated_series(SEED, kind, route, True, SHAPE), strict=True)
+    return counts, list(truths)
+
+
+def scans():
+    return [as_signal(*each) for each in zip(*recorded(), strict=True)]
+
+
+@cache
+def reconstructed():
+    """Return the network, its scans (the second is lazy), and what was handed to the joining."""
+    given, truths = scans(), recorded()[1]
+    given[1] = given[1].as_lazy()
+    hints = {"g": [(2, 0, 0), (1, 1, 1), None], "zone_axis": [(0, 1, 1), (0, -1, -1), None]}
+    with pytest.MonkeyPatch.context() as patch, warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        members, place = [], joining.place_members
+        patch.setattr(joining, "place_members", lambda each: members.extend(each) or place(each))
+        network = reconstruct_series(given, "Ni", truths[0]["alpha_mrad"], 1, **hints)
+    return network, given, members
+
+
+def test_it_finds_what_the_first_scan_hides_with_signed_vectors():
+    (network, _, members), truths = reconstructed(), recorded()[1]
+    alone, joined = series_scores(members[0].lines, truths), series_scores(network, truths)
+    assert joined["depth"] > max(0.9, alone["depth"])
+    assert joined["right"] > 0.9 and 0.8 < joined["length"] < 1.15
+    assert joined["named"] > alone["named"] and joined["correct"] >= 0.8 * joined["given"] > 2
+
+
+def test_the_scans_share_the_camera_and_the_indices():
+    (network, given, members), truths = reconstructed(), recorded()[1]
+    assert truths[0]["is_mirrored"]
+    assert all(scan.metadata.Stereo.scan_flip for scan in given)
+    assert not any("mirrored" in text for text in warnings_of(network))
+    for member, truth in zip(members, truths, strict=True):
+        tilt = members[0].foil.matrix @ member.foil.matrix.T
+        error = Rotation.from_matrix(tilt @ np.array(truth["series"]["to_a"])[:, :3].T)
+        assert np.degrees(error.magnitude()) < 1.5
+    assert network.series.reflections[0].tolist() == [2, 0, 0]
+    np.testing.assert_array_equal(network.to_scan, given[0].reconstruct().to_scan)
+    np.testing.assert_allclose(
+        network.series.positions[:, 0], network.points_in_scan[:, :2], atol=1e-3
+    )
+
+
+def test_the_tables_agree_with_the_vectors():
+    network = reconstructed()[0]
+    contrast, slip = network.contrast_table(), network.slip_table()
+    named = contrast[contrast.burgers != ""]
+    assert list(contrast.burgers) == list(network.line_table().burgers)
+    assert (named.probability >= 0.7).all()
+    for g in network.provenance["Stereo"]["Series"]["g"]:
+        assert "visible" not in set(named[g][named[f"g·b {g}"] == 0])
+        assert "invisible" not in set(named[g][named[f"g·b {g}"] != 0])
+    assert slip.density.sum() == pytest.approx(network.density)
+    estimate, low, high = network.density_of_all_lines
+    assert low < estimate < high
+    assert estimate == pytest.approx(
+        6 / 5 * network.density
+    )  # all three hide the zone's own vector
+
+
+def test_junctions_are_those_of_the_graph_and_balanced_where_known():
+    network = reconstructed()[0]
+    table, kinds = network.junction_table(), dict(network.graph().nodes(data="kind"))
+    assert len(table) == list(kinds.values()).count("junction") > 0
+    assert (table.balanced == ~table.reaction.str.contains("?", regex=False)).all()
+    assert table.probability.between(0.5, 1, inclusive="left").all()
+    assert "junction" not in dict(network.graph(min_probability=1).nodes(data="kind")).values()
+
+
+@pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
+def test_files_of_format_9_keep_what_the_scans_show(suffix, tmp_path):
+    network = reconstructed()[0]
+    again = load(network.save(tmp_path / f"network{suffix}"))
+    pd.testing.assert_frame_equal(again.contrast_table(), network.contrast_table())
+    pd.testing.assert_frame_equal(again.junction_table(), network.junction_table())
+    assert again.density == pytest.approx(network.density)
+    assert len(again.series.images) == (3 if suffix == ".npz" else 0)
+    if suffix != ".npz":
+        with pytest.raises(ValueError, match="keep no images"):
+            again.plot_scans()
+
+
+def test_a_part_and_another_unit_keep_their_series():
+    network = reconstructed()[0]
+    part = network.keep(network.line_index != 0).rescale(units="µm")
+    assert list(part.contrast_table().burgers) == list(network.contrast_table().burgers[1:])
+    assert 0 < part.density < network.density
+
+
+def test_figure_report_and_methods_tell_of_all_scans(tmp_path):
+    network = reconstructed()[0]
+    figure = network.plot_scans(figsize=(9, 3.5))
+    figure.canvas.draw()
+    numbers = [[text.get_text() for text in ax.texts] for ax in figure.axes]
+    assert numbers == [[str(line) for line in range(network.n_lines)]] * 3
+    page = network.report(tmp_path / "report.html").read_text(encoding="utf-8")
+    assert all(title in page for title in ("Contrast under each", "Slip systems", "Junctions"))
+    paragraph = methods_of(network, "Dislocations")[0]
+    assert "in 3 scans" in paragraph and "triangulated" in paragraph
+    assert paragraph.count("Signed Burgers vectors") == 1
+    assert "measured from the contrast" in network.save(tmp_path / "network.data").read_text()
+
+
+def test_another_area_is_refused_by_name_even_if_it_is_the_first():
+    first, *others = reconstructed()[2]
+    rng, points = np.random.default_rng(0), first.lines.points.copy()
+    for line in first.lines.split_by_line(np.arange(len(points))):
+        middle = points[line].mean(axis=0)
+        turn = Rotation.from_euler("z", rng.uniform(40, 140), degrees=True)
+        points[line] = turn.apply(points[line] - middle) + middle
+    foreign = first._replace(lines=first.lines.replaced(points=points))
+    with pytest.raises(ValueError, match=r"scans\[0\], g = \(200\), does not overlap"):
+        joining.place_members([foreign, *others])
+
+
+def test_another_grain_is_refused_by_name():
+    first, second, _ = scans()
+    second.data = np.rot90(second.data, axes=(2, 3))[::-1].swapaxes(0, 1)
+    with pytest.raises(ValueError, match=r"scans\[1\] is of another grain than scans\[0\]"):
+        reconstruct_series([first, second], "Ni", recorded()[1][0]["alpha_mrad"], 1)
+
+
+def test_the_command_leaves_out_a_scan_that_cannot_be_used(tmp_path, capsys):
+    given, truth = scans(), recorded()[1][0]
+    given[1].data = np.ones_like(given[1].data)
+    files = [str(tmp_path / f"{name}.hspy") for name in "abc"]
+    for scan, file in zip(given, files, strict=True):
+        scan.save(file)
+    options = ["--crystal", "Ni", "--alpha", str(truth["alpha_mrad"]), "--defocus-sign", "1"]
+    assert main(["series", *files, *options, "--g", "200", "--out", str(tmp_path)]) == 2
+    assert "once for each scan" in capsys.readouterr().err
+    assert main(["series", *files, *options, "--out", str(tmp_path / "out")]) == 0
+    assert "scans[1] (b.hspy) is left out" in capsys.readouterr().err
+    network = load(tmp_path / "out" / "network.npz")
+    assert network.provenance["Stereo"]["sources"] == ["a.hspy", "c.hspy"]
+    assert len(pd.read_csv(tmp_path / "out" / "contrast.csv")) == network.n_lines
+    assert (tmp_path / "out" / "scans.png").stat().st_size > 10_000
+
+
+def test_the_same_band_twice_leaves_one_scan_with_a_warning():
+    first = reconstructed()[1][0]
+    with pytest.warns(ImageQualityWarning, match=r"Only scans\[0\] could be used"):
+        lines = reconstruct_series([first, first], "Ni", defocus_sign=1)
+    assert lines.series is None and lines.match is not None
+    assert any("has the Kikuchi band of scans[0]" in text for text in warnings_of(lines))
+
+
+def test_bad_input_is_refused_before_any_scan_is_read():
+    a, b, _ = scans()
+    with pytest.raises(TypeError, match="give a list"):
+        reconstruct_series(a, "Ni")
+    with pytest.raises(ValueError, match="two or more"):
+        reconstruct_series([a], "Ni")
+    with pytest.raises(TypeError, match=r"scans\[1\] is a str"):
+        reconstruct_series([a, "b.mib"], "Ni", 45)
+    with pytest.raises(ValueError, match=r"scans\[0\]: It lacks the convergence"):
+        reconstruct_series([a, b], "Ni")
+    with pytest.raises(ValueError, match="for 2 scans"):
+        reconstruct_series([a, b], "Ni", 45, g=(2, 0, 0))
+    assert not a.metadata.has_item("Stereo.Disc")
+    plain = DislocationNetwork([[0, 0, 0], [9, 0, 0]], [0, 0])
+    for method in (plain.contrast_table, plain.slip_table, plain.junction_table, plain.plot_scans):
+        with pytest.raises(ValueError, match="reconstruct_series"):
+            method()
+
+
+def test_the_next_reflection_leaves_the_zone_and_its_tilt_reaches_it():
+    foil = FoilOrientation("Ni", (0, 3, 4), (2, 0, 0), azimuth=25)
+    table = plan_reflections(None, foil, 200, 30).set_index("g")
+    assert {table.index[0], table.then.iloc[0]} & {"(220)", "(2-20)"}
+    assert table.decided_by_both.iloc[0] == pytest.approx(1)
+    assert plan_reflections(None, foil, 200, 12).decided_by_both.max() < 0.4  # all of [011]
+    tilt = Rotation.from_rotvec([*table.loc["(2-20)", ["tilt_x", "tilt_y"]], 0], degrees=True)
+    assert tilt.apply(foil.plane_normal((2, -2, 0)))[2] == pytest.approx(0, abs=1e-9)
+
+
+def test_a_scan_names_its_next_reflections_for_its_refined_lines():
+    _, (first, *_), members = reconstructed()
+    assert first.next_reflections(members[0].lines).decided.iloc[0] > 0.3
+    with pytest.raises(ValueError, match="refine"):
+        first.next_reflections(first.reconstruct())
+    with pytest.raises(ValueError, match="larger max_tilt"):
+        first.next_reflections(max_tilt=0.01)
