@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -28,6 +29,8 @@ SIGNIFICANT = 12  # least F of the band against an even map
 MIDDLE_PX = 128  # side of the part of a scan whose contrast is read where the band is known
 RIVAL_POWER = 0.5  # of the strongest band in the mean pattern; others above it compete with it
 RIVAL_MARGIN = 1.5  # by which a rival must explain the contrast better than the strongest band
+# Contrast overrules the mean pattern if it varies so much over the disc, and fits so much better.
+CLEAR_MODULATION, CONTRAST_MARGIN = 0.6, 4.0
 PATTERN_SIGMA_DEG = 0.3  # usual error of an azimuth from the mean pattern
 
 
@@ -41,7 +44,8 @@ def kikuchi_azimuth(
     """Measure the direction and position of the Kikuchi band that shows the dislocations.
 
     Direction and edges are those of the strongest band in the mean pattern. Where it shows none,
-    or two alike, and for the position of the line, the contrast of the scan decides.
+    two alike, or only such as the contrast does not follow, and for the position of the line, the
+    contrast of the scan decides.
 
     Dislocations show only in parts of the disc near the Bragg condition: their contrast is constant
     along the Kikuchi line and falls off across it. The disc is cut into cells, and a Gaussian band
@@ -103,7 +107,23 @@ def kikuchi_azimuth(
     cuts = [max((n - MIDDLE_PX) // 2, 0) for n in stack.shape[:2]]
     middle = tuple(slice(cut, n - cut) for cut, n in zip(cuts, stack.shape[:2], strict=True))
     centres, maps = _contrast_of_cells(stack[middle], disc, descan, odd)
+    if _is_contrast_elsewhere(bands, centres, maps[0]):
+        with suppress(ValueError):  # the quarters of the scan do not agree on it
+            return _band_of_contrast(centres, maps, disc)
     return _band_of_pattern(bands, centres, maps[0], disc)
+
+
+def _is_contrast_elsewhere(bands: list[Band], centres: np.ndarray, variance: np.ndarray) -> bool:
+    """Return whether the contrast clearly follows none of the bands of the mean pattern.
+
+    A small disc is no wider than the band of g, which then looks like shading. The sharpest stripe
+    in it may be the line of a weak reflection.
+    """
+    _, free = _fit_band(centres, variance)
+    if free["modulation"] < CLEAR_MODULATION:
+        return False
+    along_bands = max(_fit_band(centres, variance, b.azimuth)[1]["significance"] for b in bands)
+    return bool(free["significance"] > CONTRAST_MARGIN * along_bands)
 
 
 def _band_of_pattern(
@@ -113,7 +133,7 @@ def _band_of_pattern(
     rivals = [band for band in bands if band.power >= RIVAL_POWER * bands[0].power]
     fits = [_fit_band(centres, variance, band.azimuth)[1] for band in rivals]
     significance = np.array([fit["significance"] for fit in fits])
-    significance[0] *= RIVAL_MARGIN
+    significance[0] = max(RIVAL_MARGIN * significance[0], SIGNIFICANT)
     chosen = int(significance.argmax())
     band, figures = rivals[chosen], fits[chosen]
     if len(rivals) > 1:

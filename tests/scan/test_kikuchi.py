@@ -103,3 +103,23 @@ def test_binning_is_exact_and_follows_the_descan():
     inner = [k for k in inner if np.nonzero(labels == k)[1].max() < 18]
     assert len(inner) > 3
     assert np.array_equal(followed[inner], sums[inner])
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+def test_a_weak_line_in_a_small_disc_is_not_taken_for_the_band():
+    from benchmarks.scans.proving_ground import Kind, as_signal, simulated_scan
+
+    kind = Kind(
+        crystals=("Ni", "austenitic steel", "Fe", "Al"),
+        voltages=(200.0,),
+        convergence_angle=(8, 15),
+        focus_above=(400, 600),
+        spherical=(1.0, 1.3),
+        astigmatism=(10, 30),
+        off_zone=(5, 14),
+        band_offset=(0, 0.4),
+    )
+    counts, truth = simulated_scan(83_017, kind, (40, 48))  # its sharpest stripe is 55° off
+    scan = as_signal(counts, truth).calibrate_disc(truth["alpha_mrad"]).calibrate_kikuchi()
+    of_g = np.degrees(np.arctan2(truth["g_scan"][1], truth["g_scan"][0])) - truth["rotation_deg"]
+    assert abs((scan.metadata.Stereo.kikuchi_azimuth - of_g) % 180 - 90) < 5
