@@ -48,6 +48,8 @@ class LightFieldMap(DislocationMap):
 
     def _cores(self) -> CoreVolume:
         """Return the part of the volume that this map covers."""
+        from hyperspy_stereo.signals.steps.core_networks import stored_cores
+
         to_volume = self._frame(*CORES_FRAME)
         if to_volume is None or not self._is_unscaled():
             raise ValueError(
@@ -67,7 +69,7 @@ class LightFieldMap(DislocationMap):
             name: array if array.ndim else array.item() for name, array in arrays.items()
         }
         size = np.array(self.axes_manager.signal_shape)
-        return CoreVolume(**values).cropped(to_volume[:, 2], size)
+        return stored_cores(values).cropped(to_volume[:, 2], size)
 
     def _trace_lines(
         self,

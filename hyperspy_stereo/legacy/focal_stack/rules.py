@@ -5,14 +5,14 @@ from __future__ import annotations
 import numpy as np
 
 from hyperspy_stereo.legacy.focal_stack.boundaries import is_boundary
+from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.legacy.focal_stack.texture import is_texture
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
 
 MIN_CONFIRMED_FRACTION = 0.7  # of a line, by both halves of the electrons
 
 
 def reason_to_reject(
-    voxels: np.ndarray, confirmed_fraction: float, cores: CoreVolume
+    cores: FocalStackVolume, voxels: np.ndarray, confirmed_fraction: float
 ) -> str | None:
     """Return why a traced line (n, 3) is none, if it is none."""
     if confirmed_fraction < MIN_CONFIRMED_FRACTION:

@@ -10,6 +10,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
+from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.legacy.focal_stack.core_net import (
     BINS_PER_PLANE,
     MAX_PLANES,
@@ -21,7 +22,6 @@ from hyperspy_stereo.legacy.focal_stack.core_net import (
 )
 from hyperspy_stereo.legacy.focal_stack.planes import focal_stack
 from hyperspy_stereo.legacy.focal_stack.texture import zone_images
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.field import LightField
 from hyperspy_stereo.lines.light_field.views import (
     SURVEY_PX,
@@ -40,7 +40,7 @@ HALF_WEIGHT = 0.5  # of a reading of half the electrons, in the mean of all read
 
 def find_cores(
     views: Views, network: CoreNet, binning: int = 1, show_progressbar: bool = False
-) -> CoreVolume:
+) -> FocalStackVolume:
     """Find the depths that have lines, and read the light field there tile by tile.
 
     The views are binned by `binning`, and further where the foil is too deep for the network.
@@ -59,7 +59,16 @@ def find_cores(
     electrons = electrons_of(field)
     levels = torch.where(field.inside > 0, field.levels, torch.nan).numpy()
     zones = zone_images(field, depths)
-    return CoreVolume(whole, halves, first_depth, binning, electrons, levels, orientation, zones)
+    return FocalStackVolume.of(
+        probability=whole,
+        halves=halves,
+        first_depth=first_depth,
+        binning=binning,
+        electrons=electrons,
+        orientation=orientation,
+        levels=levels,
+        zones=zones,
+    )
 
 
 def _depth_range(field: LightField, network: CoreNet) -> tuple[float, float]:

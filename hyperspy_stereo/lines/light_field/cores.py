@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import Any
 
 import numpy as np
 from scipy import ndimage
@@ -43,17 +44,14 @@ class CoreVolume:
         Pixels of the views along each side of a pixel of the volume.
     electrons : float
         Electrons in the disc for each pixel, as roughly as the noise tells.
-    levels, zones : ndarray, optional
-        What the rules in `legacy.focal_stack` judge the lines of the earlier weights by.
-    orientation : (7, planes, h, w) ndarray, optional
-        Direction of the lines and sign of g.b; see `DOUBLE_ANGLE` and the names after it. The
-        earlier weights give only the first four.
+    orientation : (7, planes, h, w) ndarray
+        Direction of the lines and sign of g.b; see `DOUBLE_ANGLE` and the names after it.
+    faces : (2, h, w) ndarray
+        Depth of the entrance and of the exit face below the focus; 0 outside the scan.
     origin : (float, float)
         x and y of the volume's corner from that of the views, px of the views.
     plane_spacing : float
         Distance of the planes in depth.
-    faces : (2, h, w) ndarray, optional
-        Depth of the entrance and of the exit face below the focus; 0 outside the scan.
     spherical, spherical_error : float
         The shift of the rim by the lens, which was corrected, and its standard error.
     unevenness : float
@@ -73,12 +71,10 @@ class CoreVolume:
     first_depth: float
     binning: int
     electrons: float
-    levels: np.ndarray | None = None
-    orientation: np.ndarray | None = None
-    zones: np.ndarray | None = None
+    orientation: np.ndarray
+    faces: np.ndarray
     origin: tuple[float, float] = (0.0, 0.0)
     plane_spacing: float = 1.0
-    faces: np.ndarray | None = None
     spherical: float = 0.0
     spherical_error: float = 0.0
     unevenness: float = 0.0
@@ -86,6 +82,11 @@ class CoreVolume:
     spots: np.ndarray | None = None
     regions: np.ndarray | None = None
     calibration_text: str = ""
+
+    @property
+    def stored(self) -> dict[str, Any]:
+        """What a file keeps."""
+        return {name: value for name, value in vars(self).items() if value is not None}
 
     @property
     def calibration(self) -> Calibration:
@@ -104,17 +105,13 @@ class CoreVolume:
 
     @property
     def thickness(self) -> float:
-        """Mean thickness of the `searched` foil; without `faces`, the range of the planes."""
-        if self.faces is None:
-            return len(self.probability) * self.bin_depth
+        """Mean thickness of the `searched` foil."""
         top, bottom = self.faces[:, self.searched]
         return float((bottom - top).mean()) if len(top) else 0.0
 
     @property
     def inside(self) -> np.ndarray:
-        """Which pixels (h, w) lie within the scan; without `faces`, all."""
-        if self.faces is None:
-            return np.ones(self.probability.shape[1:], bool)
+        """Which pixels (h, w) lie within the scan."""
         return self.faces[0] != self.faces[1]
 
     @property

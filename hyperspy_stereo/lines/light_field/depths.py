@@ -70,10 +70,8 @@ class Section:
             .repeat(cores.bins_per_plane, axis=1)
             for channels in (DEPTH_GRADIENT, SIGN_GRADIENT)
         )
-        faces = np.tile([[-0.5], [n_bins - 0.5]], len(xy))
-        if cores.faces is not None:
-            in_bins = (cores.faces[:, y, x] - cores.first_depth) / cores.bin_depth
-            faces = np.where(cores.inside[y, x], in_bins, faces)
+        in_bins = (cores.faces[:, y, x] - cores.first_depth) / cores.bin_depth
+        faces = np.where(cores.inside[y, x], in_bins, [[-0.5], [n_bins - 0.5]])
         profiles /= presence[:, None]
         return cls(xy, presence, profiles, slopes, faces, signs, cores.calibration.sigma_scale)
 

@@ -53,7 +53,7 @@ def lines_from_cores(
     convergence_angle: float,
     min_confidence: float = 0.5,
     min_length: float | None = None,
-    reason_to_reject: Callable[[np.ndarray, float, CoreVolume], str | None] | None = None,
+    reason_to_reject: Callable[[np.ndarray, float], str | None] | None = None,
 ) -> tuple[DislocationNetwork, Quality | None]:
     """Trace the lines of a volume, and keep those that are long and probable.
 
@@ -71,8 +71,8 @@ def lines_from_cores(
         Shortest line as seen in the image, in the units of `geometry`; by default 6 px. A
         small loop of a smaller circumference is only counted, as too small to tell.
     reason_to_reject : callable, optional
-        Is given the voxels of each line, the fraction that both halves of the electrons show, and
-        the volume. It says why that is no line, or returns None.
+        Is given the voxels of each line, and the fraction that both halves of the electrons show.
+        It says why that is no line, or returns None.
 
     Returns
     -------
@@ -105,7 +105,7 @@ def lines_from_cores(
             tally["too short"] += size
         elif is_faint or line.presence.mean() < min_confidence:
             tally["low confidence"] += size
-        elif reason_to_reject and (reason := reason_to_reject(line.voxels, fraction, cores)):
+        elif reason_to_reject and (reason := reason_to_reject(line.voxels, fraction)):
             tally[reason] += size
         else:
             tally[CONFIRMED] += fraction * size
@@ -129,7 +129,7 @@ def lines_from_cores(
             reason: (round(count), float(length)) for reason, (count, length) in tally.items()
         },
     )
-    if not lines or cores.faces is None:  # the earlier weights were never calibrated for it
+    if not lines:
         return network, None
     clutter = _clutter_at(joined("voxels"), cores)
     features = quality_features(joined("right"), joined("presence"), clutter)
@@ -167,8 +167,7 @@ def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
         room = ndimage.map_coordinates(from_edge, xy.T[::-1], order=0, mode="nearest")
         free_ends = [end for end in (0, -1) if room[end] > EDGE_PX and not shared[end]]
         section = Section.along(xy, cores, directions)
-        has_faces = cores.faces is not None and not is_closed
-        depth = section.fitted_depth(bins_per_px, shared, free_ends if has_faces else ())
+        depth = section.fitted_depth(bins_per_px, shared, () if is_closed else free_ends)
         voxels = np.column_stack([xy, depth])
         if is_closed:
             voxels[[0, -1]] = (voxels[0] + voxels[-1]) / 2

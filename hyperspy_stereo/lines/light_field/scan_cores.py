@@ -126,7 +126,6 @@ class ScanCores:
     def faces(self, xy: np.ndarray) -> np.ndarray:
         """Return the depths (2, n) of the entrance and the exit face at positions (n, 2)."""
         cores = self.cores
-        assert cores.faces is not None  # only the earliest weights lack them
         nearest = ndimage.distance_transform_edt(
             ~cores.searched, return_distances=False, return_indices=True
         )

@@ -43,15 +43,12 @@ def directions_of(cores: CoreVolume, tan_angle: float) -> np.ndarray:
     g.b > 0. `tan_angle` is that of the disc's rim.
     """
     directions = np.zeros((6, *cores.halves.shape[1:]), np.float32)
-    if cores.orientation is not None:
-        directions[:2] = cores.orientation[DOUBLE_ANGLE]
-        directions[SIGN_GRADIENT] = cores.orientation[SIGNED_DIRECTION]
-    if cores.orientation is not None and len(cores.orientation) > STEEPNESS:
-        flatness = 1 - cores.orientation[STEEPNESS].astype(np.float32).clip(0, MAX_STEEPNESS)
-        directions[:2] /= np.sqrt(flatness)
-        directions[DEPTH_GRADIENT] = (
-            cores.orientation[DIP] / (2 * flatness) * tan_angle / cores.bin_depth
-        )
+    flatness = 1 - cores.orientation[STEEPNESS].astype(np.float32).clip(0, MAX_STEEPNESS)
+    directions[:2] = cores.orientation[DOUBLE_ANGLE] / np.sqrt(flatness)
+    directions[SIGN_GRADIENT] = cores.orientation[SIGNED_DIRECTION]
+    directions[DEPTH_GRADIENT] = (
+        cores.orientation[DIP] / (2 * flatness) * tan_angle / cores.bin_depth
+    )
     return np.ascontiguousarray(directions.transpose(2, 3, 1, 0))
 
 

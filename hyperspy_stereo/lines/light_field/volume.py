@@ -297,7 +297,6 @@ def _binned(
 
 def _mirrored_in_depth(cores: CoreVolume) -> CoreVolume:
     """Return a volume that was read upside down in the frame of the calibration."""
-    assert cores.orientation is not None and cores.faces is not None
     signs = np.array([1, 1, 1, 1, -1, -1, 1], np.float16)[:, None, None, None]
     spots = None if cores.spots is None else cores.spots.copy()
     if spots is not None:

@@ -5,18 +5,24 @@ from __future__ import annotations
 import os
 import weakref
 from collections.abc import Callable, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 
+from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.image.fingerprint import digest_of
+from hyperspy_stereo.legacy.focal_stack import rules
 from hyperspy_stereo.legacy.focal_stack import volume as focal_stack
+from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.legacy.focal_stack.core_net import CoreNet
 from hyperspy_stereo.lines.light_field import volume
 from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.features import Optics
 from hyperspy_stereo.lines.light_field.line_net import LineNet, trained_network
+from hyperspy_stereo.lines.light_field.quality import Quality
+from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
 from hyperspy_stereo.lines.light_field.views import Views
+from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.neural.device import check_3d_convolutions
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 
@@ -53,6 +59,29 @@ def find_cores(
     if isinstance(network, CoreNet):
         return focal_stack.find_cores(views, network, binning, show_progressbar)
     return volume.find_cores(views, network, optics, binning, show_progressbar)
+
+
+def stored_cores(values: dict[str, Any]) -> CoreVolume:
+    """Return the volume whose `CoreVolume.stored` a map has kept."""
+    return CoreVolume(**values) if "faces" in values else FocalStackVolume.of(**values)
+
+
+def trace_lines(
+    cores: CoreVolume,
+    geometry: ViewGeometry,
+    convergence_angle: float,
+    min_confidence: float,
+    min_length: float,
+) -> tuple[DislocationNetwork, Quality | None, dict[str, float]]:
+    """Return what `lines_from_cores` does, and the limits by which a line was kept."""
+    limits = {"min_confidence": min_confidence, "min_length": min_length}
+    trace = partial(
+        lines_from_cores, cores, geometry, convergence_angle, min_confidence, min_length
+    )
+    if not isinstance(cores, FocalStackVolume):
+        return *trace(), limits
+    network, _ = trace(partial(rules.reason_to_reject, cores))  # its quality was never calibrated
+    return network, None, limits | {"min_confirmed_fraction": rules.MIN_CONFIRMED_FRACTION}
 
 
 def remembered(

@@ -120,7 +120,7 @@ def detect_cores(
     cores = find() if scan is None else core_networks.remembered(scan, inputs, find)
     if "calibration" in info:
         cores = replace(cores, calibration_text=json.dumps(info["calibration"]))
-    elif cores.faces is not None:
+    elif isinstance(network, core_networks.LineNet):
         warnings.warn(
             f"The weights {info['name']!r} have no calibration of their own, so that sigma and all "
             "probabilities are those of other weights. In a checkout of the sources, fit it with "
@@ -160,8 +160,9 @@ def detected_map(
     cores, record = detect_cores(views, settings, show_progressbar)
     maps = cores.projections(_in_disc_radii(views), views.axes_manager.signal_shape[::-1])
     result = as_map(views, maps, None, record)
-    stored = {name: value for name, value in vars(cores).items() if value is not None}
-    result.metadata.set_item(CORES, {**stored, "grid": grid_of(result), "format": CORES_FORMAT})
+    result.metadata.set_item(
+        CORES, {**cores.stored, "grid": grid_of(result), "format": CORES_FORMAT}
+    )
     result.set_signal_type("LightFieldMap")
     return result
 
@@ -173,21 +174,17 @@ def traced_network(
 
     Also return what to record: the limits by which a line was kept, and the estimated scores.
     """
-    from hyperspy_stereo.legacy.focal_stack import rules
     from hyperspy_stereo.lines.light_field.findings import findings_of, warnings_for
     from hyperspy_stereo.lines.light_field.quality import causes_of_poor_result
-    from hyperspy_stereo.lines.light_field.reconstruction import MIN_LENGTH_PX, lines_from_cores
+    from hyperspy_stereo.lines.light_field.reconstruction import MIN_LENGTH_PX
+    from hyperspy_stereo.signals.steps import core_networks
 
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
     if min_length is None:
         min_length = MIN_LENGTH_PX * cores.binning * views._image_axes()[0]
-    record: dict[str, Any] = {"min_confidence": min_confidence, "min_length": min_length}
-    reason_to_reject = None
-    if cores.faces is None:  # of the earlier weights
-        reason_to_reject = rules.reason_to_reject
-        record["min_confirmed_fraction"] = rules.MIN_CONFIRMED_FRACTION
-    network, quality = lines_from_cores(
-        cores, views.view_geometry, angle, min_confidence, min_length, reason_to_reject
+    record: dict[str, Any]
+    network, quality, record = core_networks.trace_lines(
+        cores, views.view_geometry, angle, min_confidence, min_length
     )
     network.source_images = _source_images(views, cores, network, angle)
     if cores.regions is not None:
@@ -275,7 +272,7 @@ def _source_images(
 def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float) -> None:
     """Give lines the map of where they were looked for."""
     geometry, unit = network.view_geometry, _thickness_per_px(network, cores, angle)
-    assert cores.regions is not None and cores.faces is not None
+    assert cores.regions is not None
     shape = geometry.scan_shape or geometry.image_shape
     assert shape is not None
     positions = np.argwhere(np.ones(shape, bool))[:, ::-1]

@@ -38,6 +38,7 @@ def volume_with_loops(*loops):
         first_depth=1.5,
         binning=1,
         electrons=2e4,
+        orientation=np.zeros((7, 8, SIDE, SIDE), np.float32),
         plane_spacing=0.5,
         faces=np.multiply.outer([2.0, 4.5], np.ones((SIDE, SIDE))),
         spots=spots,

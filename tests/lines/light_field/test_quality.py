@@ -9,7 +9,9 @@ from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.lines.light_field.quality import Quality, causes_of_poor_result
 
 FACES = np.stack([np.full((4, 4), 10.0), np.full((4, 4), 13.0)])
-GOOD = CoreVolume(np.zeros((8, 4, 4)), np.zeros((2, 2, 4, 4)), 0.0, 1, 3e4, faces=FACES)
+GOOD = CoreVolume(
+    np.zeros((8, 4, 4)), np.zeros((2, 2, 4, 4)), 0.0, 1, 3e4, np.zeros((7, 2, 4, 4)), FACES
+)
 POOR = Quality(recall=0.4, precision=0.6, coverage=0.04)
 
 

@@ -1,12 +1,14 @@
 """Lines from volumes of known tubes."""
 
+from functools import partial
+
 import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.legacy.focal_stack import rules
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
 from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
 from hyperspy_stereo.lines.summary import agreement_of_halves
 
@@ -24,8 +26,10 @@ def tubes(*lines):
 def traced(lines, in_second_half=None, reason_to_reject=None):
     halves = np.stack([tubes(*lines), tubes(*(in_second_half or lines))])
     halves = halves.reshape(2, -1, 4, *SHAPE[1:]).sum(axis=2)
-    cores = CoreVolume(tubes(*lines), halves, 0.0, 1, 1e4)
-    return lines_from_cores(cores, GEOMETRY, 60.0, reason_to_reject=reason_to_reject)[0]
+    settings = {"first_depth": 0.0, "binning": 1, "electrons": 1e4}
+    cores = FocalStackVolume.of(probability=tubes(*lines), halves=halves, **settings)
+    rule = reason_to_reject and partial(reason_to_reject, cores)
+    return lines_from_cores(cores, GEOMETRY, 60.0, reason_to_reject=rule)[0]
 
 
 def straight(start, end):
