@@ -1,6 +1,6 @@
 """Lines refined against their scan: depths, Burgers vectors, what the match tells, and the time.
 
-    python -m benchmarks scans refinement [frozen development controls rounding speed] [--scenes N]
+    python -m benchmarks scans refinement [frozen development controls rounding again speed]
     python -m benchmarks scans refinement --recorded FOLDER ...
 
 frozen    Before and after, on a half of the proving ground: `depth`, `right`, `whole` and `nm` of
@@ -10,6 +10,7 @@ frozen    Before and after, on a half of the proving ground: `depth`, `right`, `
           error of the thickness, and then how often values of a stated probability are right.
 controls  How often a warning tells lines that do not belong to a scan.
 rounding  How many lines keep their g.b and b when the start is changed by 1e-5 nm.
+again     The points within two sigma after one refinement, and after three that each start anew.
 speed     Seconds on all cores and on one, and peak memory, by the size of the scan.
 
 Recorded scans are those of another program, in the format of the proving ground.
@@ -199,6 +200,28 @@ def rounding(paths: list[Path]) -> None:
     print(f"{n_same} of {n_lines} lines keep g.b and b; none moves over {max(moves):.2f} nm")
 
 
+def again(paths: list[Path]) -> None:
+    """Print how well sigma holds after one and after three fits, none of which is skipped."""
+    rows = []
+    for path in paths:
+        signal, truth = load_scan(path)
+        try:
+            lines, row = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"]), []
+            signal.calibrate_crystal(crystal_name(truth), truth["g_hkl"])
+        except ValueError:
+            continue
+        for _ in range(3):
+            # Lines that a fit has just returned would come back as they are.
+            lines = signal.refine(lines.replaced(points=lines.points + ROUNDING_NM))
+            row.append([line_scores(lines, truth)["2sig"], np.median(lines.sigma)])
+        rows.append(row)
+    (first, first_sigma), _, (third, third_sigma) = np.nanmean(rows, axis=0)
+    print(
+        f"{len(rows)} scans: within two sigma {first:.2f} after one refinement and {third:.2f} "
+        f"after three; median sigma {first_sigma:.1f} and {third_sigma:.1f} nm"
+    )
+
+
 def controls(paths: list[Path]) -> None:
     """Print how often lines that do not belong to a scan are told, and what they explain."""
     for name, defocus_sign in (("lines from elsewhere", 1), ("mirrored depths", -1)):
@@ -269,6 +292,8 @@ def main() -> None:
             speed(options.sides)
         elif subject == "controls":
             controls(scan_paths("frozen", options.folder, options.scenes))
+        elif subject == "again":
+            again(scan_paths("frozen", options.folder, options.scenes))
         elif subject == "rounding":
             rounding(scan_paths("frozen", options.folder, options.scenes))
         else:
