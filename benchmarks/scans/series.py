@@ -14,6 +14,7 @@ Without --hints, nothing is told of g and the zone axes.
 from __future__ import annotations
 
 import argparse
+import json
 import time
 import warnings
 from concurrent.futures import ProcessPoolExecutor
@@ -21,11 +22,11 @@ from dataclasses import replace
 from multiprocessing import get_context
 from pathlib import Path
 
-import dask.array as da
+import hyperspy.api as hs
 import numpy as np
 import pandas as pd
 
-from benchmarks.scans.proving_ground import FOLDER, as_signal, load_scan, save_scan
+from benchmarks.scans.proving_ground import FOLDER, load_scan
 from benchmarks.scans.refinement import crystal_name
 from benchmarks.scans.series_ground import ROUTES, series_paths, simulated_series
 from benchmarks.scans.series_scores import (
@@ -35,8 +36,10 @@ from benchmarks.scans.series_scores import (
     true_density,
     vector_verdicts,
 )
+from benchmarks.scans.speed import bytes_read
 from benchmarks.sizes import peak_gigabytes
-from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo import DislocationNetwork, load, reconstruct_series
+from hyperspy_stereo.simulation.files import write_mib
 
 PROBABILITY_BINS = (0.0, 0.25, 0.5, 0.75, 0.9, 1.0)
 SPEED_SEED, SPEED_SIDE = 84_300, 256
@@ -81,22 +84,18 @@ def accuracy(areas: list[list[Path]], with_hints: bool) -> None:
 
 
 def _timed(paths: list[Path], small: list[Path], as_series: bool) -> tuple[float, float, float]:
-    """Return seconds, how often each pattern was read, and GB; run in a process of its own."""
-    warnings.simplefilter("ignore")
+    """Return seconds, how often the files were read, and GB; run in a process of its own."""
+    _be_quiet()
     reconstructed(small, False)  # compiles the code
-    n_read, scans = [], []
-
-    def counted(block: np.ndarray) -> np.ndarray:
-        n_read.append(block.size)
-        return np.array(block)
-
-    for path in paths:
-        truth = load_scan(path)[1]
-        counts = np.load(path.with_suffix(".npy"), mmap_mode="r")
-        lazy = da.from_array(counts, (32, 32, -1, -1), name=False).map_blocks(
-            counted, meta=counts[:0]
-        )
-        scans.append(as_signal(lazy, truth).as_lazy())
+    truth, scans = json.loads(paths[0].read_text(encoding="utf-8")), []
+    files = [path.with_suffix(".mib") for path in paths]
+    for file in files:
+        scan = load(file, lazy=True, navigation_shape=(SPEED_SIDE, SPEED_SIDE))
+        for axis in scan.axes_manager.navigation_axes:
+            axis.scale, axis.units = truth["step_nm"], "nm"
+        scan.metadata.set_item("Acquisition_instrument.TEM.beam_energy", truth["setup"]["kv"])
+        scans.append(scan)
+    before = bytes_read()
     known, start = (truth["alpha_mrad"], truth["defocus_sign"]), time.perf_counter()
     if as_series:
         reconstruct_series(scans, crystal_name(truth), *known, show_progressbar=False)
@@ -105,7 +104,11 @@ def _timed(paths: list[Path], small: list[Path], as_series: bool) -> tuple[float
             lines = scan.reconstruct(*known, show_progressbar=False)
             scan.calibrate_crystal(crystal_name(truth)).refine(lines, show_progressbar=False)
     seconds = time.perf_counter() - start
-    return seconds, sum(n_read) / sum(scan.data.size for scan in scans), peak_gigabytes()
+    return (
+        seconds,
+        (bytes_read() - before) / sum(file.stat().st_size for file in files),
+        peak_gigabytes(),
+    )
 
 
 def speed(folder: Path) -> None:
@@ -113,33 +116,42 @@ def speed(folder: Path) -> None:
     kind, route = ROUTES["two_zones"]
     kind = replace(kind, crystals=("Ni",), density=(1e-4, 1e-4))
     paths = [folder / "large-series" / f"area_{letter}.json" for letter in "abc"]
-    if not all(path.exists() for path in paths):
+    if not all(path.with_suffix(".mib").exists() for path in paths):
+        paths[0].parent.mkdir(parents=True, exist_ok=True)
         scans = simulated_series(SPEED_SEED, kind, route, False, (SPEED_SIDE, SPEED_SIDE))
         for path, (counts, truth) in zip(paths, scans, strict=True):
-            save_scan(path, counts, truth)
-            np.save(path.with_suffix(".npy"), counts.astype(np.uint16))
+            path.write_text(json.dumps(truth), encoding="utf-8")
+            write_mib(
+                path.with_suffix(".mib"),
+                counts.astype(np.uint16),
+                counts.shape[:2],
+                counter_depth=12,
+            )
     small, results = series_paths("development", folder, 5)[-1], []
     for as_series in (False, True):
         with ProcessPoolExecutor(1, get_context("spawn")) as pool:
             results.append(pool.submit(_timed, paths, small, as_series).result())
-    (alone, _, _), (seconds, n_reads, gigabytes) = results
+    (alone, _, alone_gigabytes), (seconds, n_reads, gigabytes) = results
     print(
         f"three lazy scans of {SPEED_SIDE} x {SPEED_SIDE}: {seconds / alone:.2f} times the time of "
-        f"their single refinements, each read {n_reads:.2f} times, {gigabytes:.1f} GB"
+        f"their single refinements, each read {n_reads:.2f} times, {gigabytes:.1f} GB "
+        f"against {alone_gigabytes:.1f}"
     )
 
 
-def main() -> None:
-    import hyperspy.api as hs
+def _be_quiet() -> None:
+    hs.preferences.General.show_progressbar = False
+    warnings.simplefilter("ignore")
 
+
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("subjects", nargs="*", default=["frozen"])
     parser.add_argument("--areas", type=int, help="take only the first areas of a half")
     parser.add_argument("--hints", action="store_true", help="tell g and the zone axes")
     parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
     options = parser.parse_args()
-    hs.preferences.General.show_progressbar = False
-    warnings.simplefilter("ignore")
+    _be_quiet()
     for subject in options.subjects:
         if subject == "speed":
             speed(options.folder)

@@ -518,7 +518,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         A column for each g says "visible", "faint", "residual" (seen, but g·b = 0), "invisible" or
         "not in view". `g·b` follows from the line's vector; without one, it is what the contrast of
         that scan alone gives. `probability` is that of the likeliest vector, which is named in
-        `burgers` if it is probable enough; else `candidates` lists the likeliest.
+        `burgers` if it is probable enough and contradicts no junction; else `candidates` lists the
+        likeliest.
         """
         from hyperspy_stereo.crystallography import contrast_table
 

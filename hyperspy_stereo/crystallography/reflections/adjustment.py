@@ -58,7 +58,7 @@ def adjust_poses(
 def _normal_equations(
     views: list[Copies], centre: np.ndarray, unit: float
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Return the matrix and the right side for the six unknowns of each view; shifts are in `unit`."""
+    """Return matrix and right side for the six unknowns of each view, with shifts in a `unit`."""
     normal, gradient = np.zeros((len(views), 6, len(views), 6)), np.zeros((len(views), 6))
     for one, other in permutations(range(len(views)), 2):
         lines, others = views[one], views[other]

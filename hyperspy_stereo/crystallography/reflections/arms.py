@@ -18,6 +18,7 @@ CONTACT_RADIUS, CONTACT_DEPTH, MAX_GAP = 2.2, 3.5, 3.0
 CROSSING_RADIUS, CROSSING_DEPTH = 0.7, 1.5
 MIN_CROSSING_DEG = 25.0  # below it, lines run side by side
 MIN_ARM_LENGTH = 2.8  # nodes that are nearer along a line are one
+MAX_NODE_LENGTH = 8.0  # of a stretch from a node back to it, which is a part of that node
 
 
 @dataclass(frozen=True, eq=False)
@@ -91,6 +92,12 @@ def cut_into_arms(lines: Copies, changes: Sequence[int] = ()) -> Arms:
                 nodes.merge(cut, stop)
         arms += list(pairwise(cuts))
 
+    def is_within_node(first: int, last: int) -> bool:
+        is_open = not np.array_equal(lines.points[first], lines.points[last])
+        is_short = arc[last] - arc[first] < MAX_NODE_LENGTH
+        return bool(is_open and is_short and nodes.connected(first, last))
+
+    arms = [arm for arm in arms if not is_within_node(*arm)] or arms
     parts = [lines[first : last + 1] for first, last in arms]
     named = [[nodes[first], nodes[last]] for first, last in arms]
     origins = lines.line_index[[first for first, _ in arms]]

@@ -15,18 +15,21 @@ from hyperspy_stereo.crystallography.reflections.matching import (
 from hyperspy_stereo.geometry.polyline import runs
 
 # Lengths are in lateral tolerances.
-MIN_NEW_LENGTH = 3.0  # of a stretch that branches off a known line
+MIN_BRANCH = 3.0  # of a stretch that branches off a known line
 END_LENGTH = 2.0  # from the end of a known line, within which a stretch continues it
 MAX_BEND_DEG = 60.0  # between a line and a stretch that continues it
 BLEND_LENGTH = 5.0  # over which a stretch is bent to where it leaves a known line
 UNCONFIRMED_MERIT = 0.4  # of a point that no other reflection shows
 
 
-def merge_lines(views: Sequence[Copies], keeps_order: bool) -> Copies:
+def merge_lines(
+    views: Sequence[Copies], keeps_order: bool, min_branch: float = MIN_BRANCH
+) -> Copies:
     """Return the lines of all views, each once, at the depths that the views give each other.
 
     The best copy of a line is taken, and continued by what others have more of it. If the result
     `keeps_order`, the first copy is taken, so that the first view's lines keep their numbers.
+    Branches shorter than `min_branch` lateral tolerances are left out.
     """
     copies = []
     for number, lines in enumerate(views):
@@ -36,7 +39,7 @@ def merge_lines(views: Sequence[Copies], keeps_order: bool) -> Copies:
             merit = merits @ np.where(n_views[line] > 0, 1, UNCONFIRMED_MERIT)
             copies.append((0.0 if keeps_order else -merit, number, moved[line]))
 
-    known = _KnownLines(len(views))
+    known = _KnownLines(len(views), min_branch)
     for _, number, copy in sorted(copies, key=lambda each: each[0]):
         known.add(copy, number)
     return Copies.joined(known.lines)
@@ -45,7 +48,8 @@ def merge_lines(views: Sequence[Copies], keeps_order: bool) -> Copies:
 class _KnownLines:
     """The lines so far, and for each of their points which views have shown it."""
 
-    def __init__(self, n_views: int) -> None:
+    def __init__(self, n_views: int, min_branch: float) -> None:
+        self._min_branch = min_branch
         self.lines: list[Copies] = []
         self._shown_by: list[np.ndarray] = []
         self._views = np.arange(n_views)
@@ -91,7 +95,7 @@ class _KnownLines:
                 return
             stretch = stretch[::-1]
         # Whether it truly meets a known line is not decided here, so that it stops short of it.
-        if len(run) > 1 and copy.steps[run].sum() >= MIN_NEW_LENGTH:
+        if len(run) > 1 and copy.steps[run].sum() >= self._min_branch:
             self._append(stretch[run[0] - first : len(run) + run[0] - first], view)
 
     def _continue(self, number: int, stretch: Copies, view: int) -> bool:

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
 # Weight of the evidence, from a segment that only one reflection can see to one that two can see
 # over this many lateral tolerances. Short lines are often false, or mixtures of two.
 EVIDENCE_WEIGHTS, COMPARED_LENGTH = (0.3, 1.0), 25.0
+MIN_BRANCH = 7.0  # lateral tolerances; no U-Net is asked whether a shorter one is there
 ROTATION_SIGMA_DEG = 3.0  # between two nominal orientations
 ADVICE = (
     "Check that all show the same area, that zone axis, azimuth and tilt of each foil are right to "
@@ -241,7 +242,9 @@ def _warn_of_missing_images(networks: list[DislocationNetwork]) -> None:
 def _joined_network(reflections: list[Reflection]) -> DislocationNetwork:
     """Return the lines of the first network, and then those that only later ones show."""
     lateral = common_lateral(reflections)
-    lines = merge_lines([each.copies(lateral) for each in reflections], keeps_order=True)
+    lines = merge_lines(
+        [each.copies(lateral) for each in reflections], keeps_order=True, min_branch=MIN_BRANCH
+    )
     names = "points", "line_index", "sigma", "confidence"
     return reflections[0].network.replaced(**{name: getattr(lines, name) for name in names})
 

@@ -32,6 +32,7 @@ figcaption, .note { color: #566074; font-size: 0.88rem; overflow-wrap: anywhere 
 table { border-collapse: collapse; font-size: 0.85rem; font-variant-numeric: tabular-nums }
 th, td { padding: 0.15rem 0.6rem; text-align: right; border: 0; border-bottom: 1px solid #e3e6ec }
 th { font-weight: 600 } thead th { border-bottom: 1px solid #1d2433 } .wide { overflow-x: auto }
+.wide .dataframe :is(td, th) { white-space: nowrap }
 .warning { border-left: 3px solid #D55E00; padding-left: 0.8rem }
 """
 PAGE = """<!DOCTYPE html>
