@@ -14,7 +14,7 @@ BUILT = DOCS / "_build" / "html"
 README = DOCS.parent / "README.md"
 NOTEBOOKS = sorted((DOCS.parent / "notebooks").glob("*.ipynb"))
 MAX_PAGES = 22
-MAX_WORDS = 22_000
+MAX_WORDS = 23_000
 MAX_NOTEBOOK_BYTES = 3_000_000
 ELSEWHERE = re.compile(r"^\s*(https?:)?//", re.IGNORECASE)
 # Links that a reader may follow are not loaded.

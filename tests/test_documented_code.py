@@ -5,6 +5,7 @@ import copy
 import doctest
 import re
 import shutil
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -14,6 +15,8 @@ from hyperspy.signals import Signal1D, Signal2D
 from skimage.measure import label
 from tifffile import imwrite
 
+from benchmarks.scans.proving_ground import as_signal
+from benchmarks.scans.series_ground import ROUTES, simulated_series
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets import example_atoms
@@ -62,6 +65,16 @@ def files(written, tmp_path, monkeypatch):
     """A working directory with those files, of its own for each page."""
     shutil.copytree(written, tmp_path, dirs_exist_ok=True)
     monkeypatch.chdir(tmp_path)
+
+
+def write_series():
+    """Three scans of a small area, at 42 mrad."""
+    kind, route = ROUTES["one_zone"]
+    kind = replace(kind, crystals=("Ni",), convergence_angle=(42, 42), density=(1.8e-4, 1.8e-4))
+    for letter, scan in zip(
+        "abc", simulated_series(84_903, kind, route, True, (56, 64)), strict=True
+    ):
+        as_signal(*scan).save(f"nickel_{letter}.hspy")
 
 
 def tilted_images():
@@ -204,6 +217,8 @@ def test_every_block_is_of_a_language_that_is_run():
 def test_python_blocks_run(page, files, names, small):
     import matplotlib.pyplot as plt
 
+    if any("reconstruct_series(" in text for text in blocks(page, "python")):
+        write_series()
     for number, text in enumerate(blocks(page, "python"), 1):
         if text.startswith(">>>"):
             parser, runner = (
