@@ -31,6 +31,7 @@ RIVAL_POWER = 0.5  # of the strongest band in the mean pattern; others above it 
 RIVAL_MARGIN = 1.5  # by which a rival must explain the contrast better than the strongest band
 # Contrast overrules the mean pattern if it varies so much over the disc, and fits so much better.
 CLEAR_MODULATION, CONTRAST_MARGIN = 0.6, 4.0
+MIN_BROAD_RADII = 0.12  # width of the contrast in a disc that is hardly wider than the band
 PATTERN_SIGMA_DEG = 0.3  # usual error of an azimuth from the mean pattern
 
 
@@ -120,7 +121,8 @@ def _is_contrast_elsewhere(bands: list[Band], centres: np.ndarray, variance: np.
     in it may be the line of a weak reflection.
     """
     _, free = _fit_band(centres, variance)
-    if free["modulation"] < CLEAR_MODULATION:
+    # Narrow contrast is that of a band which crosses the right one in a large disc.
+    if free["modulation"] < CLEAR_MODULATION or free["width"] < MIN_BROAD_RADII:
         return False
     along_bands = max(_fit_band(centres, variance, b.azimuth)[1]["significance"] for b in bands)
     return bool(free["significance"] > CONTRAST_MARGIN * along_bands)
