@@ -32,7 +32,7 @@ from .signals.micrograph import Micrograph as Micrograph
 from .signals.mosaic import stitch as stitch
 from .signals.particle_map import ParticleMap as ParticleMap
 from .signals.scan import Diffraction4DStereo as Diffraction4DStereo
-from .signals.scan_series import reconstruct_series as reconstruct_series
+from .signals.series.reconstructing import reconstruct_series as reconstruct_series
 from .signals.stereo_pair import StereoPair as StereoPair
 from .topology.result import TopologyScore as TopologyScore
 from .warning_classes import AlignmentWarning as AlignmentWarning

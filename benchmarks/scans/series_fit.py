@@ -24,7 +24,7 @@ from benchmarks.scans.series_scores import (
 )
 from hyperspy_stereo.crystallography.reflections import whole_network
 from hyperspy_stereo.lines.light_field.calibration import Calibration
-from hyperspy_stereo.signals.steps.series import joining
+from hyperspy_stereo.signals.series import joining
 
 N_ROUNDS = 3  # lines are cut and linked by the very numbers that are fitted to them
 RIDGE, INVERSE_RIDGE = 0.15, 3.0  # of the factors, and of the logistic regressions

@@ -128,11 +128,6 @@ def write_result(result: Result, out: Path, interactive_page: bool = False) -> N
     out.mkdir(parents=True, exist_ok=True)
     for name in (RECEIPT, PAGE, *SCAN_FILES):  # those of an earlier job would pass for this one's
         (out / name).unlink(missing_ok=True)
-    for name in SERIES_FILES:
-        if KINDS[name].is_in(out / name) and KINDS[SERIES_TABLES[-1]].is_in(
-            out / SERIES_TABLES[-1]
-        ):
-            (out / name).unlink()
     for name in NETWORK_FILES:
         result.network.save(out / name)
     if result.scan is not None:

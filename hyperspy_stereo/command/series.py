@@ -50,6 +50,8 @@ def run_series(jobs: Sequence[Job], out: Path) -> None:
     outputs.check_folder(out, inputs, (*outputs.JOB_FILES, *outputs.SERIES_FILES))
     network = _reconstruct(jobs)
     outputs.write_result(outputs.Result(network), out, interactive_page=True)
+    for name in outputs.SERIES_FILES:  # those of an earlier series would pass for this one's
+        (out / name).unlink(missing_ok=True)
     if network.series is not None:
         outputs.save_figure(network.plot_scans(), out / outputs.SCANS_FIGURE)
         tables = network.contrast_table(), network.slip_table(), network.junction_table()
@@ -62,7 +64,7 @@ def run_series(jobs: Sequence[Job], out: Path) -> None:
 
 def _reconstruct(jobs: Sequence[Job]) -> DislocationNetwork:
     from hyperspy_stereo.geometry.pixel_size import METRES
-    from hyperspy_stereo.signals.scan_series import reconstruct_series
+    from hyperspy_stereo.signals.series.reconstructing import reconstruct_series
 
     log, scans, job = WarningLog(), [], jobs[0]
     # They stand in the result and its report. Others' notices mean nothing on a command line.
@@ -85,7 +87,9 @@ def _reconstruct(jobs: Sequence[Job]) -> DislocationNetwork:
         device=job.device,
         weights=job.weights,
     )
-    network.note(warnings=list(dict.fromkeys([*of_loading, *warnings_of(network)])))
+    recorded = warnings_of(network)
+    further = [text for text in of_loading if not any(each.endswith(text) for each in recorded)]
+    network.note(warnings=list(dict.fromkeys([*further, *recorded])))
     if job.thickness is not None:
         network.set_foil_thickness(job.thickness * METRES["nm"] / METRES[network.units])
     return network

@@ -14,7 +14,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
-from hyperspy_stereo.lines.series import is_in_fields
+from hyperspy_stereo.lines.series.record import is_in_fields
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.scan.rectified import inside_scan
 

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.light_field.field_map import FieldMap
-    from hyperspy_stereo.lines.series import Series
+    from hyperspy_stereo.lines.series.record import Series
     from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
@@ -834,7 +834,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         ValueError
             If the lines keep no image, as after reading ``.csv`` or ``.vtp``.
         """
-        from hyperspy_stereo.plotting.annotated.lines import plot_overlay
+        from hyperspy_stereo.plotting.annotated import plot_overlay
 
         return plot_overlay(self, ax, colour, vectors)
 
@@ -855,7 +855,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             If the lines are not those of ``reconstruct_series``, or were read from another format
             than ``.npz``.
         """
-        from hyperspy_stereo.plotting.annotated.scans import plot_scans
+        from hyperspy_stereo.plotting.annotated import plot_scans
 
         return plot_scans(self, lines, figsize)
 

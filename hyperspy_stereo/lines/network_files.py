@@ -26,7 +26,7 @@ from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
 from hyperspy_stereo.lines.light_field.field_map import FieldMap
 from hyperspy_stereo.lines.matches import ViewPoints
-from hyperspy_stereo.lines.series import Series
+from hyperspy_stereo.lines.series.record import Series
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview

@@ -47,6 +47,7 @@ def indifferent_cores(exit_face):
     volume = CoreVolume(
         probability=np.full((40, SIDE, SIDE), 1 / 40, np.float32),
         halves=np.zeros((2, 10, SIDE, SIDE), np.float32),
+        orientation=np.zeros((7, 10, SIDE, SIDE), np.float32),
         first_depth=-97.5 * per_nm,
         binning=1,
         electrons=1e4,

@@ -17,7 +17,7 @@ from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystallography.reflections.planning import plan_reflections
 from hyperspy_stereo.plotting.report.methods import methods_of
-from hyperspy_stereo.signals.steps.series import joining
+from hyperspy_stereo.signals.series import joining
 from hyperspy_stereo.warning_classes import warnings_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.warning_classes.RecordedWarning")
@@ -41,6 +41,7 @@ def reconstructed():
     """Return the network, its scans (the second is lazy), and what was handed to the joining."""
     given, truths = scans(), recorded()[1]
     given[1] = given[1].as_lazy()
+    given[2].metadata.set_item("Stereo.Warnings.load", "Its file was cut short.")
     hints = {"g": [(2, 0, 0), (1, 1, 1), None], "zone_axis": [(0, 1, 1), (0, -1, -1), None]}
     with pytest.MonkeyPatch.context() as patch, warnings.catch_warnings():
         warnings.simplefilter("ignore")
@@ -62,6 +63,7 @@ def test_the_scans_share_the_camera_and_the_indices():
     (network, given, members), truths = reconstructed(), recorded()[1]
     assert truths[0]["is_mirrored"]
     assert all(scan.metadata.Stereo.scan_flip for scan in given)
+    assert "scans[2]: Its file was cut short." in warnings_of(network)
     assert not any("mirrored" in text for text in warnings_of(network))
     for member, truth in zip(members, truths, strict=True):
         tilt = members[0].foil.matrix @ member.foil.matrix.T

@@ -7,7 +7,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal import FoilOrientation, crystal
 from hyperspy_stereo.crystal.one_grain import Option, index_alike
 from hyperspy_stereo.crystal.symmetry import proper_rotations
-from hyperspy_stereo.scan.shared_camera import BandDirections, fit_camera
+from hyperspy_stereo.scan.bands.shared_camera import BandDirections, fit_camera
 
 IRON = crystal("Fe")
 TWIN = Rotation.from_rotvec(np.pi * np.ones(3) / np.sqrt(3)).as_matrix()

@@ -59,10 +59,11 @@ class Copies:
     @classmethod
     def joined(cls, parts: Sequence[Copies]) -> Copies:
         """Return the lines of all parts, numbered anew."""
-        arrays = [np.concatenate([getattr(part, name) for part in parts]) for name in _PER_POINT]
+        arrays = {name: np.concatenate([getattr(p, name) for p in parts]) for name in _PER_POINT}
         starts = np.concatenate([np.diff(part.line_index, prepend=-1) != 0 for part in parts])
-        copies = cls(*arrays, np.cumsum(starts) - 1, parts[0].lateral)  # type: ignore[call-arg, arg-type]  # four arrays
-        vars(copies)["tangents"] = np.concatenate([part.tangents for part in parts])
+        copies = cls(**arrays, line_index=np.cumsum(starts) - 1, lateral=parts[0].lateral)
+        for name in ("tangents", "steps"):  # the parts have them already
+            vars(copies)[name] = np.concatenate([getattr(part, name) for part in parts])
         return copies
 
     def __getitem__(self, chosen: np.ndarray | slice) -> Copies:

@@ -84,9 +84,9 @@ def _decided_fraction(population: np.ndarray, g_dot_b: np.ndarray) -> float:
 
 def _within_reach(
     foil: FoilOrientation, beam_energy: float, max_tilt: float
-) -> tuple[list[tuple[int, ...]], np.ndarray]:
+) -> tuple[list[tuple[int, int, int]], np.ndarray]:
     """Return the strong reflections of other bands, and the least tilt (n, 2) to each, degrees."""
-    strongest_of_row: dict[tuple[int, ...], tuple[float, tuple[int, ...]]] = {}
+    strongest_of_row: dict[tuple[int, ...], tuple[float, tuple[int, int, int]]] = {}
     indices = range(-MAX_INDEX, MAX_INDEX + 1)
     for hkl in product(indices, indices, indices):
         if is_positive(hkl) and is_allowed(foil.crystal, hkl):

@@ -139,7 +139,8 @@ def _decide_nodes(
 ) -> tuple[dict[int, float], list[tuple[int, ...]]]:
     """Return the junctions with their probabilities, and the pairs of ends that are one line."""
     balance = judge.balance(arms, judge.testimonies(arms.lines))
-    junctions, pairs = {}, []
+    junctions = {}
+    pairs: list[tuple[int, ...]] = []
     for node, ends in arms.ends_by_node().items():
         groups, probability = balance.groups[node], 0.0
         if len(ends) > 2:

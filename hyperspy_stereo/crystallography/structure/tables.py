@@ -18,7 +18,7 @@ from hyperspy_stereo.crystallography.structure.shapes import (
 )
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.density import counted_points
-from hyperspy_stereo.lines.series import series_of
+from hyperspy_stereo.lines.series.record import series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -12,7 +12,7 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
 from hyperspy_stereo.crystal.indices import plane_label
-from hyperspy_stereo.lines.series import series_of
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.annotated.lines import MANY_LINES, draw_g, sense_arrows
 from hyperspy_stereo.plotting.network_scene import known_burgers

@@ -72,7 +72,7 @@ def trace_lines(
     convergence_angle: float,
     min_confidence: float,
     min_length: float,
-) -> tuple[DislocationNetwork, Quality | None, dict[str, float]]:
+) -> tuple[DislocationNetwork, Quality | None, dict[str, Any]]:
     """Return what `lines_from_cores` does, and the limits by which a line was kept."""
     limits = {"min_confidence": min_confidence, "min_length": min_length}
     trace = partial(

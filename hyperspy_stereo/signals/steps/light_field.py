@@ -182,7 +182,6 @@ def traced_network(
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
     if min_length is None:
         min_length = MIN_LENGTH_PX * cores.binning * views._image_axes()[0]
-    record: dict[str, Any]
     network, quality, record = core_networks.trace_lines(
         cores, views.view_geometry, angle, min_confidence, min_length
     )

@@ -13,15 +13,20 @@ from hyperspy_stereo.crystal.naming import foil_of_matrix
 from hyperspy_stereo.crystal.one_grain import Option, index_alike
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.scan.bands.shared_camera import (
+    BandDirections,
+    SharedCamera,
+    fit_camera,
+    wrapped,
+)
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.solution import Solution
 from hyperspy_stereo.scan.rotation import UNCERTAIN, UNCERTAIN_ROTATION
-from hyperspy_stereo.scan.shared_camera import BandDirections, SharedCamera, fit_camera, wrapped
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
+from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal import indexing, orienting
-from hyperspy_stereo.signals.steps.series.remarks import Remarks
 from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of, withdraw_warnings
 
 if TYPE_CHECKING:
@@ -134,8 +139,8 @@ def _adopt_camera(
         scan_state.write(scan, scan_rotation=camera.rotation, scan_rotation_sigma=camera.sigma)
         return camera
 
-    own = band.rotation(camera.flip)
-    if abs(wrapped(own - camera.rotation)) > 180 - MAX_MEASURING_ERROR_DEG:
+    own, is_given = band.rotation(camera.flip), band.sigma == GIVEN_SIGMA_DEG
+    if not is_given and abs(wrapped(own - camera.rotation)) > 180 - MAX_MEASURING_ERROR_DEG:
         own = wrapped(own + 180)  # its focus was on the other side of the foil
         if (defocus := scan_state.current_defocus(scan)) is not None:
             scan_state.write_defocus(scan, -defocus)
@@ -149,7 +154,7 @@ def _adopt_camera(
             stacklevel=5,
         )
         camera = camera._replace(rotation=own, sigma=band.sigma)
-    elif error > MAX_KEPT_ERROR_DEG:
+    elif error > MAX_KEPT_ERROR_DEG and not is_given:
         own = camera.rotation
         scan_state.write(scan, scan_rotation_sigma=camera.sigma)
     scan_state.write(scan, scan_rotation=own)

@@ -16,12 +16,12 @@ from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
+from hyperspy_stereo.signals.series import calibrating, joining
+from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.crystal.indexing import checked_hints
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.signals.steps.series import calibrating, joining
-from hyperspy_stereo.signals.steps.series.remarks import Remarks
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.warning_classes import ImageQualityWarning, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
@@ -109,7 +109,8 @@ def reconstruct_series(
                 network = _joined(refined)
     finally:
         for text, category in remarks.messages:
-            warnings.warn(text, category, stacklevel=2)
+            if category is not None:
+                warnings.warn(text, category, stacklevel=2)
     network.note(warnings=[text for text, _ in remarks.messages])
     return network
 
@@ -223,6 +224,8 @@ def _refined(
                 refusals.append((member.number, member.name, str(refusal)))
                 continue
             cores = ScanReading.of(member.scan, lines, False).cores(refining.step_nm(member.scan))
+        for text in warnings_of(lines):
+            remarks.add(text, None, member.name)
         refined.append(joining.RefinedMember(member.name, lines, foil, cores))
     _leave_out(refusals, len(refined), remarks)
     return refined

@@ -30,7 +30,7 @@ from hyperspy_stereo.crystallography.reflections.whole_network import (
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines.orientation_frames import in_views
-from hyperspy_stereo.lines.series import Series, is_in_fields
+from hyperspy_stereo.lines.series.record import Series, is_in_fields
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.light_field.scan_cores import ScanCores

@@ -13,7 +13,8 @@ class Remarks:
     """Holds back this package's warnings, with the names of the scans that they were given for."""
 
     def __init__(self) -> None:
-        self._names: dict[tuple[str, type[Warning]], list[str]] = {}
+        self._names: dict[str, list[str]] = {}
+        self._categories: dict[str, type[Warning]] = {}
 
     @contextmanager
     def of(self, name: str = "") -> Iterator[None]:
@@ -30,19 +31,24 @@ class Remarks:
                 else:
                     warnings.warn_explicit(each.message, each.category, each.filename, each.lineno)
 
-    def add(self, text: str, category: type[Warning], name: str = "") -> None:
-        """Add a warning."""
-        names = self._names.setdefault((" ".join(text.split()), category), [])
-        names += [name] if name and name not in names else []
+    def add(self, text: str, category: type[Warning] | None, name: str = "") -> None:
+        """Add a warning; one without a `category` was given earlier, and is only recorded."""
+        text = " ".join(text.split())
+        names = self._names.setdefault(text, [])
+        if name and name not in names:
+            names.append(name)
+        if category is not None:
+            self._categories[text] = category
 
     def withdraw(self, beginning: str) -> None:
         """Drop the warnings that begin with some words, as the series has settled them."""
-        self._names = {key: v for key, v in self._names.items() if not key[0].startswith(beginning)}
+        for text in [text for text in self._names if text.startswith(beginning)]:
+            del self._names[text]
 
     @property
-    def messages(self) -> list[tuple[str, type[Warning]]]:
+    def messages(self) -> list[tuple[str, type[Warning] | None]]:
         """Text and category of each warning."""
         return [
-            (f"{', '.join(names)}: {text}" if names else text, category)
-            for (text, category), names in self._names.items()
+            (f"{', '.join(names)}: {text}" if names else text, self._categories.get(text))
+            for text, names in self._names.items()
         ]

@@ -1,0 +1,1 @@
+"""The lines of several scans of one area."""

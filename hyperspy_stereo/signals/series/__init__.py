@@ -1,0 +1,1 @@
+"""Several scans of one area: their common calibration, and their one network."""
