@@ -289,30 +289,20 @@ def _from_state(
     network.provenance = record_from_text(meta.get("provenance"))
     if "crystal" in meta:
         network.crystal_frame = CrystalFrame.from_list(meta["crystal"])
-    if "burgers" in arrays and arrays["burgers"].size != network.points.size:
-        warnings.warn(
-            "Points were taken out of the file or added to it: its Burgers vectors are left out.",
-            RecordedWarning,
-            stacklevel=4,
-        )
-    elif "burgers" in arrays:
+
+    def has_values(name: str, per_point: int, subject: str) -> bool:
+        if name in arrays and arrays[name].size != per_point * len(network.points):
+            message = f"Points were taken out of the file or added to it: {subject} left out."
+            warnings.warn(message, RecordedWarning, stacklevel=5)
+            return False
+        return name in arrays
+
+    if has_values("burgers", 3, "its Burgers vectors are"):
         vectors = arrays["burgers"].reshape(-1, 3)
         network.burgers = np.where(vectors.any(axis=1, keepdims=True), vectors, np.nan)
-    if "match_support" in arrays and len(arrays["match_support"]) != len(network.points):
-        warnings.warn(
-            "Points were taken out of the file or added to it: its match is left out.",
-            RecordedWarning,
-            stacklevel=4,
-        )
-    elif "match_support" in arrays:
+    if has_values("match_support", 1, "its match is"):
         network.match = match_from_arrays(arrays)
-    if "series_junctions" in arrays and len(arrays["series_junctions"]) != len(network.points):
-        warnings.warn(
-            "Points were taken out of the file or added to it: what its scans show is left out.",
-            RecordedWarning,
-            stacklevel=4,
-        )
-    elif "series_junctions" in arrays:
+    if has_values("series_junctions", 1, "what its scans show is"):
         network.series = Series.of_arrays(arrays)
     if "source_images" in arrays:
         stored = [name for name in ARRAY_NAMES if f"source_{name}" in arrays]
