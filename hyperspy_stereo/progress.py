@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from typing import Any, TypeVar
@@ -15,13 +15,14 @@ BAR_FORMAT = "{desc:<28}{percentage:3.0f} % |{bar:24}| {elapsed}"
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
 
 _running: ContextVar[Stages | None] = ContextVar("stages", default=None)
+_watcher: ContextVar[Callable[[str, float], None] | None] = ContextVar("watcher", default=None)
 
 
 class Stages:
     """The bar of a job, which names the stage that is running."""
 
     def __init__(self, names: Sequence[str], show: bool) -> None:
-        self._names, self._stage = names, 0
+        self._names, self._stage, self._done = names, 0, 0.0
         # Notebooks show the standard error in red, as if something had failed.
         self._bar = tqdm(
             total=len(names),
@@ -34,12 +35,19 @@ class Stages:
     def begin(self, name: str) -> None:
         """Go on to the stage of a name."""
         self._stage = self._names.index(name)
-        self._bar.n = self._stage
+        self._bar.n = self._done = self._stage
         self._bar.set_description_str(name)
+        self._tell_watcher()
 
     def advance(self, fraction: float) -> None:
         """Show that a fraction of the running stage is done, unless more was shown already."""
-        self._bar.update(max(self._stage + fraction - self._bar.n, 0))
+        self._done = max(self._stage + fraction, self._done)
+        self._bar.update(self._done - self._bar.n)
+        self._tell_watcher()
+
+    def _tell_watcher(self) -> None:
+        if (watch := _watcher.get()) is not None:
+            watch(self._names[self._stage], self._done / len(self._names))
 
 
 @contextmanager
@@ -54,6 +62,16 @@ def stages(names: Sequence[str], result: str, show: bool) -> Iterator[Stages]:
     finally:
         _running.reset(token)
         job._bar.close()
+
+
+@contextmanager
+def watched_by(watch: Callable[[str, float], None]) -> Iterator[None]:
+    """Call a function with the stage and the finished fraction of the jobs that run meanwhile."""
+    token = _watcher.set(watch)
+    try:
+        yield
+    finally:
+        _watcher.reset(token)
 
 
 def counted(items: Sequence[Item], name: str, show: bool) -> Iterator[Item]:

@@ -17,6 +17,7 @@ from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.writing import check_writable, replacing, write_file
 
 if TYPE_CHECKING:
+    import pandas as pd
     from hyperspy.signals import Signal2D
     from matplotlib.figure import Figure
 
@@ -28,16 +29,17 @@ if TYPE_CHECKING:
 
 NETWORK_FILES = ("network.npz", "network.vtp", "network.csv")
 RESULT_FILES = (*NETWORK_FILES, "report.html")
+OVERLAY, LINE_TABLE = "overlay.png", "lines.csv"
 SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png")
 SCANS_FIGURE, SERIES_TABLES = "scans.png", ("contrast.csv", "slip_systems.csv", "junctions.csv")
 SERIES_FILES = (SCANS_FIGURE, *SERIES_TABLES)
 PAGE = "network.html"
 RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
 DEMO_FILES = ("network.png", "views.hspy", "anaglyph.png", "detection.png", "comparison.png")
-JOB_FILES = (RECEIPT, PAGE, *RESULT_FILES, *SCAN_FILES)
+JOB_FILES = (RECEIPT, PAGE, *RESULT_FILES, OVERLAY, LINE_TABLE, *SCAN_FILES)
 KINDS = {
-    **dict.fromkeys((*SCAN_FILES, *DEMO_FILES, SCANS_FIGURE), kinds.DRAWING),
-    **dict.fromkeys(SERIES_TABLES, kinds.SERIES_TABLE),
+    **dict.fromkeys((*SCAN_FILES, *DEMO_FILES, SCANS_FIGURE, OVERLAY), kinds.DRAWING),
+    **dict.fromkeys((LINE_TABLE, *SERIES_TABLES), kinds.RESULT_TABLE),
     **dict.fromkeys(NETWORK_FILES, kinds.LINES),
     **dict.fromkeys(("refocused.hspy", "views.hspy"), kinds.VIEWS),
     "calibration.json": kinds.CALIBRATION,
@@ -124,12 +126,13 @@ def is_among(path: Path, files: Collection[Path]) -> bool:
 
 
 def write_result(result: Result, out: Path, interactive_page: bool = False) -> None:
-    """Write `RESULT_FILES` to the folder `out`, and of a scan the `SCAN_FILES` that it gives."""
+    """Write the `JOB_FILES` that a result gives to the folder `out`, but for the receipt."""
     out.mkdir(parents=True, exist_ok=True)
-    for name in (RECEIPT, PAGE, *SCAN_FILES):  # those of an earlier job would pass for this one's
+    for name in (RECEIPT, PAGE, OVERLAY, *SCAN_FILES):  # an earlier job's would pass for this one's
         (out / name).unlink(missing_ok=True)
     for name in NETWORK_FILES:
         result.network.save(out / name)
+    write_table(result.network.line_table(), out / LINE_TABLE)
     if result.scan is not None:
         write_file(out / "calibration.json", json.dumps(result.calibration(), indent=1) + "\n")
     if result.refocused is not None:
@@ -137,6 +140,8 @@ def write_result(result: Result, out: Path, interactive_page: bool = False) -> N
             result.refocused.save(temporary)
     with _drawing:
         result.network.report(out / "report.html")
+        if result.network.source_images is not None:
+            save_figure(_overlay_figure(result.network), out / OVERLAY)
         if result.refocused is not None:
             save_figure(refocused_figure(result), out / "refocused.png")
         if result.network.match is not None:
@@ -170,11 +175,23 @@ def refocused_figure(result: Result) -> Figure:
     return ax.figure  # type: ignore[return-value]  # it is no subfigure
 
 
+def _overlay_figure(network: DislocationNetwork) -> Any:
+    from hyperspy_stereo.plotting.style import new_figure
+
+    return network.plot_overlay(new_figure(8, 7, layout="constrained").add_subplot()).figure
+
+
 def _match_figure(match: Match) -> Figure:
     from hyperspy_stereo.plotting.report.match import plot_match
     from hyperspy_stereo.plotting.style import new_figure
 
     return plot_match(match, 5, new_figure(6, 6, layout="constrained"))
+
+
+def write_table(table: pd.DataFrame, path: Path) -> None:
+    """Write a table with columns for its units."""
+    text = table.assign(**table.attrs).to_csv(index=False, lineterminator="\n")
+    write_file(path, "\ufeff" + text)  # with the mark, a spreadsheet reads arrows and g·b
 
 
 def save_figure(figure: Any, path: Path) -> None:

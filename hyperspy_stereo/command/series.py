@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from hyperspy_stereo.command import outputs
 from hyperspy_stereo.command.job import Job, load_scan
-from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog, warnings_of
 
 if TYPE_CHECKING:
@@ -56,9 +55,7 @@ def run_series(jobs: Sequence[Job], out: Path) -> None:
         outputs.save_figure(network.plot_scans(), out / outputs.SCANS_FIGURE)
         tables = network.contrast_table(), network.slip_table(), network.junction_table()
         for name, table in zip(outputs.SERIES_TABLES, tables, strict=True):
-            # With the mark, a spreadsheet reads the arrows and the dot of g·b.
-            text = table.assign(**table.attrs).to_csv(index=False, lineterminator="\n")
-            write_file(out / name, "\ufeff" + text)
+            outputs.write_table(table, out / name)
     outputs.print_result(outputs.Result(network))
 
 

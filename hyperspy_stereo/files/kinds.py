@@ -94,10 +94,11 @@ def _is_summary(path: Path) -> bool:
     return all(column in header for column in ("status", "total_length", "median_sigma"))
 
 
-def _is_series_table(path: Path) -> bool:
-    """Recognise the table of a series' contrast, slip systems or junctions by its columns."""
+def _is_result_table(path: Path) -> bool:
+    """Recognise a table of lines, contrast, slip systems or junctions by its columns."""
     header = _head(path).partition("\n")[0]
-    kinds = ("burgers", "candidates"), ("burgers", "density_units"), ("reaction", "balanced")
+    of_series = ("burgers", "candidates"), ("burgers", "density_units"), ("reaction", "balanced")
+    kinds = ("z_min", "direction_error"), *of_series
     return any(all(column in header for column in (*columns, "units")) for columns in kinds)
 
 
@@ -132,5 +133,5 @@ VIEWS = FileKind("saved images", lambda path: not contains_scan(path))
 MERLIN_HEADER = FileKind("the header of a Merlin acquisition", _with_marks("HDR,"))
 CALIBRATION = FileKind("the calibration of a job", _with_marks('"step"', '"disc_centre_px"'))
 RECEIPT = FileKind("the receipt of a job", _with_marks('"job"', '"summary"', '"median_sigma"'))
-SERIES_TABLE = FileKind("a table of a series", _is_series_table)
+RESULT_TABLE = FileKind("a table of a job", _is_result_table)
 SUMMARY = FileKind("the summary of a batch", _is_summary)

@@ -26,6 +26,7 @@ from hyperspy_stereo.geometry.points import (
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
+from hyperspy_stereo.lines.by_hand.labels import set_labels
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
@@ -253,6 +254,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         new.indexed_pattern, new.field_map = self.indexed_pattern, self.field_map
         if np.array_equal(new.line_index, self.line_index):
             new.burgers, new.match, new.series = self.burgers, self.match, self.series
+        else:
+            set_labels(new, [])
         if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:
             new.source_images = self.source_images
         return new
@@ -506,7 +509,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         which is about 1 if it is there; the signed `g_dot_b`; and `loop`, "interstitial" or
         "vacancy" for a closed line whose vector leaves its plane. Where only g·b is known,
         `candidates` lists the vectors with their probabilities, and `next_g` names the reflection
-        that would decide. A notebook shows the most important columns first, with their units.
+        that would decide. Once lines were deleted in the inspector, `label` is the number that
+        figures print, and `line` remains the index. A notebook shows the most important columns
+        first, with their units.
         """
         from hyperspy_stereo.crystallography import line_table
 
@@ -539,8 +544,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def junction_table(self) -> pd.DataFrame:
         """Return a row for each junction, with the `reaction` between its `lines`.
 
-        `x`, `y` and `z` are as the images stand. The shortest arm is taken for the product, and "?"
-        is an unknown vector; a reaction is `balanced` if all are known, and add up.
+        `x`, `y`, `z` and `lines` are those of the figures. The shortest arm is taken for the
+        product, and "?" is an unknown vector; a reaction is `balanced` if all are known, and add
+        up.
         """
         from hyperspy_stereo.crystallography import junction_table
 
@@ -813,7 +819,11 @@ class DislocationNetwork(Calibrated, WithProvenance):
         return plot_network(self, colour=colour, backend=backend, **kwargs)
 
     def plot_overlay(
-        self, ax: Axes | None = None, colour: str = "depth", vectors: bool = True
+        self,
+        ax: Axes | None = None,
+        colour: str = "depth",
+        vectors: bool = True,
+        figsize: tuple[float, float] | None = None,
     ) -> Axes:
         """Draw the numbered lines on their image, with arrows for their sense and for g.
 
@@ -825,9 +835,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
         ax : matplotlib.axes.Axes, optional
             Axes to draw into; by default those of a new figure.
         colour : str
-            "depth", with a colour bar, or one colour such as "orange".
+            "depth"; with known vectors also "burgers", or "character", their angle to the line at
+            each point. Or one colour, such as "orange".
         vectors : bool
-            Whether a label includes the Burgers vector, which holds for the sense of the arrow.
+            Whether a label includes the Burgers vector, or g·b where only that is known. Both hold
+            for the sense of the arrow.
+        figsize : (float, float), optional
+            Width and height of a new figure in inches. Lines and labels follow the font size.
 
         Raises
         ------
@@ -836,7 +850,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_overlay
 
-        return plot_overlay(self, ax, colour, vectors)
+        return plot_overlay(self, ax, colour, vectors, figsize=figsize)
 
     def plot_scans(self, lines: bool = True, figsize: tuple[float, float] | None = None) -> Figure:
         """Show the scans of a series side by side, with the same numbers for a line in each.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -11,10 +12,9 @@ from matplotlib import rcParams
 from numpy.typing import ArrayLike
 from skimage.transform import resize, resize_local_mean
 
-from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.geometry.affine import apply_affine, identity_affine, invert_affine
 from hyperspy_stereo.geometry.views import projection_matrices
+from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.overlay import (
@@ -35,6 +35,7 @@ from hyperspy_stereo.plotting.scene import (
     Scalar,
     Scene,
     axes_and_scale_bar,
+    known_burgers,
     pixels_of,
     rectangle,
     slab,
@@ -299,9 +300,10 @@ def network_scene(
         pictures = face_pictures(network, foil, *views_of(images))
     if numbers is None:
         numbers = network.refocused_image is not None and network.n_lines <= MAX_NUMBERED_LINES
+    tubes = Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers))
     scene = Scene(
         foil=foil,
-        lines=Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers)),
+        lines=replace(tubes, line_labels=tuple(labels_of(network))),
         bars=bars,
         labels=labels,
         pictures=pictures,
@@ -311,16 +313,6 @@ def network_scene(
     )
     scene = with_tomogram(scene, volume, threshold)
     return (with_planes(scene, network.planes()) if planes else scene).coloured_by(colour)
-
-
-def known_burgers(burgers: np.ndarray, frame: CrystalFrame) -> Scalar:
-    """Return the index of each point's Burgers vector but for its sign; -1 where it is unknown."""
-    vectors, inverse = np.unique(np.nan_to_num(burgers), axis=0, return_inverse=True)
-    labels = [frame.vector_label(v if is_positive(v) else -v) if v.any() else "" for v in vectors]
-    names = sorted(set(labels) - {""})
-    numbers = np.array([names.index(label) if label else -1 for label in labels], float)
-    rest = "undecided" if "" in labels else ""
-    return Scalar(numbers[inverse], "Burgers vector", "names", (0.0, 1.0), (*names, rest))
 
 
 def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import matplotlib.pyplot as plt
 import numpy as np
+from matplotlib import rcParams
 from matplotlib.axes import Axes
 from matplotlib.collections import Collection, EllipseCollection, LineCollection
 from matplotlib.colors import to_rgba
@@ -271,7 +272,7 @@ def scale_bar(ax: Axes, shape: tuple[float, ...], pixel_size: float, units: str)
         size_vertical=0.01 * shape[1],
         label_top=True,
         fill_bar=True,
-        fontproperties={"size": 9},
+        fontproperties={"size": 0.9 * rcParams["font.size"]},
     )
     bar.size_bar.get_children()[0].set_linewidth(0)
     # Dark on a light box: visible on any background.

@@ -13,6 +13,8 @@ from numpy.typing import ArrayLike
 from PIL import Image
 from scipy.spatial import ConvexHull
 
+from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.plotting.style import OKABE_ITO
 from hyperspy_stereo.tomography.volume import Volume
 
@@ -189,6 +191,18 @@ class Scalar:
         return rgb_of(self.values, self.cmap, self.limits)
 
 
+def known_burgers(burgers: np.ndarray, frame: CrystalFrame) -> Scalar:
+    """Return the index of each point's Burgers vector but for its sign; -1 where it is unknown."""
+    vectors, inverse = np.unique(np.nan_to_num(burgers), axis=0, return_inverse=True)
+    labels = [
+        f"±{frame.vector_label(v if is_positive(v) else -v)}" if v.any() else "" for v in vectors
+    ]
+    names = sorted(set(labels) - {""})
+    numbers = np.array([names.index(label) if label else -1 for label in labels], float)
+    rest = "undecided" if "" in labels else ""
+    return Scalar(numbers[inverse], "Burgers vector", "names", (0.0, 1.0), (*names, rest))
+
+
 @dataclass(frozen=True)
 class Lines:
     """Polylines drawn as tubes."""
@@ -205,6 +219,8 @@ class Lines:
     sigma: np.ndarray | None = None
     # Whether each line shows its number.
     is_numbered: bool = False
+    # The number that each line shows; by default its index.
+    line_labels: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -385,10 +401,11 @@ class Scene:
         if lines is None or not lines.is_numbered or len(lines.points) == 0:
             return []
         paths = np.split(lines.points, np.flatnonzero(np.diff(lines.line_index)) + 1)
+        labels = lines.line_labels or range(len(paths))
         lift = np.array([0, 0, -NUMBER_LIFT * self.foil.size])
         return [
-            Label(path[path[:, 2].argmin()] + lift, str(number))
-            for number, path in enumerate(paths[:MAX_NUMBERS])
+            Label(path[path[:, 2].argmin()] + lift, str(label))
+            for label, path in zip(labels[:MAX_NUMBERS], paths, strict=False)
         ]
 
     @property

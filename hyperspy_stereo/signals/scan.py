@@ -721,7 +721,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Parameters
         ----------
         lines : DislocationNetwork, optional
-            Lines of this scan, traced or refined. By default those of :meth:`reconstruct`.
+            Lines of this scan, traced or refined, or of a series that it is part of; those stay in
+            the frame of its first scan. By default the lines of :meth:`reconstruct`.
         path : str or Path, optional
             A ``.json`` file that receives each correction; those in it are repeated first.
         foil : FoilOrientation, optional

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from html import escape
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
+import ipywidgets as widgets
 import numpy as np
 from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
@@ -30,6 +31,7 @@ from hyperspy_stereo.widgets.cell_output import (
 )
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.stored_lines import are_same_lines
+from hyperspy_stereo.widgets.view3d import rigid
 
 AnyEditor = TypeVar("AnyEditor", bound="Editor")
 COPY_PAUSE_SECONDS = 0.7  # after the last correction, before the copy is drawn anew
@@ -63,6 +65,7 @@ class Editor(LastingPanel):
         self._edits: list[Edit] = []
         self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
         self._made: list[Step] = []  # the edits that this editor has carried out itself
+        self._undone: list[tuple[Edit, DislocationNetwork]] = []  # each with the lines after it
         self._start = lines
         # Refinements that follow are not stored but repeated, so that they follow the crystal.
         self._corrected_by_hand = lines
@@ -135,7 +138,18 @@ class Editor(LastingPanel):
                 f"cannot be repeated. {self._why_final}"
             )
         self._keep(self._edits[:-1], self._made[-1].by_hand_before)
-        self.lines = self._made.pop().before
+        step = self._made.pop()
+        self._undone.append((step.edit, self.lines))
+        self.lines = step.before
+        self._refresh()
+        return self
+
+    def redo(self: AnyEditor) -> AnyEditor:
+        """Make the correction again that was undone last."""
+        if not self._undone:
+            raise ValueError("There is nothing to redo.")
+        self._go_on(*self._undone[-1])
+        self._undone.pop()
         self._refresh()
         return self
 
@@ -148,12 +162,16 @@ class Editor(LastingPanel):
             lines.note_edit(edit.code)
         elif edit in self._unused:
             self._unused.remove(edit)
-        step = Step(edit, self.lines, self._corrected_by_hand)
-        self._keep([*self._edits, edit], lines if positions else self._corrected_by_hand)
-        self._made.append(step)
-        self.lines = lines
+        self._go_on(edit, lines)
+        self._undone = []
         self._refresh()
         return self
+
+    def _go_on(self, edit: Edit, lines: DislocationNetwork) -> None:
+        step = Step(edit, self.lines, self._corrected_by_hand)
+        self._keep([*self._edits, edit], lines if edit.positions else self._corrected_by_hand)
+        self._made.append(step)
+        self.lines = lines
 
     def _keep(self, edits: list[Edit], by_hand: DislocationNetwork) -> None:
         """Write the corrections first: one that is shown is then never lost."""
@@ -199,7 +217,21 @@ class Editor(LastingPanel):
         else:
             last = f"<code>{escape(self.history[-1])}</code>" if self.history else "as detected"
             doubts = [in_red(each.message) for each in caught if each.category in SHOWN_WARNINGS]
-            self._status.value = "<br>".join([f"{self.lines.n_lines} lines; {last}", *doubts])
+            state = f"{self.lines.n_lines} lines; {last}"
+            if self.lines.match is not None:
+                state += (
+                    f"; the last fit explained {self.lines.match.explained:.0%} of the contrast"
+                )
+            self._status.value = "<br>".join([state, *dict.fromkeys(doubts)])
+
+    def _history_buttons(self, width: int) -> list[widgets.Button]:
+        """Return the buttons for undo and redo; their width is in px."""
+        buttons = []
+        for name, action in (("undo", self.undo), ("redo", self.redo)):
+            buttons.append(widgets.Button(description=name.capitalize(), icon=name))
+            buttons[-1].layout = rigid(width)
+            buttons[-1].on_click(lambda _, action=action: self._try(action))
+        return buttons
 
     def show(self) -> None:
         """Show the editor, and a copy for the saved notebook that follows the corrections."""

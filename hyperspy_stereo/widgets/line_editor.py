@@ -180,13 +180,11 @@ class LineEditor(Editor):
             tooltips=[text for text, _ in TOOLS.values()],
             style={"button_width": "84px"},
         )
-        undo = widgets.Button(description="Undo", icon="undo", layout={"width": "84px"})
-        undo.on_click(lambda _: self._try(self.undo))
         self._status = widgets.HTML(TOOLS["delete"].hint)
         self._tool.observe(self._chosen, "value")
         other = widgets.ToggleButton(description="Right view", layout={"width": "96px"})
         other.observe(lambda change: self._show_view(int(change["new"])), "value")
-        buttons = [undo, other]
+        buttons = [*self._history_buttons(84), other]
         for name, factor in (("Zoom in", 2.0), ("Zoom out", 0.5)):
             buttons.append(widgets.Button(description=name, layout={"width": "84px"}))
             buttons[-1].on_click(lambda _, factor=factor: self._canvas.zoom(factor))

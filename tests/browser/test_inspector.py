@@ -1,10 +1,10 @@
-"""A false join is found and cut by mouse, a line extended and refined, the notebook reopened."""
+"""By mouse, a false join is cut and a junction closed; then a fit, and the notebook reopened."""
 
 import numpy as np
 from headless_chromium import difference, first_coloured, settled
 from served_lab import CELL, printed, run
 
-LAPTOP = (1280, 1100)
+LAPTOP = (1280, 800)
 # The traced lines of the demo scan, spoilt in two ways: two lines that cross at different depths
 # have exchanged their halves, and a third one has lost its last quarter.
 START = """
@@ -12,6 +12,7 @@ import json
 import numpy as np
 from scipy.spatial import cKDTree
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.lines.by_hand.junctions import attached_ends
 s, truth = load_demo_scan()
 traced = s.calibrate_disc().reconstruct(defocus_sign=1, show_progressbar=False)
 s.calibrate_crystal("Ni")
@@ -40,6 +41,10 @@ def on_canvas(pane, position):
     return x, 1 - y
 image, section, in_scan = editor._panel.image, editor._panel.section, traced.points_in_scan[:, :2]
 jumps = [text.get_position()[0] for text in section.ax.texts if "jump" in text.get_text()]
+around = traced.points[second[-1]] - traced.points
+is_free = cKDTree(in_scan[np.ravel([part[[0, -1]] for part in parts])]).query(in_scan)[0] > 7
+is_free[second] = False
+neighbour = np.where(is_free, np.linalg.norm(around, axis=1), np.inf).argmin()
 along, depths = section._curve.get_data()
 print(json.dumps({
     "selected": editor.selected,
@@ -48,6 +53,8 @@ print(json.dumps({
     "joined": on_canvas(image, in_scan[second[j // 2]]),
     "short_end": on_canvas(image, in_scan[parts[3][-1]]),
     "true_end": on_canvas(image, in_scan[third[-1]]),
+    "loose_end": on_canvas(image, in_scan[second[-1]]),
+    "neighbour": on_canvas(image, in_scan[neighbour]),
 }))
 """
 STATE = """
@@ -56,6 +63,7 @@ print(json.dumps({
     "is_unchanged": editor.lines is lines,
     "added": editor.lines.n_lines - lines.n_lines,
     "gained": editor.lines.line_lengths[3] / lines.line_lengths[3],
+    "junctions": len(attached_ends(editor.lines)),
     "is_refined": editor.lines.match is not None,
     "points": editor.lines.points.tolist(),
 }))
@@ -66,6 +74,16 @@ IMAGE, SECTION = (
 )
 SCENE = "window.last_figure?.renderer?.domElement"
 TEXTS = "[...document.querySelectorAll('.widget-html-content')]"
+TABLE = "document.querySelector('.stereo-line-list select')"
+NOTEBOOK = "document.querySelector('.jp-WindowedPanel-outer')"
+WHOLE = f"{TABLE}.closest('.jp-OutputArea-output')"
+
+
+def places_of_panes(page):
+    """Return the boxes of the whole inspector and its panes, from its upper left corner."""
+    panes = f"[{WHOLE}, {IMAGE}, {SECTION}, {SCENE}, {TABLE}].map(e => e.getBoundingClientRect())"
+    boxes = np.array(page.ask(f"{panes}.map(r => [r.left, r.top, r.width, r.height])"))
+    return np.rint(boxes - [*boxes[0, :2], 0, 0]).tolist()
 
 
 def on_screen(page, element, fractions=(0.5, 0.5)):
@@ -90,11 +108,14 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
     first_coloured(page, page.box(SCENE))
     places, before = printed(page, CELLS.index(PLACES)), settled(page, page.box(SCENE))
     assert places["selected"] != 0
+    panes = places_of_panes(page)
     assert page.box(SECTION)[0] > sum(page.box(IMAGE)[::2]) - 1  # side by side on a laptop
+    assert panes[0][3] < page.ask(f"{NOTEBOOK}.clientHeight")
 
     page.click(on_screen(page, IMAGE, places["joined"]))
     wait_for_text(page, "Line 0:")
     assert difference(before, settled(page, page.box(SCENE))) > 0.001
+    page.box(WHOLE)
     page.picture(None, pictures / "inspector_false_join.png")
     (jump,) = printed(page, CELLS.index(PLACES))["jumps"]
     assert printed(page, CELLS.index(STATE))["is_unchanged"]
@@ -115,14 +136,35 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
     assert state["added"] == 1
     assert 1.2 < state["gained"] < 1.5
 
+    press(page, "Join")
+    for name in ("loose_end", "neighbour"):
+        page.click(on_screen(page, IMAGE, places[name]))
+    for button, last_call, n_junctions in (
+        ("", "join", 1),
+        ("Undo", "extend", 0),
+        ("Redo", "join", 1),
+    ):
+        if button:
+            press(page, button)
+        wait_for_text(page, f"editor.{last_call}(")
+        assert printed(page, CELLS.index(STATE))["junctions"] == n_junctions
+        assert places_of_panes(page) == panes
+
     press(page, "Refine")
+    wait_for_text(page, "Fitting the contrast", 400)
+    assert places_of_panes(page) == panes
     wait_for_text(page, "editor.refine()", 400)
     state = printed(page, CELLS.index(STATE))
-    assert state["tools"] == ["cut", "extend", "refine"]
+    assert state["tools"] == ["cut", "extend", "join", "refine"]
+    assert state["junctions"] == 1
+    assert places_of_panes(page) == panes
+    page.click(on_screen(page, f"{TABLE}.options[3]"))
+    assert printed(page, CELLS.index(PLACES))["selected"] == 3
     assert state["is_refined"]
     copy = f"{CELL}[0].model.outputs.get(0).data['text/html']"
-    page.until(f"{copy}.includes('3 corrections')")
+    page.until(f"{copy}.includes('4 corrections')")
     settled(page, page.box(SCENE))
+    page.box(WHOLE)
     page.picture(None, pictures / "inspector_refined.png")
 
     # Without a kernel, the saved notebook shows a picture in place of the widgets.

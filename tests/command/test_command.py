@@ -5,10 +5,11 @@ import json
 import shutil
 
 import numpy as np
+import pandas as pd
 import pytest
 from tifffile import imwrite
 
-from hyperspy_stereo import Diffraction4DStereo, load
+from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, load
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.command.job import Job
 from hyperspy_stereo.command.job_table import read_job_table
@@ -123,7 +124,9 @@ def test_a_scan_gives_what_python_gives_and_its_image_and_calibration(counts, tm
     np.testing.assert_allclose(load(tmp_path / "network.npz").points, lines.points, atol=1e-3)
     image = load(tmp_path / "refocused.hspy", lazy=False)
     np.testing.assert_allclose(image.data, scan.refocus().data, rtol=1e-5)
-    assert (tmp_path / "refocused.png").is_file()
+    assert (tmp_path / "refocused.png").is_file() and (tmp_path / "overlay.png").is_file()
+    saved = DislocationNetwork.load(tmp_path / "network.npz")
+    assert pd.read_csv(tmp_path / "lines.csv").length.sum() == pytest.approx(saved.total_length)
     calibration = json.loads((tmp_path / "calibration.json").read_text())
     found = scan.metadata.Stereo
     assert calibration["scan_rotation_deg"] == pytest.approx(found.scan_rotation)

@@ -14,6 +14,7 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.lines.source_images import SourceImages
 from hyperspy_stereo.plotting import style
+from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_rimmed_lines
 from hyperspy_stereo.plotting.annotated.labels import place_labels
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.signals.steps import first_look
@@ -60,7 +61,7 @@ def test_a_line_outside_the_frame_gets_no_label():
 def test_arrows_show_the_sense_and_g_and_all_but_the_image_is_vector_graphics(tmp_path):
     lines = network(3)
     ax = lines.plot_overlay(colour="orange")
-    for head, line in zip(ax.collections[1].get_paths(), lines.lines, strict=True):
+    for head, line in zip(ax.collections[-1].get_paths(), lines.lines, strict=True):
         assert head.vertices[0] * (1, -1) @ (line[-1] - line[0])[:2] > 0
     with plt.rc_context({"svg.fonttype": "path"}):
         ax.figure.savefig(tmp_path / "lines.svg")
@@ -68,6 +69,35 @@ def test_arrows_show_the_sense_and_g_and_all_but_the_image_is_vector_graphics(tm
     assert text.count("<image") == 1
     assert r"$\mathbf{g}$ = $1\overline{1}1$" in text
     assert r"2: $\frac{1}{2}[1\overline{1}0]$" in text
+
+
+@pytest.mark.parametrize("ground", [0.0, 1.0])
+def test_the_darkest_and_the_brightest_line_show_on_any_ground(ground):
+    figure, ax = plt.subplots(figsize=(1, 1), dpi=200, facecolor=str(ground))
+    ax.set(xlim=(0, 1), ylim=(0, 1), position=(0, 0, 1, 1))
+    ax.set_axis_off()
+    paths = [np.array([[0, y], [1, y]]) for y in (0.25, 0.75)]
+    draw_rimmed_lines(ax, paths, [plt.cm.viridis([value] * 2) for value in (0.0, 1.0)], 1.6)
+    figure.canvas.draw()
+    grey = np.asarray(figure.canvas.buffer_rgba())[:, 100, :3].mean(axis=1) / 255
+    assert all(np.abs(half - ground).max() > 0.7 for half in np.split(grey, 2))
+
+
+def test_lines_are_coloured_by_vector_or_character_in_a_figure_of_a_given_size():
+    lines = network(3)
+    lines.burgers[lines.line_index == 0] = np.nan
+    lines.burgers[lines.line_index == 1] *= -1
+    ax = lines.plot_overlay(colour="burgers", figsize=(9, 7))
+    assert ax.figure.get_size_inches().tolist() == [9, 7]
+    legend = [text.get_text() for text in ax.get_legend().get_texts()]
+    assert legend == [vector_text("±1/2[1-10]"), "vector unsure"]
+
+    colouring, middles = colouring_of(lines, "character"), lines.line_table().character
+    colours = [each[len(each) // 2] for each in lines.split_by_line(colouring.colours)]
+    np.testing.assert_allclose(colours[1:], colouring.scale.to_rgba(middles[1:]), atol=0.1)
+    lines.burgers = None
+    with pytest.raises(ValueError, match="needs Burgers vectors"):
+        lines.plot_overlay(colour="character")
 
 
 def test_indices_of_several_digits_get_one_bar():

@@ -7,6 +7,7 @@ from functools import cache
 import numpy as np
 import pandas as pd
 import pytest
+from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
 from benchmarks.scans.proving_ground import as_signal
@@ -16,6 +17,7 @@ from hyperspy_stereo import DislocationNetwork, ImageQualityWarning, load, recon
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystallography.reflections.planning import plan_reflections
+from hyperspy_stereo.lines.by_hand.corrections import traces_of
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.signals.series import joining
 from hyperspy_stereo.warning_classes import warnings_of
@@ -216,3 +218,27 @@ def test_a_scan_names_its_next_reflections_for_its_refined_lines():
         first.next_reflections(first.reconstruct())
     with pytest.raises(ValueError, match="larger max_tilt"):
         first.next_reflections(max_tilt=0.01)
+
+
+@pytest.mark.parametrize("is_loaded_anew", [False, True])
+def test_its_lines_are_corrected_on_another_scan(is_loaded_anew):
+    network, given, _ = reconstructed()
+    editor = (scans() if is_loaded_anew else given)[2].inspect(network)
+    seen, series = editor._seen, network.series
+    np.testing.assert_allclose(seen.points_in_scan[:, :2], series.positions[:, 2], atol=1e-3)
+    shown = seen.view_geometry.upright(seen.points)[series.visibility[:, 2] > 0.8]
+    errors = shown[:, 2] - editor._evidence.cores.depth_of_nearby_lines(shown[:, :2])
+    assert np.median(np.abs(errors)) < 0.05 * network.foil_thickness
+
+    longest = int(np.bincount(network.line_index).argmax())
+    points = traces_of(seen)[longest].points
+    assert editor.widget is not None
+    edited = editor.cut(points[len(points) // 3]).lines
+    assert cKDTree(network.points).query(edited.points)[0].max() < 1e-6
+    before, after = network.contrast_table(), edited.contrast_table()
+    others = before.index.drop(longest)
+    pd.testing.assert_frame_equal(after.loc[others], before.loc[others])
+    assert (after.burgers.drop(others) == "").all()
+    assert edited.density == pytest.approx(network.density, rel=0.03)
+    with pytest.raises(ValueError, match="fitted to all scans"):
+        editor.refine()

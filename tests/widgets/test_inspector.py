@@ -2,6 +2,7 @@
 
 import json
 import warnings
+from itertools import compress, permutations
 from types import SimpleNamespace
 
 import numpy as np
@@ -10,7 +11,10 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.lines.light_field.corrections import traces_of
+from hyperspy_stereo.lines.by_hand.change import Change, changed_network
+from hyperspy_stereo.lines.by_hand.corrections import extend_line, traces_of
+from hyperspy_stereo.lines.by_hand.drawing import Trace
+from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
 
@@ -49,13 +53,38 @@ def points_of(editor, number):
     return traces_of(editor.lines)[number].points
 
 
+def nearest_end_and_line(lines):
+    """Return the end that is nearest to the inner part of another line, and that point."""
+    traces, pairs = traces_of(lines), []
+    for own, other in permutations(traces, 2):
+        inner = other.points[8:-8]
+        pairs += [(end, point) for end in own.points[[0, -1]] for point in inner]
+    ends = cKDTree(np.vstack([trace.points[[0, -1], :2] for trace in traces]))
+    is_free = ends.query([point[:2] for _, point in pairs])[0] > 7 * lines.view_geometry.scan_step
+    return min(compress(pairs, is_free), key=lambda pair: np.linalg.norm(pair[0] - pair[1]))
+
+
+def free_line(lines):
+    """Return the first line that has no junction."""
+    graph = lines.graph()
+    met = [node for node, kind in graph.nodes(data="kind") if kind == "junction"]
+    taken = {line for *_, numbers in graph.edges(met, data="lines") for line in numbers}
+    return min(set(range(lines.n_lines)) - taken)
+
+
+def closed_junctions(lines):
+    return sum(probability == 1 for _, probability in lines.graph().nodes(data="probability"))
+
+
 def test_looking_changes_nothing(editor, lines):
     record, points = lines.provenance, lines.points.copy()
     assert editor.widget is not None
     panel, images = editor._panel, []
     for depth, row in ((0, 0), (10, 0), (30, 0), (30, 2)):
-        panel.depth.index, panel.row.index = depth, row
+        panel.controls.depth.index, panel.controls.row.index = depth, row
         images.append(np.array(panel.image.ax.images[0].get_array()).tobytes())
+    panel.controls.grey.value = 0.2, 0.7
+    assert panel.image.ax.images[0].get_clim() == (0.2, 0.7)
     editor.select(1).select(None)
     assert len(set(images)) == 4
     assert editor.lines is lines
@@ -81,6 +110,57 @@ def test_a_cut_and_a_join_restore_the_line_and_keep_all_numbers(editor, lines, l
     assert len(editor.lines.metadata.Stereo.joins) == 1
     assert editor.lines.metadata.Stereo.edits == editor.history
     assert editor.cut(at).lines.metadata.Stereo.joins == []
+
+
+def test_an_end_is_put_on_a_line_whichever_is_clicked_first(editor, lines):
+    end, point = nearest_end_and_line(lines)
+    assert closed_junctions(lines) == 0
+    joined = editor.join(end, point).lines
+    assert closed_junctions(joined) == 1 and joined.n_lines == lines.n_lines
+    np.testing.assert_array_equal(editor.undo().join(point, end).lines.points, joined.points)
+
+
+@pytest.mark.parametrize(("gap_px", "depth_nm", "n_junctions"), [(1, 0, 1), (9, 0, 1), (9, 400, 0)])
+def test_an_extension_snaps_onto_a_line_at_its_depth(
+    editor, lines, longest, gap_px, depth_nm, n_junctions
+):
+    trace, step = traces_of(lines)[longest], lines.view_geometry.scan_step
+    point = len(trace) // 2
+    across = np.cross(trace.points[point + 1] - trace.points[point - 1], [0, 0, 1])
+    across *= step / np.linalg.norm(across)
+    crossing = trace.points[point] + np.outer(np.arange(-12, 13), across) + (0, 0, depth_nm)
+    crossing = Trace(crossing, np.full(25, 3.0), np.ones(25))
+    alone, end = lines.keep(lines.line_index == longest), trace.points[point - gap_px]
+    network = changed_network(alone, Change({0: trace[: point + 1 - gap_px], 1: crossing}))
+    change = extend_line(network, editor._evidence.cores, end, trace.points[point, :2] + 0.4)
+    assert closed_junctions(changed_network(network, change)) == n_junctions
+
+
+def test_numbers_stay_when_another_line_is_deleted(editor, lines):
+    last = lines.n_lines - 1
+    after = editor.delete(points_of(editor, 1)[3]).lines
+    table = after.line_table()
+    assert table.line.tolist() == [*range(last)]
+    np.testing.assert_allclose(table.length, lines.line_lengths[table.label])
+    shown = {str(number) for number in range(last + 1) if number != 1}
+    assert {text.get_text() for text in after.plot_overlay().texts} == shown
+    assert editor.widget is not None
+    assert {label.text for label in editor._panel.view.scene.numbers} == shown
+    editor._panel.table.rows.index = last - 1
+    assert labels_of(after)[editor.selected] == last
+    drawn = editor.draw(*traces_of(lines)[1].points[[0, -1], :2]).lines
+    assert labels_of(drawn)[-1] == last + 1
+    assert "label" not in drawn.keep(drawn.line_index != 0).line_table()
+
+
+def test_redo_repeats_what_was_undone_until_something_else_is_done(scan, lines, longest, tmp_path):
+    editor = scan.inspect(lines, tmp_path / "edits.json")
+    points = points_of(editor, longest)
+    corrected, history = editor.cut(points[10]).delete(points[3]).lines, editor.history
+    assert editor.undo().undo().redo().redo().lines is corrected
+    assert scan.inspect(lines, tmp_path / "edits.json").history == editor.history == history
+    with pytest.raises(ValueError, match="nothing to redo"):
+        editor.undo().cut(points[20]).redo()
 
 
 def test_an_extension_finds_the_depths_of_the_part_that_was_removed(editor, longest):
@@ -112,6 +192,12 @@ def test_a_line_drawn_where_there_is_none_warns_and_says_so_in_the_record(editor
     assert any("hardly shows" in message for message in editor.lines.metadata.Stereo.warnings)
 
 
+def test_a_warning_is_shown_once(editor):
+    assert editor.widget is not None
+    editor._try(lambda: [warnings.warn("Too dark.", ImageQualityWarning, 1) for _ in range(2)])
+    assert editor._panel.status.value.count("Too dark.") == 1
+
+
 def test_a_dragged_point_takes_only_its_neighbours_along_and_gets_unsure(editor, longest):
     before = traces_of(editor.lines)[longest]
     at = before.points[25]
@@ -135,7 +221,7 @@ def test_clicks_select_and_correct_and_the_code_repeats_them(editor, scan, lines
     pixel = tuple(lines.points_in_scan[lines.line_index == longest][18, :2] + 0.4)
     panel.tool.value = "select"
     panel._clicked_image(pixel)
-    assert editor.selected == panel.number.value == longest
+    assert editor.selected == panel.table.rows.value == longest
     assert np.isnan(panel.view.scene.scalar.values[lines.line_index == longest]).all()
     panel.tool.value = "cut"
     panel._clicked_image(pixel)
@@ -155,21 +241,60 @@ def test_clicks_select_and_correct_and_the_code_repeats_them(editor, scan, lines
     assert "No line lies within" in panel.status.value
 
 
-def test_the_file_repeats_corrections_and_the_refinement(scan, lines, longest, tmp_path):
-    path, foil = tmp_path / "edits.json", scan.deepcopy().calibrate_crystal("Ni").foil_orientation
-    first = scan.inspect(lines, path, foil)
-    first.cut(points_of(first, longest)[-12]).refine()
+@pytest.fixture(scope="module")
+def refined(scan, lines, longest, tmp_path_factory):
+    """Return an inspector that has cut, closed a junction, deleted and refined; and its inputs."""
+    path = tmp_path_factory.mktemp("inspector") / "edits.json"
+    foil = scan.deepcopy().calibrate_crystal("Ni").foil_orientation
+    editor = scan.inspect(lines, path, foil)
+    editor.cut(points_of(editor, longest)[-12]).join(*nearest_end_and_line(editor.lines))
+    editor.delete(points_of(editor, free_line(editor.lines))[3])
+    assert editor.widget is not None
+    shown = []
+    editor._panel.progress.observe(lambda change: shown.append(change["new"]), "value")
+    editor._panel._refine(SimpleNamespace())
+    return SimpleNamespace(editor=editor, path=path, foil=foil, progress=shown)
+
+
+def test_a_refinement_shows_progress_and_keeps_junction_and_labels(refined, lines):
+    editor = refined.editor
+    assert len(refined.progress) > 3 and refined.progress == sorted(refined.progress)
+    fitted, before = editor.lines, editor.undo().lines
+    assert editor.redo().lines is fitted
+    assert closed_junctions(fitted) == closed_junctions(before) == 1
+    assert labels_of(fitted)[: before.n_lines] == labels_of(before) != [*range(before.n_lines)]
+
+
+@pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
+def test_an_edit_keeps_the_evidence_of_all_other_lines(refined, suffix, tmp_path):
+    editor, columns = refined.editor, ["burgers", "g_dot_b", "support", "candidates"]
+    before = editor.lines.line_table()
+    touched = int(before.dropna(subset="g_dot_b").length.idxmax())
+    points = points_of(editor, touched)
+    edited = editor.cut(points[len(points) // 2]).lines
+    editor.undo()
+    saved = DislocationNetwork.load(edited.save(tmp_path / f"lines{suffix}"))
+    for after in (edited.line_table(), saved.line_table()):
+        others = before.index.drop(touched)
+        assert before.g_dot_b[others].notna().any()
+        assert after.loc[others, columns].equals(before.loc[others, columns])
+        assert after.label[others].equals(before.label[others])
+        changed = after.drop(others)
+        assert (changed.burgers == "").all() and changed[["g_dot_b", "support"]].isna().all(
+            axis=None
+        )
+
+
+def test_the_file_repeats_corrections_and_the_refinement(scan, lines, refined, longest):
+    first, path, foil = refined.editor.select(longest), refined.path, refined.foil
     assert json.loads(path.read_text())["version"] == 3
-    assert first.lines.metadata.Stereo.edits == first.history[:1]
-    assert first.widget is not None
+    assert first.lines.metadata.Stereo.edits == first.history[:-1]
     assert first._panel.proof.value[:4] == b"\x89PNG"
 
     second = scan.inspect(lines, path, foil)
     np.testing.assert_allclose(second.lines.points, first.lines.points, atol=1e-6)
-    assert second.delete(points_of(second, 0)[5]).lines.match is None
-    assert second.undo().lines.match is not None
     with pytest.warns(AlignmentWarning, match="calibrate_crystal"):
-        assert scan.inspect(lines, path).history == first.history[:1]
+        assert scan.inspect(lines, path).history == first.history[:-1]
 
 
 def test_the_file_of_a_pair_is_refused_and_left_alone(scan, lines, tmp_path):

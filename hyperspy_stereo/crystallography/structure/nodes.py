@@ -15,6 +15,7 @@ from hyperspy_stereo.crystallography.structure.junctions import (
     junction_probability,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, runs, tangents
+from hyperspy_stereo.lines.by_hand.junctions import attached_ends
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -71,7 +72,7 @@ def find_skeleton(
     sigma = np.hypot(network.sigma / network.pixel_size, MIN_DEPTH_SIGMA_PX)
     lines = runs(np.arange(len(points)), network.line_index)
     arc = np.concatenate([arc_length(points[line, :2]) for line in lines])
-    exact = _coincident_ends(points, lines)
+    exact = list(dict.fromkeys([*_coincident_ends(points, lines), *attached_ends(network)]))
     if network.series is not None:  # all its scans have decided where lines meet
         return _decided_skeleton(
             network.series.junctions, min_probability, exact, points, lines, arc

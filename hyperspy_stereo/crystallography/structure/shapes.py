@@ -10,6 +10,7 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
+from hyperspy_stereo.lines.by_hand.labels import add_label_column
 from hyperspy_stereo.lines.contrast_match import Match
 
 if TYPE_CHECKING:
@@ -121,6 +122,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     if any(np.isfinite(row["diameter"]) for row in rows):
         columns.append("diameter")
     table = LineTable(rows, columns=columns)
+    add_label_column(table, network)
     table.attrs["units"] = network.units
     return table
 

@@ -6,7 +6,18 @@ from typing import Any
 
 import pandas as pd
 
-LEADING = ("line", "length", "diameter", "burgers", "g_dot_b", "support", "character", "z", "sigma")
+LEADING = (
+    "line",
+    "label",
+    "length",
+    "diameter",
+    "burgers",
+    "g_dot_b",
+    "support",
+    "character",
+    "z",
+    "sigma",
+)
 LENGTHS = ("length", "diameter", "x", "y", "z", "scan_x", "scan_y", "z_min", "z_max", "sigma")
 ANGLES = ("azimuth", "scan_azimuth", "inclination", "direction_error", "plane_error", "character")
 WHOLE_TABLE = {"line", "length", "z_min", "z_max", "inclination", "direction_error", "confidence"}

@@ -17,6 +17,7 @@ from hyperspy_stereo.crystallography.structure.shapes import (
     path_vector,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
+from hyperspy_stereo.lines.by_hand.labels import add_label_column, labels_of
 from hyperspy_stereo.lines.density import counted_points
 from hyperspy_stereo.lines.series.record import series_of
 
@@ -52,7 +53,9 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
         rows.append(row)
     by_scan = [*labels, *(f"g·b {label}" for label in labels)]
     columns = ["line", "length", *by_scan, "burgers", "probability", "candidates"]
-    return _with_units(pd.DataFrame(rows, columns=columns), network)
+    table = pd.DataFrame(rows, columns=columns)
+    add_label_column(table, network)
+    return _with_units(table, network)
 
 
 def _prevailing(values: np.ndarray) -> float:
@@ -117,7 +120,7 @@ def _glide_plane(
 def junction_table(network: DislocationNetwork) -> pd.DataFrame:
     """See `DislocationNetwork.junction_table`."""
     frame, skeleton, rows = _frame_of(network, "junction_table"), find_skeleton(network), []
-    arms_of = skeleton.arms()
+    arms_of, labels = skeleton.arms(), labels_of(network)
     for node, probability in sorted(skeleton.probability.items()):
         paths = [skeleton.segments[number].points[::sense] for number, sense in arms_of[node]]
         # What two lines have zipped into is mostly the shortest arm.
@@ -125,7 +128,7 @@ def junction_table(network: DislocationNetwork) -> pd.DataFrame:
         outwards = np.array([path_vector(network, path) for path in paths])
         terms = [frame.vector_label(0.0 - uvw) or "?" for uvw in outwards[:-1]]
         position = *network.view_geometry.upright(network.points[node, :2]), network.points[node, 2]
-        lines = tuple(int(network.line_index[path[1]]) for path in paths)
+        lines = tuple(labels[network.line_index[path[1]]] for path in paths)
         reaction = f"{' + '.join(terms)} → {frame.vector_label(outwards[-1]) or '?'}"
         is_balanced = bool(np.abs(outwards.sum(axis=0)).max() < 1e-6)
         rows.append((*position, lines, reaction, is_balanced, probability))

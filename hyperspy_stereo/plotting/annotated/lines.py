@@ -10,30 +10,36 @@ from matplotlib import rcParams
 from matplotlib.artist import Artist
 from matplotlib.axes import Axes
 from matplotlib.collections import Collection, PathCollection
-from matplotlib.colors import is_color_like
 from matplotlib.offsetbox import AnchoredOffsetbox, DrawingArea, HPacker, TextArea
 from matplotlib.patches import FancyArrow
 from matplotlib.path import Path
+from matplotlib.patheffects import withStroke
 from matplotlib.transforms import Affine2D, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
+from hyperspy_stereo.lines.by_hand.labels import labels_of
+from hyperspy_stereo.plotting.annotated.colouring import (
+    colouring_of,
+    draw_rimmed_lines,
+    legend_handles,
+)
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.overlay import (
-    depth_bar,
-    lines_by_depth,
     scale_bar,
     show_image,
     show_refocused,
 )
 from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
-from hyperspy_stereo.plotting.style import colour_limits
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 ARROW_HEAD = Path([(0.6, 0), (-0.5, 0.42), (-0.2, 0), (-0.5, -0.42), (0.6, 0)], closed=True)
 ARROW_FRACTION = 0.7  # of the length of a line, at which its arrow stands
-ARROW_SIZE_PT, G_ARROW_PT = 9.0, 24.0
+G_ARROW_PT = 24.0
+LINE_WIDTH = 0.16  # relative to the font size, so that one setting suits a slide or a column
+MAX_LEGEND_COLUMNS = 4
+LEGEND_STYLE: dict[str, Any] = {"frameon": False, "columnspacing": 1.2, "handlelength": 1.4}
 MIN_LOOP_PX = 11.0  # diameter in the image; an arrow would hide a smaller loop
 MANY_LINES = 30  # with more, the labels are smaller
 
@@ -44,35 +50,51 @@ def plot_overlay(
     colour: str,
     vectors: bool,
     image: np.ndarray | None = None,
+    figsize: tuple[float, float] | None = None,
 ) -> Axes:
     """See `DislocationNetwork.plot_overlay`; an `image` of the scan replaces the refocused one."""
-    if colour != "depth" and not is_color_like(colour):
-        raise ValueError(f'colour is "depth", or one such as "orange"; {colour!r} was given.')
-    has_bar = colour == "depth" and network.n_lines > 0
-    ax, paths = _show_image_of(network, ax, 6.9 if has_bar else 6.0, image)
+    if ax is not None and figsize is not None:
+        raise ValueError("figsize is the size of a new figure: give either it or ax.")
+    colouring = colouring_of(network, colour)
+    has_scale = colouring.scale is not None and network.n_lines > 0
+    ax, paths = _show_image_of(network, ax, 6.9 if has_scale else 6.0, image)
+    if figsize is not None:
+        ax.figure.figure.set_size_inches(figsize)
     ax.set_autoscale_on(False)
     corners: list[Artist] = list(ax.artists[-1:])  # the scale bar
 
-    drawn = lines_by_depth(ax, np.vstack([np.zeros((0, 2)), *paths]), network, 1.1)
-    arrows = sense_arrows(ax, paths)
-    if has_bar:
-        drawn.set_clim(*colour_limits(network.points[:, 2]))
-        lines = zip(network.lines, paths, strict=True)
-        depths = [line[_arrow_point(path), 2] for line, path in lines]
-        arrows.set_facecolor(drawn.to_rgba(np.array(depths)))  # type: ignore[arg-type]
-        depth_bar(ax, drawn, network.units)
-    else:
-        drawn.set(array=None, color=None if colour == "depth" else colour)
-        arrows.set_facecolor("none" if colour == "depth" else colour)
+    font_size = rcParams["font.size"]
+    colours = network.split_by_line(colouring.colours)
+    draw_rimmed_lines(ax, paths, colours, LINE_WIDTH * font_size)
+    arrow_colours = [each[_arrow_point(path)] for each, path in zip(colours, paths, strict=True)]
+    arrows = sense_arrows(ax, paths, font_size)
+    arrows.set(facecolor=arrow_colours, path_effects=[withStroke(linewidth=2, foreground="white")])
+    if has_scale:
+        assert colouring.scale is not None
+        ax.figure.colorbar(colouring.scale, ax=ax, shrink=0.85, pad=0.02, **colouring.scale_options)
+    if colouring.legend:
+        _draw_legend(ax, colouring.legend)
 
-    size = rcParams["font.size"] * (0.7 if network.n_lines > MANY_LINES else 0.9)
-    corners += g_arrow(ax, network, rcParams["font.size"])
+    size = font_size * (0.7 if network.n_lines > MANY_LINES else 0.9)
+    corners += g_arrow(ax, network, font_size)
     LineLabels(ax, paths, _line_texts(network, vectors), size, corners)
     return ax
 
 
-def sense_arrows(ax: Axes, paths: Sequence[np.ndarray]) -> Collection:
-    """Draw an arrowhead on each path (n, 2) of an image, pointing from its start to its end."""
+def _draw_legend(ax: Axes, legend: dict[str, str]) -> None:
+    """Draw a legend below the image, where it covers no line."""
+    ax.legend(
+        handles=legend_handles(legend),
+        loc="upper center",
+        bbox_to_anchor=(0.5, 0),
+        ncols=min(len(legend), MAX_LEGEND_COLUMNS),
+        borderaxespad=0.2,
+        **LEGEND_STYLE,
+    )
+
+
+def sense_arrows(ax: Axes, paths: Sequence[np.ndarray], size: float) -> Collection:
+    """Draw an arrowhead of a `size` in pt on each path (n, 2), pointing towards its end."""
     heads, positions = [], []
     for path in paths:
         point = _arrow_point(path)
@@ -81,12 +103,12 @@ def sense_arrows(ax: Axes, paths: Sequence[np.ndarray]) -> Collection:
         positions.append(path[point])
     arrows = PathCollection(
         heads,
-        [0 if loop_diameter(path) < MIN_LOOP_PX else ARROW_SIZE_PT**2 for path in paths],
+        [0 if loop_diameter(path) < MIN_LOOP_PX else size**2 for path in paths],
         offsets=np.reshape(positions, (-1, 2)),
         offset_transform=ax.transData,
         transform=IdentityTransform(),
         edgecolor="0.15",
-        linewidth=0.4,
+        linewidth=0.6,
         zorder=5,
     )
     return ax.add_collection(arrows, autolim=False)
@@ -140,11 +162,15 @@ def _show_image_of(
 
 
 def _line_texts(network: DislocationNetwork, vectors: bool) -> list[str]:
-    """Return the number of each line, and its Burgers vector where that is wanted and known."""
+    """Return the label of each line; with `vectors` also its Burgers vector, or else its g·b."""
+    texts = [str(label) for label in labels_of(network)]
     if not vectors or network.burgers is None or network.crystal_frame is None:
-        return [str(number) for number in range(network.n_lines)]
-    labels = network.line_table()["burgers"]
-    return [
-        f"{number}: {vector_text(label)}" if label else str(number)
-        for number, label in enumerate(labels)
-    ]
+        return texts
+    table = network.line_table()
+    products = table.get("g_dot_b", np.full(len(table), np.nan))
+    for number, (vector, g_dot_b) in enumerate(zip(table["burgers"], products, strict=True)):
+        if vector:
+            texts[number] += f": {vector_text(vector)}"
+        elif np.isfinite(g_dot_b):
+            texts[number] += f": g·b = {g_dot_b:+g}".replace("-", "−")
+    return texts

@@ -6,18 +6,22 @@ from typing import TYPE_CHECKING
 
 import matplotlib.pyplot as plt
 import numpy as np
-from matplotlib import patheffects, rcParams
+from matplotlib import rcParams
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
 from hyperspy_stereo.crystal.indices import plane_label
+from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.lines.series.record import series_of
+from hyperspy_stereo.plotting.annotated.colouring import (
+    colouring_of,
+    draw_rimmed_lines,
+    legend_handles,
+)
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
-from hyperspy_stereo.plotting.annotated.lines import MANY_LINES, draw_g, sense_arrows
-from hyperspy_stereo.plotting.network_scene import known_burgers
+from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, MANY_LINES, draw_g, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, scale_bar, show_grey, stretch
-from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import UNNAMED
 
 if TYPE_CHECKING:
@@ -25,8 +29,7 @@ if TYPE_CHECKING:
 
 PANEL_INCH, LEGEND_INCH, MAX_COLUMNS = 3.7, 0.55, 3
 MIN_VISIBILITY = 0.35  # mean probability of a core, below which a line is dotted
-LINE_PT = 1.1
-OUTLINE = [patheffects.withStroke(linewidth=LINE_PT + 1.0, foreground="black", alpha=0.55)]
+LINE_PT = 1.2
 
 
 def plot_scans(
@@ -51,30 +54,28 @@ def plot_scans(
     figure = figure or plt.figure(layout="constrained")
     figure.set_size_inches(size)
 
-    scalar = known_burgers(network.burgers, network.crystal_frame)
-    legend = dict(scalar.legend)
-    firsts = np.searchsorted(network.line_index, np.arange(network.n_lines))
-    names = [scalar.names[int(value)] if value >= 0 else "" for value in scalar.values[firsts]]
-    colours = [legend[name] if name else "white" for name in names]
+    colouring = colouring_of(network, "burgers")
+    colours = network.split_by_line(colouring.colours)
     for number in range(n_scans):
         _draw_scan(
             figure.add_subplot(n_rows, n_columns, number + 1), network, number, colours, lines
         )
     if lines:
-        keys = {f"±{vector_text(name)}": (legend[name], "-") for name in sorted(set(names) - {""})}
-        keys |= {"vector unsure": ("white", "-"), "not seen in this scan": (UNNAMED, ":")}
-        handles = [
-            Line2D([], [], color=colour, ls=style, path_effects=OUTLINE if style == "-" else [])
-            for colour, style in keys.values()
-        ]
-        per_row = -(-len(keys) // (1 + (len(keys) > 8)))
-        style = {"frameon": False, "columnspacing": 1.2, "handlelength": 1.4, "fontsize": "small"}
-        figure.legend(handles, list(keys), loc="outside lower center", ncols=per_row, **style)
+        handles = legend_handles(colouring.legend)
+        handles.append(Line2D([], [], color=UNNAMED, ls=":", label="not seen in this scan"))
+        per_row = -(-len(handles) // (1 + (len(handles) > 8)))
+        figure.legend(
+            handles=handles,
+            loc="outside lower center",
+            ncols=per_row,
+            fontsize="small",
+            **LEGEND_STYLE,
+        )
     return figure
 
 
 def _draw_scan(
-    ax: Axes, network: DislocationNetwork, number: int, colours: list[str], lines: bool
+    ax: Axes, network: DislocationNetwork, number: int, colours: list[np.ndarray], lines: bool
 ) -> None:
     series = network.series
     assert series is not None and network.crystal_frame is not None
@@ -95,9 +96,9 @@ def _draw_scan(
         for path, visibility, colour in zip(paths, visibilities, colours, strict=True):
             judged = visibility[np.isfinite(visibility)]
             if len(judged) and judged.mean() < MIN_VISIBILITY:
-                ax.plot(*path.T, ":", color=colour, lw=LINE_PT)
+                ax.plot(*path.T, ":", color=colour[0], lw=LINE_PT)
             else:
-                ax.plot(*path.T, color=colour, lw=LINE_PT, path_effects=OUTLINE)
-        sense_arrows(ax, paths).set(facecolor=colours, sizes=[(0.7 * size) ** 2])
-    texts = [str(line) for line in range(network.n_lines)]
+                draw_rimmed_lines(ax, [path], [colour], LINE_PT)
+        sense_arrows(ax, paths, 0.7 * size).set_facecolor([colour[0] for colour in colours])
+    texts = [str(label) for label in labels_of(network)]
     LineLabels(ax, paths, texts, size * (0.65 if network.n_lines > MANY_LINES else 0.8), corners)

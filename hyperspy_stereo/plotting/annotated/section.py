@@ -12,8 +12,11 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
-from hyperspy_stereo.lines.light_field.drawing import Trace
+from hyperspy_stereo.lines.by_hand.corrections import traces_of
+from hyperspy_stereo.lines.by_hand.drawing import Trace
+from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, literal
 
 BEYOND_ENDS_PX = 8  # for which the section goes straight on: the line may continue there
@@ -23,10 +26,9 @@ GAMMA = 0.5  # of the probabilities, so that a faint rival depth is visible
 FACE_MARGIN = 0.15  # of the thickness, shown above and below the foil
 
 
-def draw_section(
-    ax: Axes, cores: ScanCores, traces: Sequence[Trace], number: int, units: str
-) -> Line2D:
-    """Draw the section along the line of a number; return the curve of its depths."""
+def draw_section(ax: Axes, cores: ScanCores, lines: DislocationNetwork, number: int) -> Line2D:
+    """Draw the section along the line of an index; return the curve of its depths."""
+    traces, labels, units = traces_of(lines), labels_of(lines), lines.units
     trace, step = traces[number], cores.voxel_size
     along = arc_length(trace.points[:, :2])
     path = _prolonged(trace, step)
@@ -47,7 +49,7 @@ def draw_section(
     band = depths - 2 * trace.sigma, depths + 2 * trace.sigma
     ax.fill_between(along, *band, color=SELECTED, alpha=0.15, lw=0)
     (curve,) = ax.plot(along, depths, color=SELECTED, lw=1.4)
-    _mark_crossings(ax, traces, number, along, CROSSING_PX * step)
+    _mark_crossings(ax, traces, labels, number, along, CROSSING_PX * step)
     for length in depth_jumps(cores, trace):
         ax.axvline(length, color=OKABE_ITO["vermilion"], lw=1.2, ls=":")
         ax.text(length, 0.98, " jump", transform=ax.get_xaxis_transform(), size=8, va="top")
@@ -55,7 +57,9 @@ def draw_section(
     top, bottom = min(faces.min(), depths.min()), max(faces.max(), depths.max())
     spare = FACE_MARGIN * (bottom - top)
     ax.set(xlim=(lengths[0], lengths[-1]), ylim=(bottom + spare, top - spare), aspect="auto")
-    ax.set_xlabel(f"along line {number} in the image ({literal(units)})", size=9, labelpad=2)
+    ax.set_xlabel(
+        f"along line {labels[number]} in the image ({literal(units)})", size=9, labelpad=2
+    )
     ax.set_ylabel(f"depth z ({literal(units)})", size=9, labelpad=2)
     ax.tick_params(labelsize=8)
     return curve
@@ -89,7 +93,12 @@ def _prolonged(trace: Trace, step: float) -> np.ndarray:
 
 
 def _mark_crossings(
-    ax: Axes, traces: Sequence[Trace], number: int, along: np.ndarray, radius: float
+    ax: Axes,
+    traces: Sequence[Trace],
+    labels: list[int],
+    number: int,
+    along: np.ndarray,
+    radius: float,
 ) -> None:
     """Mark, with their numbers, the other lines where they come nearest in the image."""
     own = cKDTree(traces[number].points[:, :2])
@@ -101,5 +110,5 @@ def _mark_crossings(
                 point = run[distances[run].argmin()]
                 position = along[nearest[point]], trace.points[point, 2]
                 ax.plot(*position, "o", mfc=OKABE_ITO["orange"], mec="white", ms=6)
-                text = ax.annotate(str(other), position, (4, 3), textcoords="offset points")
+                text = ax.annotate(str(labels[other]), position, (4, 3), textcoords="offset points")
                 text.set(size=8, path_effects=[withStroke(linewidth=2, foreground="white")])

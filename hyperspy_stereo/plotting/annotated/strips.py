@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 HALF_WIDTH_PX = 7
-MAX_CANDIDATES = 4
+MAX_CANDIDATES = 3
 GREY_QUANTILE = 0.995  # of the measured contrast, which becomes black or white
 
 
@@ -34,7 +34,7 @@ def draw_proof(figure: Figure, network: DislocationNetwork, number: int) -> None
     rows = [half[power[half].argmax()] for half in halves]
 
     grid = figure.add_gridspec(3, 3, width_ratios=(3, 3, 2), wspace=0.04, hspace=0.06)
-    grid.update(left=0.085, right=0.985, top=0.87, bottom=0.03)
+    grid.update(left=0.09, right=0.985, top=0.84, bottom=0.02)
     for column, row in enumerate(rows):
         strips = {"measured": measured[row], "simulated": simulated[row]}
         strips["difference"] = measured[row] - simulated[row]
@@ -48,7 +48,7 @@ def draw_proof(figure: Figure, network: DislocationNetwork, number: int) -> None
                 ax.set_ylabel(name, size=9, rotation=0, ha="right", va="center")
             if position == 0:
                 angle = f"{round(match.angles[row])}".replace("-", "−")
-                ax.set_title(f"line {number}, {angle} mrad from the middle of the band", size=9)
+                ax.set_title(f"{angle} mrad from the middle of the band", size=9)
     _draw_candidates(figure.add_subplot(grid[:, 2]), network, points)
 
 

@@ -11,9 +11,10 @@ def plane_text(label: str) -> str:
 
 
 def vector_text(label: str) -> str:
-    """Return a label such as 1/2[1-10] as matplotlib's mathtext."""
+    """Return a label such as 1/2[1-10] or ±[100] as matplotlib's mathtext."""
     factor, _, indices = label.rstrip("]").partition("[")
     factor = re.sub(r"(\d+)/(\d+)", r"\\frac{\1}{\2}", factor)
+    factor = factor.replace("±", r"{\pm}")
     return f"${factor}[{_with_bars(indices)}]$"
 
 

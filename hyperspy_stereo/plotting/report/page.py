@@ -23,6 +23,12 @@ from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.summaries import html_table
 
 MAX_ROWS = 500
+CRYSTAL_COLUMNS = (
+    *("burgers", "g_dot_b", "support", "character", "direction", "plane", "plane_error"),
+    *("loop", "next_g", "candidates"),
+)
+HEADS = {"burgers": "Burgers vector", "g_dot_b": "g·b"}
+UNLISTED_SETTINGS = ("warnings", "edits", "notes", "poses", "fingerprints")
 STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; color: #1d2433; max-width: 52rem; margin: 2rem auto;
   padding: 0 1rem; background: white }
@@ -32,7 +38,7 @@ figcaption, .note { color: #566074; font-size: 0.88rem; overflow-wrap: anywhere 
 table { border-collapse: collapse; font-size: 0.85rem; font-variant-numeric: tabular-nums }
 th, td { padding: 0.15rem 0.6rem; text-align: right; border: 0; border-bottom: 1px solid #e3e6ec }
 th { font-weight: 600 } thead th { border-bottom: 1px solid #1d2433 } .wide { overflow-x: auto }
-.wide .dataframe :is(td, th) { white-space: nowrap }
+.wide .dataframe td { white-space: nowrap } .wide .dataframe :is(td, th) { padding: 0.15rem 0.4rem }
 .warning { border-left: 3px solid #D55E00; padding-left: 0.8rem }
 """
 PAGE = """<!DOCTYPE html>
@@ -63,7 +69,7 @@ def write_report(result: Any, path: str | Path) -> Path:
         "Methods": f"<p>{escape(paragraph)}</p>",
         "What to cite": _numbered(references),
         "Edits": _numbered(edits_and_fits(stereo)),
-        things: _table(result.line_table() if is_network else result.to_dataframe(), result.units),
+        things: _line_tables(result) if is_network else _table(result.to_dataframe(), result.units),
         **(_series_tables(result) if getattr(result, "series", None) else {}),
         "Detected length that was kept or left out": _rejected(result) if is_network else "",
         "All settings": f'<div class="wide">{html_table("", list(_flattened(record)))}</div>',
@@ -76,6 +82,18 @@ def write_report(result: Any, path: str | Path) -> Path:
         sections="\n".join(f"<h2>{name}</h2>\n{html}" for name, html in sections.items() if html),
     )
     return write_file(path, page)
+
+
+def _line_tables(network: Any) -> str:
+    """Return the crystallography of the lines and their geometry, in tables that fit the page."""
+    table = network.line_table()
+    numbers = [name for name in ("line", "label") if name in table]
+    of_crystal = [name for name in CRYSTAL_COLUMNS if name in table]
+    if not of_crystal:
+        return _table(table, network.units)
+    used = [name for name in of_crystal if (table[name].notna() & (table[name] != "")).any()]
+    geometry = _table(table.drop(columns=of_crystal), network.units)
+    return _table(table[[*numbers, "length", *used]], network.units) + geometry
 
 
 def _series_tables(network: Any) -> dict[str, str]:
@@ -131,7 +149,11 @@ def _table(table: Any, units: str) -> str:
     if in_scan:  # as in all figures, and not in the rotated views
         order = dict.fromkeys(in_scan.get(name, name) for name in table)
         table = table.drop(columns=list(in_scan.values())).rename(columns=in_scan)[list(order)]
-    shown = table.head(MAX_ROWS).rename(columns=lambda name: name.replace("_", " "))
+    if "label" in table:  # as in all figures
+        table = table.assign(line=table.label).drop(columns="label").sort_values("line")
+    shown = table.head(MAX_ROWS).rename(
+        columns=lambda name: HEADS.get(name, name.replace("_", " "))
+    )
     html = shown.to_html(index=False, na_rep="", float_format=_number, border=0)
     return f'<p class="note">{escape(note)}</p><div class="wide">{html}</div>'
 
@@ -149,7 +171,7 @@ def _flattened(tree: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, st
     for name, value in tree.items():
         if isinstance(value, dict):
             yield from _flattened(value, f"{prefix}{name}.")
-        elif name not in ("warnings", "edits", "notes") and value not in (None, "", []):
+        elif name not in UNLISTED_SETTINGS and value not in (None, "", []):
             yield prefix + name, _short(value)
 
 

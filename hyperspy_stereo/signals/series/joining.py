@@ -29,6 +29,7 @@ from hyperspy_stereo.crystallography.reflections.whole_network import (
 )
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
 
@@ -129,6 +130,8 @@ def as_network(
             "explained": [scan.match.explained for scan in judge.scans],
             "visible_fraction": visible_fraction(crystal, *(foil.g for foil in foils)),
             "min_probability": MIN_VECTOR_PROBABILITY,
+            "poses": _poses(judge, reflections).ravel(),
+            "fingerprints": [_fingerprint(member.lines) for member in members],
         },
     )
     return network
@@ -167,6 +170,22 @@ def _series(
         junctions=junctions,
         images=tuple(image for image in images if image is not None),
     )
+
+
+def _poses(judge: Judge, reflections: Sequence[Reflection]) -> np.ndarray:
+    """Return the maps (S, 3, 4) from the px of the first scan to those of each."""
+    poses, first_step = [], _step(reflections[0].network)
+    for scan, reflection in zip(judge.scans, reflections, strict=True):
+        pose = scan.pose.inverse.after(judge.scans[0].pose)
+        in_nm = np.column_stack([first_step * pose.rotation, pose.shift])
+        poses.append(in_nm / _step(reflection.network))
+    return np.array(poses)
+
+
+def _fingerprint(lines: DislocationNetwork) -> str:
+    """Return that by which the scan of some lines is recognised."""
+    assert lines.scan_overview is not None  # they have just been found in it
+    return image_fingerprint(lines.scan_overview.dose)
 
 
 def _points_in_foil(scan: RefinedScan) -> np.ndarray:

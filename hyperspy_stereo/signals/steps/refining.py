@@ -17,6 +17,8 @@ from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_a
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.fingerprint import digest_of
+from hyperspy_stereo.lines.by_hand.junctions import close_junctions
+from hyperspy_stereo.lines.by_hand.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
@@ -113,9 +115,11 @@ def refined_network(
     result = refine_lines(views, start, joins, cores, foil, row)
     _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
     _warn_of_other_width(result, foil)
-    _warn_of_doubted_joins(result)
+    _warn_of_doubted_joins(result, labels_of(lines))
 
     network = _in_frame_of(lines, result, defocus + offset, nm_per_px)
+    set_labels(network, with_new_labels(labels_of(lines), network.n_lines))
+    close_junctions(lines, network, result.origins)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
@@ -390,11 +394,11 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
     warnings.warn(message, ImageQualityWarning, stacklevel=4)
 
 
-def _warn_of_doubted_joins(result: Refinement) -> None:
-    if result.doubted_joins:
+def _warn_of_doubted_joins(result: Refinement, labels: list[int]) -> None:
+    if doubted := [str(labels[number]) for number in result.doubted_joins]:
         warnings.warn(
             "The scan contradicts a join that was made by hand, in line "
-            f"{' and '.join(map(str, result.doubted_joins))}: its depth or its g·b jumps there. "
+            f"{' and '.join(doubted)}: its depth or its g·b jumps there. "
             "The join is kept; undo it if the image shows two lines.",
             ImageQualityWarning,
             stacklevel=4,

@@ -81,10 +81,14 @@ class Evidence:
         return self._in_focus[row]
 
 
-def check_lines(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
-    """Refuse what cannot be the lines of a scan of this shape."""
+def check_type(lines: DislocationNetwork) -> None:
+    """Refuse what is no network."""
     if not isinstance(lines, DislocationNetwork):
         raise TypeError(f"lines is a {type(lines).__name__}: give what s.reconstruct() returns.")
+
+
+def check_frame(scan: Diffraction4DStereo, lines: DislocationNetwork) -> None:
+    """Refuse what cannot be the lines of a scan of this shape."""
     if lines.geometry != "tiltless" or lines.scan_shape is None:
         raise ValueError(
             "These lines do not come from a scan: give what s.reconstruct() returns, or correct "

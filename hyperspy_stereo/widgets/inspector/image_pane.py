@@ -8,6 +8,7 @@ import numpy as np
 from matplotlib.artist import Artist
 from matplotlib.backends.backend_agg import RendererAgg
 
+from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
@@ -15,7 +16,8 @@ from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
-WIDTH_INCH = 4.6
+WIDTH_PX = 380  # and the greatest height
+ARROW_SIZE_PT = 9.0
 MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
 LABEL_SIZE_PT = 8.0
 
@@ -24,7 +26,8 @@ class ImagePane(EditorCanvas):
     """An image of a scan with its lines; positions are in pixels of the scan."""
 
     def __init__(self, image: np.ndarray, lines: DislocationNetwork) -> None:
-        super().__init__(image[None], lines.view_geometry.scan_step, lines.units, WIDTH_INCH)
+        inches = WIDTH_PX / 100 * min(image.shape[1] / image.shape[0], 1)
+        super().__init__(image[None], lines.view_geometry.scan_step, lines.units, inches)
         is_coarse = max(image.shape) <= MAX_BICUBIC_PX
         self.ax.images[0].set_interpolation("bicubic" if is_coarse else "bilinear")
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
@@ -41,13 +44,18 @@ class ImagePane(EditorCanvas):
         self.ax.images[0].set_data(stretch(image, REFOCUSED_PERCENTILES))
         self._redraw()
 
+    def set_grey_limits(self, black: float, white: float) -> None:
+        """Choose the levels of the image, from 0 to 1, that become black and white."""
+        self.ax.images[0].set_clim(black, max(white, black + 1e-3))
+        self._redraw()
+
     def show_lines(self, lines: DislocationNetwork) -> None:
         """Show lines with their numbers and their sense."""
         paths = lines.split_by_line(lines.points_in_scan[:, :2])
-        arrows = sense_arrows(self.ax, paths)
+        arrows = sense_arrows(self.ax, paths, ARROW_SIZE_PT)
         arrows.set_facecolor(OKABE_ITO["orange"])
         self._corner = g_arrow(self.ax, lines, 9.0)
-        numbers = [str(number) for number in range(len(paths))]
+        numbers = [str(label) for label in labels_of(lines)]
         obstacles = [self._bar, *self._corner]
         self._labels = LineLabels(self.ax, paths, numbers, LABEL_SIZE_PT, obstacles)
         self._notes.take_over([arrows, *self._corner, *self._labels.parts])

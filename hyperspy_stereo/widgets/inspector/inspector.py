@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.lines.light_field import corrections
+from hyperspy_stereo.lines.by_hand import corrections
+from hyperspy_stereo.lines.by_hand.change import Change, changed_network
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
@@ -22,7 +23,8 @@ from hyperspy_stereo.widgets.cell_output import variable_name
 from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.inspector import origin
-from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_lines
+from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_frame, check_type
+from hyperspy_stereo.widgets.inspector.other_scan import other_scan_of
 from hyperspy_stereo.widgets.inspector.panel import Panel
 
 if TYPE_CHECKING:
@@ -31,8 +33,8 @@ if TYPE_CHECKING:
 
 TOOLS = {
     "cut": Tool("Click where a line is to be split, in the image or in the section.", 1),
-    "join": Tool("Click the two ends that belong together.", 2),
-    "extend": Tool("Click the end of a line, and then where it really ends.", 2),
+    "join": Tool("Click two ends that belong together, or an end and the line that it meets.", 2),
+    "extend": Tool("Click the end of a line, and then where it really ends, maybe on a line.", 2),
     "draw": Tool("Click where a line begins and where it ends: it follows what the scan shows.", 2),
     "delete": Tool("Click a false line.", 1),
     "drag": Tool("Drag the line in the section.", 2),
@@ -45,14 +47,15 @@ class Inspector(Editor):
 
     Made by ``s.inspect(lines)``. Positions are x and y in the scan from its first position, in the
     unit of the lines; a third number, the depth, tells crossing lines apart. All methods return the
-    inspector. A correction removes the Burgers vectors until the lines are refined again.
+    inspector. A line that is cut, joined or dragged loses its Burgers vector until it is refined.
 
     Attributes
     ----------
     lines : DislocationNetwork
-        As corrected so far. Lines keep their numbers; a number that becomes free goes to the last.
+        As corrected so far. Lines keep the numbers that figures print. The index of a deleted
+        line goes to the last one, and ``line_table()`` then lists both, as `label` and `line`.
     selected : int or None
-        The number of the line that all panes show.
+        The index of the line that all panes show.
 
     Examples
     --------
@@ -74,8 +77,12 @@ class Inspector(Editor):
         file = None if path is None else EditFile(path, "scan")
         if lines is None:
             lines = scan.reconstruct(show_progressbar=show_progressbar)
-        check_lines(scan, lines)
-        reading = ScanReading.of(scan, lines, show_progressbar)
+        check_type(lines)
+        other = self._other_scan = other_scan_of(lines, scan, show_progressbar)
+        check_frame(scan, lines if other is None else other.own_lines)
+        reading = ScanReading.of(
+            scan, lines if other is None else other.own_lines, show_progressbar
+        )
         bright_field = origin.bright_field_of(scan)
         if file is None:
             saved = Corrections(lines)
@@ -89,15 +96,27 @@ class Inspector(Editor):
         self._scan, self._foil, self._show_progressbar = scan, foil, show_progressbar
         if start is not lines:  # those of the file may come from other weights
             reading = reading.with_network_of(start)
-        self._evidence = Evidence(reading, start, show_progressbar)
-        origin.check_same_scan(start, bright_field, self._evidence.cores)
+        traced = start if other is None else other.own_lines
+        self._evidence = Evidence(reading, traced, show_progressbar)
+        origin.check_same_scan(traced, bright_field, self._evidence.cores)
+        self._last_seen: tuple[DislocationNetwork, DislocationNetwork] | None = None
         self._panel: Panel | None = None
         self.selected = int(start.line_lengths.argmax()) if start.n_lines else None
         if file is not None:
             self._take_up(file, saved, lines)
 
+    @property
+    def _seen(self) -> DislocationNetwork:
+        """The lines in the frame of the inspected scan, which may be a later one of a series."""
+        if self._last_seen is None or self._last_seen[0] is not self.lines:
+            self._last_seen = self.lines, self._in_this_scan(self.lines)
+        return self._last_seen[1]
+
+    def _in_this_scan(self, lines: DislocationNetwork) -> DislocationNetwork:
+        return lines if self._other_scan is None else self._other_scan.seen(lines)
+
     def select(self, line: int | None) -> Inspector:
-        """Show the line of a number in all panes; None shows none."""
+        """Show the line of an index in all panes; None shows none."""
         if line is not None and line not in range(self.lines.n_lines):
             raise ValueError(
                 f"There are {self.lines.n_lines} lines, numbered from 0; {line!r} was given."
@@ -108,50 +127,61 @@ class Inspector(Editor):
 
     def cut(self, at: ArrayLike) -> Inspector:
         """Split the line at a position; its longer part keeps the number."""
-        return self._corrected("cut", partial(corrections.with_cut, self.lines), at)
+        return self._corrected("cut", partial(corrections.cut_line, self._seen), at)
 
     def join(self, first: ArrayLike, second: ArrayLike) -> Inspector:
-        """Join the two ends at some positions, along the cores between them."""
-        join = partial(corrections.with_join, self.lines, self._evidence.cores)
+        """Join the ends at two positions; or put an end on another line, to close a junction."""
+        join = partial(corrections.join_lines, self._seen, self._evidence.cores)
         return self._corrected("join", join, first, second)
 
     def extend(self, end: ArrayLike, to: ArrayLike) -> Inspector:
-        """Continue a line from its `end` to a position, along the cores and at their depths."""
-        extend = partial(corrections.with_extension, self.lines, self._evidence.cores)
+        """Continue a line from its `end` to a position, along the cores and at their depths.
+
+        If another line passes there at that depth, the end snaps onto it, and they form a junction.
+        """
+        extend = partial(corrections.extend_line, self._seen, self._evidence.cores)
         return self._corrected("extend", extend, end, to)
 
     def draw(self, start: ArrayLike, end: ArrayLike) -> Inspector:
         """Add the line that the scan shows between two positions; warn if its depth is unsure."""
-        deleted = [
-            corrections.traces_of(lines)[corrections.point_at(lines, at)[0]]
-            for lines, at in self._uses_of("delete")
-        ]
-        draw = partial(corrections.with_drawn_line, self.lines, self._evidence.cores)
+        deleted = []
+        for lines, at in self._uses_of("delete"):
+            seen = self._in_this_scan(lines)
+            deleted.append(corrections.traces_of(seen)[corrections.point_at(seen, at)[0]])
+        draw = partial(corrections.draw_line, self._seen, self._evidence.cores)
         return self._corrected("draw", partial(draw, deleted=deleted), start, end)
 
     def delete(self, at: ArrayLike) -> Inspector:
         """Delete the line at a position."""
-        return self._corrected("delete", partial(corrections.without_line, self.lines), at)
+        return self._corrected("delete", partial(corrections.delete_line, self._seen), at)
 
     def drag(self, at: ArrayLike, to: ArrayLike) -> Inspector:
         """Move the point at a position to the depth of another, and its neighbours with it."""
-        drag = partial(corrections.with_dragged_point, self.lines, self._evidence.cores)
+        drag = partial(corrections.drag_point, self._seen, self._evidence.cores)
         return self._corrected("drag", drag, at, to)
 
     def refine(self, show_progressbar: bool | None = None) -> Inspector:
         """Fit the lines to the scan, as ``s.refine(lines)`` does."""
+        if self.lines.series is not None:
+            raise ValueError(
+                "These lines were fitted to all scans of their series. A fit to one scan would "
+                "lose what the others say of them: if you want that, call s.refine(editor.lines)."
+            )
         if self._file is not None:
             self._file.check_unchanged()  # before the fit, which takes long
         show = self._show_progressbar if show_progressbar is None else show_progressbar
         return self._changed("refine", self._scan.refine(self.lines, self._foil, show))
 
     def _corrected(
-        self, tool: str, correct: Callable[..., DislocationNetwork], *positions: ArrayLike
+        self, tool: str, correct: Callable[..., Change], *positions: ArrayLike
     ) -> Inspector:
         """Apply a correction at some positions, and select the line that it has changed."""
         checked = [_checked_position(position) for position in positions]
         log = WarningLog()
-        lines = log.added_to(correct(*checked), "edit")
+        change = correct(*checked)
+        if self._other_scan is not None:
+            change = self._other_scan.in_first_scan(change)
+        lines = log.added_to(changed_network(self.lines, change), "edit")
         self.selected = None if tool == "delete" else _first_changed(self.lines, lines)
         return self._changed(tool, lines, *checked)
 
@@ -172,14 +202,14 @@ class Inspector(Editor):
         """Return the whole image with the lines, beside the section along the selected one."""
         figure = new_figure(9.0, 4.2, dpi=90, layout="constrained")
         image, section = figure.subplots(1, 2)
-        lines, traces = self.lines, corrections.traces_of(self.lines)
+        lines, traces = self._seen, corrections.traces_of(self._seen)
         plot_overlay(lines, image, OKABE_ITO["orange"], True, self._evidence.image(None, None))
         if self.selected is None:
             section.set_axis_off()
         else:
             path = traces[self.selected].points[:, :2] / lines.view_geometry.scan_step
             image.plot(*path.T, color=SELECTED, lw=2)
-            draw_section(section, self._evidence.cores, traces, self.selected, lines.units)
+            draw_section(section, self._evidence.cores, lines, self.selected)
             section.set_box_aspect(0.65)
         return png_of(figure, compress_level=3)
 

@@ -10,14 +10,18 @@ import ipywidgets as widgets
 import numpy as np
 from matplotlib import colormaps
 
-from hyperspy_stereo.lines.light_field.corrections import RADIUS_PX, traces_of
+from hyperspy_stereo.lines.by_hand.corrections import RADIUS_PX, traces_of
+from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, png_of
-from hyperspy_stereo.widgets.canvas import Latest
+from hyperspy_stereo.progress import watched_by
+from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
+from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
+from hyperspy_stereo.widgets.inspector.line_list import LineList
 from hyperspy_stereo.widgets.inspector.section_pane import SectionPane
 from hyperspy_stereo.widgets.view3d import rigid
 
@@ -26,12 +30,18 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
 
 CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete")
-SELECT_HINT = "Click a line, here or in 3D. In the section, drag it to another depth."
-SCENE_SIZE_PX = (440, 320)
-PROOF_SIZE_INCH = (9.0, 1.9)
-N_DEPTH_STEPS = 60
+SELECT_HINT = (
+    "Click a line in the image, the table or 3D. In the section, drag it to another depth."
+)
+# Every pane has a fixed place. Together they fit JupyterLab in a window of 1280 x 800 px.
+WIDTH_PX, STATUS_HEIGHT_PX, PROOF_HEIGHT_PX = 860, 48, 112
+SCENE_SIZE_PX, LIST_SIZE_PX = (244, 224), (224, 250)
 SELECTED_RADIUS_PX = 2.5  # within which a click means the selected line, also at a crossing
 DIGITS = 5  # of a clicked position, so that the code repeats it exactly
+STYLE = """<style>
+.stereo-text .widget-html-content { line-height: 16px; }
+.stereo-pane :is(.jupyter-matplotlib, .jupyter-matplotlib-canvas-div) { margin: 0; }
+</style>"""
 
 
 class Panel:
@@ -39,25 +49,31 @@ class Panel:
 
     def __init__(self, inspector: Inspector) -> None:
         self._inspector, self._evidence = inspector, inspector._evidence
-        lines = inspector.lines
+        lines = inspector._seen
         self._step = lines.view_geometry.scan_step
         self._shown: DislocationNetwork | None = None
         self._clicks: list[np.ndarray] = []
-        self._latest = Latest()
         self.image = ImagePane(self._evidence.image(None, None), lines)
-        self.section = SectionPane(self._evidence.cores, self._step, lines.units)
+        self.controls = ImageControls(self.image, self._evidence, lines.units)
+        self.section = SectionPane(self._evidence.cores, self._step)
         self.view = lines.plot(size=SCENE_SIZE_PX, show=False, numbers=True)
         self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
-        self.proof = widgets.Image(format="png", layout={"max_width": "900px"})
-        self.status = widgets.HTML(SELECT_HINT)
-        self._facts = widgets.HTML()
+        self.table = LineList(LIST_SIZE_PX, inspector.select)
+        self.status = _text(SELECT_HINT, STATUS_HEIGHT_PX)
+        self.proof = widgets.Image(format="png", layout={"margin": "0"})
+        self._facts = _text("", PROOF_HEIGHT_PX)
 
-        left = widgets.VBox([self.image.live(self._clicked_image), *self._image_controls()])
+        image = _fixed([self.image.live(self._clicked_image)], IMAGE_PX, IMAGE_PX)
         section = self.section.live(self._clicked, self._dragged)
-        scene = widgets.Box([self.view.figure], layout=rigid(SCENE_SIZE_PX[0]))
-        panes = widgets.HBox([left, widgets.VBox([section, scene])])
-        panes.layout.flex_flow = "row wrap"  # on a narrow page
-        self.widget = widgets.VBox([self._tool_bar(), self.status, panes, self._facts, self.proof])
+        section = _fixed([section], *self.section.figure.canvas.get_width_height())
+        scene = _fixed([self.view.figure], SCENE_SIZE_PX[0], LIST_SIZE_PX[1])
+        left = widgets.VBox([image, *self.controls.rows], layout=rigid(IMAGE_PX))
+        right = widgets.VBox([section, widgets.HBox([scene, self.table.widget])])
+        right.layout.margin = "0 0 6px 8px"
+        panes = widgets.HBox([left, right], layout={"flex_flow": "row wrap"})  # on a narrow page
+        self._below = _fixed([], WIDTH_PX, PROOF_HEIGHT_PX)
+        style = widgets.HTML(STYLE, layout={"display": "none"})
+        self.widget = widgets.VBox([style, self._tool_bar(), self.status, panes, self._below])
         self.refresh()
 
     def _tool_bar(self) -> widgets.HBox:
@@ -67,75 +83,34 @@ class Panel:
         self.tool = widgets.ToggleButtons(
             options=[(name.capitalize(), name) for name in self._hints],
             tooltips=list(self._hints.values()),
-            style={"button_width": "76px"},
+            style={"button_width": "68px"},
         )
         self.tool.observe(self._chosen, "value")
-        undo = widgets.Button(description="Undo", icon="undo", layout=rigid(84))
-        undo.on_click(lambda _: inspector._try(inspector.undo))
-        refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(84))
+        refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(76))
         refine.tooltip = inspector._tools["refine"].hint
         refine.on_click(self._refine)
-        self.number = widgets.Dropdown(description="Line", layout=rigid(150))
-        self.number.style.description_width = "40px"
-        self.number.observe(self._number_chosen, "value")
-        controls = [self.tool, undo, refine, self.number]
+        self.progress = widgets.FloatProgress(max=1, layout=rigid(150) | {"visibility": "hidden"})
+        controls = [self.tool, *inspector._history_buttons(78), refine, self.progress]
         return widgets.HBox(controls, layout={"flex_flow": "row wrap"})
-
-    def _image_controls(self) -> list[Any]:
-        """Return the sliders; at their left ends, they choose for the user."""
-        cores, units = self._evidence.cores, self._inspector.lines.units
-        depths = np.linspace(cores.depths[0], cores.depths[-1], N_DEPTH_STEPS)
-        self._depths = [None, *depths.tolist()]
-        angles = self._evidence.row_incidence
-        self.depth = widgets.SelectionSlider(
-            options=["each line", *(f"{depth:.3g} {units}" for depth in depths)],
-            description="Focus",
-            tooltip="The depth that is sharp",
-        )
-        self.row = widgets.SelectionSlider(
-            options=["clearest", *(f"{angle:.0f} mrad" for angle in angles)],
-            description="Row",
-            tooltip="The part of the disc, across the Kikuchi band",
-        )
-        for slider in (self.depth, self.row):
-            slider.layout.width, slider.style.description_width = "440px", "44px"
-            slider.observe(lambda _: self._latest.soon(self._show_image), "index")
-        self.has_lines = widgets.Checkbox(True, description="Lines", indent=False, layout=rigid(90))
-        self.has_lines.observe(lambda change: self.image.set_lines_visible(change["new"]), "value")
-        buttons = [self.has_lines]
-        for name, factor in (("Zoom in", 2.0), ("Zoom out", 0.5)):
-            buttons.append(widgets.Button(description=name, layout=rigid(84)))
-            buttons[-1].on_click(lambda _, factor=factor: self.image.zoom(factor))
-        return [self.depth, self.row, widgets.HBox(buttons)]
 
     # Drawing ---------------------------------------------------------------------------------
 
     def refresh(self) -> None:
         """Show the inspector's lines and its selection in all panes."""
-        lines, number = self._inspector.lines, self._inspector.selected
+        lines, number = self._inspector._seen, self._inspector.selected
         if lines is not self._shown:
             self._shown, self._traces = lines, traces_of(lines)
             self.image.show_lines(lines)
-            self._line_names = [
-                (f"{n} (jump)" if len(depth_jumps(self._evidence.cores, trace)) else str(n), n)
-                for n, trace in enumerate(self._traces)
-            ]
-            radius = self.view.scene.lines.radius
-            scene = network_scene(lines, radius=radius, numbers=True)
+            jumps = [depth_jumps(self._evidence.cores, trace) for trace in self._traces]
+            self.table.show(lines, [len(each) > 0 for each in jumps])
+            scene = network_scene(lines, radius=self.view.scene.lines.radius, numbers=True)
             self._tubes = upright(scene, lines.view_geometry).lines
-        self.number.unobserve(self._number_chosen, "value")
-        self.number.options, self.number.value = self._line_names, number
-        self.number.observe(self._number_chosen, "value")
         self._clicks = []
+        self.table.mark(number)
         self.image.mark(number, [])
-        self.section.show(self._traces, number)
+        self.section.show(lines, number)
         self._show_tubes(number)
-        self._facts.value = "" if number is None else _facts_of(lines, number)
         self._show_proof(lines, number)
-
-    def _show_image(self) -> None:
-        row = self.row.index - 1 if self.row.index else None
-        self.image.show_image(self._evidence.image(self._depths[self.depth.index], row))
 
     def _show_tubes(self, number: int | None) -> None:
         assert self._tubes is not None  # the scene of a network has them
@@ -148,12 +123,15 @@ class Panel:
 
     @plain_style
     def _show_proof(self, lines: DislocationNetwork, number: int | None) -> None:
-        if number is None or lines.match is None or len(lines.match.angles) == 0:
-            self.proof.layout.display = "none"
+        """Show the contrast of a line that was fitted, and else what is known of it."""
+        if number is None or not _has_proof(lines, number):
+            is_series = self._inspector.lines.series is not None
+            self._facts.value = "" if number is None else _facts_of(lines, number, is_series)
+            self._below.children = [self._facts]
             return
-        figure = new_figure(*PROOF_SIZE_INCH)
+        figure = new_figure(WIDTH_PX / 100, PROOF_HEIGHT_PX / 100)
         draw_proof(figure, lines, number)
-        self.proof.value, self.proof.layout.display = png_of(figure, compress_level=1), ""
+        self.proof.value, self._below.children = png_of(figure, compress_level=1), [self.proof]
 
     # Mouse -----------------------------------------------------------------------------------
 
@@ -162,15 +140,17 @@ class Panel:
         self.image.mark(self._inspector.selected, [])
         self.status.value = self._hints[self.tool.value]
 
-    def _number_chosen(self, change: dict[str, Any]) -> None:
-        self._inspector.select(change["new"])
-
     def _refine(self, button: widgets.Button) -> None:
-        self.status.value, button.disabled = "Fitting the contrast of the lines …", True
+        button.disabled, self.progress.layout.visibility = True, "visible"
+        self._show_progress("Preparing the fit", 0.0)
         try:
-            self._inspector._try(self._inspector.refine, False)
+            with watched_by(self._show_progress):
+                self._inspector._try(self._inspector.refine, False)
         finally:
-            button.disabled = False
+            button.disabled, self.progress.layout.visibility = False, "hidden"
+
+    def _show_progress(self, stage: str, fraction: float) -> None:
+        self.status.value, self.progress.value = f"{escape(stage)} …", fraction
 
     def _clicked_image(self, pixel: tuple[float, float]) -> None:
         position, tool = self._step * np.array(pixel), self.tool.value
@@ -225,15 +205,34 @@ def _rounded(position: np.ndarray) -> np.ndarray:
     return np.array([float(f"{value:.{DIGITS}g}") for value in position])
 
 
-def _facts_of(lines: DislocationNetwork, number: int) -> str:
-    """Return one sentence of HTML about a line."""
+def _fixed(children: list[Any], width: int, height: int) -> widgets.Box:
+    """Return a box whose size in px does not follow its content."""
+    layout = rigid(width) | {"height": f"{height}px", "overflow": "clip"}
+    return widgets.Box(children, layout=layout).add_class("stereo-pane")
+
+
+def _text(html: str, height: int) -> widgets.HTML:
+    """Return a text of a fixed height in px, which scrolls if it is longer."""
+    layout = {"height": f"{height}px", "max_width": f"{WIDTH_PX}px", "overflow": "hidden auto"}
+    text = widgets.HTML(html, layout=layout | {"margin": "0 2px"})
+    return text.add_class("stereo-text")
+
+
+def _has_proof(lines: DislocationNetwork, number: int) -> bool:
+    if lines.match is None or len(lines.match.angles) == 0:
+        return False
+    return bool(np.isfinite(lines.match.support[lines.line_index == number]).any())
+
+
+def _facts_of(lines: DislocationNetwork, number: int, is_series: bool) -> str:
+    """Return HTML about a line."""
     own, units = lines.line_index == number, escape(lines.units)
     depths = lines.points[own, 2]
     facts = (
-        f"<b>Line {number}</b>: {lines.line_lengths[number]:.4g} {units} long, at depths of "
-        f"{depths.min():.3g} to {depths.max():.3g} {units}, σ {np.median(lines.sigma[own]):.2g} "
-        f"{units}, confidence {lines.confidence[own].mean():.2f}."
+        f"<b>Line {labels_of(lines)[number]}</b>: {lines.line_lengths[number]:.4g} {units} long, "
+        f"at depths of {depths.min():.3g} to {depths.max():.3g} {units}, σ "
+        f"{np.median(lines.sigma[own]):.2g} {units}, confidence {lines.confidence[own].mean():.2f}."
     )
-    if lines.match is None:
-        return f"{facts} <i>Refine</i> tests it against the scan, and finds its Burgers vector."
-    return f"{facts} All lines explain {lines.match.explained:.0%} of the contrast."
+    if is_series:
+        return f"{facts} If this scan does not show it, look at the others before you delete it."
+    return f"{facts} <i>Refine</i> tests it against the scan, and finds its Burgers vector."

@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.light_field.corrections import dragged_depths
-from hyperspy_stereo.lines.light_field.drawing import Trace
+from hyperspy_stereo.lines.by_hand.corrections import dragged_depths, traces_of
+from hyperspy_stereo.lines.by_hand.drawing import Trace
 from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import new_figure, plain_style
 from hyperspy_stereo.widgets.canvas import Latest, live_canvas
 from hyperspy_stereo.widgets.editor_canvas import DRAG_PX
 
-SIZE_INCH = (4.4, 2.3)
+SIZE_INCH = (4.7, 1.9)
 GRAB_PX = 14.0  # on the screen, from the line
 
 
@@ -24,10 +25,10 @@ class SectionPane:
     """The section along one line; positions are x, y and z in the frame and unit of the scan."""
 
     @plain_style
-    def __init__(self, cores: ScanCores, step: float, units: str) -> None:
-        self._cores, self._step, self._units = cores, step, units
+    def __init__(self, cores: ScanCores, step: float) -> None:
+        self._cores, self._step = cores, step
         self.figure = new_figure(*SIZE_INCH)
-        self.ax = self.figure.add_axes((0.135, 0.18, 0.85, 0.8))
+        self.ax = self.figure.add_axes((0.125, 0.21, 0.865, 0.78))
         self._trace: Trace | None = None
         self._grabbed: tuple[Any, int] | None = None  # the press, and the point of the line
         self._is_live = self._is_dragging = False
@@ -48,15 +49,15 @@ class SectionPane:
         return canvas
 
     @plain_style
-    def show(self, traces: Sequence[Trace], number: int | None) -> None:
-        """Show the section along the line of a number, or none."""
+    def show(self, lines: DislocationNetwork, number: int | None) -> None:
+        """Show the section along the line of an index, or none."""
         self.ax.clear()
-        self._trace = None if number is None else traces[number]
+        self._trace = None if number is None else traces_of(lines)[number]
         if number is None:
             self.ax.set_axis_off()
             self.ax.text(0.5, 0.5, "Select a line to see its section.", ha="center", color="0.4")
         else:
-            self._curve = draw_section(self.ax, self._cores, traces, number, self._units)
+            self._curve = draw_section(self.ax, self._cores, lines, number)
         self._redraw()
 
     def _redraw(self) -> None:

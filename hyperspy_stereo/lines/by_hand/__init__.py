@@ -1,0 +1,1 @@
+"""Corrections of the lines of a scan by hand."""

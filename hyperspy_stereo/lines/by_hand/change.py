@@ -1,0 +1,185 @@
+"""A correction as data, and the network that it leaves: all that it does not touch is kept."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+import numpy as np
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.lines.by_hand.drawing import Trace
+from hyperspy_stereo.lines.by_hand.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.contrast_match import Match, match_of_points
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.selection import selected_part
+from hyperspy_stereo.lines.series.poses import moved_points, scan_poses
+from hyperspy_stereo.lines.series.record import Series
+
+COINCIDENT_PX = 1e-6  # points this near are one
+# Entries below metadata.Stereo, with x and y in pixels of the scan, and how near they mean a line.
+JOINS, JUNCTIONS = "joins", "closed_junctions"
+RECORD_RADIUS_PX = 6.0
+UNKNOWN = -1  # as the index of the point that a new one comes from
+
+
+@dataclass(frozen=True, eq=False)
+class Change:
+    """What a correction does; points are x, y and z in the frame and the unit of a scan.
+
+    Attributes
+    ----------
+    traces : mapping
+        The new trace for each index that is replaced or added, or None to delete that line.
+    is_extension : bool
+        Whether lines only grow at an end, so that they keep their Burgers vectors.
+    joined_at, cut_at, attached_at : (3,) ndarray, optional
+        Where two lines become one, where one is cut, and where one now ends on another.
+    """
+
+    traces: Mapping[int, Trace | None]
+    is_extension: bool = False
+    joined_at: np.ndarray | None = None
+    cut_at: np.ndarray | None = None
+    attached_at: np.ndarray | None = None
+
+    def moved(self, pose: np.ndarray) -> Change:
+        """Return the same change in another frame, to which a `pose` (3, 4) leads."""
+        traces = {
+            number: trace and replace(trace, points=moved_points(pose, trace.points))
+            for number, trace in self.traces.items()
+        }
+        marks = self.joined_at, self.cut_at, self.attached_at
+        moved_marks = [None if mark is None else moved_points(pose, mark) for mark in marks]
+        return Change(traces, self.is_extension, *moved_marks)
+
+
+@dataclass(frozen=True, eq=False)
+class _Line:
+    """A line in the frame of its network, and the earlier points whose vectors its own have."""
+
+    trace: Trace
+    sources: np.ndarray
+    label: int
+
+
+def changed_network(network: DislocationNetwork, change: Change) -> DislocationNetwork:
+    """Return a network after a change. The last line takes the index of one that is deleted."""
+    lines = _lines_after(network, change)
+    nothing = Trace(np.zeros((0, 3)), np.zeros(0), np.zeros(0))
+    whole = Trace.joined(nothing, *(line.trace for line in lines))
+    sources = np.concatenate([np.zeros(0, int), *(line.sources for line in lines)])
+    result = network.replaced(
+        points=whole.points,
+        line_index=np.repeat(np.arange(len(lines)), [len(line.trace) for line in lines]),
+        sigma=whole.sigma,
+        confidence=whole.confidence,
+        rejected=_tally_after(network, change),
+    )
+    set_labels(result, [line.label for line in lines])
+    _note_positions(result, change)
+
+    result.burgers = result.match = result.series = None
+    if (sources == UNKNOWN).all():
+        return result
+    if network.burgers is not None:
+        result.burgers = _taken(network.burgers, sources, np.nan)
+    if network.match is not None:
+        result.match = _match_of(network.match, sources)
+    result.series = _series_of(network, result, sources, change.attached_at)
+    return result
+
+
+def _lines_after(network: DislocationNetwork, change: Change) -> list[_Line]:
+    whole = Trace(network.points, network.sigma, network.confidence)
+    indices = network.split_by_line(np.arange(len(whole)))
+    n_lines = max(network.n_lines, max(change.traces) + 1)
+    labels = with_new_labels(labels_of(network), n_lines)
+    lines = {
+        number: _Line(whole[own[0] : own[-1] + 1], own, labels[number])
+        for number, own in enumerate(indices)
+    }
+    for number, trace in change.traces.items():
+        if trace is None:
+            continue
+        points, sources = from_scan(network, trace.points), np.full(len(trace), UNKNOWN)
+        if change.is_extension:
+            _, nearest = cKDTree(network.points[indices[number]]).query(points)
+            sources = indices[number][nearest]
+        lines[number] = _Line(replace(trace, points=points), sources, labels[number])
+    for number in (number for number, trace in change.traces.items() if trace is None):
+        lines[number] = lines[len(lines) - 1]
+        del lines[len(lines) - 1]
+    return list(lines.values())
+
+
+def from_scan(network: DislocationNetwork, points: np.ndarray) -> np.ndarray:
+    """Return points (n, 3) of a network's scan in its own frame."""
+    pixels = points[:, :2] / network.view_geometry.scan_step
+    xy = apply_affine(invert_affine(network.to_scan), pixels) * network.pixel_size
+    return np.column_stack([xy, points[:, 2]])
+
+
+def _tally_after(network: DislocationNetwork, change: Change) -> dict[str, tuple[int, float]]:
+    """Count a deleted line as taken out; one that has become part of another is not."""
+    if any(change.traces.values()):
+        return network._rejected
+    return selected_part(network, ~np.isin(network.line_index, list(change.traces)))._rejected
+
+
+def _note_positions(network: DislocationNetwork, change: Change) -> None:
+    """Record joins and junctions, so that a fit neither cuts the one nor opens the other."""
+    record, step = network.provenance.get("Stereo", {}), network.view_geometry.scan_step
+    for entry, position in ((JOINS, change.joined_at), (JUNCTIONS, change.attached_at)):
+        if position is not None:
+            network.note(**{entry: [*record.get(entry, []), (position[:2] / step).tolist()]})
+    if change.cut_at is not None and (joins := record.get(JOINS)):
+        is_elsewhere = np.hypot(*(joins - change.cut_at[:2] / step).T) > RECORD_RADIUS_PX
+        network.note(**{JOINS: np.array(joins)[is_elsewhere]})
+
+
+def _taken(values: np.ndarray, sources: np.ndarray, unknown: float) -> np.ndarray:
+    """Return the rows of some points, and a value for `unknown` ones."""
+    rows = values[sources]
+    rows[sources == UNKNOWN] = unknown
+    return rows
+
+
+def _match_of(match: Match, sources: np.ndarray) -> Match:
+    """Return a match in which changed lines have no evidence; its images stay those of the fit."""
+    result, is_new = match_of_points(match, sources), sources == UNKNOWN
+    result.support[is_new] = result.g_dot_b[is_new] = np.nan
+    result.likelihood[is_new] = 1 / len(match.candidates)
+    if result.probability is not None and result.next_g is not None:
+        result.probability[is_new] = result.next_g[is_new] = 0
+    return result
+
+
+def _series_of(
+    before: DislocationNetwork,
+    after: DislocationNetwork,
+    sources: np.ndarray,
+    attached_at: np.ndarray | None,
+) -> Series | None:
+    """Return what the scans of a series say of the points that have stayed where they were."""
+    series, poses = before.series, scan_poses(before)
+    if series is None or poses is None:
+        return None
+    tolerance = COINCIDENT_PX * after.pixel_size
+    distances, nearest = cKDTree(before.points).query(after.points)
+    is_own = (sources != UNKNOWN) & (before.points[sources] == after.points).all(axis=1)
+    same = np.where(is_own, sources, np.where(distances < tolerance, nearest, UNKNOWN))
+    junctions = _taken(series.junctions, same, 0.0)
+    if attached_at is not None:
+        offsets = after.points - from_scan(after, attached_at[None])
+        junctions[np.linalg.norm(offsets, axis=1) < tolerance] = 1.0
+    in_scans = [moved_points(pose, after.points_in_scan)[:, :2] for pose in poses]
+    return replace(
+        series,
+        positions=np.stack(in_scans, axis=1).astype(np.float32),
+        visibility=_taken(series.visibility, same, np.nan),
+        g_dot_b=_taken(series.g_dot_b, sources, np.nan),
+        probability=_taken(series.probability, sources, 0.0),
+        junctions=junctions,
+    )

@@ -1,0 +1,316 @@
+"""Corrections of the lines of a scan by hand. Positions are x, y and z in its frame and unit."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from dataclasses import replace
+
+import numpy as np
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.lines.by_hand.change import Change
+from hyperspy_stereo.lines.by_hand.drawing import Trace, connection, continuation, drawn_trace
+from hyperspy_stereo.lines.by_hand.junctions import DEPTH_WEIGHT, attached
+from hyperspy_stereo.lines.by_hand.labels import labels_of, with_new_labels
+from hyperspy_stereo.lines.light_field.linking import MEETING_PX, MIN_PIECE_POINTS
+from hyperspy_stereo.lines.light_field.reconstruction import RIGHT_DEPTH
+from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+
+RADIUS_PX = 6.0  # from a line, within which a position means it
+SNAP_PX = 2.5  # from a line, within which an extension ends on it
+MIN_DRAWN_PX = 3.0
+# A dragged point takes its neighbours along: this far, or further if the line would get steeper.
+DRAG_RADIUS_PX, DRAG_SLOPE = 12.0, 0.7
+MIN_PROBABILITY = 0.5  # that there is a core, and that its depth is right: less warns
+MAX_JOINED_SLOPE = 3.0  # of the step between two ends, beyond their errors
+
+End = tuple[int, bool]  # the index of a line, and whether its last point is meant
+
+
+def traces_of(network: DislocationNetwork) -> list[Trace]:
+    """Return the lines of a network as its scan has them."""
+    per_point = network.view_geometry.upright(network.points), network.sigma, network.confidence
+    return [Trace(*values) for values in zip(*map(network.split_by_line, per_point), strict=True)]
+
+
+def point_at(network: DislocationNetwork, position: np.ndarray) -> tuple[int, int]:
+    """Return the number of the line at a position (2,) or (3,), and that of its nearest point."""
+    points = network.view_geometry.upright(network.points)
+    if (point := _nearest(network, points, position, RADIUS_PX)) is None:
+        raise _nothing_near(network, "line", position)
+    return _in_its_line(network, point)
+
+
+def delete_line(network: DislocationNetwork, at: np.ndarray) -> Change:
+    """Delete the line at a position."""
+    number, _ = point_at(network, at)
+    return Change({number: None})
+
+
+def cut_line(network: DislocationNetwork, at: np.ndarray) -> Change:
+    """Split a line, whose longer part keeps the number; or open a loop."""
+    number, point = point_at(network, at)
+    trace = traces_of(network)[number]
+    before, after = trace[:point], trace[point + 1 :]
+    if trace.is_loop:
+        return Change({number: Trace.joined(after[:-1], before)}, cut_at=trace.points[point])
+    if min(len(before), len(after)) < MIN_PIECE_POINTS:
+        raise ValueError(
+            f"That is the end of line {labels_of(network)[number]}: cut it further from its end."
+        )
+    shorter, longer = sorted((before, after), key=len)
+    return Change({number: longer, network.n_lines: shorter}, cut_at=trace.points[point])
+
+
+def join_lines(
+    network: DislocationNetwork, cores: ScanCores, first: np.ndarray, second: np.ndarray
+) -> Change:
+    """Join the ends at two positions; if only one has an end, put it on the line at the other."""
+    traces = traces_of(network)
+    end = _end_near(network, traces, first)
+    if end is None:
+        end = _end_near(network, traces, second)
+        first, second = second, first
+    if end is None:
+        raise _nothing_near(network, "end of a line", second)
+    if (other_end := _end_near(network, traces, second, end)) is not None:
+        return _join_ends(network, cores, traces, [end, other_end])
+    host = _point_of_other_line(network, end[0], second, RADIUS_PX)
+    if host is None:
+        raise _nothing_near(network, "other line", second)
+    return _attach(network, cores, traces, end, host)
+
+
+def _join_ends(
+    network: DislocationNetwork, cores: ScanCores, traces: Sequence[Trace], ends: list[End]
+) -> Change:
+    """Make one line of two, with the number and the sense of the longer."""
+    (number, is_last), (other, other_is_last) = sorted(ends, key=lambda end: -len(traces[end[0]]))
+    leading = traces[number] if is_last else traces[number][::-1]
+    following = traces[other][::-1] if other_is_last else traces[other]
+    if not _are_level(leading[-1:], following[:1]):
+        distance = abs(leading.points[-1, 2] - following.points[0, 2])
+        _warn(network, number, f"The two ends are {distance:.0f} {network.units} apart in depth.")
+    gap = connection(cores, leading, following, _other_points(traces, number, other))
+    joined = Trace.joined(leading, gap, following[:1] if other == number else following)
+    traces_after = {other: None} | {number: joined if is_last else joined[::-1]}
+    return Change(traces_after, joined_at=joined.points[len(leading) + len(gap) // 2])
+
+
+def _attach(
+    network: DislocationNetwork,
+    cores: ScanCores,
+    traces: Sequence[Trace],
+    end: End,
+    host: tuple[int, int],
+) -> Change:
+    """Close a junction between an end and a point of another line."""
+    (number, is_last), (other, point) = end, host
+    line, target = traces[number] if is_last else traces[number][::-1], traces[other][point:][:1]
+    if not _are_level(line[-1:], target):
+        distance = abs(line.points[-1, 2] - target.points[0, 2])
+        fact = f"Its end was {distance:.0f} {network.units} from the depth of line"
+        _warn(network, number, f"{fact} {labels_of(network)[other]}, so that they may only cross.")
+    closed = attached(cores, line, target, _other_points(traces, number))
+    traces_after = {number: closed if is_last else closed[::-1]}
+    return Change(traces_after, is_extension=True, attached_at=target.points[0])
+
+
+def extend_line(
+    network: DislocationNetwork, cores: ScanCores, at: np.ndarray, to: np.ndarray
+) -> Change:
+    """Continue a line from an end to a position; onto another line there, if that has its depth."""
+    traces = traces_of(network)
+    if (end := _end_near(network, traces, at)) is None:
+        raise _nothing_near(network, "end of a line", at)
+    number, is_last = end
+    line = traces[number] if is_last else traces[number][::-1]
+    tip = line.points[-1]
+    host = _point_of_other_line(network, number, to[:2], SNAP_PX, tip[2])
+    is_short = np.hypot(*(to[:2] - tip[:2])) < MIN_DRAWN_PX * network.view_geometry.scan_step
+    if host is not None and is_short:
+        return _attach(network, cores, traces, end, host)
+    _check_stretch(network, tip[:2], to[:2])
+    stretch = continuation(cores, line, to[:2], _other_points(traces, number))
+    _warn_if_doubtful(network, number, cores, stretch)
+    extended = Trace.joined(line, stretch)
+    traces[number] = extended if is_last else extended[::-1]
+    if host is not None and _are_level(stretch[-1:], traces[host[0]][host[1] :][:1]):
+        return _attach(network, cores, traces, end, host)
+    return Change({number: traces[number]}, is_extension=True)
+
+
+def draw_line(
+    network: DislocationNetwork,
+    cores: ScanCores,
+    start: np.ndarray,
+    end: np.ndarray,
+    deleted: Sequence[Trace] = (),
+) -> Change:
+    """Add the line between two positions; warn if it is unlike a `deleted` one between them."""
+    _check_stretch(network, start[:2], end[:2])
+    drawn = drawn_trace(cores, start[:2], end[:2], _other_points(traces_of(network)))
+    _warn_if_doubtful(network, network.n_lines, cores, drawn)
+    for earlier in deleted:
+        distances, _ = cKDTree(earlier.points[:, :2]).query([start[:2], end[:2]])
+        if distances.max() < MEETING_PX * cores.voxel_size:
+            _warn_if_elsewhere(network, cores, drawn, earlier)
+    return Change({network.n_lines: drawn})
+
+
+def dragged_depths(trace: Trace, point: int, depth: float, step: float) -> np.ndarray:
+    """Return the depths of a line after one of its points is moved to a `depth`."""
+    along, move = arc_length(trace.points[:, :2]), depth - trace.points[point, 2]
+    distance = np.abs(along - along[point])
+    if trace.is_loop:
+        distance = np.minimum(distance, along[-1] - distance)
+        distance[-1] = distance[0]  # in spite of rounding
+    radius = max(DRAG_RADIUS_PX * step, abs(move) / DRAG_SLOPE)
+    return trace.points[:, 2] + move * np.cos(np.pi / 2 * np.minimum(distance / radius, 1)) ** 2
+
+
+def drag_point(
+    network: DislocationNetwork, cores: ScanCores, at: np.ndarray, to: np.ndarray
+) -> Change:
+    """Move a point of a line to the depth of another position, and its neighbours with it."""
+    if len(to) != 3:
+        raise ValueError("A point is dragged in depth: give x, y and z of where it shall be.")
+    number, point = point_at(network, at)
+    trace = traces_of(network)[number]
+    depths = dragged_depths(trace, point, to[2], network.view_geometry.scan_step)
+    # Where the volume disagrees with the new depth, sigma says so.
+    points = np.column_stack([trace.points[:, :2], depths])
+    sigma = np.where(np.isclose(depths, trace.points[:, 2]), trace.sigma, cores.sigma_along(points))
+    return Change({number: replace(trace, points=points, sigma=sigma)})
+
+
+def _nearest(
+    network: DislocationNetwork, points: np.ndarray, position: np.ndarray, radius_px: float
+) -> int | None:
+    """Return which of some points (n, 3) a position means; those that are NaN it never does."""
+    offsets = (points[:, : len(position)] - position) * (1, 1, DEPTH_WEIGHT)[: len(position)]
+    distances = np.nan_to_num(np.linalg.norm(offsets, axis=1), nan=np.inf)
+    if distances.min(initial=np.inf) > radius_px * network.view_geometry.scan_step:
+        return None
+    return int(distances.argmin())
+
+
+def _nothing_near(network: DislocationNetwork, what: str, position: np.ndarray) -> ValueError:
+    radius = RADIUS_PX * network.view_geometry.scan_step
+    return ValueError(
+        f"No {what} lies within {radius:.3g} {network.units} of x = {position[0]:.4g}, "
+        f"y = {position[1]:.4g}."
+    )
+
+
+def _end_near(
+    network: DislocationNetwork,
+    traces: Sequence[Trace],
+    position: np.ndarray,
+    taken: End | None = None,
+) -> End | None:
+    """Return the end at a position, other than one that is `taken`."""
+    ends = np.reshape([trace.points[[0, -1]] for trace in traces], (-1, 2, 3))
+    ends[[trace.is_loop for trace in traces]] = np.nan
+    if taken is not None:  # after a cut, the other end lies right next to it
+        ends[taken[0], int(taken[1])] = np.nan
+    nearest = _nearest(network, ends.reshape(-1, 3), position, RADIUS_PX)
+    return None if nearest is None else (nearest // 2, bool(nearest % 2))
+
+
+def _point_of_other_line(
+    network: DislocationNetwork,
+    own: int,
+    position: np.ndarray,
+    radius_px: float,
+    depth: float | None = None,
+) -> tuple[int, int] | None:
+    """Return the line at a position but for one, and its point; a `depth` decides among several."""
+    points = network.view_geometry.upright(network.points)
+    points[network.line_index == own] = np.nan
+    point = _nearest(network, points, position, radius_px)
+    if point is not None and depth is not None:
+        distances = np.hypot(*(points[:, :2] - position).T) / network.view_geometry.scan_step
+        points[~(distances <= radius_px)] = np.nan
+        point = _nearest(network, points, np.append(position, depth), np.inf)
+    return None if point is None else _in_its_line(network, point)
+
+
+def _in_its_line(network: DislocationNetwork, point: int) -> tuple[int, int]:
+    number = int(network.line_index[point])
+    return number, point - int(np.searchsorted(network.line_index, number))
+
+
+def _are_level(first: Trace, second: Trace) -> bool:
+    """Return whether a line may lead from the one point of a trace to that of another."""
+    x, y, z = second.points[0] - first.points[0]
+    error = np.hypot(first.sigma[0], second.sigma[0])
+    return bool(abs(z) <= MAX_JOINED_SLOPE * np.hypot(x, y) + 2 * error)
+
+
+def _other_points(traces: Sequence[Trace], *own: int) -> np.ndarray:
+    others = [trace.points for number, trace in enumerate(traces) if number not in own]
+    return np.vstack([np.zeros((0, 3)), *others])
+
+
+def _check_stretch(network: DislocationNetwork, start: np.ndarray, end: np.ndarray) -> None:
+    assert network.scan_shape is not None  # these are lines of a scan
+    step, units = network.view_geometry.scan_step, network.units
+    size = step * np.array(network.scan_shape[::-1])
+    for x, y in (start, end):
+        if min(x, y) < -MEETING_PX * step or (np.array([x, y]) > size + step).any():
+            raise ValueError(
+                f"x = {x:.4g}, y = {y:.4g} is outside the scan of {size[0]:.4g} x {size[1]:.4g} "
+                f"{units}."
+            )
+    if np.hypot(*(end - start)) < MIN_DRAWN_PX * step:
+        raise ValueError(
+            f"The two positions must be {MIN_DRAWN_PX * step:.3g} {units} apart or more. For a "
+            "loop, draw one half, extend it, and join its ends."
+        )
+
+
+def _warn_if_doubtful(
+    network: DislocationNetwork, number: int, cores: ScanCores, new: Trace
+) -> None:
+    """Warn if the volume shows no line along a new stretch, or no depth, or one that is known."""
+    tolerance = RIGHT_DEPTH * cores.cores.thickness / cores.cores.bin_depth
+    section = cores.section(new.points[:, :2])
+    is_right = section.probability_within(cores.bins_of(new.points[:, 2]), tolerance)
+    if new.confidence.mean() < MIN_PROBABILITY:
+        fact = f"The scan hardly shows a line there (confidence {new.confidence.mean():.2f})"
+        _warn(network, number, f"{fact}, so its depth is a guess.")
+    elif is_right.mean() < MIN_PROBABILITY:
+        sigma = f"{np.median(new.sigma):.0f} {network.units}"
+        _warn(network, number, f"The depth is unsure there: sigma is {sigma}.")
+    scale = np.array([1, 1, DEPTH_WEIGHT]) / (MEETING_PX * cores.voxel_size)
+    for label, trace in zip(labels_of(network), traces_of(network), strict=True):
+        distances, _ = cKDTree(trace.points * scale).query(new.points * scale)
+        if (distances < 1).mean() > 0.5 and len(new) > 2 * RADIUS_PX:
+            _warn(network, number, f"That runs along line {label}, whose length then counts twice.")
+
+
+def _warn_if_elsewhere(
+    network: DislocationNetwork, cores: ScanCores, drawn: Trace, earlier: Trace
+) -> None:
+    """Warn if a line that is drawn again is not within two sigma of where it was."""
+    in_image, nearest = cKDTree(earlier.points[:, :2]).query(drawn.points[:, :2])
+    in_depth = np.abs(drawn.points[:, 2] - earlier.points[nearest, 2])
+    if in_image.max() > MEETING_PX * cores.voxel_size:
+        fact = "The drawn line takes another path than the one that was deleted: draw it in steps."
+        _warn(network, network.n_lines, fact)
+    elif (in_depth > 2 * drawn.sigma).any():
+        distance = f"{in_depth.max():.0f} {network.units}"
+        fact = f"The drawn line is up to {distance} from the depth of the one that was deleted."
+        _warn(network, network.n_lines, fact)
+
+
+def _warn(network: DislocationNetwork, number: int, fact: str) -> None:
+    """Warn about the line of an index, which may be that of the next to be added."""
+    label = with_new_labels(labels_of(network), network.n_lines + 1)[number]
+    message = f"Line {label}: {fact} Look at its section; undo() takes the correction back."
+    warnings.warn(message, ImageQualityWarning, stacklevel=6)

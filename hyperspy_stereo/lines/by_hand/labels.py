@@ -1,0 +1,44 @@
+"""The numbers that figures print on lines, which stay when another line is deleted by hand.
+
+A line's label is its index, until a deletion moves it to another. Only then is there a record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+ENTRY = "line_labels"  # below metadata.Stereo
+
+
+def labels_of(network: DislocationNetwork) -> list[int]:
+    """Return the label of each line."""
+    labels = list(network.provenance.get("Stereo", {}).get(ENTRY, []))
+    return labels if len(labels) == network.n_lines else list(range(network.n_lines))
+
+
+def with_new_labels(labels: Sequence[int], n_lines: int) -> list[int]:
+    """Return some labels, followed by unused ones for the lines that were added."""
+    first_unused = max(labels, default=-1) + 1
+    return [*labels, *range(first_unused, first_unused + n_lines - len(labels))]
+
+
+def set_labels(network: DislocationNetwork, labels: Sequence[int]) -> None:
+    """Record the labels of a network's lines; without any, they are numbered anew."""
+    record = network.provenance
+    record.setdefault("Stereo", {}).pop(ENTRY, None)
+    if list(labels) != list(range(len(labels))):
+        record["Stereo"][ENTRY] = list(labels)
+    network.provenance = record
+
+
+def add_label_column(table: pd.DataFrame, network: DislocationNetwork) -> None:
+    """Give a table with a row for each `line` their labels, if any differs from its index."""
+    labels = labels_of(network)
+    if labels != list(range(network.n_lines)):
+        table.insert(1, "label", labels)

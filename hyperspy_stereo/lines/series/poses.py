@@ -1,0 +1,39 @@
+"""Where the lines of a series lie under each of its scans.
+
+A pose is a matrix (3, 4): its last column is added to the product of the others with a point.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+MAX_ERROR_PX = 0.1  # between a pose and the positions that a series has stored
+
+
+def scan_poses(network: DislocationNetwork) -> np.ndarray | None:
+    """Return the poses (S, 3, 4) from ``points_in_scan`` to the px of each scan.
+
+    None if they are not known, or no longer hold, as after the angle has been rescaled.
+    """
+    recorded = network.provenance.get("Stereo", {}).get("Series", {}).get("poses")
+    if recorded is None or network.series is None:
+        return None
+    poses = np.reshape(recorded, (-1, 3, 4))
+    positions = np.stack([moved_points(pose, network.points_in_scan) for pose in poses], axis=1)
+    errors = np.abs(positions[..., :2] - network.series.positions)
+    return poses if errors.max(initial=0) < MAX_ERROR_PX else None
+
+
+def moved_points(pose: np.ndarray, points: np.ndarray) -> np.ndarray:
+    """Return points (..., 3) in the frame to which a pose leads."""
+    return points @ pose[:, :3].T + pose[:, 3]
+
+
+def inverse_pose(pose: np.ndarray) -> np.ndarray:
+    """Return the pose that leads back."""
+    return np.linalg.inv(np.vstack([pose, [0, 0, 0, 1]]))[:3]

@@ -1,0 +1,117 @@
+"""Colours for the lines on an image, and lines that show on dark and on bright ground."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from matplotlib import patheffects
+from matplotlib.axes import Axes
+from matplotlib.cm import ScalarMappable
+from matplotlib.collections import LineCollection
+from matplotlib.colors import Normalize, is_color_like, to_rgba, to_rgba_array
+from matplotlib.lines import Line2D
+
+from hyperspy_stereo.geometry.polyline import tangents
+from hyperspy_stereo.plotting.report.miller import vector_text
+from hyperspy_stereo.plotting.scene import known_burgers
+from hyperspy_stereo.plotting.style import colour_limits, literal
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+UNSURE, UNSURE_COLOUR = "vector unsure", "#c4c4c4"
+# Added to the width of a line, pt: the white rim sets it off from dark ground, the black one from
+# bright ground.
+WHITE_RIM_PT, BLACK_RIM_PT = 1.0, 1.9
+CHARACTER_POINTS = 5  # before and after a point, which give the direction of its line
+
+
+@dataclass(frozen=True, eq=False)
+class Colouring:
+    """The colour (N, 4) of each point, with the `scale` or the `legend` that explains them."""
+
+    colours: np.ndarray
+    scale: ScalarMappable | None = None
+    scale_options: dict[str, Any] = field(default_factory=dict)
+    legend: dict[str, str] = field(default_factory=dict)
+
+
+def colouring_of(network: DislocationNetwork, colour: str) -> Colouring:
+    """Return the colouring for a `colour` of `DislocationNetwork.plot_overlay`."""
+    if colour == "depth":
+        depths = network.points[:, 2]
+        scale = ScalarMappable(Normalize(*colour_limits(depths)), "viridis")
+        options = {"label": f"depth z ({literal(network.units)})"}
+        return Colouring(np.asarray(scale.to_rgba(depths)), scale, options)
+    if colour not in ("burgers", "character"):
+        if not is_color_like(colour):
+            raise ValueError(
+                'colour is "depth", "burgers", "character", or one such as "orange"; '
+                f"{colour!r} was given."
+            )
+        return Colouring(np.tile(to_rgba(colour), (len(network.points), 1)))
+    if network.burgers is None or network.crystal_frame is None:
+        raise ValueError(
+            f'The colour "{colour}" needs Burgers vectors, and these lines have none. They come '
+            "from s.refine() or reconstruct_series()."
+        )
+    return _by_vector(network) if colour == "burgers" else _by_character(network)
+
+
+def _by_vector(network: DislocationNetwork) -> Colouring:
+    assert network.burgers is not None and network.crystal_frame is not None
+    scalar = known_burgers(network.burgers, network.crystal_frame)
+    colours, is_unsure = to_rgba_array(scalar.rgb()), scalar.values < 0
+    colours[is_unsure] = to_rgba(UNSURE_COLOUR)
+    legend = {vector_text(name): colour for name, colour in scalar.legend[: len(scalar.names) - 1]}
+    return Colouring(colours, legend=legend | ({UNSURE: UNSURE_COLOUR} if is_unsure.any() else {}))
+
+
+def _by_character(network: DislocationNetwork) -> Colouring:
+    assert network.burgers is not None and network.crystal_frame is not None
+    directions = np.vstack([np.zeros((0, 3)), *map(_directions, network.lines)])
+    vectors = network.burgers @ network.crystal_frame.cell
+    cosines = np.abs((directions * vectors).sum(axis=1)) / np.linalg.norm(vectors, axis=1)
+    angles = np.degrees(np.arccos(np.minimum(cosines, 1)))
+    scale = ScalarMappable(Normalize(0, 90), "plasma")
+    colours, is_unsure = np.asarray(scale.to_rgba(angles)), np.isnan(angles)
+    colours[is_unsure] = to_rgba(UNSURE_COLOUR)
+    options = {"label": "character: 0° screw, 90° edge", "ticks": [0, 30, 60, 90], "format": "%d°"}
+    return Colouring(colours, scale, options, {UNSURE: UNSURE_COLOUR} if is_unsure.any() else {})
+
+
+def _directions(line: np.ndarray) -> np.ndarray:
+    """Return the unit directions (n, 3) of a line, over a length that evens out its noise."""
+    if len(line) <= 2 * CHARACTER_POINTS:
+        return tangents(line)
+    index = np.arange(len(line))
+    after = line[np.minimum(index + CHARACTER_POINTS, len(line) - 1)]
+    chords = after - line[np.maximum(index - CHARACTER_POINTS, 0)]
+    return chords / (np.linalg.norm(chords, axis=1, keepdims=True) + 1e-12)
+
+
+def draw_rimmed_lines(
+    ax: Axes, paths: Sequence[np.ndarray], colours: Sequence[np.ndarray], width: float
+) -> None:
+    """Draw paths (n, 2) with a colour (n, 4) at each point; their `width` is in pt."""
+    steps = [step for path in paths for step in np.stack([path[:-1], path[1:]], axis=1)]
+    step_colours = np.vstack([np.zeros((0, 4)), *(each[:-1] for each in colours)])
+    style: dict[str, Any] = {"capstyle": "round", "joinstyle": "round"}
+    for collection in (
+        LineCollection(paths, color="0.1", lw=width + BLACK_RIM_PT, **style),
+        LineCollection(paths, color="white", lw=width + WHITE_RIM_PT, **style),
+        LineCollection(steps, colors=step_colours, lw=width, **style),
+    ):
+        ax.add_collection(collection, autolim=False)
+
+
+def legend_handles(legend: dict[str, str]) -> list[Line2D]:
+    """Return a labelled piece of line for each entry of a legend."""
+    rim = [patheffects.withStroke(linewidth=3.6, foreground="0.1")]
+    return [
+        Line2D([], [], color=colour, lw=2.6, path_effects=rim, label=text)
+        for text, colour in legend.items()
+    ]

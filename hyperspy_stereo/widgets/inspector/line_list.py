@@ -1,0 +1,77 @@
+"""The inspector's table: a row for each line, which selects it when it is clicked."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from html import escape
+from typing import Any
+
+import ipywidgets as widgets
+import numpy as np
+
+from hyperspy_stereo.crystallography.structure.shapes import path_vector
+from hyperspy_stereo.lines.by_hand.labels import labels_of
+from hyperspy_stereo.lines.network import DislocationNetwork
+
+ROW = "{:>4} {:>6} {:>5} {:>3} {}"
+HEADER_PX = 18
+STYLE = """<style>
+.stereo-line-list :is(select, option, .widget-html-content) { font: 11px/18px monospace; }
+.stereo-line-list :is(select, option) { padding: 0; }
+.stereo-line-list > * { margin: 0; }
+</style>"""
+
+
+class LineList:
+    """Label, length, depth, g·b and vector of each line; `on_select` gets the index of a row."""
+
+    def __init__(self, size: tuple[int, int], on_select: Callable[[int], Any]) -> None:
+        width, height = size
+        layout = {"width": f"{width}px", "height": f"{height - HEADER_PX}px"}
+        self.rows = widgets.Select(layout=layout, tooltip="Click a line; ! marks a jump in depth")
+        self.rows.observe(self._clicked, "value")
+        names = escape(_unbroken(ROW.format("line", "length", "z", "g·b", "vector")))
+        header = widgets.HTML(f"{STYLE}<b>{names}</b>", layout={"height": f"{HEADER_PX}px"})
+        self.widget = widgets.VBox([header, self.rows], layout={"flex": "0 0 auto"})
+        self.widget.add_class("stereo-line-list")
+        self._on_select, self._is_updating = on_select, False
+
+    def show(self, lines: DislocationNetwork, has_jump: Sequence[bool]) -> None:
+        """List some lines in the order of their labels."""
+        labels, lengths, frame = labels_of(lines), lines.line_lengths, lines.crystal_frame
+        paths, options = lines.split_by_line(np.arange(len(lines.points))), []
+        for number in np.argsort(labels).tolist():
+            path = paths[number]
+            g_dot_b = np.nan if lines.match is None else lines.match.g_dot_b[path[0]]
+            text = ROW.format(
+                f"{'!' if has_jump[number] else ''}{labels[number]}",
+                _short(lengths[number]),
+                _short(lines.points[path, 2].mean()),
+                "" if np.isnan(g_dot_b) else f"{g_dot_b:+g}",
+                "" if frame is None else frame.vector_label(path_vector(lines, path)),
+            )
+            options.append((_unbroken(text), number))
+        self._set(options=options)
+
+    def mark(self, number: int | None) -> None:
+        """Mark the row of the line with an index."""
+        self._set(value=number)
+
+    def _set(self, **traits: Any) -> None:
+        self._is_updating = True
+        for name, value in traits.items():
+            setattr(self.rows, name, value)
+        self._is_updating = False
+
+    def _clicked(self, change: dict[str, Any]) -> None:
+        if not self._is_updating:
+            self._on_select(change["new"])
+
+
+def _short(length: float) -> str:
+    return f"{length:.0f}" if abs(length) >= 10 else f"{length:.2g}"
+
+
+def _unbroken(text: str) -> str:
+    """Return a text whose spaces a browser keeps."""
+    return text.replace(" ", "\N{NO-BREAK SPACE}")
