@@ -9,7 +9,9 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.scan.refocusing.focal_series import FocalSeries
+from hyperspy_stereo.threads import in_threads
 
 LEVELS = 255  # in which probabilities are stored
 ARRAY_NAMES = ("images", "lines", "boundary", "incidence", "refocused")
@@ -69,16 +71,18 @@ def half_disc_views(
 
     The `views` (V, H, W) with their `incidence` (V, 2) in mrad are focused at `depth`, px.
     """
-    images, directions = [], []
-    limit = np.abs(incidence[:, 0]).max() / 3
-    for members in (incidence[:, 0] > limit, incidence[:, 0] < -limit):
+
+    def mean_view(members: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         direction = incidence[members].mean(axis=0)
         shifts = depth * np.tan((incidence[members] - direction) / 1000)
         image = np.zeros(views.shape[1:], np.float32)
         for number, shift in zip(np.flatnonzero(members), shifts, strict=True):
             image += ndimage.shift(np.float32(views[number]), shift[::-1], order=1, mode="nearest")
-        images.append(image)
-        directions.append(direction)
+        return image, direction
+
+    limit = np.abs(incidence[:, 0]).max() / 3
+    thirds = incidence[:, 0] > limit, incidence[:, 0] < -limit
+    images, directions = zip(*in_threads(mean_view, thirds), strict=True)
     return np.stack(images), np.array(directions)
 
 
@@ -149,10 +153,9 @@ def views_with_dark_lines(
     ring = BACKGROUND_DISTANCE_PX * np.column_stack([np.cos(angles), np.sin(angles)])
     offsets = np.vstack([np.zeros(2), ring])[:, None]
     for view, slope, row in zip(views, slopes, row_index, strict=True):
-        x, y = np.moveaxis(points[:, :2] - points[:, 2:] * slope + offsets, -1, 0)
-        values = ndimage.map_coordinates(view, [y, x], float, order=0, mode="nearest")
-        at_lines[row] += values[0].mean()
-        beside_lines[row] += values[1:].mean()
+        values = nearest_values(view, points[:, :2] - points[:, 2:] * slope + offsets)
+        at_lines[row] += values[0].mean(dtype=float)
+        beside_lines[row] += values[1:].mean(dtype=float)
     darkness = 1 - at_lines / np.maximum(beside_lines, 1e-30)
     if darkness.max() <= 0:
         return np.ones(len(views), bool)

@@ -6,6 +6,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.image.medians import median_of_squares
 
 WIDEST_SEAM = 8  # px
 _FACTOR = 2.0  # between the counts of a dead or hot pixel and of its neighbours
@@ -42,7 +43,7 @@ def find_dead_pixels(pattern: np.ndarray) -> np.ndarray:
     if min(image.shape) < 8 or lost.all():
         return lost
     image = filled(image, lost)
-    middle = ndimage.median_filter(image, size=5, mode="nearest")
+    middle = median_of_squares(image, 5)
     level = bright_level(middle)
     # in the brighter half, where the noise is that of the disc
     rough = ndimage.convolve(image, _ROUGHNESS, mode="nearest")[middle > 0.5 * level]
@@ -104,7 +105,7 @@ def dead_for_moving_masks(
 
 def without_hot_pixels(image: np.ndarray) -> np.ndarray:
     """Replace pixels that stand far above or below all of their neighbourhood."""
-    middle = ndimage.median_filter(image, size=5, mode="nearest")
+    middle = median_of_squares(image, 5)
     level, floor = bright_level(middle), np.percentile(middle, 3)
     # a rim pixel differs from its median by less than the whole step of the rim
     spread = 1.2 * (level - floor) + 6 * np.sqrt(np.maximum(middle, 0))

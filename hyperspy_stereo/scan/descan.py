@@ -12,6 +12,7 @@ from scipy import ndimage
 from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.image.medians import median_of_squares
 from hyperspy_stereo.scan.cleaning.blocks import block_edges
 from hyperspy_stereo.scan.cleaning.survey import block_sums
 from hyperspy_stereo.scan.dead_pixels import (
@@ -301,11 +302,11 @@ def _disc_if_any(pattern: np.ndarray) -> Disc | None:
 
 def _moved_back(sums: np.ndarray, moves: np.ndarray) -> np.ndarray:
     """Mean of the parts of a scan, each moved back by (x, y) px."""
-    parts = [
-        ndimage.shift(part, -move[::-1], order=1, mode="nearest")
-        for part, move in zip(sums, moves, strict=True)
-    ]
-    return np.mean(parts, axis=0)
+
+    def moved_back(part: int) -> np.ndarray:
+        return ndimage.shift(sums[part], -moves[part, ::-1], order=1, mode="nearest")
+
+    return np.mean(in_threads(moved_back, range(len(sums))), axis=0)
 
 
 def _circles_of_parts(sums: np.ndarray, disc: Disc, dead: np.ndarray) -> np.ndarray:
@@ -353,7 +354,7 @@ def _shifted_circle(pattern: np.ndarray, disc: Disc, dead: np.ndarray) -> np.nda
     inside = np.hypot(columns - x, rows - y) < 0.8 * radius
     if not inside.any() or clean[inside].mean() <= 0:
         return np.full(4, np.nan)
-    bright = ndimage.median_filter(clean, size=3) > 0.5 * np.median(clean[inside])
+    bright = median_of_squares(clean, 3) > 0.5 * np.median(clean[inside])
     near = bright & (np.hypot(columns - x, rows - y) < 1.5 * radius)
     start = np.array([x, y, radius, max(disc.edge_width, 0.3)])
     if near.any() and disc.visible == 1.0:

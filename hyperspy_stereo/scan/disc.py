@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 import numpy as np
-from scipy import ndimage
+from scipy import fft, ndimage
 from scipy.special import erfc
 from skimage.measure import label, regionprops
 from threadpoolctl import threadpool_limits
@@ -254,8 +254,9 @@ def _strongest_ring(image: np.ndarray) -> tuple[float, float, float, float]:
     away = np.hypot(rows - middle[0], columns - middle[1]) / np.hypot(*middle)
     best, found = -np.inf, (0.0, 0.0, 0.0, 0.0)
     for radius, ring_spectra in _ring_spectra(height, width):
-        product = (spectra * ring_spectra).sum(axis=0)
-        score = -np.fft.irfft2(product, size)[:height, :width]
+        product = spectra[0] * ring_spectra[0] + spectra[1] * ring_spectra[1]
+        rows_within = fft.ifft(product, axis=0, overwrite_x=True)[:height]
+        score = -fft.irfft(rows_within, size[1])[:, :width]
         # a ring of noise scores two over the root of its length
         rank = score - 0.2 * away - 2 / np.sqrt(2 * np.pi * radius)
         at = np.unravel_index(np.argmax(rank), rank.shape)

@@ -9,13 +9,14 @@ depth of its own, but all share the direction. Motions are in scan px per disc r
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 
 import numpy as np
 from scipy import fft, ndimage
 from scipy.interpolate import CubicSpline
 from scipy.special import logsumexp
 
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.threads import in_threads, thread_count
 
 PART_PX = 144  # side of the part of a large scan that is used
 BLUR_PX, BACKGROUND_PX = 0.9, 4.0  # views are band-passed between these
@@ -121,7 +122,8 @@ def parallax_direction(
 def contrast_of_views(views: np.ndarray) -> np.ndarray:
     """Return views (V, Ny, Nx) relative to their background, minus 1, and faded at the edges."""
     views = np.asarray(views, np.float32)
-    background = ndimage.gaussian_filter(views, (0, BACKGROUND_PX, BACKGROUND_PX), truncate=3)
+    blur = partial(ndimage.gaussian_filter, sigma=(0, BACKGROUND_PX, BACKGROUND_PX), truncate=3)
+    background = np.concatenate(in_threads(blur, np.array_split(views, thread_count())))
     floor = 0.05 * np.abs(views.mean(axis=(1, 2), keepdims=True)) + 1e-12
     contrast = (views - background) / np.maximum(background, floor)
     # The beam current changes from one line of the scan to the next, in all views alike.

@@ -9,6 +9,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.lines.light_field.calibration import Calibration, calibration_from_text
+from hyperspy_stereo.threads import in_threads
 
 # The channels of `CoreVolume.orientation`, for the unit tangent t of a line in nm: tx^2 - ty^2 and
 # 2 tx ty; a vector whose product with (tx, ty) is the logit of g.b > 0; 2 tx tz and 2 ty tz; tz^2.
@@ -157,16 +158,29 @@ class CoreVolume:
         depth, row, column = np.nonzero(self.probability > 1e-3)
         values = self.probability[depth, row, column]
         points = self.in_views(np.column_stack([column, row, depth]))
-        maps = np.zeros((len(incidence), *shape), np.float32)
-        for image, direction in zip(maps, incidence, strict=True):
-            positions = points[:, :2] - points[:, 2:] * direction
-            corner = np.floor(positions).astype(int)
-            for step in ((0, 0), (0, 1), (1, 0), (1, 1)):
-                pixel = corner + step
-                weights = values * (1 - np.abs(positions - pixel)).prod(axis=1)
-                valid = ((pixel >= 0) & (pixel < shape[::-1])).all(axis=1)
-                flat = np.bincount(pixel[valid] @ (1, shape[1]), weights[valid], image.size)
-                image += flat.reshape(shape)
+        x, y, z = np.ascontiguousarray(points.T)
+
+        def projection(direction: np.ndarray) -> np.ndarray:
+            image = _spread_bilinearly(x - z * direction[0], y - z * direction[1], values, shape)
             if self.binning > 1:
-                image[:] = ndimage.gaussian_filter(image, self.binning / 2) * self.binning**2
-        return maps.clip(0, 1, out=maps)
+                image = ndimage.gaussian_filter(image, self.binning / 2) * self.binning**2
+            return image.clip(0, 1)
+
+        return np.reshape(in_threads(projection, incidence), (-1, *shape))
+
+
+def _spread_bilinearly(
+    x: np.ndarray, y: np.ndarray, values: np.ndarray, shape: tuple[int, int]
+) -> np.ndarray:
+    """Return the image of some values, each shared by the four pixels around its position."""
+    height, width = shape
+    is_inside = (x > -1) & (x < width) & (y > -1) & (y < height)
+    # In an image with a border of one pixel, which takes what falls outside.
+    x, y, values = x[is_inside] + 1, y[is_inside] + 1, values[is_inside]
+    left, top = x.astype(int).clip(max=width), y.astype(int).clip(max=height)
+    corner, to_right, downwards = top * (width + 2) + left, x - left, y - top
+    image = np.zeros((height + 2) * (width + 2))
+    for row, in_row in enumerate((values * (1 - downwards), values * downwards)):
+        for column, weights in enumerate((in_row * (1 - to_right), in_row * to_right)):
+            image += np.bincount(corner + row * (width + 2) + column, weights, image.size)
+    return image.reshape(height + 2, -1)[1:-1, 1:-1].astype(np.float32)

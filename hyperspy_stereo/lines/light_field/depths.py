@@ -24,6 +24,7 @@ CROSSING_WEIGHT = 0.1  # of a pixel that another line passes, too
 DEPTH_STEP_BINS, SLOPE_ERROR = 0.6, 0.5
 # A path may have strayed onto another line: it is cut where its depth jumps by this many bins.
 JUMP_PROBABILITY, JUMP_BINS = 1e-2, 3.0
+MAX_EXPONENT = 60  # of a Gaussian; tinier numbers are slow
 MODE_WIDTH_BINS = 5.0  # beyond it a depth belongs to another line
 MIN_VARIANCE_BINS = 0.2  # that of one bin, and what is left of the network's errors
 # Standard deviations of the change of slope (nm per nm) from one pixel to the next: of a straight
@@ -78,12 +79,14 @@ class Section:
     def _posterior(self, jump: float) -> np.ndarray:
         """Return the probabilities (n, bins) of the depth of each point, given all others."""
         bins = np.arange(self.profiles.shape[1], dtype=np.float32)
-        slopes = (self.slopes[:-1, None, :] + self.slopes[1:, :, None]).astype(np.float32) / 2
-        std = np.hypot(DEPTH_STEP_BINS, SLOPE_ERROR * slopes)
+        halves = self.slopes.astype(np.float32) / 2
+        slopes = halves[:-1, None, :] + halves[1:, :, None]
+        std = np.sqrt(DEPTH_STEP_BINS**2 + (SLOPE_ERROR * slopes) ** 2)  # hypot is much slower
         # From the bin of the last axis to that of the middle one.
-        transitions = np.exp(-0.5 * np.minimum(((bins[:, None] - bins - slopes) / std) ** 2, 60))
+        transitions = np.exp(-0.5 * np.minimum(((bins[:, None] - bins - slopes) / std) ** 2, MAX_EXPONENT))
         transitions = transitions * DEPTH_STEP_BINS / std + jump
         evidence = self.profiles**PIXEL_EVIDENCE
+        transitions = transitions.astype(evidence.dtype)  # once, and not in each product
         forward, backward = np.ones_like(evidence), np.ones_like(evidence)
         for point in range(1, len(evidence)):
             message = transitions[point - 1] @ (forward[point - 1] * evidence[point - 1])
@@ -141,9 +144,8 @@ class Section:
     def _measurements(self, depth: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         """Return the depth (n,) that each pixel gives a line near `depth`, and its weight."""
         bins = np.arange(self.profiles.shape[1])
-        mode = (
-            self.profiles * np.exp(-0.5 * ((bins - depth[:, None]) / MODE_WIDTH_BINS) ** 4) + 1e-12
-        )
+        squares = ((bins - depth[:, None]) / MODE_WIDTH_BINS) ** 2
+        mode = self.profiles * np.exp(-0.5 * np.minimum(squares**2, MAX_EXPONENT)) + 1e-12
         mass = mode.sum(axis=1)
         mean = mode @ bins / mass
         variance = (mode * (bins - mean[:, None]) ** 2).sum(axis=1) / mass + MIN_VARIANCE_BINS

@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 
 import numpy as np
-from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import bridge
+from hyperspy_stereo.image.sampling import nearest_values
 
 MEETING_PX = 2.5  # paths that are nearer to each other cannot be told apart
 MIN_PIECE_POINTS = 3
@@ -148,8 +148,8 @@ def _cost(one: Piece, other: Piece, presence: np.ndarray) -> float:
     depth_std = np.hypot(DEPTH_STD_BINS, DEPTH_STD_PER_SIGMA * sigma)
     cost += 0.5 * ((gap[2] - length * course[2]) / depth_std) ** 2
 
-    x, y = np.linspace(one.voxels[-1, :2], other.voxels[-1, :2], int(length) + 2).T
-    in_gap = ndimage.map_coordinates(presence, [y, x], order=0, mode="nearest")
+    fractions = np.arange(int(length) + 2) / (int(length) + 1)
+    in_gap = nearest_values(presence, one.voxels[-1, :2] + fractions[:, None] * gap[:2])
     cost += length * (GAP_COST + EMPTY_GAP_COST * (1 - in_gap / CLEAR_PRESENCE).clip(0).mean())
     # Along one line g.b stays the same, and these two run towards each other.
     agreement = -np.tanh(one.sign / 2) * np.tanh(other.sign / 2)

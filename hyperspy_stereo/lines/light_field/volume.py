@@ -43,6 +43,8 @@ from hyperspy_stereo.scan.light_field import N_ROWS
 from hyperspy_stereo.threads import in_threads
 
 TILE_PX, TILE_OVERLAP_PX = 144, 16  # what one pass decides, and what it sees beyond on each side
+PROBE_PX = 64  # side of the window that tells how deep the foil lies in a tile
+MIN_PROBED_CRYSTAL = 0.5  # fraction of that window
 SMALL_SCAN_PIXELS = 160**2  # up to here all four mirror images are read, else two
 MIRRORS = ((False, False), (True, True), (True, False), (False, True))  # along x and y
 MAX_THICKNESS_PX = 7.0  # of parallax; a foil that is deeper is binned
@@ -161,22 +163,17 @@ def _read_tile(
     field: LightField, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
 ) -> _Tile:
     """Read one part of a light field, on a plane in the middle of the foil there."""
-    rows, columns = area
     inside = field.inside[area]
-    overlap = 0 if inside.shape == field.shape else TILE_OVERLAP_PX
-    height, width = (STRIDE * math.ceil(size / STRIDE) + 2 * overlap for size in inside.shape)
-    kept = np.s_[overlap : overlap + inside.shape[0], overlap : overlap + inside.shape[1]]
-
-    def window_for(plane: float) -> LightField:
-        margin = _margin_for(plane)
-        top, left = rows.start - overlap - margin, columns.start - overlap - margin
-        return field.window(top, left, height + 2 * margin, width + 2 * margin)
-
-    if overlap:  # a tilted foil leaves the plane of the survey
-        (first,) = _read(network, [(window_for(plane), MIRRORS[3])], plane, optics)
-        faces_here = _mean_inside(first.faces[:, *kept], inside * first.is_crystal[kept])
-        plane += _within_range(float(np.mean(faces_here)) - plane)
-    window = window_for(plane)
+    # Beyond the light field there is nothing that a tile would need to see.
+    before = [TILE_OVERLAP_PX * (side.start > 0) for side in area]
+    after = [TILE_OVERLAP_PX * (side.stop < n) for side, n in zip(area, field.shape, strict=True)]
+    height, width = STRIDE * np.ceil(np.divide(inside.shape, STRIDE)).astype(int) + before + after
+    kept = tuple(slice(first, first + n) for first, n in zip(before, inside.shape, strict=True))
+    if inside.shape != field.shape:  # a tilted foil leaves the plane of the survey
+        plane += _within_range(_middle_of_foil(field, network, optics, area, plane) - plane)
+    margin = _margin_for(plane)
+    top, left = (side.start - first - margin for side, first in zip(area, before, strict=True))
+    window = field.window(top, left, height + 2 * margin, width + 2 * margin)
     mirrors = MIRRORS if field.inside.sum() <= SMALL_SCAN_PIXELS else MIRRORS[:2]
     wanted = [(window, mirror) for mirror in mirrors]
     wanted += [(window.half(0), MIRRORS[1]), (window.half(1), MIRRORS[2])]
@@ -187,6 +184,24 @@ def _read_tile(
         for name in ("faces", "spots", "regions")
     )
     return _Tile(area, mixtures[:-2], mixtures[-2:], faces, spots, regions)
+
+
+def _middle_of_foil(
+    field: LightField, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
+) -> float:
+    """Return the depth between the faces in the middle of a tile, as read on some `plane`."""
+    corner = torch.tensor([side.start for side in area])
+    centre = corner + field.inside[area].nonzero().float().mean(dim=0).long()
+    margin = _margin_for(plane)
+    for side in (PROBE_PX, TILE_PX):  # the larger one where the middle is vacuum or another grain
+        top, left = (centre - side // 2 - margin).tolist()
+        window = field.window(top, left, side + 2 * margin, side + 2 * margin)
+        (reading,) = _read(network, [(window, MIRRORS[3])], plane, optics)
+        in_scan = window.inside[margin:-margin, margin:-margin]
+        inside = in_scan * reading.is_crystal
+        if inside.sum() > MIN_PROBED_CRYSTAL * in_scan.sum():
+            break
+    return float(np.mean(_mean_inside(reading.faces, inside)))
 
 
 def _read(

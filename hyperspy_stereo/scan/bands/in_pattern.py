@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
-from scipy import ndimage, optimize, signal
+from scipy import ndimage, optimize, signal, sparse
 from scipy.interpolate import BSpline
 
 from hyperspy_stereo.scan.disc import Disc
@@ -62,9 +62,12 @@ class DiscPixels:
         n_bins = round(2 / PROFILE_STEP) + 1
         bins = np.rint((self.across(azimuth) + 1) / PROFILE_STEP).astype(int)
         sigma = max(0.4 / self.radius / PROFILE_STEP, 0.5)  # no finer than the pixels
-        rows = self.detail.reshape(-1, len(bins))
-        sums = np.array([np.bincount(bins, row, n_bins) for row in rows])
-        sums = ndimage.gaussian_filter1d(sums.reshape(*self.detail.shape[:-1], -1), sigma)
+        if self.detail.ndim == 1:
+            sums = np.bincount(bins, self.detail, n_bins)
+        else:
+            in_bin = np.ones(len(bins)), bins, np.arange(len(bins) + 1)
+            sums = self.detail @ sparse.csr_array(in_bin, shape=(len(bins), n_bins))
+        sums = ndimage.gaussian_filter1d(sums, sigma)
         counts = ndimage.gaussian_filter1d(np.bincount(bins, minlength=n_bins) * 1.0, sigma)
         return sums / np.maximum(counts, 1e-9), counts
 

@@ -96,16 +96,22 @@ def _profiles(pixels: DiscPixels, azimuth: float) -> np.ndarray:
 
 def _correlations(profile: np.ndarray, profiles: np.ndarray) -> np.ndarray:
     """Return the correlation (cells, shifts) of profiles with one that is shifted by each bin."""
-    n_bins = round(MAX_SHIFT / PROFILE_STEP)
-    shifted = np.lib.stride_tricks.sliding_window_view(np.pad(profile, n_bins), len(profile))[::-1]
     norms = np.linalg.norm(profiles, axis=1, keepdims=True) * np.linalg.norm(profile)
-    return profiles @ shifted.T / (norms + 1e-30)
+    return profiles @ _all_shifts(profile) / (norms + 1e-30)
+
+
+def _all_shifts(profile: np.ndarray) -> np.ndarray:
+    """Return a profile (bins, shifts), shifted by each number of bins."""
+    padded = np.pad(profile, round(MAX_SHIFT / PROFILE_STEP))
+    windows = np.lib.stride_tricks.sliding_window_view(padded, len(profile))
+    return np.ascontiguousarray(windows[::-1].T)  # overlapping windows are not multiplied by BLAS
 
 
 def _typical_profile(profiles: np.ndarray) -> np.ndarray:
     """Return the profile of the cell whose stripes most others have, shifted or not."""
     contrast = np.linalg.norm(profiles, axis=1)
-    support = [_correlations(profile, profiles).max(axis=1) ** 2 @ contrast for profile in profiles]
+    units = profiles / (contrast[:, None] + 1e-30)
+    support = [(units @ _all_shifts(unit)).max(axis=1) ** 2 @ contrast for unit in units]
     return profiles[np.argmax(support)]
 
 

@@ -49,7 +49,6 @@ def stuck_pixels(sample: np.ndarray, clipped_at: float = np.inf) -> np.ndarray:
     if len(sample) < MIN_SAMPLE:
         return np.zeros(sample.shape[1:], bool)
     rate = (sample[1:] != sample[:-1]).mean(axis=0)
-    around = ndimage.median_filter(rate, 9, mode="mirror")
     # Without noise, pixels may rest because nothing happens in them.
     mean = np.nan_to_num(ndimage.median_filter(sample.mean(axis=0), 5))
     lit = mean > np.quantile(mean, [0.05, 0.95]).mean()
@@ -57,7 +56,10 @@ def stuck_pixels(sample: np.ndarray, clipped_at: float = np.inf) -> np.ndarray:
         return np.zeros(rate.shape, bool)
     differs = np.abs(sample[0] - mean) > 0.1 * np.ptp(np.quantile(mean, [0.05, 0.95]))
     is_inside = ndimage.binary_erosion(ndimage.binary_closing(lit, iterations=2), iterations=2)
-    return (rate == 0) & (around > NOISY_RATE) & (sample[0] != clipped_at) & (differs | is_inside)
+    is_resting = (rate == 0) & (sample[0] != clipped_at) & (differs | is_inside)
+    if not is_resting.any():
+        return is_resting
+    return is_resting & (ndimage.median_filter(rate, 9, mode="mirror") > NOISY_RATE)
 
 
 def stuck_or_hot_pixels(sample: np.ndarray, ceiling: float) -> np.ndarray:

@@ -9,6 +9,7 @@ from numpy.typing import ArrayLike
 from scipy import ndimage
 
 from hyperspy_stereo.image.bad_pixels import filled
+from hyperspy_stereo.image.medians import median_of_squares
 from hyperspy_stereo.scan.cleaning import detector_faults
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader, read_patterns
@@ -101,14 +102,14 @@ def _wander(stack: Array, mean: np.ndarray, disc: Disc) -> float:
         return UNSEEN_WANDER * disc.radius
     whole = FrameReader(range(mean.shape[0]), range(mean.shape[1]))
     ends = slice(None, CORNER_SIDE), slice(-CORNER_SIDE, None)
-    is_near = disc_radii(mean.shape, disc, None) < 2
+    radii = disc_radii(mean.shape, disc, None)
 
     def centre_of(pattern: np.ndarray) -> np.ndarray:
-        smooth = ndimage.median_filter(np.nan_to_num(pattern), 3)
+        smooth = median_of_squares(np.nan_to_num(pattern), 3)
         smooth = ndimage.uniform_filter(smooth, max(int(disc.radius / 8), 1))
         outside = np.quantile(smooth, 0.05)
-        inside = np.median(smooth[disc_radii(mean.shape, disc, None) < 0.7])
-        return np.argwhere(is_near & (smooth >= (outside + inside) / 2)).mean(axis=0)
+        inside = np.median(smooth[radii < 0.7])
+        return np.argwhere((radii < 2) & (smooth >= (outside + inside) / 2)).mean(axis=0)
 
     corners = [
         read_patterns(stack[rows, columns], whole, n_blocks=1).mean(axis=(0, 1))

@@ -13,6 +13,7 @@ from dask.utils import parse_bytes
 from hyperspy_stereo.scan.cleaning.blocks import Area
 from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader
 from hyperspy_stereo.scan.source_files import file_stamps
+from hyperspy_stereo.threads import in_threads
 
 if TYPE_CHECKING:
     from dask.array import Array
@@ -120,12 +121,16 @@ def follow_crop(source: np.ndarray | Array, cropped: Array, taken: tuple) -> Non
     keep(cropped, replace(disc, patterns=disc.patterns[taken[:2]], reader=reader))
 
 
-def compact(patterns: np.ndarray) -> np.ndarray:
-    """Return values as unsigned integers of 8 or 16 bits if these hold them, else as they are."""
+def compact(patterns: np.ndarray, are_whole: bool = False) -> np.ndarray:
+    """Return values as unsigned integers of 8 or 16 bits if these hold them, else as they are.
+
+    Values that `are_whole` numbers for certain are not compared.
+    """
     if not patterns.size or not 0 <= patterns.min() <= (highest := patterns.max()) < 2**16:
         return patterns
     whole = patterns.astype(np.uint8 if highest < 2**8 else np.uint16)
-    return whole if patterns.dtype.kind == "u" or np.array_equal(whole, patterns) else patterns
+    are_whole = are_whole or patterns.dtype.kind == "u" or np.array_equal(whole, patterns)
+    return whole if are_whole else patterns
 
 
 def assembled(blocks: list[tuple[Area, np.ndarray]]) -> np.ndarray:
@@ -133,9 +138,12 @@ def assembled(blocks: list[tuple[Area, np.ndarray]]) -> np.ndarray:
     rows, columns = blocks[-1][0]
     dtype = np.result_type(*(patterns.dtype for _, patterns in blocks))
     whole = np.empty((rows.stop, columns.stop, *blocks[0][1].shape[2:]), dtype)
-    while blocks:
+
+    def move_last_block(_: int) -> None:
         area, patterns = blocks.pop()
         whole[area] = patterns
+
+    in_threads(move_last_block, range(len(blocks)))
     return whole
 
 

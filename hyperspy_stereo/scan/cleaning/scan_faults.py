@@ -5,8 +5,12 @@ All of it is told from thumbnails (Ny, Nx, K): the counts in K coarse bins of ea
 
 from __future__ import annotations
 
+from functools import partial
+
 import numpy as np
 from scipy import fft, ndimage, optimize
+
+from hyperspy_stereo.threads import in_threads
 
 MIN_SIDE = 16  # positions; smaller scans are not judged
 MAD_TO_STD = 1.4826
@@ -17,6 +21,7 @@ MIN_ORDER_SIGNIFICANCE = 6.0
 # second, and vacuum scatters less than the third of what the foil scatters beyond the disc.
 VACUUM_PLATEAU, MAX_FOIL_TRANSMISSION, MAX_VACUUM_SCATTERING = 0.95, 0.9, 0.3
 MIN_VACUUM_POSITIONS = 25
+N_OUTER_COLUMNS = 48  # at either end, which tell how large a usual step is
 MAX_STRAY_COLUMNS = 8  # at either end of the rows
 N_COMPONENTS = 12  # of the contrast of the bins; further ones add mostly noise
 MIN_STEP = 1e-3  # of the contrast; smaller ones are the rounding of a scan without noise
@@ -56,8 +61,9 @@ def stray_columns(thumbnails: np.ndarray) -> np.ndarray:
     the other columns, unlike vacuum or another grain, but do not continue its image.
     """
     contrast = _contrast_of_bright_bins(thumbnails)
-    steps = _log_steps_between_columns(contrast)
     n_columns = contrast.shape[1]
+    from_edge = np.minimum(np.arange(n_columns), np.arange(n_columns)[::-1])
+    steps = _log_steps_between_columns(contrast[:, from_edge < N_OUTER_COLUMNS])
     is_stray = np.zeros(n_columns, bool)
     is_stray[: _n_columns_before_seam(contrast, steps)] = True
     is_stray[n_columns - _n_columns_before_seam(contrast[:, ::-1], steps[:, ::-1]) :] = True
@@ -132,7 +138,7 @@ def _contrast_of_bright_bins(thumbnails: np.ndarray) -> np.ndarray:
 def _detail_along_rows(thumbnails: np.ndarray) -> np.ndarray:
     """Return the contrast of the bright bins that is no wider than some positions along x."""
     contrast = _contrast_of_bright_bins(thumbnails)
-    fine, coarse = (ndimage.gaussian_filter1d(contrast, sigma, axis=1) for sigma in (0.8, 3.0))
+    fine, coarse = in_threads(partial(ndimage.gaussian_filter1d, contrast, axis=1), (0.8, 3.0))
     detail = fine - coarse
     limit = 3 * detail.std() + 1e-12
     return detail.clip(-limit, limit)

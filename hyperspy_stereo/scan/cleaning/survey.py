@@ -125,10 +125,11 @@ def block_sums(stack: np.ndarray | Array, n_blocks: int) -> np.ndarray:
 
 def spike_ceiling(sample: np.ndarray, is_counts: bool) -> float:
     """Return the value above which a single pixel is no part of a pattern; inf if unknown."""
-    sample = np.nan_to_num(sample, nan=0.0, posinf=0.0, neginf=0.0)
     if len(sample) < 16:
         return np.inf
-    upper = np.partition(sample, -3, axis=0)[-3]
+    if not np.isfinite(sample).all():
+        sample = np.nan_to_num(sample, nan=0.0, posinf=0.0, neginf=0.0)
+    upper = _third_highest(sample)
     lower = sample.min(axis=0)
     floor = float(np.quantile(lower, 0.1))
     # Pixels that never change may be stuck at any value, in clusters of any size.
@@ -136,6 +137,16 @@ def spike_ceiling(sample: np.ndarray, is_counts: bool) -> float:
     if brightest <= floor:
         return np.inf
     return float(floor + CEILING_FACTOR * (brightest - floor) + CEILING_COUNTS * is_counts)
+
+
+def _third_highest(patterns: np.ndarray) -> np.ndarray:
+    """Return the third highest value (H, W) of each pixel, without sorting across the patterns."""
+    third, second, highest = np.sort(patterns[:3], axis=0)
+    for pattern in patterns[3:]:
+        third = np.maximum(third, np.minimum(second, pattern))
+        second = np.maximum(second, np.minimum(highest, pattern))
+        highest = np.maximum(highest, pattern)
+    return third
 
 
 def _read_block(
@@ -155,11 +166,12 @@ def _read_block(
         survey_frames(batch.frames, *window, reader.binning, limits, line, *results)
         if disc_reader is not None:  # last, as it repairs the batch
             has_spikes |= disc_reader.bin_into(disc[numbers], batch, bool(n_above[numbers].any()))
+    disc = compact(disc, are_whole=block.dtype.kind in "iu")
     return _Block(
         thumbnails.reshape(*scan_shape, *reader.shape),
         n_above.reshape(scan_shape),
         total,
-        None if disc_reader is None else compact(disc).reshape(*scan_shape, *disc.shape[1:]),
+        None if disc_reader is None else disc.reshape(*scan_shape, *disc.shape[1:]),
         has_spikes,
     )
 

@@ -16,6 +16,7 @@ from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.light_field import light_field_masks
 from hyperspy_stereo.scan.parallax import BLUR_PX, contrast_of_views, part_with_most_contrast
 from hyperspy_stereo.scan.projection import project
+from hyperspy_stereo.threads import in_threads
 
 DEPTH_OFFSETS_PX = (-1.2, 0.0, 1.2)  # at the rim: the two faces of a usual foil, and its middle
 MIN_ROW_DISTANCE = 0.3  # disc radii; nearer rows share electrons, and hardly move
@@ -94,8 +95,8 @@ def flip_evidence(
         1.0 + np.outer(is_clear, is_clear)
     )
 
-    preference = np.zeros(shape)
-    for offset in DEPTH_OFFSETS_PX:
+    def preference_at(offset: float) -> np.ndarray:
+        preference = np.zeros(shape)
         shifted = spectra * np.exp(-1j * np.float32(depth + offset) * along[:, None, None] * k.real)
         by_row = np.tensordot(weights, shifted, 1)
         for sense in (1, -1):
@@ -103,5 +104,8 @@ def flip_evidence(
             images = fft.irfft2(by_row * ramps, shape)
             images /= np.maximum(images.std(axis=(1, 2), keepdims=True), 1e-30)
             preference += sense * (np.tensordot(pairs, images, 1) * images).sum(axis=0)
+        return preference
+
+    preference = np.sum(in_threads(preference_at, DEPTH_OFFSETS_PX), axis=0)
     by_block = ndimage.sum_labels(preference, blocks, np.unique(blocks))
     return float(by_block.mean() / (by_block.std(ddof=1) + 1e-30) * np.sqrt(len(by_block)))
