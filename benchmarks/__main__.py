@@ -23,6 +23,7 @@ SUBJECTS = {
         "calibrate",
         "inspector",
         "speed",
+        "first-call",
         "peers",
         "large-scan",
         "patterns",

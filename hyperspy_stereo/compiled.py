@@ -9,16 +9,18 @@ from pathlib import Path
 from typing import Any
 
 import numba
+from numba.extending import register_jitable
 
 _PACKAGE = Path(__file__).parent
 
 
 def compiled(**options: Any) -> Callable[[Callable], Callable]:
-    """Decorate a function as ``numba.njit(cache=True)`` does, and notice all changes."""
+    """Decorate a function as ``numba.njit(cache=True)`` does, and notice all changes.
 
-    # Not public, and only for speed: a numba that does not know it would refuse to compile.
-    if not _knows_option("_nrt"):
-        options.pop("_nrt", None)
+    Allocations, methods of arrays and assignments to slices each add much to the time that a kernel
+    takes to compile: leave them to the Python that calls it.
+    """
+    options = _known({"no_cfunc_wrapper": True} | options)
 
     def decorate(function: Callable) -> Callable:
         try:
@@ -35,6 +37,17 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
     return decorate
 
 
+def compiled_part(**options: Any) -> Callable[[Callable], Callable]:
+    """Decorate a function that only compiled code calls; it is kept as a part of its callers."""
+    return register_jitable(**_known({"inline": "never"} | options))
+
+
+def _known(options: dict[str, Any]) -> dict[str, Any]:
+    """Drop options that are not public and only for speed, if this numba would refuse them."""
+    unknown = [name for name in ("_nrt", "no_cfunc_wrapper") if not _knows_option(name)]
+    return {name: value for name, value in options.items() if name not in unknown}
+
+
 @cache
 def _knows_option(name: str) -> bool:
     known = getattr(getattr(numba.njit(lambda: None), "targetdescr", None), "options", None)
@@ -47,6 +60,6 @@ def _sources(subpackage: str) -> str:
     digest = hashlib.sha256()
     for path in sorted((_PACKAGE / subpackage).rglob("*.py")):
         source = path.read_bytes()
-        if b"@compiled(" in source:
+        if b"@compiled" in source:
             digest.update(source)
     return digest.hexdigest()

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
+from numba.core import event
 from tqdm import tqdm
 
 Item = TypeVar("Item")
 BAR_FORMAT = "{desc:<28}{percentage:3.0f} % |{bar:24}| {elapsed}"
+COMPILING = "Compiling (first call only)"
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
 
 _running: ContextVar[Stages | None] = ContextVar("stages", default=None)
@@ -23,6 +26,7 @@ class Stages:
 
     def __init__(self, names: Sequence[str], show: bool) -> None:
         self._names, self._stage, self._done = names, 0, 0.0
+        self._watch = _watcher.get()
         # Notebooks show the standard error in red, as if something had failed.
         self._bar = tqdm(
             total=len(names),
@@ -36,30 +40,64 @@ class Stages:
         """Go on to the stage of a name."""
         self._stage = self._names.index(name)
         self._bar.n = self._done = self._stage
-        self._bar.set_description_str(name)
-        self._tell_watcher()
+        self.describe()
 
     def advance(self, fraction: float) -> None:
         """Show that a fraction of the running stage is done, unless more was shown already."""
         self._done = max(self._stage + fraction, self._done)
         self._bar.update(self._done - self._bar.n)
-        self._tell_watcher()
+        self._tell_watcher(self._names[self._stage])
 
-    def _tell_watcher(self) -> None:
-        if (watch := _watcher.get()) is not None:
-            watch(self._names[self._stage], self._done / len(self._names))
+    def describe(self, activity: str | None = None) -> None:
+        """Name what is going on; by default that is the running stage."""
+        activity = activity or self._names[self._stage]
+        self._bar.set_description_str(activity)
+        self._tell_watcher(activity)
+
+    def _tell_watcher(self, activity: str) -> None:
+        if self._watch is not None:
+            self._watch(activity, self._done / len(self._names))
+
+
+class _WhileCompiling(event.Listener):
+    """Says when a job waits for numba, which compiles one function and its parts at a time."""
+
+    def __init__(self, job: Stages) -> None:
+        self._job, self._depth, self._was_collecting = job, 0, False
+
+    def on_start(self, _: event.Event) -> None:
+        self._depth += 1
+        if self._depth == 1:
+            self._job.describe(COMPILING)
+            # Its many small objects would have all those of PyTorch and HyperSpy searched again.
+            self._was_collecting = gc.isenabled()
+            gc.disable()
+
+    def on_end(self, _: event.Event) -> None:
+        self._depth = max(self._depth - 1, 0)  # another thread may have begun before the job
+        if self._depth == 0:
+            self.let_collect()
+            self._job.describe()
+
+    def let_collect(self) -> None:
+        """Let the garbage collector run again, if this has stopped it."""
+        if self._was_collecting:
+            self._was_collecting = False
+            gc.enable()
 
 
 @contextmanager
 def stages(names: Sequence[str], result: str, show: bool) -> Iterator[Stages]:
     """Show a bar for the stages of some names, which ends with the name of their `result`."""
     job = Stages(names, show)
-    token = _running.set(job)
+    token, listener = _running.set(job), _WhileCompiling(job)
     try:
-        yield job
+        with event.install_listener("numba:compile", listener):
+            yield job
         job._bar.n = len(names)
         job._bar.set_description_str(result, refresh=False)
     finally:
+        listener.let_collect()
         _running.reset(token)
         job._bar.close()
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.simulation.contrast.row_propagation import VECTORISED
 
 KERNEL_SIGMAS = 3.0  # beyond which a step is not followed
@@ -33,14 +33,14 @@ class Posterior(NamedTuple):
 def log_evidence_of(log_likelihood: np.ndarray, steps: Steps) -> float:
     """Return the logarithm of the mean likelihood (n, orders, levels) over all chains."""
     likelihood, log_scale = _scaled(log_likelihood)
-    return float(np.log(_forward(likelihood, *steps)[1]).sum() + log_scale)
+    return float(np.log(_forward(likelihood, steps)[1]).sum() + log_scale)
 
 
 def posterior_of(log_likelihood: np.ndarray, steps: Steps) -> Posterior:
     """Run the forward-backward algorithm for a likelihood (n, orders, levels) at the nodes."""
     likelihood, _ = _scaled(log_likelihood)
-    states, totals = _forward(likelihood, *steps)
-    jumps = _backward(likelihood, *steps, states, totals)
+    states, totals = _forward(likelihood, steps)
+    jumps = _backward(likelihood, steps, states, totals)
     return Posterior(states.sum(axis=2), jumps)
 
 
@@ -49,20 +49,26 @@ def _scaled(log_likelihood: np.ndarray) -> tuple[np.ndarray, float]:
     return np.exp(np.maximum(log_likelihood - peak, MIN_LOG_LIKELIHOOD)), float(peak.sum())
 
 
-@compiled(nogil=True, **VECTORISED)
-def _forward(likelihood, rise, std, courses, turn, jump):
+def _forward(likelihood: np.ndarray, steps: Steps) -> tuple[np.ndarray, np.ndarray]:
     """Return the probabilities of the states given all nodes so far, and the divisor of each."""
     n_nodes, n_orders, n_levels = likelihood.shape
-    states = np.zeros((n_nodes, n_orders, len(courses), n_levels))
-    totals = np.zeros(n_nodes)
-    turned, any_course = np.empty(states.shape[1:]), np.empty(n_levels)
+    states, totals = np.zeros((n_nodes, n_orders, len(steps.courses), n_levels)), np.zeros(n_nodes)
+    buffers = np.empty(states.shape[1:]), np.empty(n_levels), np.ones(len(steps.courses))
+    _run_forward(likelihood, *steps, buffers, states, totals)
+    return states, totals
+
+
+@compiled(nogil=True, _nrt=False, **VECTORISED)
+def _run_forward(likelihood, rise, std, courses, turn, jump, buffers, states, totals):
+    n_nodes, n_orders, n_levels = likelihood.shape
+    turned, any_course, ones = buffers
     for node in range(n_nodes):
         state, anew = states[node], 1.0
         if node > 0:
             step, anew = node - 1, jump[node - 1]
             for order in range(n_orders):
                 before = states[step, order]
-                _weighted_sum(before, np.ones(len(courses)), any_course)
+                _weighted_sum(before, ones, any_course)
                 for course in range(len(courses)):
                     drawn = turn[step] * courses[course]
                     for z in range(n_levels):
@@ -77,26 +83,36 @@ def _forward(likelihood, rise, std, courses, turn, jump):
                     value = (state[order, course, z] + fresh) * likelihood[node, order, z]
                     state[order, course, z] = value
                     total += value
-        state /= total
+        for order in range(n_orders):
+            for course in range(len(courses)):
+                for z in range(n_levels):
+                    state[order, course, z] /= total
         totals[node] = total
-    return states, totals
 
 
-@compiled(nogil=True, **VECTORISED)
-def _backward(likelihood, rise, std, courses, turn, jump, states, totals):
+def _backward(
+    likelihood: np.ndarray, steps: Steps, states: np.ndarray, totals: np.ndarray
+) -> np.ndarray:
     """Weight the `states` of `_forward` by the nodes that follow; return the jumps."""
+    jumps = np.zeros(len(states) - 1)
+    buffers = np.ones(states.shape[1:]), np.zeros(states.shape[1:]), np.empty(states.shape[-1])
+    _run_backward(likelihood, -steps.rise, *steps[1:], buffers, states, totals, jumps)
+    return jumps
+
+
+@compiled(nogil=True, _nrt=False, **VECTORISED)
+def _run_backward(likelihood, fall, std, courses, turn, jump, buffers, states, totals, jumps):
     n_nodes, n_orders, n_levels = likelihood.shape
-    jumps = np.zeros(n_nodes - 1)
-    behind, any_course = np.ones(states.shape[1:]), np.empty(n_levels)
+    behind, moved, any_course = buffers
     for step in range(n_nodes - 2, -1, -1):
         for order in range(n_orders):
             for course in range(len(courses)):
                 for z in range(n_levels):
                     behind[order, course, z] *= likelihood[step + 1, order, z] / totals[step + 1]
             _weighted_sum(behind[order], courses, any_course)
-            jumps[step] += jump[step] * any_course.sum() / (n_orders * n_levels)
-        moved = np.zeros(behind.shape)
-        _add_spread(behind, -rise[step], std[step], moved)
+            for z in range(n_levels):
+                jumps[step] += jump[step] * any_course[z] / (n_orders * n_levels)
+        _add_spread(behind, fall[step], std[step], moved)
         for order in range(n_orders):
             _weighted_sum(moved[order], courses, any_course)
             for course in range(len(courses)):
@@ -104,18 +120,19 @@ def _backward(likelihood, rise, std, courses, turn, jump, states, totals):
                     value = (1 - turn[step]) * moved[order, course, z] + turn[step] * any_course[z]
                     behind[order, course, z] = (1 - jump[step]) * value + jumps[step]
                     states[step, order, course, z] *= behind[order, course, z]
-    return jumps
+                    moved[order, course, z] = 0
 
 
-@compiled(inline="always", **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _weighted_sum(rows, weights, out):
-    out[:] = 0
+    for z in range(len(out)):
+        out[z] = 0
     for row in range(len(rows)):
         for z in range(len(out)):
             out[z] += weights[row] * rows[row, z]
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _add_spread(values, rise, std, out):
     """Add values (orders, courses, levels), moved by the rise of each course and blurred."""
     n_orders, n_courses, n_levels = values.shape

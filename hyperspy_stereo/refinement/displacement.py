@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED
 
 # The field of a segment fades out between these distances in the image. Further away it only bends
@@ -43,30 +43,46 @@ def segment_table(
     return table
 
 
-@compiled(nogil=True, **VECTORISED)
-def add_line_phases(phase, x, y, slope, first_depth, height, segments, g):
+def add_line_phases(
+    phase: np.ndarray,
+    x: np.ndarray,
+    y: np.ndarray,
+    slope: np.ndarray,
+    first_depth: float,
+    height: float,
+    segments: np.ndarray,
+    g: np.ndarray,
+) -> None:
     """Add to `phase` (tiles, n_slices, TILE) the turns that rays gain in each slice.
 
     The rays pass (x, y) + slope * z, where x and y are (tiles, TILE) in nm. Slices of `height` nm
     begin at `first_depth`; `segments` are rows of `segment_table`.
     """
-    n_slices = phase.shape[1]
-    weight = np.empty(TILE, f32)
-    potential = np.empty((2, TILE), f32)
-    changes = np.empty((n_slices + 1, TILE), f32)  # of the phase per slice, from slice to slice
     sheared = segments.copy()  # until the rays are vertical
-    for number in range(len(segments)):
-        for end in (0, 3):
-            sheared[number, end] -= slope[0] * segments[number, end + 2]
-            sheared[number, end + 1] -= slope[1] * segments[number, end + 2]
+    for end in (0, 3):
+        sheared[:, end : end + 2] -= segments[:, end + 2, None] * slope
+    changes = np.zeros(
+        (phase.shape[1] + 1, TILE), f32
+    )  # of the phase per slice, from one to the next
+    buffers = np.empty(TILE, f32), np.empty((2, TILE), f32), changes
+    _add_to_tiles(phase, x, y, first_depth, height, sheared, g, buffers)
+
+
+@compiled(nogil=True, _nrt=False, **VECTORISED)
+def _add_to_tiles(phase, x, y, first_depth, height, segments, g, buffers):
+    weight, potential, changes = buffers
     for tile in range(len(phase)):
-        changes[:] = 0
-        _add_segments(sheared, x[tile], y[tile], first_depth, height, g, weight, potential, changes)
-        for k in range(n_slices):
+        _add_segments(
+            segments, x[tile], y[tile], first_depth, height, g, weight, potential, changes
+        )
+        for k in range(phase.shape[1]):
             _add_rows(changes[k], changes[k + 1], phase[tile, k])
+        for k in range(len(changes)):
+            for i in range(TILE):
+                changes[k, i] = 0
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _add_segments(segments, x, y, first_depth, height, g, weight, potential, changes):
     n_slices = len(changes) - 1
     for segment in segments:
@@ -88,7 +104,7 @@ def _add_segments(segments, x, y, first_depth, height, g, weight, potential, cha
             first += stride
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _fade(segment, x, y, weight):
     """Write the weight of a segment's field for each ray; return its least distance from them."""
     start_x, start_y = segment[0], segment[1]
@@ -106,7 +122,7 @@ def _fade(segment, x, y, weight):
     return nearest
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _spread(above, below, weight, n_slices, change_at_first, change_after_last):
     """Share the phase between two depths evenly among their slices."""
     fraction = f32(1.0) / f32(n_slices)
@@ -116,14 +132,14 @@ def _spread(above, below, weight, n_slices, change_at_first, change_after_last):
         change_after_last[i] -= gained
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _add_rows(row, first_sum, second_sum):
     for i in range(len(row)):
         first_sum[i] += row[i]
         second_sum[i] += row[i]
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _phase_at(segment, x, y, z, g, out):
     """Write g.R of a segment in turns at (x, y, z). The cut lies above it, so no ray crosses it."""
     start_x, start_y, end_x, end_y = segment[0], segment[1], segment[3], segment[4]
@@ -174,7 +190,7 @@ def _log(value):
     return exponent * f32(np.log(2.0)) + (series * excess + f32(0.99949556)) * excess
 
 
-@compiled(nogil=True, **VECTORISED)
+@compiled(nogil=True, _nrt=False, **VECTORISED)
 def add_fault_phases(phase, x, y, slope, first_depth, height, triangles):
     """Add the jumps at stacking faults; a row of `triangles` has three corners, then g.R in turns.
 
@@ -182,14 +198,14 @@ def add_fault_phases(phase, x, y, slope, first_depth, height, triangles):
     other arguments are those of `add_line_phases`.
     """
     for triangle in triangles:
-        z = triangle[2:9:3]
-        corner_x, corner_y = triangle[0:9:3] - slope[0] * z, triangle[1:9:3] - slope[1] * z
+        z = triangle[2], triangle[5], triangle[8]
+        corner_x, corner_y = _sheared(triangle, 0, slope[0]), _sheared(triangle, 1, slope[1])
         ux, uy = corner_x[1] - corner_x[0], corner_y[1] - corner_y[0]
         vx, vy = corner_x[2] - corner_x[0], corner_y[2] - corner_y[0]
         area = ux * vy - uy * vx
         if abs(area) < 1e-6:
             continue
-        left, right = corner_x.min(), corner_x.max()
+        left, right = min(corner_x), max(corner_x)
         for tile in range(len(phase)):
             for i in range(TILE):
                 if not left <= x[tile, i] <= right:
@@ -201,3 +217,10 @@ def add_fault_phases(phase, x, y, slope, first_depth, height, triangles):
                     k = int(np.floor((depth - first_depth) / height))
                     if 0 <= k < phase.shape[1]:
                         phase[tile, k, i] += triangle[9] if area > 0 else -triangle[9]
+
+
+@compiled(inline="always", **VECTORISED)
+def _sheared(triangle, axis, slope):
+    """Return x (axis 0) or y of the three corners, as they lie along rays of some slope."""
+    first, second = triangle[axis] - slope * triangle[2], triangle[axis + 3] - slope * triangle[5]
+    return first, second, triangle[axis + 6] - slope * triangle[8]

@@ -58,13 +58,14 @@ class Rays:
         moment = blur + mean**2
         taps = np.stack([(moment - mean) / 2, 1 - moment, (moment + mean) / 2], axis=2)
         frame = part.row_column, self.corner, self.index, scan_shape
-        return _shifted_sum(images, whole, taps.astype(np.float32), *frame)
+        sums = np.zeros((len(images), len(part.row_column), images.shape[3]), np.float32)
+        _add_shifted(images, whole, taps.astype(np.float32), *frame, sums)
+        return sums
 
 
-@compiled(nogil=True, **VECTORISED)
-def _shifted_sum(images, whole, taps, row_column, corner, index, scan_shape):
-    n_images, _, n_shifts, n_views = images.shape
-    sums = np.zeros((n_images, len(row_column), n_views), np.float32)
+@compiled(nogil=True, _nrt=False, **VECTORISED)
+def _add_shifted(images, whole, taps, row_column, corner, index, scan_shape, sums):
+    n_shifts = images.shape[2]
     for ray in range(len(row_column)):
         for k in range(n_shifts):
             for j in range(3):
@@ -74,7 +75,6 @@ def _shifted_sum(images, whole, taps, row_column, corner, index, scan_shape):
                     y, x = row - corner[0], min(max(column, 0), scan_shape[1] - 1) - corner[1]
                     if 0 <= y < index.shape[0] and 0 <= x < index.shape[1] and index[y, x] >= 0:
                         _add_ray(images, index[y, x], k, taps[k, 0, j] * taps[k, 1, i], sums, ray)
-    return sums
 
 
 @compiled(inline="always", **VECTORISED)

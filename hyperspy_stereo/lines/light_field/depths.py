@@ -83,7 +83,9 @@ class Section:
         slopes = halves[:-1, None, :] + halves[1:, :, None]
         std = np.sqrt(DEPTH_STEP_BINS**2 + (SLOPE_ERROR * slopes) ** 2)  # hypot is much slower
         # From the bin of the last axis to that of the middle one.
-        transitions = np.exp(-0.5 * np.minimum(((bins[:, None] - bins - slopes) / std) ** 2, MAX_EXPONENT))
+        transitions = np.exp(
+            -0.5 * np.minimum(((bins[:, None] - bins - slopes) / std) ** 2, MAX_EXPONENT)
+        )
         transitions = transitions * DEPTH_STEP_BINS / std + jump
         evidence = self.profiles**PIXEL_EVIDENCE
         transitions = transitions.astype(evidence.dtype)  # once, and not in each product

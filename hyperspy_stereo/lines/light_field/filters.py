@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 
 GAUSSIAN_RADIUS = 4.0  # sigmas
 LANCZOS_RADIUS = 4  # px
@@ -116,7 +116,7 @@ def _shifted_sums(views, weights, along_x, along_y, buffers, result):
                 _correlate(rows_below, kept_width, inside, result[k, row, y])
 
 
-@compiled(_nrt=False, fastmath=True)
+@compiled_part(_nrt=False, fastmath=True)
 def _correlate(values, stride, taps, out):
     """Set out[x] to the sum of taps[k] * values[x + k * stride], four taps in each pass."""
     for x in range(len(out)):

@@ -10,7 +10,7 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.lines.light_field.cores import (
     DIP,
     DOUBLE_ANGLE,
@@ -33,6 +33,7 @@ MIN_POINTS = 4
 MAX_PRESENCE = 1.3  # where lines cross; more would draw the ridges around it to that point
 MIN_DIRECTION = 0.3  # length of the network's direction from which a line begins along it
 DEPTH_GRADIENT, SIGN_GRADIENT = slice(2, 4), slice(4, 6)  # channels of `directions_of`
+PLAIN_LOOPS = {"fastmath": True, "error_model": "numpy", "_nrt": False}
 
 
 def directions_of(cores: CoreVolume, tan_angle: float) -> np.ndarray:
@@ -95,10 +96,11 @@ def trace_ridges(probability: np.ndarray, directions: np.ndarray) -> list[np.nda
     return paths
 
 
-@compiled(fastmath=True)
+@compiled_part(**PLAIN_LOOPS)
 def _depth_profile(volume, x, y, out):
     """Write the probabilities of all depths at a position, interpolated; 0 outside."""
-    out[:] = 0
+    for k in range(len(out)):
+        out[k] = 0
     left, top = int(np.floor(x)), int(np.floor(y))
     for row in range(max(top, 0), min(top + 2, volume.shape[0])):
         for column in range(max(left, 0), min(left + 2, volume.shape[1])):
@@ -107,7 +109,7 @@ def _depth_profile(volume, x, y, out):
                 out[z] += weight * volume[row, column, z]
 
 
-@compiled(fastmath=True)
+@compiled_part(**PLAIN_LOOPS)
 def _support(volume, x, y, preference, profile):
     """Return the probability of a core at a position, its depths weighted by `preference`."""
     _depth_profile(volume, x, y, profile)
@@ -117,22 +119,28 @@ def _support(volume, x, y, preference, profile):
     return total
 
 
-@compiled(fastmath=True)
+@compiled_part(**PLAIN_LOOPS)
 def _believed_direction(directions, x, y, belief, out):
     """Write the mean of `directions` at a position over the believed depths."""
     here = directions[int(y + 0.5), int(x + 0.5)]
     bins_per_plane = len(belief) // len(here)
-    out[:] = 0
+    for k in range(len(out)):
+        out[k] = 0
     for z in range(len(belief)):
         for k in range(len(out)):
             out[k] += belief[z] * here[z // bins_per_plane, k]
-    out /= belief.sum()
+    total = 0.0
+    for z in range(len(belief)):
+        total += belief[z]
+    for k in range(len(out)):
+        out[k] /= total
 
 
-@compiled(fastmath=True)
-def _advance(belief, slope):
-    """Move the depth by `slope` bins, and let it wander by about one, in place."""
-    moved = belief.copy()
+@compiled_part(**PLAIN_LOOPS)
+def _advance(belief, slope, moved):
+    """Move the depth by `slope` bins, and let it wander by about one; `moved` is a buffer."""
+    for z in range(len(belief)):
+        moved[z] = belief[z]
     for z in range(len(belief)):
         source = min(max(z - slope, 0.0), len(belief) - 1.001)
         below = source - int(source)
@@ -145,7 +153,7 @@ def _advance(belief, slope):
             before = here
 
 
-@compiled(fastmath=True)
+@compiled_part(**PLAIN_LOOPS)
 def _best_direction(volume, x, y, angle, direction, preference, profile):
     best, best_score = angle, -1.0
     for step in range(-TURN_STEPS, TURN_STEPS + 1):
@@ -160,13 +168,22 @@ def _best_direction(volume, x, y, angle, direction, preference, profile):
     return best
 
 
-@compiled(fastmath=True)
-def _follow(volume, directions, traced, x, y, angle):
+def _follow(
+    volume: np.ndarray, directions: np.ndarray, traced: np.ndarray, x: float, y: float, angle: float
+) -> tuple[np.ndarray, bool]:
     """Follow a ridge in one direction; return its points (n, 3) and whether it closed on itself."""
     height, width, n_bins = volume.shape
     path = np.empty((4 * (height + width), 3))
-    profile, belief, preference = np.zeros(n_bins), np.ones(n_bins), np.ones(n_bins)
-    direction = np.zeros(4)
+    buffers = *np.ones((3, n_bins)), np.zeros(4)
+    length, is_closed = _walk(volume, directions, traced, x, y, angle, buffers, path)
+    return path[:length].copy(), is_closed
+
+
+@compiled(**PLAIN_LOOPS)
+def _walk(volume, directions, traced, x, y, angle, buffers, path):
+    """Write the points of `_follow`; return their number, and whether they close."""
+    height, width, n_bins = volume.shape
+    profile, belief, preference, direction = buffers
     length, gap, shared = 0, 0, 0  # `length` ends at the last point that is surely of this line
     for step in range(len(path)):
         # Back on the crest, by the vertex of a parabola across the line.
@@ -180,12 +197,14 @@ def _follow(volume, directions, traced, x, y, angle):
         if not (-0.5 <= x < width - 0.5 and -0.5 <= y < height - 0.5):
             break
         _depth_profile(volume, x, y, profile)
+        presence = 0.0
         for z in range(n_bins):
             belief[z] *= np.sqrt(profile[z] + 1e-4)
-        depth = belief.argmax()
+            presence += profile[z]
+        depth = _argmax(belief)
         path[step, 0], path[step, 1], path[step, 2] = x, y, depth
 
-        gap = gap + 1 if profile.sum() < GAP_PROBABILITY else 0
+        gap = gap + 1 if presence < GAP_PROBABILITY else 0
         shared = shared + 1 if traced[int(y + 0.5), int(x + 0.5), depth] else 0
         if gap > MAX_GAP_PX or shared > MAX_SHARED_PX:
             break
@@ -194,21 +213,29 @@ def _follow(volume, directions, traced, x, y, angle):
         for earlier in range(step - 10):
             near = np.hypot(x - path[earlier, 0], y - path[earlier, 1]) < 1.2
             if near and abs(depth - path[earlier, 2]) <= SAME_DEPTH_BINS:
-                return path[: step + 1].copy(), earlier < 3
+                return step + 1, earlier < 3
 
         _believed_direction(directions, x, y, belief, direction)
-        _advance(belief, direction[2] * np.cos(angle) + direction[3] * np.sin(angle))
-        peak = belief.max()
+        _advance(belief, direction[2] * np.cos(angle) + direction[3] * np.sin(angle), profile)
+        peak = belief[_argmax(belief)]
         for z in range(n_bins):
             belief[z] = belief[z] / peak + 1e-4
             preference[z] = OTHER_DEPTH_WEIGHT + np.sqrt(belief[z])
         best = _best_direction(volume, x, y, angle, direction, preference, profile)
         angle = 0.3 * angle + 0.7 * best
         x, y = x + np.cos(angle), y + np.sin(angle)
-    return path[:length].copy(), False
+    return length, False
 
 
-@compiled()
+@compiled_part(**PLAIN_LOOPS)
+def _argmax(values):
+    best = 0
+    for k in range(len(values)):
+        best = k if values[k] > values[best] else best
+    return best
+
+
+@compiled(_nrt=False)
 def _mark(traced, covered, path):
     """Note the voxels of a path as traced, and a wider strip of the image as free of seeds."""
     height, width, n_bins = traced.shape

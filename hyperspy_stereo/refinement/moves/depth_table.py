@@ -46,16 +46,22 @@ class DepthTable:
         return _interpolated(self.log_likelihood, index)
 
 
-@compiled(nogil=True)
-def _interpolated(values, index):
+def _interpolated(values: np.ndarray, index: np.ndarray) -> np.ndarray:
     """Return values (n, O, K) at fractions (n, Z) of their last index; the ends go on."""
     out = np.empty((*values.shape[:2], index.shape[1]))
-    for node, order, level in np.ndindex(out.shape):
-        position = min(max(index[node, level], 0.0), values.shape[2] - 1.0)
-        first = min(int(position), values.shape[2] - 2)
-        before, after = values[node, order, first], values[node, order, first + 1]
-        out[node, order, level] = before + (position - first) * (after - before)
+    _interpolate(values, index, out)
     return out
+
+
+@compiled(nogil=True, _nrt=False)
+def _interpolate(values, index, out):
+    for node in range(len(out)):
+        for level in range(out.shape[2]):
+            position = min(max(index[node, level], 0.0), values.shape[2] - 1.0)
+            first = min(int(position), values.shape[2] - 2)
+            for order in range(out.shape[1]):
+                before, after = values[node, order, first], values[node, order, first + 1]
+                out[node, order, level] = before + (position - first) * (after - before)
 
 
 def depth_table(state: State, number: int, belief: np.ndarray) -> DepthTable:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.scan.kernels import native
 
 FAST_SUMS = {"reassoc", "contract", "nsz"}
@@ -117,7 +117,7 @@ def survey_frames(frames, swap, layout, flipped, binning, limits, line, out, n_a
                     total[y, x] += excess
 
 
-@compiled(nogil=True, _nrt=False, fastmath={"contract"})
+@compiled_part(_nrt=False, fastmath={"contract"})
 def _sum_lanes(lanes, first, last, table, weights, move, sums):
     """Add to `sums` (V, n) what lies under the runs in some `lanes` (h, w, n) of one move."""
     height, width = lanes.shape[:2]
@@ -132,29 +132,37 @@ def _sum_lanes(lanes, first, last, table, weights, move, sums):
                 view_sums[lane] += weight * values[lane]
 
 
-@compiled(nogil=True)
-def sum_small_masks(patterns, table, weights, moves, out):
+def sum_small_masks(
+    patterns: np.ndarray, table: np.ndarray, weights: np.ndarray, moves: np.ndarray, out: np.ndarray
+) -> None:
     """Write the sums (V, n) of patterns (n, h, w) under many masks of a few pixels; see `Runs`.
 
     Runs so short cannot be vectorised along their pixels, so neighbouring positions go together.
     """
+    lanes = np.empty((*patterns.shape[1:], N_LANES), np.float32)
+    sums = np.zeros((len(out), N_LANES), np.float32)
+    _sum_in_lanes(patterns, table, weights, moves, lanes, sums, out)
+
+
+@compiled(nogil=True, _nrt=False)
+def _sum_in_lanes(patterns, table, weights, moves, lanes, sums, out):
     height, width = patterns.shape[1:]
-    lanes = np.empty((height, width, N_LANES), np.float32)
-    sums = np.empty((len(out), N_LANES), np.float32)
     for start in range(0, len(patterns), N_LANES):
         n_lanes = min(N_LANES, len(patterns) - start)
         for y in range(height):
             for lane in range(n_lanes):
                 for x in range(width):
                     lanes[y, x, lane] = patterns[start + lane, y, x]
-        sums[:] = 0
-        first = 0
+        first = np.int64(0)  # as a literal, it would have its part compiled twice
         for last in range(1, n_lanes + 1):
             move = moves[start + first]
             if last == n_lanes or not _is_same_move(move, moves[start + last]):
                 _sum_lanes(lanes, first, last, table, weights[move[2]], move, sums)
                 first = last
-        out[:, start : start + n_lanes] = sums[:, :n_lanes]
+        for view in range(len(sums)):
+            for lane in range(n_lanes):
+                out[view, start + lane] = sums[view, lane]
+                sums[view, lane] = 0
 
 
 @compiled(nogil=True, inline="always")

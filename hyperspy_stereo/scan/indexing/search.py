@@ -178,7 +178,6 @@ def _peaks(scores: np.ndarray) -> np.ndarray:
     return np.array([tilts, *others])
 
 
-@compiled(nogil=True, fastmath=True)
 def _correlate(
     normals: np.ndarray,
     lines: np.ndarray,
@@ -196,30 +195,34 @@ def _correlate(
     `normals` (n, 3) are the directions of the reflections with g along x, and `lines` (n, 3) their
     deflections and two amplitudes. `pixels` are angles of a pixel, `centres` offsets of the band.
     """
-    n_offsets = len(absorbed_power)
-    scores = np.zeros((len(tilts), len(pixels), len(centres)))
-    max_angle = (n_offsets * OFFSET_STEP_PX / 2 + np.abs(centres).max()) * pixels.max()
+    max_angle = (len(absorbed_power) * OFFSET_STEP_PX / 2 + np.abs(centres).max()) * pixels.max()
+    sums = np.zeros((len(tilts), len(pixels), len(centres)))
+    powers = np.full(sums.shape, 1e-9)
+    tables = moved, moved_power, absorbed, absorbed_power
     for number, tilt in enumerate(tilts):
-        sums, powers = scores[number], np.full((len(pixels), len(centres)), 1e-9)
-        cos, sin = np.cos(tilt), np.sin(tilt)
-        for line in range(len(normals)):
-            x, y, z = normals[line]
-            deflection, even, odd = lines[line]
-            angle = -(y * sin + z * cos) - deflection / 2
-            if abs(angle) > max_angle:
-                continue
-            direction = (azimuth + np.arctan2(y * cos - z * sin, x)) / (2 * np.pi)
-            turn = int(np.rint(direction * N_AZIMUTHS)) % N_AZIMUTHS
-            for i, pixel in enumerate(pixels):
-                shift = max(int(deflection / pixel / SHIFT_STEP_PX + 0.5), 1)
-                middle = angle / pixel / OFFSET_STEP_PX + n_offsets / 2
-                for j in range(len(centres)):
-                    row = int(middle + x * centres[j] / OFFSET_STEP_PX)
-                    if not 0 < row < n_offsets:
-                        continue
-                    powers[i, j] += even**2 * moved_power[shift, row] + odd**2 * absorbed_power[row]
-                    sums[i, j] += even * moved[shift, turn, row] + odd * absorbed[turn, row]
+        x, y, z = normals.T
+        angles = -(y * np.sin(tilt) + z * np.cos(tilt)) - lines[:, 0] / 2
+        near = np.flatnonzero(np.abs(angles) <= max_angle)
+        directions = azimuth + np.arctan2(y[near] * np.cos(tilt) - z[near] * np.sin(tilt), x[near])
+        turns = np.rint(directions / (2 * np.pi) * N_AZIMUTHS).astype(int) % N_AZIMUTHS
+        crossing = lines[near], angles[near], turns, x[near]
+        _add_lines(*crossing, pixels, centres, tables, sums[number], powers[number])
+    return sums / np.sqrt(powers)
+
+
+@compiled(nogil=True, _nrt=False, fastmath=True, error_model="numpy")
+def _add_lines(lines, angles, turns, along_g, pixels, centres, tables, sums, powers):
+    """Add what the lines that cross the pattern give at each pixel size and centre."""
+    moved, moved_power, absorbed, absorbed_power = tables
+    n_offsets = len(absorbed_power)
+    for line in range(len(lines)):
+        deflection, even, odd, turn = lines[line, 0], lines[line, 1], lines[line, 2], turns[line]
         for i in range(len(pixels)):
+            shift = max(int(deflection / pixels[i] / SHIFT_STEP_PX + 0.5), 1)
+            middle = angles[line] / pixels[i] / OFFSET_STEP_PX + n_offsets / 2
             for j in range(len(centres)):
-                sums[i, j] /= np.sqrt(powers[i, j])
-    return scores
+                row = int(middle + along_g[line] * centres[j] / OFFSET_STEP_PX)
+                if 0 < row < n_offsets:
+                    powers[i, j] += even * even * moved_power[shift, row]
+                    powers[i, j] += odd * odd * absorbed_power[row]
+                    sums[i, j] += even * moved[shift, turn, row] + odd * absorbed[turn, row]

@@ -136,18 +136,18 @@ def _shifted_sum(
     """Return the sum of spectra (V, ky, kx) whose images are moved by `shifts` (V, 2) px."""
     right = np.exp(-2j * np.pi * np.outer(shifts[:, 0], kx)).astype(np.complex64)
     down = np.exp(-2j * np.pi * np.outer(ky, shifts[:, 1])).astype(np.complex64)
-    return _sum_with_phases(np.ascontiguousarray(spectra), down, right)
-
-
-@compiled(nogil=True, fastmath=True)
-def _sum_with_phases(spectra: np.ndarray, down: np.ndarray, right: np.ndarray) -> np.ndarray:
     total = np.zeros(spectra.shape[1:], np.complex64)
+    _add_with_phases(np.ascontiguousarray(spectra), down, right, total)
+    return total
+
+
+@compiled(nogil=True, _nrt=False, fastmath=True)
+def _add_with_phases(spectra, down, right, total):
     for view in range(len(spectra)):
         for y in range(spectra.shape[1]):
             phase = down[y, view]
             for x in range(spectra.shape[2]):
                 total[y, x] += phase * right[view, x] * spectra[view, y, x]
-    return total
 
 
 def _roll_off(frequencies: np.ndarray, cutoff: float) -> np.ndarray:

@@ -12,7 +12,7 @@ import numpy as np
 from numba import types
 from numba.extending import intrinsic
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.simulation.contrast.lanes import LANES, FloatArray
 from hyperspy_stereo.simulation.contrast.propagation import rotations
 
@@ -70,7 +70,15 @@ def propagate_beams(
     n_beams = entering.shape[1] // 6
     images = np.empty((len(matrices), n_beams, *exits.shape), np.float32)
     # The length of a tuple is part of its type, so that the compiler unrolls loops over beams.
-    _propagate(tuple(range(n_beams)), phase, entries, exits, entering, matrices, images)
+    beams, n_incidences = tuple(range(n_beams)), len(matrices)
+    buffers = (
+        np.empty(phase.shape[1:], np.float32),
+        aligned_zeros(n_incidences, 2 * n_beams * TILE),
+        aligned_zeros(1, 2 * n_beams * TILE)[0],
+        np.zeros((n_incidences, n_beams * TILE), np.float32),
+        np.zeros(TILE, np.float32),
+    )
+    _propagate(beams, phase, entries, exits, entering, matrices, buffers, images)
     return images
 
 
@@ -79,7 +87,7 @@ def _real_pairs(values: np.ndarray) -> np.ndarray:
     return values.astype(np.complex64).reshape(len(values), -1).view(np.float32)
 
 
-@compiled()
+@compiled_part()
 def aligned_zeros(n_rows, width):
     """Return zeros that begin a cache line: vectors across two lines take half as long again."""
     spare = np.zeros(n_rows * width + CACHE_LINE_BYTES // 4, np.float32)
@@ -90,26 +98,21 @@ def aligned_zeros(n_rows, width):
 # In a tile, the real parts of beam n begin at 2 n TILE and its imaginary parts TILE later.
 
 
-@compiled(nogil=True, **VECTORISED)
-def _propagate(beams, phase, entries, exits, entering, matrices, images):
+@compiled(nogil=True, _nrt=False, **VECTORISED)
+def _propagate(beams, phase, entries, exits, entering, matrices, buffers, images):
     n_rows, n_levels, _ = phase.shape
     n_beams, n_incidences = len(beams), len(matrices)
-    sine = np.empty(phase.shape[1:], np.float32)
-    waves = aligned_zeros(n_incidences, 2 * n_beams * TILE)
-    factors = aligned_zeros(1, 2 * n_beams * TILE)[0]
-    intensity = np.empty((n_incidences, n_beams * TILE), np.float32)
-    weight = np.zeros(TILE, np.float32)
+    sine, waves, factors, intensity, weight = buffers
     for row in range(n_rows):
         cosine = phase[row]
         rotations(cosine, sine)
         for begin in range(0, exits.shape[1], TILE):
             tile_entries = entries[row, begin : begin + TILE]
             tile_exits = exits[row, begin : begin + TILE]
-            first_entry = max(int(np.ceil(tile_entries.min())), 0)
-            last_entry = max(int(np.ceil(tile_entries.max())), 0)
-            first_exit = int(tile_exits.min())
-            last_exit = min(int(tile_exits.max()) + 1, n_levels)
-            intensity[:] = 0
+            earliest, latest = _extremes(tile_entries)
+            first_entry, last_entry = max(int(np.ceil(earliest)), 0), max(int(np.ceil(latest)), 0)
+            earliest, latest = _extremes(tile_exits)
+            first_exit, last_exit = int(earliest), min(int(latest) + 1, n_levels)
             for level in range(first_entry, last_exit + 1):
                 if level <= last_entry:
                     for i in range(len(tile_entries)):
@@ -130,9 +133,19 @@ def _propagate(beams, phase, entries, exits, entering, matrices, images):
                     image_row = images[m, beam, row, begin:]
                     for i in range(len(tile_exits)):
                         image_row[i] = intensity[m, beam * TILE + i]
+                for i in range(n_beams * TILE):
+                    intensity[m, i] = 0
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
+def _extremes(values):
+    lowest = highest = values[0]
+    for i in range(len(values)):
+        lowest, highest = min(lowest, values[i]), max(highest, values[i])
+    return lowest, highest
+
+
+@compiled_part(_nrt=False, **VECTORISED)
 def enter_foil(beams, entering, crossed, waves):
     """Set the waves of the columns that have `crossed` less than one slice of the foil."""
     n_parts = 2 * len(beams)
@@ -147,7 +160,7 @@ def enter_foil(beams, entering, crossed, waves):
             out[i] = fresh if fraction < 1 else out[i]
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def _set_powers(beams, cosine, sine, factors):
     """Write the phase factor of each beam relative to the first: the powers of that of g."""
     for i in range(TILE):
@@ -159,7 +172,7 @@ def _set_powers(beams, cosine, sine, factors):
             real, imaginary = real * c - imaginary * s, real * s + imaginary * c
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def cross_slice(beams, matrices, factors, all_waves):
     """Shift the phases of the beams of every incidence, and scatter them by a perfect slice."""
     for m in range(len(matrices)):
@@ -197,7 +210,7 @@ def _shift_and_scatter(typing_context, beams, matrix, factors, waves):
     return types.void(beams, matrix, factors, waves), generate
 
 
-@compiled(_nrt=False, **VECTORISED)
+@compiled_part(_nrt=False, **VECTORISED)
 def add_intensity(beams, waves, weight, intensity):
     """Add the intensity of every beam of a tile, with a weight for each column."""
     for i in range(TILE):
