@@ -42,6 +42,7 @@ FREE = (
     "log_every",
     "further_steps",
     "further_specimens",
+    "n_reviewing_legs",
 )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 
 import numpy as np
@@ -51,6 +51,9 @@ UNKNOWN_FRACTION = (
 # The width is measured to about the first fraction; in one scan of ten other edges are taken.
 BAND_WIDTH_ERRORS = 0.08, 0.45
 SETTINGS_NOISE = 0.12  # or the network would know each specimen by its exact settings
+# Of the crops of a leg that reviews earlier specimens: all those, and those chosen for a fault.
+EARLIER_FRACTION, FAULT_FRACTION = 0.7, 0.1
+MIN_FAULTED_AREA, REVIEWED_FAULT_WEIGHT = 0.03, 4.0
 
 
 @dataclass(frozen=True)
@@ -58,7 +61,8 @@ class Crops:
     """The batch of each step, from the specimens of some `seeds`.
 
     It is drawn from the `first` of them, and from `per_step` more with every step. `pictures` is a
-    folder of micrographs, which are laid on some foils like computed textures.
+    folder of micrographs, which are laid on some foils like computed textures. If there are
+    `earlier_seeds`, most crops are of those.
     """
 
     store: SceneStore
@@ -68,14 +72,39 @@ class Crops:
     per_step: float
     seed: int = 0
     pictures: Path | None = None
+    earlier_seeds: range = range(0)
 
     def __call__(self, step: int) -> dict[str, torch.Tensor]:
         rng = np.random.default_rng([self.seed, step])
         n_specimens = min(self.first + int(self.per_step * step), len(self.seeds))
         # Later specimens are drawn more often, as the earlier ones have had more steps.
         numbers = (n_specimens * rng.random(self.batch) ** 0.45).astype(int)
-        scenes = (self.store.load(self.seeds[number]) for number in numbers)
-        return stacked([random_crop(rng, scene, self.pictures) for scene in scenes])
+        seeds = [self.seeds[number] for number in numbers]
+        if self.earlier_seeds:
+            seeds = [self._reviewed_instead_of(seed, rng) for seed in seeds]
+        scenes = (self.store.load(seed) for seed in seeds)
+        batch = stacked([random_crop(rng, scene, self.pictures) for scene in scenes])
+        if self.earlier_seeds:
+            batch["has_regions"][:, FAULT] *= REVIEWED_FAULT_WEIGHT
+        return batch
+
+    def _reviewed_instead_of(self, seed: int, rng: np.random.Generator) -> int:
+        """Return mostly one of the earlier seeds; faults are rare, and learned last."""
+        draw = rng.random()
+        if draw > EARLIER_FRACTION:
+            return seed
+        wants_fault = draw < FAULT_FRACTION and self._seeds_with_faults
+        choice = self._seeds_with_faults if wants_fault else self.earlier_seeds
+        return choice[rng.integers(len(choice))]
+
+    @cached_property
+    def _seeds_with_faults(self) -> list[int]:
+        faulted = (self.store.regions(seed)[FAULT].mean() for seed in self.earlier_seeds)
+        return [
+            seed
+            for seed, fraction in zip(self.earlier_seeds, faulted, strict=True)
+            if fraction > MIN_FAULTED_AREA
+        ]
 
 
 def stacked(crops: list[dict[str, torch.Tensor]]) -> dict[str, torch.Tensor]:

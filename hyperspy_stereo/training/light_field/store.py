@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+from safetensors import safe_open
 from safetensors.numpy import save_file
 from safetensors.torch import load_file
 
@@ -43,6 +44,12 @@ class SceneStore:
         names = [field.name for field in fields(Scene)]
         arrays: dict[str, Any] = {name: tensors[name].numpy()[()] for name in names}
         return Scene(**arrays)
+
+    def regions(self, seed: int) -> np.ndarray:
+        """Return `Scene.regions` of a specimen, without reading its views."""
+        self.draw(seed)
+        with safe_open(self._path(seed), "np") as file:
+            return file.get_tensor("regions").astype(np.float32)
 
     def _path(self, seed: int) -> Path:
         return self.folder / f"version_{SCENE_VERSION}" / f"{seed:05d}.safetensors"

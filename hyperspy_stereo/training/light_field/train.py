@@ -57,6 +57,9 @@ class LightFieldConfig:
     further_steps, further_specimens : tuple of int
         Steps of each further leg, and the specimens of all legs up to its end. More may be added
         when a training is resumed.
+    n_reviewing_legs : int
+        So many of the last legs also draw on the specimens of all earlier ones, which are simulated
+        again if they were not kept. On its own few, a leg begins by overfitting.
     validation_specimens : int
         Other specimens, on which the loss is watched.
     start : str
@@ -74,6 +77,7 @@ class LightFieldConfig:
     specimens: int = 1100
     further_steps: tuple[int, ...] = ()
     further_specimens: tuple[int, ...] = ()
+    n_reviewing_legs: int = 0
     validation_specimens: int = 64
     start: str = ""
     oriented: bool = True
@@ -112,6 +116,7 @@ class Leg:
     engine: EngineSettings
     seeds: range  # of its specimens
     specimens_per_step: float
+    earlier_seeds: range = range(0)  # of other legs' specimens that it draws on
 
     @property
     def steps_done(self) -> int:
@@ -143,7 +148,9 @@ def legs_of(config: LightFieldConfig, out: str | Path) -> list[Leg]:
         if number == 0:
             legs.append(Leg(Path(out), engine, seeds, config.specimens_per_step))
         else:
-            legs.append(Leg(Path(out) / f"run_{number + 1}", engine, seeds, growth))
+            is_reviewing = number >= len(lengths) - config.n_reviewing_legs
+            earlier = range(first_seed, seeds.start) if is_reviewing else range(0)
+            legs.append(Leg(Path(out) / f"run_{number + 1}", engine, seeds, growth, earlier))
     return legs
 
 
@@ -172,7 +179,7 @@ def run(
     pictures = None if textures is None else Path(textures)
     legs = legs_of(config, out)
     first = _leg_to_resume(legs) if resume else 0
-    seeds = [seed for leg in legs[first:] for seed in leg.seeds]
+    seeds = [seed for leg in legs[first:] for seed in (*leg.earlier_seeds, *leg.seeds)]
     with multiprocessing.get_context("spawn").Pool(1, _start_simulator) as pool:
         pool.map_async(store.draw, seeds, chunksize=1)
         validation = Validation(store, config.validation_specimens)
@@ -180,10 +187,12 @@ def run(
             is_begun = resume and (leg.folder / CHECKPOINT).exists()
             if number > 0 and not is_begun:
                 network.load_state_dict(load_state(legs[number - 1].weights)[0])
-            growth = config.first_specimens, leg.specimens_per_step
+            specimens = leg.seeds, config.first_specimens, leg.specimens_per_step
             result = train(
                 network,
-                Crops(store, config.batch, leg.seeds, *growth, leg.engine.seed, pictures),
+                Crops(
+                    store, config.batch, *specimens, leg.engine.seed, pictures, leg.earlier_seeds
+                ),
                 loss,
                 leg.engine,
                 leg.folder,

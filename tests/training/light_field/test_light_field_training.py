@@ -65,6 +65,9 @@ def test_legs_are_resumed_and_exported_and_do_worse_than_the_shipped_weights(
     assert main(["export-light-field", "--run", run, "--name", "small-1", "--to", folder]) == 0
 
     crops = Crops(store, 6, range(2), 2, 0.0)
+    reviewing = Crops(store, 6, range(1, 2), 1, 0.0, earlier_seeds=range(1))
+    drawn = [reviewing._reviewed_instead_of(1, np.random.default_rng(n)) for n in range(200)]
+    assert np.mean(drawn) == pytest.approx(0.3, abs=0.1)
     batch = crops(7)
     torch.testing.assert_close(crops(7)["features"], batch["features"])
     untrained, info = load_network(tmp_path / "small-1.safetensors", "cpu")
@@ -77,6 +80,7 @@ def test_legs_are_resumed_and_exported_and_do_worse_than_the_shipped_weights(
 
 def test_each_leg_has_fresh_specimens_and_only_the_last_lowers_the_rate():
     legs = legs_of(load_config("light_field_further", LightFieldConfig), "run")
+    assert [len(leg.earlier_seeds) for leg in legs] == [0, 0, 0, 3450, 4600]
     seeds = [seed for leg in legs for seed in leg.seeds]
     assert len(set(seeds)) == len(seeds) >= 6000
     assert sum(leg.engine.steps for leg in legs) >= 25_000
