@@ -17,6 +17,7 @@ SUBJECTS = {
     "lines": ["planes", "joint-fit", "real-pairs", "reflections", "junctions"],
     "scans": [
         "light-field",
+        "mixed-field",
         "orientation",
         "refinement",
         "series",
