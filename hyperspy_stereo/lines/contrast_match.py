@@ -10,7 +10,7 @@ import numpy as np
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-PER_POINT = ("support", "g_dot_b", "likelihood", "probability", "next_g")
+PER_POINT = ("support", "g_dot_b", "likelihood", "probability", "next_g", "refuted")
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -41,6 +41,9 @@ class Match:
         itself is doubtful. Older files lack it.
     next_g : (N, 3) ndarray or None
         For each point, the reflection (hkl) that tells its likeliest vectors apart; 0 for none.
+    refuted : (N,) bool ndarray or None
+        For each point, whether its line is false or at a wrong depth by the scan: it lacks the
+        contrast of its g·b, or something else shows there. Older files lack it.
     """
 
     explained: float
@@ -54,6 +57,7 @@ class Match:
     candidates: np.ndarray
     probability: np.ndarray | None = None
     next_g: np.ndarray | None = None
+    refuted: np.ndarray | None = None
 
     @property
     def difference(self) -> np.ndarray:
@@ -81,6 +85,8 @@ def match_arrays(match: Match, with_images: bool) -> dict[str, np.ndarray]:
     known = {name: value for name, value in vars(match).items() if value is not None}
     arrays = {name: np.atleast_1d(value) for name, value in known.items()}
     arrays["g_dot_b"] = np.nan_to_num(match.g_dot_b)  # g.b = 0 is never stated
+    if match.refuted is not None:
+        arrays["refuted"] = match.refuted.astype(np.uint8)
     arrays["shape"] = np.array(match.measured.shape)
     if not with_images:
         arrays["shape"][0] = 0
@@ -101,5 +107,7 @@ def match_from_arrays(arrays: dict[str, np.ndarray]) -> Match:
     if "probability" in values:
         values["probability"] = values["probability"].reshape(values["likelihood"].shape)
         values["next_g"] = values["next_g"].reshape(-1, 3)
+    if "refuted" in values:
+        values["refuted"] = values["refuted"].astype(bool)
     values["g_dot_b"] = np.where(values["g_dot_b"] == 0, np.nan, values["g_dot_b"])
     return Match(**values)

@@ -500,13 +500,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Columns: `line`, `length`, its middle `x`, `y`, `z`, `z_min` and `z_max`; `azimuth` (0 is
         right, 90 down), `inclination` and `direction_error` of a straight line through it; median
-        `sigma` and mean `confidence`; and the `diameter` of closed lines, if there are any.
-        Lines of a scan begin with `scan_x`, `scan_y` and
-        `scan_azimuth`, as its images show them; `x`, `y` and `azimuth` are those in its rotated
-        views. With a `foil`, or after ``calibrate_crystal`` or ``combine_reflections``, also
-        `direction` [uvw], `plane` (hkl), `plane_error`, `burgers` and `character` (0 for a screw).
-        After ``s.refine()`` also `support`, a line's measured contrast over its simulated one,
-        which is about 1 if it is there; the signed `g_dot_b`; and `loop`, "interstitial" or
+        `sigma` and mean `confidence`; and the `diameter` of closed lines, if there are any. Lines
+        of a scan begin with `scan_x`, `scan_y` and `scan_azimuth`, as its images show them; `x`,
+        `y` and `azimuth` are those in its rotated views. With a `foil`, or after
+        ``calibrate_crystal`` or ``combine_reflections``, also `direction` [uvw], `plane` (hkl),
+        `plane_error`, `burgers` and `character` (0 for a screw). After ``s.refine()`` also
+        `support`, a line's measured contrast over its simulated one, which is about 1 if it is
+        there; whether it is `refuted`; the signed `g_dot_b`; and `loop`, "interstitial" or
         "vacancy" for a closed line whose vector leaves its plane. Where only g·b is known,
         `candidates` lists the vectors with their probabilities, and `next_g` names the reflection
         that would decide. Once lines were deleted in the inspector, `label` is the number that

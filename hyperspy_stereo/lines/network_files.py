@@ -157,8 +157,8 @@ SUFFIXES = (".vtp", ".csv", ".npz")
 FORMAT = "hyperspy_stereo dislocation network"
 # 1 had no end mark or checksum, 2 no metadata, Burgers vectors or images, 3 nothing of the scan,
 # 4 no match, 5 no indexed pattern, 6 no probabilities in the match, 7 no map of the field,
-# and the .vtp of a scan stood as its views do, 8 nothing of a series.
-VERSION = 9
+# and the .vtp of a scan stood as its views do, 8 nothing of a series, 9 no refuted lines.
+VERSION = 10
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 VIEW_FIELDS = ("points", "disparity", "sigma", "confidence", "line")
 

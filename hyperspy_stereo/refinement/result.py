@@ -17,6 +17,7 @@ from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import trusted_moves
 from hyperspy_stereo.refinement.lines import Line, refined_pieces
 from hyperspy_stereo.refinement.objective import State
+from hyperspy_stereo.refinement.refuting import is_refuted
 from hyperspy_stereo.refinement.search import Search
 from hyperspy_stereo.refinement.vectors import Vectors
 from hyperspy_stereo.refinement.views import BandViews
@@ -112,11 +113,14 @@ def refine_lines(
         replace(track, depths=track.traced[:, 2] + move)
         for track, move in zip(returned, moves, strict=True)
     ]
-    match, burgers = _match(state.changed(tracks=returned), lines, vectors)
+    refuted = [applied and is_refuted(line, cores) for line in lines]
+    match, burgers = _match(state.changed(tracks=returned), lines, vectors, refuted)
     return Refinement(lines, origins, doubted_joins, match, burgers, state, applied)
 
 
-def _match(state: State, lines: list[Line], vectors: Vectors) -> tuple[Match, np.ndarray]:
+def _match(
+    state: State, lines: list[Line], vectors: Vectors, refuted: list[bool]
+) -> tuple[Match, np.ndarray]:
     """Return the match of some lines, and the Burgers vectors of their points."""
     fit, views = state.fit, state.model.views
     uvw = np.array([candidate.uvw for candidate in vectors.candidates])
@@ -141,6 +145,8 @@ def _match(state: State, lines: list[Line], vectors: Vectors) -> tuple[Match, np
     unsigned = distinct.reshape(len(distinct), 2, len(uvw)).sum(axis=1)
     deciding = [further.deciding_indices(each / each.sum()) for each in unsigned]
     given_g_dot_b = _determined(probability, g_dot_b, MIN_PROBABILITY)
+    is_point_refuted = np.repeat(np.array(refuted, bool), [len(line.points) for line in lines])
+    given_g_dot_b[is_point_refuted] = np.nan
     burgers = _determined(probability, signed, MIN_VECTOR_PROBABILITY)
     match = Match(
         explained=float(np.clip(fit.explained, 0, 1)),
@@ -154,6 +160,7 @@ def _match(state: State, lines: list[Line], vectors: Vectors) -> tuple[Match, np
         candidates=signed,
         probability=probability.astype(np.float32),
         next_g=np.reshape(deciding, (-1, 3))[index.ravel()].astype(float),
+        refuted=is_point_refuted,
     )
     return match, np.where(np.isnan(given_g_dot_b), np.nan, burgers)
 

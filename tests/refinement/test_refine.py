@@ -262,3 +262,17 @@ def test_a_job_reads_indices_as_people_write_them(tmp_path, text):
     assert (job.zone_axis, job.g) == ((1, -1, 0), (0, 0, 2))
     with pytest.raises(ValueError, match="both zone_axis and g"):
         Job.of_texts(texts | {"g": ""}, tmp_path)
+
+
+def test_a_refuted_line_is_named_and_saved_and_gets_no_value(part, tmp_path, monkeypatch):
+    scan, _, lines = part
+    monkeypatch.setattr(
+        "hyperspy_stereo.refinement.result.is_refuted", lambda line, _: line.support > 0.5
+    )
+    with pytest.warns(ImageQualityWarning, match="refutes line 0"):
+        refuted = scan.refine(lines.keep(lines.line_index < 2), ORIENTATION)
+    table = DislocationNetwork.load(refuted.save(tmp_path / "lines.csv")).line_table()
+    assert table.refuted.equals(table.support > 0.5)
+    assert table.g_dot_b[table.refuted].isna().all() and (table.burgers[table.refuted] == "").all()
+    refuted.match = replace(refuted.match, refuted=None)  # as in files of format 9
+    assert not DislocationNetwork.load(refuted.save(tmp_path / "9.npz")).line_table().refuted.any()

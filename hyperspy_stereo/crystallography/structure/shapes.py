@@ -28,7 +28,7 @@ TABLE_COLUMNS = (
     *("azimuth", "inclination", "direction_error", "sigma", "confidence"),
 )
 CRYSTAL_COLUMNS = ("direction", "plane", "plane_error", "burgers", "character")
-MATCH_COLUMNS = ("g_dot_b", "support", "loop", "candidates", "next_g")
+MATCH_COLUMNS = ("g_dot_b", "support", "loop", "candidates", "next_g", "refuted")
 ROTATED_COLUMNS = ("x", "y", "azimuth")  # which differ between a scan and its views
 MIN_LISTED_PROBABILITY = 0.05  # of a vector among the candidates of a line
 MIN_PRISMATIC_DEG = 25.0  # between the Burgers vector of a loop and its plane; less is glide
@@ -110,6 +110,7 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
             row["loop"] = (
                 "" if frame is None else loop_type(points, row["burgers_uvw"] @ frame.cell)
             )
+            row["refuted"] = match.refuted is not None and bool(match.refuted[path[0]])
             choice = ("", "") if row.get("burgers") else _open_choice(match, path[0], frame)
             row["candidates"], row["next_g"] = choice
         rows.append(row)

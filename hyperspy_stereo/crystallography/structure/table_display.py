@@ -14,6 +14,7 @@ LEADING = (
     "burgers",
     "g_dot_b",
     "support",
+    "refuted",
     "character",
     "z",
     "sigma",

@@ -153,6 +153,8 @@ def _match_of(match: Match, sources: np.ndarray) -> Match:
     result.likelihood[is_new] = 1 / len(match.candidates)
     if result.probability is not None and result.next_g is not None:
         result.probability[is_new] = result.next_g[is_new] = 0
+    if result.refuted is not None:
+        result.refuted[is_new] = False
     return result
 
 

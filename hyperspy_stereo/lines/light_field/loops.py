@@ -20,6 +20,7 @@ from hyperspy_stereo.lines.light_field.cores import (
 RING_POINTS = 17  # the last is the first
 LOGISTIC_STD = np.pi / np.sqrt(3)  # in units of its scale
 INCLUSION_PROBABILITY = 0.5
+MIN_NORMAL_CERTAINTY = 0.7  # expected squared cosine to the true normal; a guess has 1/3
 IMAGE_WIDTH_PX = 2.5  # by which what is traced of a loop may lie beyond it
 
 
@@ -94,7 +95,11 @@ def _peaks(probability: np.ndarray, minimum: float) -> np.ndarray:
 
 
 def _normal(products: np.ndarray) -> np.ndarray:
-    """Return the unit vector that fits the products xx - yy, 2 xy, 2 xz, 2 yz and zz best."""
+    """Return the unit vector that fits the products xx - yy, 2 xy, 2 xz, 2 yz and zz best.
+
+    If they say too little, the loop is drawn flat, as the circle that its diameter stands for.
+    """
     difference, xy, xz, yz, zz = products * (1, 0.5, 0.5, 0.5, 1)
     xx, yy = (1 - zz + difference) / 2, (1 - zz - difference) / 2
-    return np.linalg.eigh([[xx, xy, xz], [xy, yy, yz], [xz, yz, zz]])[1][:, -1]
+    mean_squares, axes = np.linalg.eigh([[xx, xy, xz], [xy, yy, yz], [xz, yz, zz]])
+    return axes[:, -1] if mean_squares[-1] > MIN_NORMAL_CERTAINTY else np.array([0.0, 0.0, 1.0])

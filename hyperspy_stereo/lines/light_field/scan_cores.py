@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 
 import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
-from hyperspy_stereo.lines.light_field.cores import FAULT, MAX_VACUUM, CoreVolume
+from hyperspy_stereo.lines.light_field.cores import FAULT, INCLUSION, MAX_VACUUM, CoreVolume
 from hyperspy_stereo.lines.light_field.depths import Section
 from hyperspy_stereo.lines.light_field.tracing import SIGN_GRADIENT, directions_of
 
@@ -146,6 +147,22 @@ class ScanCores:
         return is_crystal & (
             thickness > MIN_SLAB_THICKNESS * np.quantile(thickness[is_crystal], 0.8)
         )
+
+    def core_and_other_matter(self, xy: np.ndarray) -> np.ndarray:
+        """Return the probabilities (2, n) of a core at positions (n, 2), and of something else.
+
+        That is an inclusion, a fault, or the border of vacuum or of another grain.
+        """
+        return np.array([self._read(image, xy) for image in self._core_and_other_matter])
+
+    @cached_property
+    def _core_and_other_matter(self) -> tuple[np.ndarray, np.ndarray]:
+        regions, spots = self.cores.regions, self.cores.spots
+        core = ndimage.maximum_filter(self.cores.probability.sum(axis=0), 3)
+        if regions is None or spots is None:
+            return core, np.zeros_like(core)
+        other = np.maximum(regions.max(axis=0), spots[INCLUSION])
+        return core, ndimage.maximum_filter(other, 2 * int(SPREAD_PX) + 1)
 
     def depth_of_nearby_lines(self, xy: np.ndarray) -> np.ndarray:
         """Return for positions (n, 2) the mean depth of the cores whose images reach there."""

@@ -16,11 +16,14 @@ from hyperspy_stereo.lines.light_field.cores import (
     FAULT,
     LOOP_DEPTH,
     LOOP_PLANE,
+    OTHER_GRAIN,
+    VACUUM,
     CoreVolume,
     is_usable,
 )
 from hyperspy_stereo.lines.light_field.features import SIDE_PLANE_PX, Optics, network_input
 from hyperspy_stereo.lines.light_field.field import LightField
+from hyperspy_stereo.lines.light_field.grains import whole_other_grain
 from hyperspy_stereo.lines.light_field.line_net import (
     N_DIRECTION,
     N_PER_SPOT,
@@ -249,10 +252,16 @@ def _enlarged(cells: Tensor) -> Tensor:
 def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVolume:
     """Return the volume of all tiles, in bins that divide a foil of any thickness finely."""
     faces, spots, regions = (torch.zeros(n, *field.shape) for n in (2, N_PER_SPOT, len(REGIONS)))
+    has_core = np.zeros(field.shape, bool)
     for tile in tiles:
+        has_core[tile.area] = tile.whole[0].presence > 0
         faces[:, *tile.area] = tile.faces
         spots[:, *tile.area] = tile.spots
         regions[:, *tile.area] = tile.regions
+    is_foil = ((field.inside > 0) & (regions[VACUUM] < 0.5)).numpy()
+    is_other_grain = regions[OTHER_GRAIN].numpy() > 0.5
+    is_grown = whole_other_grain(field.levels.numpy(), is_other_grain, is_foil, has_core)
+    regions[OTHER_GRAIN].masked_fill_(torch.from_numpy(is_grown), 1.0)
     searched = field.inside * torch.from_numpy(is_usable(regions.numpy()))
     spots[:LOOP_DEPTH] *= searched
     spots[LOOP_DEPTH] += defocus

@@ -173,4 +173,6 @@ def _line_texts(network: DislocationNetwork, vectors: bool) -> list[str]:
             texts[number] += f": {vector_text(vector)}"
         elif np.isfinite(g_dot_b):
             texts[number] += f": g·b = {g_dot_b:+g}".replace("-", "−")
+        elif "refuted" in table and table["refuted"][number]:
+            texts[number] += ": refuted"
     return texts

@@ -24,7 +24,7 @@ from hyperspy_stereo.summaries import html_table
 
 MAX_ROWS = 500
 CRYSTAL_COLUMNS = (
-    *("burgers", "g_dot_b", "support", "character", "direction", "plane", "plane_error"),
+    *("burgers", "g_dot_b", "support", "refuted", "character", "direction", "plane", "plane_error"),
     *("loop", "next_g", "candidates"),
 )
 HEADS = {"burgers": "Burgers vector", "g_dot_b": "g·b"}

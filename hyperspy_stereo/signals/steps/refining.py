@@ -120,6 +120,7 @@ def refined_network(
     network = _in_frame_of(lines, result, defocus + offset, nm_per_px)
     set_labels(network, with_new_labels(labels_of(lines), network.n_lines))
     close_junctions(lines, network, result.origins)
+    _warn_of_refuted_lines(network)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
@@ -400,6 +401,21 @@ def _warn_of_doubted_joins(result: Refinement, labels: list[int]) -> None:
             "The scan contradicts a join that was made by hand, in line "
             f"{' and '.join(doubted)}: its depth or its g·b jumps there. "
             "The join is kept; undo it if the image shows two lines.",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
+
+
+def _warn_of_refuted_lines(network: DislocationNetwork) -> None:
+    assert network.match is not None and network.match.refuted is not None  # it was just fitted
+    labels = labels_of(network)
+    refuted = [
+        str(labels[number]) for number in np.unique(network.line_index[network.match.refuted])
+    ]
+    if refuted:
+        warnings.warn(
+            f"The scan refutes line {', '.join(refuted)}: false, or at a wrong depth. Such lines "
+            "get no g·b, and still count in the density. Check them with s.inspect().",
             ImageQualityWarning,
             stacklevel=4,
         )

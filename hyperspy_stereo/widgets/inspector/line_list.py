@@ -43,12 +43,15 @@ class LineList:
         for number in np.argsort(labels).tolist():
             path = paths[number]
             g_dot_b = np.nan if lines.match is None else lines.match.g_dot_b[path[0]]
+            verdict = "" if frame is None else frame.vector_label(path_vector(lines, path))
+            if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
+                verdict = "refuted"
             text = ROW.format(
                 f"{'!' if has_jump[number] else ''}{labels[number]}",
                 _short(lengths[number]),
                 _short(lines.points[path, 2].mean()),
                 "" if np.isnan(g_dot_b) else f"{g_dot_b:+g}",
-                "" if frame is None else frame.vector_label(path_vector(lines, path)),
+                verdict,
             )
             options.append((_unbroken(text), number))
         self._set(options=options)
