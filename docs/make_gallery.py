@@ -4,8 +4,10 @@ The value of a block's last line is what its picture shows.
 """
 
 import ast
+import contextlib
 import io
 import re
+import tempfile
 from pathlib import Path
 
 import matplotlib
@@ -17,6 +19,7 @@ import numpy as np
 from make_live_pictures import calibrated_scan
 from PIL import Image
 
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.simulation.particles import (
     Interaction,
     equilibrium,
@@ -25,7 +28,7 @@ from hyperspy_stereo.simulation.particles import (
 )
 from hyperspy_stereo.widgets.view3d import View3D
 
-HERE = Path(__file__).parent
+HERE = Path(__file__).resolve().parent
 PART = re.compile(r"```python\n(.*?)```|\]\((pictures/gallery/\S+)\)", re.DOTALL)
 DPI = 88
 LARGEST = 145_000  # bytes; above it a palette is used
@@ -59,6 +62,7 @@ def segments() -> np.ndarray:
 
 def main() -> None:
     names = {"s": calibrated_scan(), "images": segments()}
+    load_demo_scan()[0].save("nickel.hspy")
     value = None
     for code, image in PART.findall((HERE / "gallery.md").read_text("utf-8")):
         if code:
@@ -74,4 +78,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
+        main()

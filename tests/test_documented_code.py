@@ -15,6 +15,7 @@ from hyperspy.signals import Signal1D, Signal2D
 from skimage.measure import label
 from tifffile import imwrite
 
+import hyperspy_stereo
 from benchmarks.scans.proving_ground import as_signal
 from benchmarks.scans.series_ground import ROUTES, simulated_series
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair
@@ -22,11 +23,13 @@ from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets import example_atoms
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.lines import DislocationNetwork
+from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.simulation import simulate_scan
 from hyperspy_stereo.simulation.files import write_dm4, write_mib
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+FIRST_PAGES = ("README.md", "index.md", "getting_started.md", "files.md")  # they assume no names
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
 PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -67,14 +70,31 @@ def files(written, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def write_series():
-    """Three scans of a small area, at 42 mrad."""
+@pytest.fixture(scope="module")
+def series(tmp_path_factory):
+    """The folder of three scans of a small area at 42 mrad, and what each call has made of them."""
+    folder = tmp_path_factory.mktemp("series")
     kind, route = ROUTES["one_zone"]
     kind = replace(kind, crystals=("Ni",), convergence_angle=(42, 42), density=(1.8e-4, 1.8e-4))
     for letter, scan in zip(
         "abc", simulated_series(84_903, kind, route, True, (56, 64)), strict=True
     ):
-        as_signal(*scan).save(f"nickel_{letter}.hspy")
+        as_signal(*scan).save(folder / f"nickel_{letter}.hspy")
+    return folder, {}
+
+
+def provide_series(folder, networks, monkeypatch):
+    """Copy the scans; a call that another page has made with them is not made again."""
+    shutil.copytree(folder, ".", dirs_exist_ok=True)
+    reconstruct = hyperspy_stereo.reconstruct_series
+
+    def reconstruct_once(scans, *arguments, **options):
+        call = repr(([sources_of(scan) for scan in scans], arguments, options))
+        if call not in networks:
+            networks[call] = reconstruct(scans, *arguments, **options)
+        return copy.deepcopy(networks[call])
+
+    monkeypatch.setattr(hyperspy_stereo, "reconstruct_series", reconstruct_once)
 
 
 def tilted_images():
@@ -214,11 +234,13 @@ def test_every_block_is_of_a_language_that_is_run():
 
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "python")], ids=lambda p: p.name)
-def test_python_blocks_run(page, files, names, small):
+def test_python_blocks_run(page, files, names, small, request, monkeypatch):
     import matplotlib.pyplot as plt
 
     if any("reconstruct_series(" in text for text in blocks(page, "python")):
-        write_series()
+        provide_series(*request.getfixturevalue("series"), monkeypatch)
+    if page.name in FIRST_PAGES:
+        names = {}
     for number, text in enumerate(blocks(page, "python"), 1):
         if text.startswith(">>>"):
             parser, runner = (

@@ -4,6 +4,7 @@ import copy
 import pickle
 import re
 import warnings
+from pathlib import Path
 
 import numpy as np
 import pytest
@@ -12,6 +13,7 @@ from tifffile import imwrite
 import hyperspy_stereo
 from hyperspy_stereo import DislocationNetwork, ParticleCloud, StereoPair, load
 from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.summaries import format_with_error
 
 
@@ -93,3 +95,15 @@ def test_texts_are_short_and_read_as_in_a_paper(lines):
     assert len(repr(lines.fit)) < 100
     assert format_with_error(1.04e14, 6.2e13, "m^-2") == "(1.0 ± 0.6) × 10¹⁴ m⁻²"
     assert format_with_error(2.345e21, 2e19, "m^-3") == "(2.35 ± 0.02) × 10²¹ m⁻³"
+
+
+@pytest.mark.parametrize(("version", "is_mentioned"), [("0.4.0.dev0", True), ("0.4.0", False)])
+def test_a_report_names_a_development_version(version, is_mentioned):
+    lines = hyperspy_stereo.DislocationNetwork([[0, 0, 0], [9, 9, 9]], [0, 0])
+    lines.note(version=version)
+    assert ("development version" in methods_of(lines, "Dislocations")[0]) == is_mentioned
+
+
+def test_the_citation_has_the_version_of_the_package():
+    citation = Path(__file__).parents[1].joinpath("CITATION.cff").read_text("utf-8")
+    assert f"\nversion: {hyperspy_stereo.__version__}\n" in citation

@@ -35,6 +35,7 @@ DETECTORS = {
 }
 
 
+DEVELOPMENT = "This is a development version, whose results may differ from those of any release."
 CITATION = re.compile(rf"\[({'|'.join(WORKS)})\]")  # in a sentence, such as [unet]
 
 
@@ -46,6 +47,7 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
     sentences = [
         f"The data were analysed with hyperspy_stereo {version} [1], an extension of HyperSpy "
         "[hyperspy].",
+        *([DEVELOPMENT] if ".dev" in str(version) else []),
         *_scan(stereo),
         *_views(result, stereo),
         *_detection(stereo, things),

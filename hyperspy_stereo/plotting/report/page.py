@@ -91,6 +91,8 @@ def _line_tables(network: Any) -> str:
     of_crystal = [name for name in CRYSTAL_COLUMNS if name in table]
     if not of_crystal:
         return _table(table, network.units)
+    if "refuted" in table:
+        table["refuted"] = table["refuted"].map({True: "yes", False: ""})
     used = [name for name in of_crystal if (table[name].notna() & (table[name] != "")).any()]
     geometry = _table(table.drop(columns=of_crystal), network.units)
     return _table(table[[*numbers, "length", *used]], network.units) + geometry
@@ -155,6 +157,7 @@ def _table(table: Any, units: str) -> str:
         columns=lambda name: HEADS.get(name, name.replace("_", " "))
     )
     html = shown.to_html(index=False, na_rep="", float_format=_number, border=0)
+    html = html.replace("%, ", "%<br>")  # each candidate vector on a row of its own
     return f'<p class="note">{escape(note)}</p><div class="wide">{html}</div>'
 
 
