@@ -94,7 +94,8 @@ class Model:
         high = np.maximum(segments[:, 0:2], segments[:, 3:5]) + FIELD_RADIUS_NM
         is_near = (low < rays.xy.max(axis=(1, 2))) & (high > rays.xy.min(axis=(1, 2)))
         height = self.row.slice_height
-        bundle = phase, *rays.xy, self.views.slope.astype(np.float32), slices.first * height, height
+        x, y = rays.xy
+        bundle = phase, x, y, self.views.slope.astype(np.float32), slices.first * height, height
         add_line_phases(*bundle, segments[is_near.all(axis=1)], self.row.g.astype(np.float32))
         if len(faults):
             add_fault_phases(*bundle, faults)

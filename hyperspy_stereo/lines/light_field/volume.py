@@ -16,6 +16,7 @@ from hyperspy_stereo.lines.light_field.cores import (
     FAULT,
     LOOP_DEPTH,
     LOOP_PLANE,
+    MAX_VACUUM,
     OTHER_GRAIN,
     VACUUM,
     CoreVolume,
@@ -258,7 +259,7 @@ def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVol
         faces[:, *tile.area] = tile.faces
         spots[:, *tile.area] = tile.spots
         regions[:, *tile.area] = tile.regions
-    is_foil = ((field.inside > 0) & (regions[VACUUM] < 0.5)).numpy()
+    is_foil = ((field.inside > 0) & (regions[VACUUM] < MAX_VACUUM)).numpy()
     is_other_grain = regions[OTHER_GRAIN].numpy() > 0.5
     is_grown = whole_other_grain(field.levels.numpy(), is_other_grain, is_foil, has_core)
     regions[OTHER_GRAIN].masked_fill_(torch.from_numpy(is_grown), 1.0)
