@@ -42,7 +42,7 @@ def test_the_demo_compares_with_the_truth_and_warns_of_nothing(tmp_path, capsys)
     printed = capsys.readouterr()
     assert "found at its depth" in printed.out
     assert printed.err == ""
-    pictures = {"anaglyph", "comparison", "detection", "network", "refocused"}
+    pictures = {"anaglyph", "comparison", "detection", "network", "overlay", "refocused"}
     assert {path.stem for path in tmp_path.glob("*.png")} == pictures
 
 

@@ -1,4 +1,4 @@
-"""Other programs take what docs/files.md hands them; each is tried where it is installed."""
+"""Other programs take what the manual hands them; each is tried where it is installed."""
 
 from pathlib import Path
 
@@ -9,9 +9,9 @@ from hyperspy_stereo import ParticleCloud, StereoPair
 
 
 def documented_etspy_input(series):
-    page = (Path(__file__).parents[1] / "docs" / "files.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[1] / "docs" / "pairs.md").read_text(encoding="utf-8")
     names = {"series": series}
-    exec(page.split("## Whole tilt series")[1].split("```")[1].removeprefix("python"), names)
+    exec(page.split("## To ETSpy and back")[1].split("```")[1].removeprefix("python"), names)
     return names["images"], names["tilts"]
 
 
