@@ -1,4 +1,4 @@
-"""A median filter for small squares, several times faster than SciPy's and equal to it."""
+"""A median filter for small squares that gives SciPy's values by vectorised sorting."""
 
 from __future__ import annotations
 

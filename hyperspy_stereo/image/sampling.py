@@ -8,7 +8,7 @@ import numpy as np
 def nearest_values(image: np.ndarray, xy: np.ndarray) -> np.ndarray:
     """Return the values (...) of the pixels nearest to positions (..., 2), also beyond the edge.
 
-    ``ndimage.map_coordinates`` gives the same with order 0, and takes several times as long.
+    ``ndimage.map_coordinates`` gives the same with order 0, but costs more for each call.
     """
     height, width = image.shape
     columns = np.minimum(np.maximum(xy[..., 0] + 0.5, 0), width - 1).astype(int)

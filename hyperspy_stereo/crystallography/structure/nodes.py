@@ -15,6 +15,7 @@ from hyperspy_stereo.crystallography.structure.junctions import (
     junction_probability,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, runs, tangents
+from hyperspy_stereo.lines.by_hand.change import COINCIDENT_PX
 from hyperspy_stereo.lines.by_hand.junctions import attached_ends
 
 if TYPE_CHECKING:
@@ -25,7 +26,6 @@ MAX_GAP_PX = 7.0  # by which an end may stop short of the line that it points to
 END_PX = 8.0  # of a line, that give the direction of its end
 NODE_PX = 6.0  # along a line, within which contacts are one node; no arm is shorter
 CROSSING_PX = 1.2
-COINCIDENT_PX = 1e-6  # ends this near were given as one node, and not measured
 MIN_ANGLE_DEG = 25.0  # below it lines run side by side
 MIN_DEPTH_SIGMA_PX = 1.5
 MAX_SIGMAS = 2.2  # between the depths of an end and of the line that it meets

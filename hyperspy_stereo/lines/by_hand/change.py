@@ -17,7 +17,7 @@ from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.poses import moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import Series
 
-COINCIDENT_PX = 1e-6  # points this near are one
+COINCIDENT_PX = 1e-6  # points this near were given as one, and not measured
 # Entries below metadata.Stereo, with x and y in pixels of the scan, and how near they mean a line.
 JOINS, JUNCTIONS = "joins", "closed_junctions"
 RECORD_RADIUS_PX = 6.0
