@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
 from pathlib import Path
@@ -51,9 +52,11 @@ UNKNOWN_FRACTION = (
 # The width is measured to about the first fraction; in one scan of ten other edges are taken.
 BAND_WIDTH_ERRORS = 0.08, 0.45
 SETTINGS_NOISE = 0.12  # or the network would know each specimen by its exact settings
-# Of the crops of a leg that reviews earlier specimens: all those, and those chosen for a fault.
-EARLIER_FRACTION, FAULT_FRACTION = 0.7, 0.1
+# Of the crops of a leg that reviews earlier specimens: all those, and those that are chosen for
+# each of the things that are rare and learned last.
+EARLIER_FRACTION, RARE_FRACTION = 0.7, 0.1
 MIN_FAULTED_AREA, REVIEWED_FAULT_WEIGHT = 0.03, 4.0
+MIN_INCLUSIONS = 5
 
 
 @dataclass(frozen=True)
@@ -89,22 +92,28 @@ class Crops:
         return batch
 
     def _reviewed_instead_of(self, seed: int, rng: np.random.Generator) -> int:
-        """Return mostly one of the earlier seeds; faults are rare, and learned last."""
+        """Return mostly one of the earlier seeds, and often one that has something rare."""
         draw = rng.random()
         if draw > EARLIER_FRACTION:
             return seed
-        wants_fault = draw < FAULT_FRACTION and self._seeds_with_faults
-        choice = self._seeds_with_faults if wants_fault else self.earlier_seeds
+        with_faults, with_inclusions = self._rare_seeds
+        choice: Sequence[int] = self.earlier_seeds
+        if draw < RARE_FRACTION:
+            choice = with_faults or choice
+        elif draw < 2 * RARE_FRACTION:
+            choice = with_inclusions or choice
         return choice[rng.integers(len(choice))]
 
     @cached_property
-    def _seeds_with_faults(self) -> list[int]:
-        faulted = (self.store.regions(seed)[FAULT].mean() for seed in self.earlier_seeds)
-        return [
-            seed
-            for seed, fraction in zip(self.earlier_seeds, faulted, strict=True)
-            if fraction > MIN_FAULTED_AREA
-        ]
+    def _rare_seeds(self) -> tuple[list[int], list[int]]:
+        """The earlier seeds whose specimens have faults, and those that have inclusions."""
+        with_faults, with_inclusions = [], []
+        for seed in self.earlier_seeds:
+            if self.store.labels(seed, "regions")[FAULT].mean() > MIN_FAULTED_AREA:
+                with_faults.append(seed)
+            if len(self.store.labels(seed, "inclusions")) >= MIN_INCLUSIONS:
+                with_inclusions.append(seed)
+        return with_faults, with_inclusions
 
 
 def stacked(crops: list[dict[str, torch.Tensor]]) -> dict[str, torch.Tensor]:
@@ -372,8 +381,11 @@ def _clear_beyond(images, edges, shifts):
                 normal_x = edges[edge, 0] + 1e-9
                 x = centre_x + (edges[edge, 2] - edges[edge, 1] * (y - centre_y)) / normal_x
                 first, last = (first, min(last, x)) if normal_x > 0 else (max(first, x), last)
-            images[n, y, : int(min(np.ceil(first), width))] = 0
-            images[n, y, int(max(np.ceil(last), 0)) :] = 0
+            row = images[n, y]
+            for column in range(int(min(np.ceil(first), width))):
+                row[column] = 0
+            for column in range(int(max(np.ceil(last), 0)), width):
+                row[column] = 0
 
 
 @compiled(fastmath=True)

@@ -20,6 +20,7 @@ LOSS_WEIGHTS = {
     "inversion": 0.15,
     "loops": 20.0,
     "inclusions": 6.0,
+    "kind": 200.0,
     "loop_depth": 1.6,
     "loop_shape": 0.8,
     "regions": 1.8,
@@ -109,9 +110,21 @@ def _spot_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:
     return {
         "loops": entropy[:, 0].mean(),
         "inclusions": entropy[:, 1].mean(),
+        "kind": _kind_loss(logits, centres * batch["centre_weights"]),
         "loop_depth": -(weight * log_density).sum(),
         "loop_shape": (weight * (2 * size_error + plane_error / 2)).sum(),
     }
+
+
+def _kind_loss(logits: torch.Tensor, centres: torch.Tensor) -> torch.Tensor:
+    """Return the cross-entropy of loop against inclusion, at the centres (B, 2, H, W) it sees.
+
+    The losses of the centres are mostly about where a spot is, and teach this too slowly.
+    """
+    log_probability = functional.logsigmoid(logits)
+    is_seen = log_probability.detach().exp().sum(dim=1).clamp(max=1)
+    entropy = -(centres * log_probability.log_softmax(dim=1)).sum(dim=1)
+    return (is_seen * entropy).mean()
 
 
 def _at_samples(images: torch.Tensor, samples: torch.Tensor) -> torch.Tensor:

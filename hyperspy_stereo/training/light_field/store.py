@@ -45,11 +45,11 @@ class SceneStore:
         arrays: dict[str, Any] = {name: tensors[name].numpy()[()] for name in names}
         return Scene(**arrays)
 
-    def regions(self, seed: int) -> np.ndarray:
-        """Return `Scene.regions` of a specimen, without reading its views."""
+    def labels(self, seed: int, name: str) -> np.ndarray:
+        """Return one array of the scene of a specimen, without reading its views."""
         self.draw(seed)
         with safe_open(self._path(seed), "np") as file:
-            return file.get_tensor("regions").astype(np.float32)
+            return file.get_tensor(name).astype(np.float32)
 
     def _path(self, seed: int) -> Path:
         return self.folder / f"version_{SCENE_VERSION}" / f"{seed:05d}.safetensors"

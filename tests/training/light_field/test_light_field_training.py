@@ -14,7 +14,7 @@ from hyperspy_stereo.training.__main__ import main
 from hyperspy_stereo.training.config import EngineSettings, load_config
 from hyperspy_stereo.training.engine import learning_rate
 from hyperspy_stereo.training.light_field.crops import Crops
-from hyperspy_stereo.training.light_field.losses import loss
+from hyperspy_stereo.training.light_field.losses import _kind_loss, loss
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.light_field.textures import textured
 from hyperspy_stereo.training.light_field.train import LightFieldConfig, legs_of
@@ -87,6 +87,13 @@ def test_each_leg_has_fresh_specimens_and_only_the_last_lowers_the_rate():
     last_rates = [learning_rate(leg.engine.steps - 1, leg.engine) for leg in legs]
     assert set(last_rates[:-1]) == {legs[0].engine.learning_rate}
     assert last_rates[-1] < last_rates[0] / 10
+
+
+def test_a_spot_of_the_wrong_kind_costs_only_where_it_is_seen():
+    loop = torch.tensor([1.0, 0.0]).view(1, 2, 1, 1)
+    right, wrong, unseen = torch.tensor([[1.0, -4], [-4, 1], [-9, -6]]).view(3, 1, 2, 1, 1)
+    assert _kind_loss(wrong, loop) > 2
+    assert max(_kind_loss(right, loop), _kind_loss(unseen, loop)) < 0.05
 
 
 def test_winograd_gives_the_values_and_gradients_of_a_plain_convolution():
