@@ -9,11 +9,19 @@ import numpy as np
 from hyperspy_stereo.crystal.extinction import is_allowed
 from hyperspy_stereo.crystal.indices import is_positive, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystallography.likelihood import Candidate
 
 MAX_INDEX = 2
 MAX_FURTHER_TILT_DEG = 40.0
 TILT_PER_LENGTH_DEG = 30.0  # that is accepted rather than a g longer by that of the shortest used
+
+
+def low_index_reflections(crystal: Crystal) -> list[tuple[int, int, int]]:
+    """Return the allowed reflections with indices up to `MAX_INDEX`, one of each g and -g."""
+    indices = range(-MAX_INDEX, MAX_INDEX + 1)
+    triples = product(indices, indices, indices)
+    return [hkl for hkl in triples if is_positive(hkl) and is_allowed(crystal, hkl)]
 
 
 class FurtherReflections:
@@ -24,9 +32,8 @@ class FurtherReflections:
         used = {each.g for each in foils} | {tuple(-np.array(each.g)) for each in foils}
         shortest = min(np.linalg.norm(each.g_vector()) for each in foils)
         costs = {}
-        indices = range(-MAX_INDEX, MAX_INDEX + 1)
-        for hkl in product(indices, indices, indices):
-            if is_positive(hkl) and hkl not in used and is_allowed(crystal, hkl):
+        for hkl in low_index_reflections(crystal):
+            if hkl not in used:
                 tilt = np.degrees(np.arcsin(abs(foil.plane_normal(hkl)[2])))
                 # Reflections shorter than all that were used are those of a superlattice, and weak.
                 length = np.linalg.norm(foil.g_vector(hkl)) / shortest

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from itertools import product
 from math import gcd
 
 import numpy as np
 import pandas as pd
 
 from hyperspy_stereo.crystal.burgers import LONG_VECTOR_WEIGHT
-from hyperspy_stereo.crystal.extinction import extinction_parameters, is_allowed
-from hyperspy_stereo.crystal.indices import is_positive, plane_label
+from hyperspy_stereo.crystal.extinction import extinction_parameters
+from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.likelihood import candidates_of
-from hyperspy_stereo.crystallography.reflections.further import MAX_INDEX
+from hyperspy_stereo.crystallography.reflections.further import low_index_reflections
 from hyperspy_stereo.crystallography.reflections.scan_evidence import with_doubt
 from hyperspy_stereo.lines.network import DislocationNetwork
 
@@ -87,12 +86,10 @@ def _within_reach(
 ) -> tuple[list[tuple[int, int, int]], np.ndarray]:
     """Return the strong reflections of other bands, and the least tilt (n, 2) to each, degrees."""
     strongest_of_row: dict[tuple[int, ...], tuple[float, tuple[int, int, int]]] = {}
-    indices = range(-MAX_INDEX, MAX_INDEX + 1)
-    for hkl in product(indices, indices, indices):
-        if is_positive(hkl) and is_allowed(foil.crystal, hkl):
-            row = tuple(index // gcd(*hkl) for index in hkl)
-            entry = extinction_parameters(foil.crystal, hkl, beam_energy).xi_g, hkl
-            strongest_of_row[row] = min(entry, strongest_of_row.get(row, entry))
+    for hkl in low_index_reflections(foil.crystal):
+        row = tuple(index // gcd(*hkl) for index in hkl)
+        entry = extinction_parameters(foil.crystal, hkl, beam_energy).xi_g, hkl
+        strongest_of_row[row] = min(entry, strongest_of_row.get(row, entry))
     limit = MAX_EXTINCTION_RATIO * min(strongest_of_row.values())[0]
 
     reflections, tilts = [], []
