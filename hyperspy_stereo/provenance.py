@@ -106,6 +106,11 @@ def record_from_text(text: str | None) -> dict[str, Any]:
     return json.loads(text) if text else {"Stereo": {"version": "before 0.2.0"}}
 
 
+def is_from_light_field(stereo: Mapping[str, Any]) -> bool:
+    """Return whether a ``Stereo`` record is of lines traced in a light field, and not matched."""
+    return stereo.get("Detection", {}).get("method") == "light field"
+
+
 def record_of(
     metadata: Any, settings: Mapping[str, Any], new_warnings: Iterable[str] = ()
 ) -> dict[str, Any]:

@@ -33,7 +33,7 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 
-from benchmarks.scans.line_scores import line_scores
+from benchmarks.scans.line_scores import junction_counts, line_scores
 from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
 from benchmarks.scans.refinement import crystal_name
 from hyperspy_stereo import DislocationNetwork
@@ -42,6 +42,7 @@ from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.warning_classes import warnings_of
 
 POOR = 0.5  # of `depth`; such a result must warn
+JUNCTION_COUNTS = ["junctions", "true", "expected"]
 
 
 def scored(path: Path, weights: str | None) -> dict[str, float]:
@@ -54,7 +55,7 @@ def scored(path: Path, weights: str | None) -> dict[str, float]:
     estimate = lines.metadata.get_item("Stereo.Reconstruction.estimated_recall", default=np.nan)
     is_told = any("is estimated to" in text or "no lines" in text for text in warnings_of(lines))
     scores = line_scores(lines, truth) | {"est.": estimate, "warns": float(is_told)}
-    return scores | _density_scores(lines, truth)
+    return scores | _density_scores(lines, truth) | junction_counts(lines, truth)
 
 
 def _density_scores(lines: DislocationNetwork, truth: dict) -> dict[str, float]:
@@ -70,6 +71,8 @@ def _density_scores(lines: DislocationNetwork, truth: dict) -> dict[str, float]:
 def print_scores(name: str, paths: list[Path], weights: str | None, each: bool) -> None:
     """Print the mean scores of each kind of scan, or those of each scan, and their mean."""
     table = pd.DataFrame({path.stem: scored(path, weights) for path in paths}).T
+    junctions = table.reindex(columns=JUNCTION_COUNTS).sum()
+    table = table.drop(columns=JUNCTION_COUNTS, errors="ignore")
     rows = table if each else table.groupby(lambda stem: stem.rpartition("_")[0], sort=False).mean()
     rows = pd.concat([rows, table.mean().to_frame(f"{name}, mean of {len(table)}").T])
     print(rows.to_string(float_format="{:.2f}".format, formatters={"nm": "{:.1f}".format}))
@@ -78,7 +81,9 @@ def print_scores(name: str, paths: list[Path], weights: str | None, each: bool) 
         f"Of {is_poor.sum()} results below {POOR}, {table['warns'][is_poor].sum():.0f} warn; of "
         f"the {(~is_poor).sum()} others, {table['warns'][~is_poor].sum():.0f}. The estimate "
         f"errs by {np.sqrt((error**2).mean()):.2f} (rms). "
-        f"The median width is {table['width'].median():.1f}.",
+        f"The median width is {table['width'].median():.1f}.\n"
+        f"Of {junctions['junctions']:.0f} junctions, {junctions['true']:.0f} are true; "
+        f"their probabilities sum to {junctions['expected']:.0f}.",
         flush=True,
     )
 

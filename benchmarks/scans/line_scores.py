@@ -8,6 +8,7 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.polyline import arc_length
 
 SCORES = ("found", "depth", "right", "whole", "length", "stray", "loops", "2sig", "nm")
@@ -16,6 +17,7 @@ DEPTH_TOLERANCE, WHOLE_TOLERANCE = 0.12, 0.15  # of the thickness of the foil
 MIN_LINE_NM = 30.0  # in the field, of a line that is expected whole
 MIN_COVERED, MIN_FAITHFUL = 0.7, 0.8  # of a true line, and of the reported one that covers it
 JUNCTION_NM, MAX_JUNCTIONS = 2.5, 3  # a reported line may run on through so many
+JUNCTION_RADIUS_NM = 15.0  # in the image, within which a reported junction is a true one
 # Diameters of the loops that are to be found, and of all that are small. One is found by a closed
 # line whose centre is within its radius, or within the last.
 MIN_LOOP_NM, MAX_LOOP_NM, LOOP_TOLERANCE_NM = 8.0, 25.0, 7.0
@@ -98,6 +100,24 @@ def line_scores(network: DislocationNetwork | None, truth: dict) -> dict[str, fl
         **_stray_and_loops(reported, true),
         "2sig": (errors < 2 * network.sigma)[is_near].mean(),
         "nm": np.median(errors[is_near]),
+    }
+
+
+def junction_counts(network: DislocationNetwork, truth: dict) -> dict[str, float]:
+    """Return how many junctions a result reports, how many are true, and how many it expects."""
+    stated = find_skeleton(network).probability
+    if not stated:
+        return {"junctions": 0, "true": 0, "expected": 0.0}
+    true = TrueLines.of(truth)
+    ends = np.vstack([true.points[k][[0, -1]] for k in np.flatnonzero(~true.is_loop)])
+    n_arms = cKDTree(ends).query_ball_point(ends, JUNCTION_NM, return_length=True)
+    scale = np.array([JUNCTION_RADIUS_NM] * 2 + [WHOLE_TOLERANCE * true.thickness])
+    points = aligned_points(network, truth)[0][list(stated)]
+    distances, _ = cKDTree(ends[n_arms >= 3] / scale).query(points / scale)
+    return {
+        "junctions": len(stated),
+        "true": int((distances < 1).sum()),
+        "expected": sum(stated.values()),
     }
 
 

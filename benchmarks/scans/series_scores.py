@@ -13,7 +13,12 @@ from scipy.cluster.hierarchy import fclusterdata
 from scipy.optimize import linear_sum_assignment
 from scipy.spatial.distance import cdist
 
-from benchmarks.scans.line_scores import WHOLE_TOLERANCE, aligned_points, line_scores
+from benchmarks.scans.line_scores import (
+    JUNCTION_RADIUS_NM,
+    WHOLE_TOLERANCE,
+    aligned_points,
+    line_scores,
+)
 from benchmarks.scans.refinement import MIN_RIGHT, crystal_name, judged, true_vectors
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.structure import crystal
@@ -22,7 +27,6 @@ from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 
 FRACTIONS = ("depth", "right", "whole", "length", "2sig", "nm")
 COUNTS = ("lines", "named", "given", "correct", "junctions", "found", "reported", "false")
-JUNCTION_NM = 15.0
 MIN_STRETCH_POINTS = 3
 MIN_SHARED_FRACTION = 0.3  # of a line, for its stated probability to count
 
@@ -105,7 +109,9 @@ def junction_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.nda
 def is_true_junction(points: np.ndarray, truths: list[dict]) -> np.ndarray:
     """Return which points (n, 3) are at which of the true junctions."""
     true = np.reshape(truths[0]["junctions_nm"], (-1, 3))
-    scale = np.array([JUNCTION_NM, JUNCTION_NM, WHOLE_TOLERANCE * truths[0]["thickness_nm"]])
+    scale = np.array(
+        [JUNCTION_RADIUS_NM, JUNCTION_RADIUS_NM, WHOLE_TOLERANCE * truths[0]["thickness_nm"]]
+    )
     return cdist(points / scale, true / scale) < 1
 
 
@@ -134,7 +140,9 @@ def _stretches(
 def _junction_counts(reported: np.ndarray, truths: list[dict]) -> tuple[int, int, int, int]:
     """Return the numbers of true, found, reported and false junctions."""
     true = np.reshape(truths[0]["junctions_nm"], (-1, 3))
-    groups = fclusterdata(true, JUNCTION_NM, "distance") if len(true) > 1 else np.ones(len(true))
+    groups = (
+        fclusterdata(true, JUNCTION_RADIUS_NM, "distance") if len(true) > 1 else np.ones(len(true))
+    )
     members = groups[:, None] == np.unique(groups)
     meets = is_true_junction(reported, truths) @ members
     wanted = meets[:, is_shared(true, truths) @ members]

@@ -47,6 +47,18 @@ def test_lines_that_cross_meet_only_if_their_depths_tell(depth, sigma, n_junctio
     assert kinds(graph).count("free") == 2
 
 
+def test_a_shared_point_is_a_certain_junction_unless_the_tracing_made_it():
+    through = [(40, 100, 50), (200, 100, 50)]
+    lines = network(through, [(120, 100, 50), (120, 299, 40)], sigma=5)
+
+    def probability():
+        return max(p for _, p in lines.graph(None, 0).nodes(data="probability", default=0))
+
+    assert probability() == 1
+    lines.note(Detection={"method": "light field"})
+    assert 0.2 < probability() < 0.7
+
+
 def test_a_fork_is_likelier_than_a_line_that_ends_on_a_straight_one():
     def probability(kink):
         through = [(40, 100 - kink, 0), (120, 100, 50), (200, 100 - kink, 100)]

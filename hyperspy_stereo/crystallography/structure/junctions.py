@@ -13,6 +13,8 @@ DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
 # After a logistic regression, `python -m benchmarks lines junctions --fit`, on foils that were
 # richer in junctions than most; the first weight is lowered for that.
 WEIGHTS = np.array([-2.2, 0.9, 4.9])
+# Added where the tracing of a light field has closed the junction: it saw the lines touch in 3D.
+TRACED_LOG_ODDS = 1.0
 
 
 def junction_features(
@@ -53,6 +55,6 @@ def junction_features(
     return np.array([1.0, at_best - misfit, min(bend / FULL_BEND_DEG, 1.0)])
 
 
-def junction_probability(features: np.ndarray) -> float:
+def junction_probability(features: np.ndarray, is_closed_by_tracing: bool = False) -> float:
     """Return the probability of a junction with these `junction_features`."""
-    return float(expit(features @ WEIGHTS))
+    return float(expit(features @ WEIGHTS + is_closed_by_tracing * TRACED_LOG_ODDS))

@@ -17,6 +17,7 @@ from hyperspy_stereo.crystallography.structure.junctions import (
 from hyperspy_stereo.geometry.polyline import arc_length, runs, tangents
 from hyperspy_stereo.lines.by_hand.change import COINCIDENT_PX
 from hyperspy_stereo.lines.by_hand.junctions import attached_ends
+from hyperspy_stereo.provenance import is_from_light_field
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -72,7 +73,8 @@ def find_skeleton(
     sigma = np.hypot(network.sigma / network.pixel_size, MIN_DEPTH_SIGMA_PX)
     lines = runs(np.arange(len(points)), network.line_index)
     arc = np.concatenate([arc_length(points[line, :2]) for line in lines])
-    exact = list(dict.fromkeys([*_coincident_ends(points, lines), *attached_ends(network)]))
+    by_hand = attached_ends(network)
+    exact = list(dict.fromkeys([*_coincident_ends(points, lines), *by_hand]))
     if network.series is not None:  # all its scans have decided where lines meet
         return _decided_skeleton(
             network.series.junctions, min_probability, exact, points, lines, arc
@@ -83,14 +85,19 @@ def find_skeleton(
     contacts += _crossings(points, sigma, lines, network.line_index)
     segments, name_of = _split_at(exact + contacts, points, lines, arc)
 
+    # Arms that share a point were put there on purpose, unless the tracing did it.
+    is_traced = is_from_light_field(network.provenance.get("Stereo", {}))
+    certain = {name_of[end] for end, _ in exact}
     probability, features, thickness = {}, {}, _thickness(points)
     for node, arms in Skeleton(segments).arms().items():
         if len(arms) > 2:
             paths = [segments[number].points[::sense] for number, sense in arms]
+            gap = np.ptp(points[[path[0] for path in paths]], axis=0).max()
+            is_closed = bool(gap <= COINCIDENT_PX)
             probability[node] = 1.0
-            if np.ptp(points[[path[0] for path in paths]], axis=0).max() > COINCIDENT_PX:
+            if not is_closed or (is_traced and node not in certain):
                 features[node] = junction_features(points, sigma, paths, thickness)
-                probability[node] = junction_probability(features[node])
+                probability[node] = junction_probability(features[node], is_closed)
     unlikely = {node for node in probability if probability[node] < min_probability}
     if unlikely:
         line_of = network.line_index

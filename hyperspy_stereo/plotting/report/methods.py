@@ -11,6 +11,7 @@ from typing import Any
 
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
+from hyperspy_stereo.provenance import is_from_light_field
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
@@ -158,18 +159,17 @@ def _is_along_band(stereo: dict[str, Any]) -> bool:
     return is_row and detector.get("along_band", True)
 
 
-def _is_traced(stereo: dict[str, Any]) -> bool:
-    """Return whether lines were traced in the volume of a light field, and not matched."""
-    return stereo.get("Detection", {}).get("method") == "light field"
-
-
 def _detection(stereo: dict[str, Any], things: str) -> list[str]:
     sentences = []
     detection = stereo.get("Detection", {})
     if (how := DETECTORS.get(detection.get("method"))) is not None:
         weights = detection.get("weights")
         details = [f"weights {weights['name']}"] if isinstance(weights, dict) else []
-        if "threshold" in detection and things == "Dislocations" and not _is_traced(stereo):
+        if (
+            "threshold" in detection
+            and things == "Dislocations"
+            and not is_from_light_field(stereo)
+        ):
             details.append(f"threshold {detection['threshold']:.2g}")
         how = how.replace("U-Net", "U-Net [unet]")
         sentences.append(f"{things} were {how}" + (f" ({', '.join(details)})." if details else "."))
@@ -201,7 +201,7 @@ def _depths(result: Any, stereo: dict[str, Any]) -> list[str]:
     return [
         f"Depths were obtained from the parallax [parallax]{fitted}.",
         "They are counted from the focus of the probe."
-        if _is_traced(stereo)
+        if is_from_light_field(stereo)
         else "Only differences of depth are measured.",
         "Errors are one standard deviation.",
     ]
@@ -216,7 +216,7 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
     # Up to version 0.2, this edit left the recorded lengths in their old calibration.
     if any(edit.startswith("rescale(") for edit in stereo.get("edits", [])):
         shortest = None
-    if not _is_traced(stereo):
+    if not is_from_light_field(stereo):
         short = "" if shortest is None else f", as were pieces shorter than {shortest:.4g} {units}"
         sentences = [
             f"Matches with a confidence below {confidence:g} were discarded{short}; depths were "
