@@ -149,7 +149,7 @@ def _match(
     given_g_dot_b[is_point_refuted] = np.nan
     burgers = _determined(probability, signed, MIN_VECTOR_PROBABILITY)
     match = Match(
-        explained=float(np.clip(fit.explained, 0, 1)),
+        explained=float(np.clip(fit.explained, 0, 1)) if lines else 0.0,
         measured=by_row(fit.measurement.data),
         simulated=by_row(fit.simulated),
         angles=1e3 * np.sort(views.across) - state.model.foil.bending[0],

@@ -58,6 +58,12 @@ def electrons_of(field: LightField) -> float:
     return ELECTRONS_PER_WEIGHT * float(field.weight.sum())
 
 
+def brightness_of(views: Views, binning: int) -> np.ndarray:
+    """Return the counts (h, w) of all views together."""
+    total = torch.from_numpy(views.counts.sum(axis=0, dtype=np.float32))
+    return functional.avg_pool2d(total[None], binning)[0].numpy()
+
+
 def _light_field(views: Views, binning: int) -> LightField:
     """Put the views on their grid, and measure their noise."""
     inside = functional.avg_pool2d(torch.from_numpy(views.inside).float()[None], binning)[0].floor()

@@ -17,14 +17,11 @@ from hyperspy_stereo.lines.light_field.cores import (
     LOOP_DEPTH,
     LOOP_PLANE,
     MAX_VACUUM,
-    OTHER_GRAIN,
-    VACUUM,
     CoreVolume,
     is_usable,
 )
 from hyperspy_stereo.lines.light_field.features import SIDE_PLANE_PX, Optics, network_input
 from hyperspy_stereo.lines.light_field.field import LightField
-from hyperspy_stereo.lines.light_field.grains import whole_other_grain
 from hyperspy_stereo.lines.light_field.line_net import (
     N_DIRECTION,
     N_PER_SPOT,
@@ -34,9 +31,11 @@ from hyperspy_stereo.lines.light_field.line_net import (
     Mixture,
     Spots,
 )
+from hyperspy_stereo.lines.light_field.regions import false_vacuum, whole_other_grain
 from hyperspy_stereo.lines.light_field.views import (
     SURVEY_PX,
     Views,
+    brightness_of,
     can_be_binned,
     electrons_of,
     focused_field,
@@ -108,7 +107,7 @@ def find_cores(
     areas = [area for area in _tile_areas(field.shape) if field.inside[area].any()]
     progress = counted(areas, "Tiles", show_progressbar)
     tiles = [_read_tile(field, network, binned_optics, area, middle) for area in progress]
-    cores = _volume_of(tiles, field, binned_optics.defocus)
+    cores = _volume_of(tiles, field, brightness_of(views, binning), binned_optics.defocus)
     if not network.knows_specimens:
         cores = replace(cores, spots=None, regions=None)
     central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)
@@ -250,7 +249,9 @@ def _enlarged(cells: Tensor) -> Tensor:
     return functional.interpolate(cells.permute(2, 0, 1)[None], scale_factor=4, mode="bilinear")[0]
 
 
-def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVolume:
+def _volume_of(
+    tiles: list[_Tile], field: LightField, brightness: np.ndarray, defocus: float
+) -> CoreVolume:
     """Return the volume of all tiles, in bins that divide a foil of any thickness finely."""
     faces, spots, regions = (torch.zeros(n, *field.shape) for n in (2, N_PER_SPOT, len(REGIONS)))
     has_core = np.zeros(field.shape, bool)
@@ -259,10 +260,7 @@ def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVol
         faces[:, *tile.area] = tile.faces
         spots[:, *tile.area] = tile.spots
         regions[:, *tile.area] = tile.regions
-    is_foil = ((field.inside > 0) & (regions[VACUUM] < MAX_VACUUM)).numpy()
-    is_other_grain = regions[OTHER_GRAIN].numpy() > 0.5
-    is_grown = whole_other_grain(field.levels.numpy(), is_other_grain, is_foil, has_core)
-    regions[OTHER_GRAIN].masked_fill_(torch.from_numpy(is_grown), 1.0)
+    _correct_regions(regions.numpy(), field, brightness, has_core)
     searched = field.inside * torch.from_numpy(is_usable(regions.numpy()))
     spots[:LOOP_DEPTH] *= searched
     spots[LOOP_DEPTH] += defocus
@@ -294,6 +292,17 @@ def _volume_of(tiles: list[_Tile], field: LightField, defocus: float) -> CoreVol
         spots=spots.numpy(),
         regions=regions.numpy(),
     )
+
+
+def _correct_regions(
+    regions: np.ndarray, field: LightField, brightness: np.ndarray, has_core: np.ndarray
+) -> None:
+    """Take away vacuum that is not bright, and complete a second grain, in place."""
+    vacuum, other_grain, _ = regions
+    inside = field.inside.numpy() > 0
+    vacuum[false_vacuum(vacuum, brightness, inside)] = 0
+    is_foil = inside & (vacuum < MAX_VACUUM)
+    other_grain[whole_other_grain(field.levels.numpy(), other_grain > 0.5, is_foil, has_core)] = 1
 
 
 def _binned(
