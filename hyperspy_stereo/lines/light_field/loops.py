@@ -20,6 +20,7 @@ from hyperspy_stereo.lines.light_field.cores import (
 RING_POINTS = 17  # the last is the first
 LOGISTIC_STD = np.pi / np.sqrt(3)  # in units of its scale
 INCLUSION_PROBABILITY = 0.5
+MIN_LOOP_ODDS = 3.0  # against an inclusion; below them a spot may well be a precipitate
 MIN_NORMAL_CERTAINTY = 0.7  # expected squared cosine to the true normal; a guess has 1/3
 IMAGE_WIDTH_PX = 2.5  # by which what is traced of a loop may lie beyond it
 
@@ -33,6 +34,7 @@ class Loop:
     normal: np.ndarray  # (3,), in space
     depth_scale: float  # of the logistic distribution of its depth
     probability: float
+    may_be_inclusion: bool
 
     @property
     def sigma(self) -> float:
@@ -74,6 +76,7 @@ def find_loops(cores: CoreVolume, min_probability: float) -> list[Loop]:
             _normal(values[LOOP_PLANE]),
             float(values[LOOP_SCALE] / cores.bin_depth),
             float(probability[row, column]),
+            bool(values[LOOP] < MIN_LOOP_ODDS * values[INCLUSION]),
         )
         loops.append(loop)
     return sorted(loops, key=lambda loop: -loop.probability)

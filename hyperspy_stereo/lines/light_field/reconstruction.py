@@ -69,7 +69,8 @@ def lines_from_cores(
         Least mean probability of a core along a line.
     min_length : float, optional
         Shortest line as seen in the image, in the units of `geometry`; by default 6 px. A
-        small loop of a smaller circumference is only counted, as too small to tell.
+        small loop of a smaller circumference is only counted, as too small to tell; so is
+        one that may be a precipitate.
     reason_to_reject : callable, optional
         Is given the voxels of each line, and the fraction that both halves of the electrons show.
         It says why that is no line, or returns None.
@@ -89,7 +90,7 @@ def lines_from_cores(
     loops = find_loops(cores, LOOP_CONFIDENCE_FACTOR * min_confidence)
     for loop in loops:
         circumference = np.pi * loop.diameter * voxel_size
-        if circumference < min_length:
+        if circumference < min_length or loop.may_be_inclusion:
             tally[TOO_SMALL] += 1, circumference
         else:
             rings.append(_ring_of(loop, cores, tan_angle))

@@ -71,6 +71,13 @@ def test_a_likelier_precipitate_is_no_loop():
     assert lines_from_cores(cores, GEOMETRY, ANGLE)[0].n_lines == 0
 
 
+def test_a_spot_of_uncertain_kind_is_only_counted():
+    cores = volume_with_loops((20.0, 30.0, 3.0, 4.0), (35.0, 10.0, 3.0, 4.0))
+    cores.spots[channels.INCLUSION] = 0.7 * spot(20, 30) + 0.1 * spot(35, 10)
+    network, _ = lines_from_cores(cores, GEOMETRY, ANGLE)
+    assert network.n_lines == 1 and "spots too small to tell: 1" in repr(network)
+
+
 def test_the_volume_that_was_searched_has_no_vacuum_and_part_of_a_boundary():
     cores = volume_with_loops()
     assert findings_of(cores, bending=9.0) == {}
