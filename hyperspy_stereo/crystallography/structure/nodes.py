@@ -73,8 +73,7 @@ def find_skeleton(
     sigma = np.hypot(network.sigma / network.pixel_size, MIN_DEPTH_SIGMA_PX)
     lines = runs(np.arange(len(points)), network.line_index)
     arc = np.concatenate([arc_length(points[line, :2]) for line in lines])
-    by_hand = attached_ends(network)
-    exact = list(dict.fromkeys([*_coincident_ends(points, lines), *by_hand]))
+    exact = list(dict.fromkeys([*_coincident_ends(points, lines), *attached_ends(network)]))
     if network.series is not None:  # all its scans have decided where lines meet
         return _decided_skeleton(
             network.series.junctions, min_probability, exact, points, lines, arc
@@ -93,11 +92,13 @@ def find_skeleton(
         if len(arms) > 2:
             paths = [segments[number].points[::sense] for number, sense in arms]
             gap = np.ptp(points[[path[0] for path in paths]], axis=0).max()
-            is_closed = bool(gap <= COINCIDENT_PX)
-            probability[node] = 1.0
-            if not is_closed or (is_traced and node not in certain):
-                features[node] = junction_features(points, sigma, paths, thickness)
-                probability[node] = junction_probability(features[node], is_closed)
+            geometry = junction_features(points, sigma, paths, thickness)
+            if gap > COINCIDENT_PX:
+                features[node], probability[node] = geometry, junction_probability(geometry)
+            elif is_traced and node not in certain:
+                probability[node] = junction_probability(geometry, is_closed_by_tracing=True)
+            else:
+                probability[node] = 1.0
     unlikely = {node for node in probability if probability[node] < min_probability}
     if unlikely:
         line_of = network.line_index
