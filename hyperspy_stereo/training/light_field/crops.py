@@ -102,7 +102,7 @@ class Crops:
             choice = with_faults or choice
         elif draw < 2 * RARE_FRACTION:
             choice = with_inclusions or choice
-        return choice[rng.integers(len(choice))]
+        return choice[int(rng.integers(len(choice)))]
 
     @cached_property
     def _rare_seeds(self) -> tuple[list[int], list[int]]:
