@@ -210,7 +210,18 @@ class PreparedFoil:
             outwards = inwards - 2 * (inwards @ normal) * normal
         else:
             outwards = (points[0] - points[1]) / np.linalg.norm(points[0] - points[1])
-        return points[0] + CONTINUATION_NM * outwards
+        end = points[0] + CONTINUATION_NM * outwards
+        if is_mirrored and self._enters_field(points[0], end):
+            # In a wedge the image would run into the thicker foil, and show there like a line.
+            is_below = points[0, 2] > np.mean(self.faces_at(*points[0, :2]))
+            return points[0] + CONTINUATION_NM * (normal if is_below else -normal)
+        return end
+
+    def _enters_field(self, start: np.ndarray, end: np.ndarray) -> bool:
+        """Return whether a straight path from beyond a face gets into the foil within the field."""
+        path = evenly(np.array([start, end]), POINT_SPACING_NM)[DIRECTION_POINTS:]
+        is_in_field = ((path[:, :2] > 0) & (path[:, :2] < self.specimen.size)).all(axis=1)
+        return bool(self.contains(path[is_in_field]).any())
 
 
 def _stretches(chosen: np.ndarray) -> np.ndarray:

@@ -41,7 +41,7 @@ from hyperspy_stereo.training.light_field.labels import (
 
 # Raise it with every change of the conditions, the simulator or the labels: stored scenes of
 # another version are then not used, and its seeds give other specimens.
-SCENE_VERSION = 2
+SCENE_VERSION = 3
 N_SLICES, SLICE_LIMITS_NM = 38, (2.8, 4.5)  # of a foil
 COLUMN_WIDTH = 2 * USED_RADIUS / N_COLUMNS  # disc radii; one incidence stands for each column
 STEPS_PER_PITCH = 1.6  # incidences across the band from one row of views to the next

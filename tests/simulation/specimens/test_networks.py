@@ -8,6 +8,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.simulation import Dislocation
 from hyperspy_stereo.simulation.specimens.deformed import deformed_foil, usual_orientation
+from hyperspy_stereo.simulation.specimens.preparation import Rim
 
 SIDE, THICKNESS, DENSITY = 260.0, 150.0, 2e-4
 
@@ -60,6 +61,15 @@ def test_a_line_goes_on_beyond_a_free_face_as_its_mirror_image():
     assert straight.points[0, 0] < 0 < 200 < mirrored.points[0, 0]
     assert max(straight.points[0, 2], mirrored.points[0, 2]) < -100
     np.testing.assert_allclose(mirrored.points[-1], line.points[-1])
+
+
+def test_no_mirror_image_runs_into_a_wedge():
+    rim = Rim(np.zeros(2), np.array([1.0, 0.0]), gradient=0.5, entrance_fraction=1.0)
+    foil = replace(foil_of("Ni", 0, density=0.0), rim=rim)
+    line = Dislocation([[20, 100, 95], [250, 100, 140]], [0.2, 0, 0], extend=False)
+    (mirrored,) = foil.cut(line, is_mirrored=True)
+    far_end, at_face = mirrored.points[:2]
+    assert not foil.contains(np.linspace(at_face, far_end, 500)).any()
 
 
 def test_partials_share_the_burgers_vector_of_their_line():
