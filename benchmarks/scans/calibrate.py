@@ -23,7 +23,7 @@ from sklearn.linear_model import LogisticRegression, Ridge
 from tqdm import tqdm
 
 from benchmarks.scans.line_scores import aligned_points, line_scores
-from benchmarks.scans.proving_ground import FOLDER, load_scan, scan_paths
+from benchmarks.scans.proving_ground import FOLDER, as_signal, load_scan, scan_paths
 from benchmarks.scans.refinement import judged, nominal_foil
 from benchmarks.scans.series_fit import fitted_to_series, placed_areas
 from benchmarks.scans.series_ground import series_paths
@@ -40,12 +40,15 @@ PARTS = "tracing", "refinement", "series"
 WITHIN_TWO_SIGMA = 0.96  # of the points near a true line; their errors have long tails
 # A foil is a slab in the simulator, and real ones are worse: so much is added in quadrature.
 THICKNESS_MODEL_ERROR = 0.1
+# Few scans of the proving ground are poor, and the estimates must tell those that are: so one in
+# four is also read with this fraction of its electrons.
+FAINT_FRACTION = 0.04
 RIDGE = 1e-3  # leaves a feature without a factor if the weights give it no values
 
 
 def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
     """Return a calibration with sigma, the estimates and the thickness of `s.reconstruct()`."""
-    features, scores, errors, thickness_ratios = [], [], [], []
+    features, scores, errors, thickness_ratios, has_edge = [], [], [], [], []
     for path in tqdm(paths, "Tracing"):
         signal, truth = load_scan(path)
         with (
@@ -65,14 +68,25 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
         seen = cores.searched_fraction * cores.thickness * nm_per_px
         area = np.prod(signal.data.shape[:2]) * truth["step_nm"] ** 2
         thickness_ratios.append(truth["grain_volume_nm3"] / area / seen)
+        has_edge.append(cores.has_edge)
+
+    lengths = [each["length"] for each in scores]
+
+    for path in tqdm(paths[::4], "At a low dose"):
+        signal, truth = load_scan(path)
+        counts = np.random.default_rng(0).binomial(signal.data, FAINT_FRACTION)
+        with mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality:
+            lines = _reconstructed(as_signal(counts, truth), truth)
+        if lines is not None:
+            features.append(quality.estimate.call_args.args[0])
+            scores.append(line_scores(lines, truth))
 
     def regression(name: str) -> tuple[float, ...]:
         fit = Ridge(RIDGE).fit(features, [each[name] for each in scores])
         return _rounded([fit.intercept_, *fit.coef_])
 
-    lengths = [each["length"] for each in scores]
     factor = np.median(thickness_ratios)
-    scatter = np.std(np.log(thickness_ratios))
+    misfits, at_edge = np.log(np.divide(thickness_ratios, factor)), np.array(has_edge)
     return replace(
         known,
         sigma_scale=round(known.sigma_scale * _sigma_factor(errors), 2),
@@ -80,8 +94,13 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
         precision_fit=regression("right"),
         thickness_factor=round(float(factor), 2),
         length_error=round(float(np.sqrt(np.mean(np.log(lengths) ** 2))), 2),
-        thickness_error=round(float(np.hypot(scatter, THICKNESS_MODEL_ERROR)), 2),
+        thickness_error=_thickness_error(misfits[~at_edge]),
+        edge_thickness_error=_thickness_error(misfits[at_edge]) if at_edge.any() else 0.0,
     )
+
+
+def _thickness_error(log_ratios: np.ndarray) -> float:
+    return round(float(np.sqrt(np.mean(log_ratios**2) + THICKNESS_MODEL_ERROR**2)), 2)
 
 
 def fitted_to_refinement(paths: list[Path], known: Calibration) -> Calibration:

@@ -40,6 +40,8 @@ class Calibration:
         Logistic regressions for a true junction and a right vector in a series.
     series_sigma_factor : float
         On the sigma of triangulated depths.
+    edge_thickness_error : float
+        The `thickness_error` of a field that reaches the vacuum, if the weights can tell that.
     """
 
     sigma_scale: float
@@ -55,6 +57,7 @@ class Calibration:
     junction_fit: tuple[float, ...]
     trust_fit: tuple[float, ...]
     series_sigma_factor: float
+    edge_thickness_error: float = 0.0
 
 
 @cache

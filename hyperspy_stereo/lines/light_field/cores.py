@@ -20,6 +20,9 @@ LOOP, INCLUSION, LOOP_DEPTH, LOOP_SCALE, LOG_DIAMETER, LOOP_PLANE = 0, 1, 2, 3, 
 VACUUM, OTHER_GRAIN, FAULT = 0, 1, 2
 # A pixel is left out above these fractions. Under an inclined boundary, lines show to its very end.
 MAX_VACUUM, MAX_OTHER_GRAIN = 0.5, 0.85
+MIN_VACUUM_FRACTION = 0.005  # of a field that reaches the edge of the foil
+# The U-Net is timid about faults: they reach 0.3 to 0.6, and foils without any stay near 0.05.
+MIN_FAULT_PROBABILITY = 0.15
 MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of the volume
 
 
@@ -129,6 +132,19 @@ class CoreVolume:
         return float(
             np.sum(1 - other_grain * (other_grain > MIN_REGION_FRACTION)) / self.inside.sum()
         )
+
+    @property
+    def has_edge(self) -> bool:
+        """Whether the field reaches the vacuum, towards which the foil is a wedge."""
+        if self.regions is None or not self.inside.any():
+            return False
+        return bool(np.mean(self.regions[VACUUM][self.inside] > MAX_VACUUM) >= MIN_VACUUM_FRACTION)
+
+    @property
+    def thickness_error(self) -> float:
+        """Relative standard deviation of the `thickness`; thin wedges show little parallax."""
+        at_edge = self.calibration.edge_thickness_error if self.has_edge else 0.0
+        return max(self.calibration.thickness_error, at_edge)
 
     def plane_of(self, bins: np.ndarray) -> np.ndarray:
         """Return depths in bins of `probability` as positions among the planes."""

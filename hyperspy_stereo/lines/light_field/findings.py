@@ -7,11 +7,19 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.lines.light_field.cores import FAULT, OTHER_GRAIN, VACUUM, CoreVolume
+from hyperspy_stereo.lines.light_field.cores import (
+    FAULT,
+    MAX_VACUUM,
+    MIN_FAULT_PROBABILITY,
+    MIN_VACUUM_FRACTION,
+    OTHER_GRAIN,
+    VACUUM,
+    CoreVolume,
+)
 from hyperspy_stereo.lines.light_field.loops import count_inclusions
 
 # From these on a finding is told: fractions of the field, a number, and an angle.
-MIN_FRACTIONS = {"vacuum": 0.005, "other_grain": 0.02, "planar_faults": 0.01}
+MIN_FRACTIONS = {"vacuum": MIN_VACUUM_FRACTION, "other_grain": 0.02, "planar_faults": 0.01}
 MIN_INCLUSIONS = 5
 MIN_BENDING_MRAD = 15.0
 
@@ -20,7 +28,12 @@ def findings_of(cores: CoreVolume, bending: float) -> dict[str, Any]:
     """Return what is to be told of a volume, whose band moves by `bending` mrad over the field."""
     findings: dict[str, Any] = {"bending": bending} if bending >= MIN_BENDING_MRAD else {}
     if cores.regions is not None and cores.inside.any():
-        is_in_region = cores.regions[[VACUUM, OTHER_GRAIN, FAULT]][:, cores.inside] > 0.5
+        regions = cores.regions[:, cores.inside]
+        is_in_region = [
+            regions[VACUUM] > MAX_VACUUM,
+            regions[OTHER_GRAIN] > 0.5,
+            regions[FAULT] > MIN_FAULT_PROBABILITY,
+        ]
         fractions = zip(MIN_FRACTIONS, np.mean(is_in_region, axis=1).tolist(), strict=True)
         findings |= {name: value for name, value in fractions if value >= MIN_FRACTIONS[name]}
     if (n_inclusions := count_inclusions(cores)) >= MIN_INCLUSIONS:
@@ -33,7 +46,8 @@ def warnings_for(findings: Mapping[str, Any]) -> list[str]:
     messages = {
         "vacuum": (
             "The scan reaches the edge of the foil: {:.0%} of it is vacuum. That part is left out "
-            "of the lines and of their density; plot_overlay() shows it."
+            "of the lines and of their density; plot_overlay() shows it. A thin wedge can seem "
+            "twice as thick as it is: for a density, scan a thicker part."
         ),
         "other_grain": (
             "A second grain, which lacks the Kikuchi band that is used, fills {:.0%} of the scan. "

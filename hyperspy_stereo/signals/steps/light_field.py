@@ -17,6 +17,7 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.lines import source_images
 from hyperspy_stereo.lines.light_field.cores import (
     FAULT,
+    MIN_FAULT_PROBABILITY,
     OTHER_GRAIN,
     VACUUM,
     CoreVolume,
@@ -197,7 +198,7 @@ def traced_network(
     thickness = float(cores.thickness * _thickness_per_px(network, cores, angle))
     record |= {
         "thickness": thickness,
-        "thickness_error": cores.calibration.thickness_error * thickness,
+        "thickness_error": cores.thickness_error * thickness,
         "length_error": cores.calibration.length_error,
     }
     record |= {"estimated_recall": quality.recall, "estimated_precision": quality.precision}
@@ -289,7 +290,8 @@ def _describe_field(network: DislocationNetwork, cores: CoreVolume, angle: float
     is_left_out, is_vacuum = ~is_usable(regions), regions[VACUUM] > regions[OTHER_GRAIN]
     thickness[is_left_out] = np.nan
     left_out = is_left_out & is_vacuum, is_left_out & ~is_vacuum
-    network.field_map = FieldMap(*left_out, regions[FAULT] > 0.5, thickness.astype(np.float32))
+    is_faulted = regions[FAULT] > MIN_FAULT_PROBABILITY
+    network.field_map = FieldMap(*left_out, is_faulted, thickness.astype(np.float32))
     network.foil_fraction = cores.searched_fraction
 
 

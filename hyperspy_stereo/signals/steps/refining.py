@@ -133,7 +133,7 @@ def refined_network(
         and (lines.foil_thickness_error is None or has_fitted_thickness(lines))
     ):
         in_units = thickness / nm_per_unit
-        network.set_foil_thickness(in_units, cores.cores.calibration.thickness_error * in_units)
+        network.set_foil_thickness(in_units, cores.cores.thickness_error * in_units)
     hexagonal = foil.crystal.hexagonal
     network.note(
         Refinement={

@@ -95,6 +95,22 @@ def test_the_volume_that_was_searched_has_no_vacuum_and_part_of_a_boundary():
     assert "25% of it is vacuum" in edge and "second grain" in grain and "22 mrad" in bending
 
 
+def test_a_fault_is_told_although_the_network_is_unsure_of_it():
+    regions = np.full((3, SIDE, SIDE), 0.05)
+    regions[channels.FAULT, :3] = 0.3
+    findings = findings_of(replace(volume_with_loops(), regions=regions), bending=0.0)
+    assert findings == {"planar_faults": 3 / SIDE}
+
+
+def test_the_thickness_is_less_certain_at_the_edge_of_a_foil():
+    calibration = '{"thickness_error": 0.15, "edge_thickness_error": 0.4}'
+    even = replace(volume_with_loops(), calibration_text=calibration)
+    regions = np.zeros((3, SIDE, SIDE))
+    regions[channels.VACUUM, :4] = 1
+    assert even.thickness_error == 0.15
+    assert replace(even, regions=regions).thickness_error == 0.4
+
+
 def volume_with_a_roof(sign_of_second):
     """Two arms that rise to the entrance face at x = 24, and have some signs of g.b along x."""
     cores = volume_with_loops()
