@@ -102,7 +102,7 @@ def main() -> None:
     import hyperspy.api as hs
 
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("halves", nargs="*", default=["frozen", "empty"])
+    parser.add_argument("halves", nargs="*", default=["frozen", "frozen-alloys", "empty"])
     parser.add_argument("--scenes", type=int, help="take only the first scans")
     parser.add_argument("--each", action="store_true", help="print a row for each scan")
     parser.add_argument("--weights", help="name or file of other weights")

@@ -155,10 +155,10 @@ def test_noise_alone_gives_no_lines_and_a_low_dose_warns():
 
 def test_a_poor_result_says_so_and_names_the_cause():
     demo, known = load_demo_scan()
-    counts = np.random.default_rng(0).binomial(demo.data, 0.025)
+    counts = np.random.default_rng(0).binomial(demo.data, 0.012)
     signal = as_signal(counts, 3.0).calibrate_disc(60).calibrate_rotation(known.scan_rotation)
     with pytest.warns(UserWarning, match="estimated to be found.*dose is low"):
-        signal.reconstruct()
+        assert known.score(signal.reconstruct()).found < 0.6
 
 
 def test_the_lens_of_an_uncorrected_microscope_is_measured():

@@ -26,7 +26,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.neural.device import check_3d_convolutions
 from hyperspy_stereo.neural.weights import file_of, load_weights, restore, stamp_of
 
-KIND, DEFAULT_WEIGHTS = "light_field", "light-field-3"
+KIND, DEFAULT_WEIGHTS = "light_field", "light-field-4"
 Network = LineNet | CoreNet
 # By the identity of each living scan: the digest of the network's last inputs, and its volume.
 _last_volumes: dict[int, tuple[str, CoreVolume]] = {}

@@ -102,7 +102,7 @@ def build(config: LightFieldConfig) -> LineNet:
         else:
             warnings.warn(
                 f"The weights {config.start!r} are those of the earlier 3D U-Net, so training "
-                'begins without them. Give "start": "light-field-3" to begin with trained weights.',
+                'begins without them. Give "start": "light-field-4" to begin with trained weights.',
                 stacklevel=2,
             )
     return network
