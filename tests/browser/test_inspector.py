@@ -19,7 +19,7 @@ s.calibrate_crystal("Ni")
 def nearest(x, y):
     distances = np.hypot(*(traced.view_geometry.upright(traced.points)[:, :2] - (x, y)).T)
     return np.flatnonzero(traced.line_index == traced.line_index[distances.argmin()])
-first, second, third = nearest(105, 290), nearest(50, 280), nearest(300, 170)
+first, second, third = nearest(105, 290), nearest(50, 280), nearest(115, 153)
 distances, partners = cKDTree(traced.points[second, :2]).query(traced.points[first, :2])
 i, j = distances.argmin(), partners[distances.argmin()]
 parts = [np.r_[second[:j], first[i:]], first[: i - 1], second[j + 1 :]]
