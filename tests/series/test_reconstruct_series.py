@@ -58,7 +58,8 @@ def test_it_finds_what_the_first_scan_hides_with_signed_vectors():
     alone, joined = series_scores(members[0].lines, truths), series_scores(network, truths)
     assert joined["depth"] > max(0.9, alone["depth"])
     assert joined["right"] > 0.9 and 0.8 < joined["length"] < 1.15
-    assert joined["named"] > alone["named"] and joined["correct"] >= 0.8 * joined["given"] > 2
+    assert joined["named"] >= alone["named"] and joined["correct"] > alone["correct"]
+    assert joined["correct"] >= 0.8 * joined["given"] > 2
 
 
 def test_the_scans_share_the_camera_and_the_indices():
