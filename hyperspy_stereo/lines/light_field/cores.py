@@ -21,7 +21,7 @@ VACUUM, OTHER_GRAIN, FAULT = 0, 1, 2
 # A pixel is left out above these fractions. Under an inclined boundary, lines show to its very end.
 MAX_VACUUM, MAX_OTHER_GRAIN = 0.5, 0.85
 MIN_VACUUM_FRACTION = 0.005  # of a field that reaches the edge of the foil
-# The U-Net is timid about faults: they reach 0.3 to 0.6, and foils without any stay near 0.05.
+# The U-Net is unsure even of plain fringes. Few foils without a fault exceed this anywhere.
 MIN_FAULT_PROBABILITY = 0.15
 MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of the volume
 
