@@ -6,10 +6,12 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import cache
 from threading import Lock
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import numba
+from threadpoolctl import ThreadpoolController
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -17,6 +19,8 @@ Result = TypeVar("Result")
 _lock = Lock()
 # The number of torch's threads before any share was taken, once for each who has one now.
 _before: list[int] = []
+# What gives BLAS its threads back, once for each who limits them now.
+_blas_limits: list[Any] = []
 
 
 def thread_count() -> int:
@@ -56,3 +60,27 @@ def shared_threads(number: int) -> Iterator[None]:
         with _lock:  # also where others go on: torch keeps the number for each thread, too
             _before.pop()
             torch.set_num_threads(before)
+
+
+@contextmanager
+def one_blas_thread() -> Iterator[None]:
+    """Limit the linear algebra to one thread, until the last of all who ask for that is done.
+
+    Small matrices gain nothing by more, and idle threads spin on the cores that others need.
+    """
+    with _lock:
+        _blas_limits.append(_blas_limits[0] if _blas_limits else _blas_libraries().limit(limits=1))
+    try:
+        yield
+    finally:
+        with _lock:
+            limit = _blas_limits.pop()
+            if not _blas_limits:
+                limit.restore_original_limits()
+
+
+@cache
+def _blas_libraries() -> ThreadpoolController:
+    import scipy.linalg  # noqa: F401 (it brings a BLAS of its own)
+
+    return ThreadpoolController().select(user_api="blas")

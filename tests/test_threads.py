@@ -7,10 +7,11 @@ from threading import Thread
 
 import numpy as np
 import torch
+from threadpoolctl import ThreadpoolController, threadpool_limits
 
 from hyperspy_stereo.lines import match_views
 from hyperspy_stereo.simulation.geometric.scenes import benchmark_scene, erase_pieces
-from hyperspy_stereo.threads import in_threads, shared_threads
+from hyperspy_stereo.threads import in_threads, one_blas_thread, shared_threads
 
 
 def test_results_come_in_order(use_threads):
@@ -58,3 +59,19 @@ def test_the_first_use_leaves_the_users_threads_of_torch_alone():
     )
     environment = os.environ | {"NUMBA_NUM_THREADS": "2", "OMP_NUM_THREADS": "2"}
     assert subprocess.check_output([sys.executable, "-c", code], env=environment).strip() == b"1"
+
+
+def test_blas_gets_its_threads_back_from_the_last_of_those_that_overlap():
+    def blas_threads():
+        libraries = ThreadpoolController().select(user_api="blas").info()
+        return {library["num_threads"] for library in libraries}
+
+    with threadpool_limits(2, user_api="blas"):
+        before = blas_threads()
+        first, second = one_blas_thread(), one_blas_thread()
+        first.__enter__()
+        second.__enter__()
+        first.__exit__(None, None, None)
+        assert blas_threads() <= {1}
+        second.__exit__(None, None, None)
+        assert blas_threads() == before

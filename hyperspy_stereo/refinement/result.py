@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
-from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
@@ -21,6 +20,7 @@ from hyperspy_stereo.refinement.refuting import is_refuted
 from hyperspy_stereo.refinement.search import Search
 from hyperspy_stereo.refinement.vectors import Vectors
 from hyperspy_stereo.refinement.views import BandViews
+from hyperspy_stereo.threads import one_blas_thread
 
 # Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
 # below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
@@ -66,8 +66,7 @@ class Refinement:
         return problem.calibration.thickness_factor * problem.traced_foil.thickness
 
 
-# Its matrices are small, and idle threads of BLAS would spin on the cores that the lines need.
-@threadpool_limits.wrap(limits=1, user_api="blas")
+@one_blas_thread()
 def refine_lines(
     views: BandViews,
     start: Sequence[Line],

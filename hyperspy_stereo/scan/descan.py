@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy import ndimage
-from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.image.medians import median_of_squares
@@ -21,7 +20,7 @@ from hyperspy_stereo.scan.dead_pixels import (
 )
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc, fit_disc, fit_rim
-from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.threads import in_threads, one_blas_thread
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
 )
@@ -184,8 +183,7 @@ def parts_of(
     return ScanParts(places, patterns, patterns.sum(axis=0) / (ny * nx), (ny, nx))
 
 
-# Here and not only in each fit: threads that set and restore this limit would undo each other's.
-@threadpool_limits.wrap(limits=1, user_api="blas")
+@one_blas_thread()
 def fit_moving_disc(
     parts: ScanParts, disc: Disc, scan_shape: tuple[int, int] | None = None
 ) -> tuple[Disc, np.ndarray]:

@@ -9,10 +9,10 @@ import numpy as np
 from scipy import fft, ndimage
 from scipy.special import erfc
 from skimage.measure import label, regionprops
-from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.dead_pixels import bright_level, find_dead_pixels, without_hot_pixels
+from hyperspy_stereo.threads import one_blas_thread
 
 # Fractions of a pattern's brightness: a disc near a zone axis is brighter than the first nearly
 # everywhere, and than the second in places; a diffuse background is not.
@@ -290,8 +290,7 @@ def _outline_circle(mask: np.ndarray) -> tuple[float, float, float, float]:
     return float((off <= tolerance).mean()), float(x), float(y), radius + 0.5
 
 
-# Systems of some thirty unknowns: threads of the linear algebra would only wait for each other.
-@threadpool_limits.wrap(limits=1, user_api="blas")
+@one_blas_thread()
 def fit_rim(
     image: np.ndarray,
     start: tuple[float, float, float, float],

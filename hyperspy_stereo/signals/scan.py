@@ -33,6 +33,7 @@ from hyperspy_stereo.signals.steps.refocusing import refocused
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.time_series import for_each_frame
 from hyperspy_stereo.signals.view_stack import reduced, shallow_copy
+from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,
@@ -581,7 +582,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             raise ValueError(f"defocus_sign must be 1, -1 or None, got {defocus_sign!r}.")
         log, known = WarningLog(), self.metadata.get_item
         other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
-        with stages(RECONSTRUCTION_STAGES, "Reconstructed", checks.wanted(show_progressbar)) as job:
+        show = checks.wanted(show_progressbar)
+        with one_blas_thread(), stages(RECONSTRUCTION_STAGES, "Reconstructed", show) as job:
             if other_angle or not self.metadata.has_item(scan_state.DISC):
                 self.calibrate_disc(convergence_angle, show_progressbar=False)
             else:

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 
 import numpy as np
 from scipy import fft, ndimage
-from threadpoolctl import threadpool_limits
 
 from hyperspy_stereo.scan.light_field import N_ROWS
+from hyperspy_stereo.threads import one_blas_thread
 
 MAX_DEFOCUS_PX, MAX_SPHERICAL_PX = 40.0, 20.0
 DEFOCUS_STEP_PX, SPHERICAL_STEP_PX = 0.5, 1.5  # of the search
@@ -52,7 +52,7 @@ class Lens:
         }
 
 
-@threadpool_limits.wrap(limits=1, user_api="blas")  # its matrices are too small for more
+@one_blas_thread()
 def measure_lens(
     contrast: np.ndarray, incidence: np.ndarray, rows: np.ndarray | None = None
 ) -> Lens:
