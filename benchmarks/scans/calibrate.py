@@ -4,7 +4,7 @@
 
 WEIGHTS is the name of shipped weights or a .safetensors file; the .json beside it gets the numbers
 of `lines.light_field.calibration.Calibration`. They are fitted on the development halves and the
-clean foils of the proving ground, which are reconstructed twice and refined once, and on its
+clean foils of the proving ground, which are reconstructed three times and refined once, and on its
 development series. The studies light-field, refinement and series show how they hold on the frozen
 halves.
 """
@@ -22,7 +22,7 @@ import numpy as np
 from sklearn.linear_model import LogisticRegression, Ridge
 from tqdm import tqdm
 
-from benchmarks.scans.line_scores import aligned_points, line_scores
+from benchmarks.scans.line_scores import TrueLines, aligned_points, depth_differences, line_scores
 from benchmarks.scans.proving_ground import FOLDER, as_signal, load_scan, scan_paths
 from benchmarks.scans.refinement import judged, nominal_foil
 from benchmarks.scans.series_fit import fitted_to_series, placed_areas
@@ -31,12 +31,13 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.light_field import reconstruction
 from hyperspy_stereo.lines.light_field.calibration import Calibration, calibration_from_text
+from hyperspy_stereo.lines.light_field.cores import CoreVolume
 from hyperspy_stereo.neural.weights import file_of, read_info
 from hyperspy_stereo.refinement.calibration import order_features, vector_features
 from hyperspy_stereo.signals.steps import core_networks, refining
 
 HALVES = "development", "development-alloys", "clean"
-PARTS = "tracing", "refinement", "series"
+PARTS = "stretch", "tracing", "refinement", "series"
 WITHIN_TWO_SIGMA = 0.96  # of the points near a true line; their errors have long tails
 # A foil is a slab in the simulator, and real ones are worse: so much is added in quadrature.
 THICKNESS_MODEL_ERROR = 0.1
@@ -44,6 +45,30 @@ THICKNESS_MODEL_ERROR = 0.1
 # four is also read with this fraction of its electrons.
 FAINT_FRACTION = 0.04
 RIDGE = 1e-3  # leaves a feature without a factor if the weights give it no values
+# For the stretch: a point within this fraction of the thickness is on its line, and a scan counts
+# if this fraction of its points is.
+MAX_DEPTH_ERROR, MIN_ON_LINES = 0.25, 0.7
+
+
+def fitted_to_depths(paths: list[Path], known: Calibration) -> Calibration:
+    """Return a calibration by whose stretch lines and faces spread as far as the true ones."""
+    spreads, thickness_ratios = [], []
+    for path in tqdm(paths, "Depths"):
+        signal, truth = load_scan(path)
+        lines, cores = _lines_and_cores(signal, truth)
+        if lines is None:
+            continue
+        thickness_ratios.append(_thickness_ratio(cores, signal, truth))
+        true, points = TrueLines.of(truth), aligned_points(lines, truth)[0]
+        differences = depth_differences(points, true.points, true.radius)
+        errors = differences[np.arange(len(points)), np.abs(differences).argmin(axis=1)]
+        is_on_line = np.abs(errors) < MAX_DEPTH_ERROR * true.thickness
+        if is_on_line.mean() >= MIN_ON_LINES:
+            depths = points[is_on_line, 2]
+            spreads.append(np.std(depths - errors[is_on_line]) / np.std(depths))
+    factors = np.median(spreads), np.median(thickness_ratios)
+    of_cores, of_faces = _rounded(np.multiply(known.stretch, factors))
+    return replace(known, stretch=(of_cores, of_faces))
 
 
 def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
@@ -51,23 +76,14 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
     features, scores, errors, thickness_ratios, has_edge = [], [], [], [], []
     for path in tqdm(paths, "Tracing"):
         signal, truth = load_scan(path)
-        with (
-            mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality,
-            mock.patch.object(
-                reconstruction, "find_loops", wraps=reconstruction.find_loops
-            ) as read,
-        ):
-            lines = _reconstructed(signal, truth)
+        with mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality:
+            lines, cores = _lines_and_cores(signal, truth)
         if lines is None:
             continue
         features.append(quality.estimate.call_args.args[0])
         scores.append(line_scores(lines, truth))
         errors.append(_errors_in_sigma(lines, truth))
-        cores = read.call_args.args[0]
-        nm_per_px = cores.binning * truth["step_nm"] / np.tan(truth["alpha_mrad"] / 1000)
-        seen = cores.searched_fraction * cores.thickness * nm_per_px
-        area = np.prod(signal.data.shape[:2]) * truth["step_nm"] ** 2
-        thickness_ratios.append(truth["grain_volume_nm3"] / area / seen)
+        thickness_ratios.append(_thickness_ratio(cores, signal, truth))
         has_edge.append(cores.has_edge)
 
     lengths = [each["length"] for each in scores]
@@ -97,6 +113,20 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
         thickness_error=_thickness_error(misfits[~at_edge]),
         edge_thickness_error=_thickness_error(misfits[at_edge]) if at_edge.any() else 0.0,
     )
+
+
+def _lines_and_cores(signal, truth: dict) -> tuple[DislocationNetwork | None, CoreVolume | None]:
+    with mock.patch.object(reconstruction, "find_loops", wraps=reconstruction.find_loops) as read:
+        lines = _reconstructed(signal, truth)
+    return lines, read.call_args.args[0] if read.called else None
+
+
+def _thickness_ratio(cores: CoreVolume, signal, truth: dict) -> float:
+    """Return the true volume of the grain over that between the faces of the U-Net."""
+    nm_per_px = cores.binning * truth["step_nm"] / np.tan(truth["alpha_mrad"] / 1000)
+    seen = cores.searched_fraction * cores.thickness * nm_per_px
+    area = np.prod(signal.data.shape[:2]) * truth["step_nm"] ** 2
+    return truth["grain_volume_nm3"] / area / seen
 
 
 def _thickness_error(log_ratios: np.ndarray) -> float:
@@ -181,6 +211,11 @@ def main() -> None:
     known = json.dumps(info["calibration"]) if "calibration" in info else ""
     calibration = calibration_from_text(known)
     paths = [path for half in HALVES for path in scan_paths(half, options.folder, options.scenes)]
+    fits = {
+        "stretch": fitted_to_depths,
+        "tracing": fitted_to_tracing,
+        "refinement": fitted_to_refinement,
+    }
     with mock.patch.object(core_networks, "DEFAULT_WEIGHTS", weights):
         # Each part starts from what the one before it states.
         for part in [part for part in PARTS if part in options.parts]:
@@ -188,8 +223,7 @@ def main() -> None:
                 areas = placed_areas(series_paths("development", options.folder, options.scenes))
                 calibration = fitted_to_series(areas, calibration)
             else:
-                fit = fitted_to_tracing if part == "tracing" else fitted_to_refinement
-                calibration = fit(paths, calibration)
+                calibration = fits[part](paths, calibration)
             info = {**info, "calibration": asdict(calibration)}
             write_file(weights.with_suffix(".json"), json.dumps(info, indent=1) + "\n")
     for name, value in asdict(calibration).items():

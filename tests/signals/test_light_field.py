@@ -1,7 +1,9 @@
 """The main job: `reconstruct()` of a scan, at once and step by step."""
 
 import json
+import shutil
 from dataclasses import replace
+from pathlib import Path
 
 import h5py
 import hyperspy.api as hs
@@ -14,9 +16,11 @@ from benchmarks.scans.proving_ground import KINDS, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, LightField, StereoPair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.lines.light_field import volume
+from hyperspy_stereo.neural.weights import file_of
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.overlay import plot_reprojection
 from hyperspy_stereo.plotting.report.figures import figures_html
+from hyperspy_stereo.signals.steps import core_networks
 from hyperspy_stereo.simulation import depth_errors, simulate_scan
 
 
@@ -111,6 +115,22 @@ def test_files_with_the_general_types_work_as_light_fields(scan, lines, maps, tm
         np.testing.assert_allclose(opened.reconstruct().points, lines.points, atol=0.05)
     assert isinstance(views, LightField)
     assert isinstance(views, StereoPair)
+
+
+def test_the_calibration_stretches_lines_and_faces_about_the_middle_of_the_foil(
+    scan, lines, tmp_path
+):
+    shipped = file_of(core_networks.DEFAULT_WEIGHTS, core_networks.KIND)
+    weights = Path(shutil.copy(shipped, tmp_path))
+    info = json.loads(shipped.with_suffix(".json").read_text("utf-8"))
+    info["calibration"]["stretch"] = [1.3 * factor for factor in info["calibration"]["stretch"]]
+    weights.with_suffix(".json").write_text(json.dumps(info), "utf-8")
+    stretched = scan.reconstruct(weights=weights)
+    thickness = lines.metadata.Stereo.Reconstruction.thickness
+    assert stretched.metadata.Stereo.Reconstruction.thickness == pytest.approx(1.3 * thickness)
+    depths, stretched_depths = lines.points[:, 2], stretched.points[:, 2]
+    assert stretched_depths.std() / depths.std() == pytest.approx(1.3, abs=0.1)
+    assert stretched_depths.mean() == pytest.approx(depths.mean(), abs=0.05 * thickness)
 
 
 def test_weights_and_device_can_be_chosen(scan):

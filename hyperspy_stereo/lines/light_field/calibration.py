@@ -42,6 +42,8 @@ class Calibration:
         On the sigma of triangulated depths.
     edge_thickness_error : float
         The `thickness_error` of a field that reaches the vacuum, if the weights can tell that.
+    stretch : (float, float)
+        Factors on how far the U-Net puts cores and faces from the middle of the foil.
     """
 
     sigma_scale: float
@@ -58,6 +60,7 @@ class Calibration:
     trust_fit: tuple[float, ...]
     series_sigma_factor: float
     edge_thickness_error: float = 0.0
+    stretch: tuple[float, float] = (1.0, 1.0)
 
 
 @cache

@@ -16,6 +16,7 @@ from hyperspy_stereo.lines.light_field.cores import (
     FAULT,
     LOOP_DEPTH,
     LOOP_PLANE,
+    LOOP_SCALE,
     MAX_VACUUM,
     CoreVolume,
     is_usable,
@@ -86,13 +87,42 @@ class _Tile:
     spots: Tensor
     regions: Tensor
 
+    def stretched(self, of_cores: float, of_faces: float) -> _Tile:
+        """Return the tile with all depths further from the middle of the foil, by two factors.
+
+        The network leans towards that middle. Contrast repeats with the height above the exit
+        face, so that a fit which starts from a foil that is too thin settles on wrong fringes.
+        """
+        middle = self.faces.mean(dim=0)
+
+        def moved(mixture: Mixture) -> Mixture:
+            depth = torch.lerp(middle[..., None], mixture.depth, of_cores)
+            return mixture._replace(depth=depth, scale=of_cores * mixture.scale)
+
+        spots = self.spots.clone()
+        spots[LOOP_DEPTH] = torch.lerp(middle, spots[LOOP_DEPTH], of_cores)
+        spots[LOOP_SCALE] *= of_cores
+        return replace(
+            self,
+            whole=[moved(mixture) for mixture in self.whole],
+            halves=[moved(mixture) for mixture in self.halves],
+            faces=torch.lerp(middle, self.faces, of_faces),
+            spots=spots,
+        )
+
 
 def find_cores(
-    views: Views, network: LineNet, optics: Optics, binning: int = 1, show_progressbar: bool = False
+    views: Views,
+    network: LineNet,
+    optics: Optics,
+    binning: int = 1,
+    show_progressbar: bool = False,
+    stretch: tuple[float, float] = (1.0, 1.0),
 ) -> CoreVolume:
     """Focus the light field on the foil, and read it tile by tile.
 
     The views are binned by `binning`, and further where the foil is too deep for the network.
+    `stretch` is that of the weights' `Calibration`.
     """
     while True:
         field, lens = focused_field(views, binning)
@@ -107,6 +137,7 @@ def find_cores(
     areas = [area for area in _tile_areas(field.shape) if field.inside[area].any()]
     progress = counted(areas, "Tiles", show_progressbar)
     tiles = [_read_tile(field, network, binned_optics, area, middle) for area in progress]
+    tiles = [tile.stretched(*stretch) for tile in tiles]
     cores = _volume_of(tiles, field, brightness_of(views, binning), binned_optics.defocus)
     if not network.knows_specimens:
         cores = replace(cores, spots=None, regions=None)

@@ -53,12 +53,17 @@ def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Ne
 
 
 def find_cores(
-    views: Views, network: Network, optics: Optics, binning: int, show_progressbar: bool
+    views: Views,
+    network: Network,
+    optics: Optics,
+    binning: int,
+    show_progressbar: bool,
+    stretch: tuple[float, float],
 ) -> CoreVolume:
     """Return the probability of a core in every voxel."""
     if isinstance(network, CoreNet):
         return focal_stack.find_cores(views, network, binning, show_progressbar)
-    return volume.find_cores(views, network, optics, binning, show_progressbar)
+    return volume.find_cores(views, network, optics, binning, show_progressbar, stretch)
 
 
 def stored_cores(values: dict[str, Any]) -> CoreVolume:

@@ -68,6 +68,7 @@ def detect_cores(
 
     The volume is kept with the `scan`, if one is given, for the next step that has the same views.
     """
+    from hyperspy_stereo.lines.light_field.calibration import calibration_from_text
     from hyperspy_stereo.lines.light_field.features import Optics
     from hyperspy_stereo.lines.light_field.views import Views
     from hyperspy_stereo.neural.device import device_for_volumes
@@ -116,11 +117,13 @@ def detect_cores(
     if step_nm is not None and step_nm < MIN_STEP_NM:
         binning = min(max(round(BINNED_STEP_NM / step_nm), 2), min(shape) // MIN_SCAN_PX)
     show = checks.wanted(show_progressbar)
-    find = partial(core_networks.find_cores, arrays, network, optics, binning, show)
-    inputs = *vars(arrays).values(), optics, binning, info["sha256"]
+    calibration_text = json.dumps(info["calibration"]) if "calibration" in info else ""
+    stretch = calibration_from_text(calibration_text).stretch
+    find = partial(core_networks.find_cores, arrays, network, optics, binning, show, stretch)
+    inputs = *vars(arrays).values(), optics, binning, info["sha256"], stretch
     cores = find() if scan is None else core_networks.remembered(scan, inputs, find)
-    if "calibration" in info:
-        cores = replace(cores, calibration_text=json.dumps(info["calibration"]))
+    if calibration_text:
+        cores = replace(cores, calibration_text=calibration_text)
     elif isinstance(network, core_networks.LineNet):
         warnings.warn(
             f"The weights {info['name']!r} have no calibration of their own, so that sigma and all "
