@@ -19,7 +19,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
-from hyperspy_stereo.plotting.annotated.left_out import show_left_out
+from hyperspy_stereo.plotting.annotated.left_out import show_left_out, without_wedge
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.scene import nice_length
 from hyperspy_stereo.plotting.style import (
@@ -417,12 +417,15 @@ def show_refocused(
     rows, columns = (np.flatnonzero(has_data.any(axis=axis)) for axis in (1, 0))
     shape = int(np.ptp(rows)) + 1, int(np.ptp(columns)) + 1
     ax = image_axes(ax, shape, width)
-    grey = np.where(has_data, stretch(image, REFOCUSED_PERCENTILES), 1.0)
+    field_map = getattr(result, "field_map", None)
+    if field_map is not None and field_map.vacuum.any():
+        image = without_wedge(image, field_map.vacuum)
+    grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
     show_grey(ax, grey).set_interpolation("lanczos")
     ax.set(xlim=(columns[0] - 0.5, columns[-1] + 0.5), ylim=(rows[-1] + 0.5, rows[0] - 0.5))
     scale_bar(ax, shape, result.pixel_size / affine_scale(result.to_scan), result.units)
-    if getattr(result, "field_map", None) is not None:
-        show_left_out(ax, result.field_map)
+    if field_map is not None:
+        show_left_out(ax, field_map)
     return ax
 
 

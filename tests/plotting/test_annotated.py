@@ -16,6 +16,7 @@ from hyperspy_stereo.lines.source_images import SourceImages
 from hyperspy_stereo.plotting import style
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_rimmed_lines
 from hyperspy_stereo.plotting.annotated.labels import place_labels
+from hyperspy_stereo.plotting.annotated.left_out import without_wedge
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.signals.steps import first_look
 
@@ -81,6 +82,20 @@ def test_the_darkest_and_the_brightest_line_show_on_any_ground(ground):
     figure.canvas.draw()
     grey = np.asarray(figure.canvas.buffer_rgba())[:, 100, :3].mean(axis=1) / 255
     assert all(np.abs(half - ground).max() > 0.7 for half in np.split(grey, 2))
+
+
+def test_the_image_and_its_scale_stand_in_the_middle_of_a_slide():
+    figure = network(3).plot_overlay(figsize=(13.3, 7.5)).figure
+    figure.canvas.draw()
+    image, scale = (ax.get_position() for ax in figure.axes)
+    assert image.x0 == pytest.approx(1 - scale.x1, abs=0.08)
+
+
+def test_a_wedge_is_levelled_and_its_line_kept():
+    image = np.tile(np.linspace(0.5, 1.5, 96), (64, 1))
+    image[30:33] -= 0.1
+    levelled = without_wedge(image, np.indices(image.shape)[1] > 85)
+    assert levelled[31, 12:72].max() < levelled[10, 12:72].min()
 
 
 def test_lines_are_coloured_by_vector_or_character_in_a_figure_of_a_given_size():

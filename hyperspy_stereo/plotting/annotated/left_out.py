@@ -14,6 +14,18 @@ if TYPE_CHECKING:
 
 COLOUR, OPACITY = "#4878a8", 0.35
 MIN_LABEL_RADIUS = 0.04  # of the image's side; a smaller part has no room for its name
+WEDGE_SIGMA_PX = 8.0  # changes of brightness that are slower than this are those of the thickness
+
+
+def without_wedge(image: np.ndarray, vacuum: np.ndarray) -> np.ndarray:
+    """Level an image that brightens towards the `vacuum`, which would leave its lines no grey.
+
+    The vacuum itself is NaN.
+    """
+    is_foil = np.isfinite(image) & ~vacuum
+    weights = ndimage.gaussian_filter(1.0 * is_foil, WEDGE_SIGMA_PX) + 1e-9
+    background = ndimage.gaussian_filter(np.where(is_foil, image, 0), WEDGE_SIGMA_PX) / weights
+    return np.where(vacuum, np.nan, image - background)
 
 
 def show_left_out(ax: Axes, field_map: FieldMap) -> None:

@@ -60,6 +60,7 @@ def plot_overlay(
     ax, paths = _show_image_of(network, ax, 6.9 if has_scale else 6.0, image)
     if figsize is not None:
         ax.figure.figure.set_size_inches(figsize)
+        ax.figure.figure.set_layout_engine("compressed")  # keeps the image in the middle
     ax.set_autoscale_on(False)
     corners: list[Artist] = list(ax.artists[-1:])  # the scale bar
 
