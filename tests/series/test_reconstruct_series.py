@@ -44,6 +44,7 @@ def reconstructed():
     given, truths = scans(), recorded()[1]
     given[1] = given[1].as_lazy()
     given[2].metadata.set_item("Stereo.Warnings.load", "Its file was cut short.")
+    given[1].metadata.set_item("Stereo.Warnings.load", "The scan refutes line 99.")
     hints = {"g": [(2, 0, 0), (1, 1, 1), None], "zone_axis": [(0, 1, 1), (0, -1, -1), None]}
     with pytest.MonkeyPatch.context() as patch, warnings.catch_warnings():
         warnings.simplefilter("ignore")
@@ -67,7 +68,7 @@ def test_the_scans_share_the_camera_and_the_indices():
     assert truths[0]["is_mirrored"]
     assert all(scan.metadata.Stereo.scan_flip for scan in given)
     assert "scans[2]: Its file was cut short." in warnings_of(network)
-    assert not any("mirrored" in text for text in warnings_of(network))
+    assert not any("mirrored" in text or "refutes" in text for text in warnings_of(network))
     for member, truth in zip(members, truths, strict=True):
         tilt = members[0].foil.matrix @ member.foil.matrix.T
         error = Rotation.from_matrix(tilt @ np.array(truth["series"]["to_a"])[:, :3].T)

@@ -107,6 +107,9 @@ def reconstruct_series(
             job.begin("Joining")
             with remarks.of():
                 network = _joined(refined)
+            if network.series is not None:
+                # They name the lines of single scans, which are now merged and numbered anew.
+                remarks.withdraw(refining.REFUTED_LINES)
     finally:
         for text, category in remarks.messages:
             if category is not None:

@@ -62,6 +62,7 @@ AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
 MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
 # Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
 ANGULAR_SCALE_LIMITS = (0.84, 1.1)
+REFUTED_LINES = "The scan refutes line"  # begins a warning
 
 
 class _Band(NamedTuple):
@@ -414,7 +415,7 @@ def _warn_of_refuted_lines(network: DislocationNetwork) -> None:
     ]
     if refuted:
         warnings.warn(
-            f"The scan refutes line {', '.join(refuted)}: false, or at a wrong depth. Such lines "
+            f"{REFUTED_LINES} {', '.join(refuted)}: false, or at a wrong depth. Such lines "
             "get no g·b, and still count in the density. Check them with s.inspect().",
             ImageQualityWarning,
             stacklevel=4,
