@@ -50,7 +50,7 @@ def print_speed(side: int) -> None:
         panel = inspector._panel
         panel.image.figure.canvas.draw()
         print(f"{side} x {side} positions, {lines.n_lines} lines")
-        for name, slider in (("row", panel.row), ("focus", panel.depth)):
+        for name, slider in (("row", panel.controls.row), ("focus", panel.controls.depth)):
             steps = range(1, len(slider.options))
             times = answer_seconds(inspector, lambda i, s=slider: setattr(s, "index", i), steps)
             slider.index = 0
