@@ -42,7 +42,7 @@ editor
 INSPECT = """
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 s = load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1).calibrate_crystal("Ni")
-editor = s.inspect(s.refine(s.reconstruct())).select(6)
+editor = s.inspect(s.refine(s.reconstruct())).select(0)
 """
 SCENES = (
     "[...document.querySelectorAll('canvas')]"
