@@ -3,7 +3,7 @@
     python -m benchmarks scans inspector [--side 256]
 
 The timed scan is that of the demo, repeated, and opened lazily from a Merlin file. An answer is the
-work of the kernel up to the compressed picture. Bytes are counted on Linux only. Then each traced
+work of the kernel up to the compressed picture. Bytes are counted on Linux only. Then each open
 line of the demo is deleted, and drawn again between its ends.
 """
 
@@ -65,6 +65,8 @@ def print_redrawn() -> None:
         scan, _ = load_demo_scan(seed)
         inspector = scan.inspect(scan.reconstruct(defocus_sign=1))
         for trace in traces_of(inspector.lines):
+            if trace.is_loop:  # it has no two ends
+                continue
             inspector.delete(trace.points[len(trace) // 2])
             with warnings.catch_warnings(record=True) as caught:
                 warnings.simplefilter("always")
