@@ -293,7 +293,7 @@ def _outline_circle(mask: np.ndarray) -> tuple[float, float, float, float]:
 @one_blas_thread()
 def fit_rim(
     image: np.ndarray,
-    start: tuple[float, float, float, float],
+    start: tuple[float, float, float, float] | np.ndarray,
     dead: np.ndarray,
     waves: int = 6,
     most: int = 20_000,

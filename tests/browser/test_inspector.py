@@ -31,7 +31,7 @@ lines = traced.replaced(
     points=traced.points[order], sigma=traced.sigma[order], confidence=traced.confidence[order],
     line_index=np.repeat(np.arange(len(parts)), [len(part) for part in parts]),
 )
-editor = s.inspect(lines, "scan_edits.json", show_progressbar=False)
+editor = s.inspect(lines, "scan_edits.json", show_progressbar=False).select(1)
 editor
 """
 # Where things are, as fractions of the two canvases.
