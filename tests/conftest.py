@@ -16,7 +16,7 @@ os.environ.setdefault("MPLBACKEND", "agg")
 SHARED_DATA = Path(__file__).resolve().parents[2] / "shared" / "data"
 # First what has most to compile, then what is long, so that no process waits at the end.
 ORDER = (
-    *("tests/simulation", "tests/lines", "tests/scan", "tests/particles"),
+    *("tests/simulation", "tests/lines", "tests/light_field", "tests/scan", "tests/particles"),
     *("tests/signals", "tests/browser", "tests/test_documented_co", "notebooks", "tests", ""),
 )
 

@@ -3,7 +3,7 @@
     python -m benchmarks scans calibrate WEIGHTS [--scenes N] [--parts ...]
 
 WEIGHTS is the name of shipped weights or a .safetensors file; the .json beside it gets the numbers
-of `lines.light_field.calibration.Calibration`. They are fitted on the development halves and the
+of `light_field.calibration.Calibration`. They are fitted on the development halves and the
 clean foils of the proving ground, which are reconstructed three times and refined once, and on its
 development series. The studies light-field, refinement and series show how they hold on the frozen
 halves.
@@ -29,9 +29,9 @@ from benchmarks.scans.series_fit import fitted_to_series, placed_areas
 from benchmarks.scans.series_ground import series_paths
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.light_field import reconstruction
-from hyperspy_stereo.lines.light_field.calibration import Calibration, calibration_from_text
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.light_field import reconstruction
+from hyperspy_stereo.light_field.calibration import Calibration, calibration_from_text
+from hyperspy_stereo.light_field.cores import CoreVolume
 from hyperspy_stereo.neural.weights import file_of, read_info
 from hyperspy_stereo.refinement.calibration import order_features, vector_features
 from hyperspy_stereo.signals.steps import core_networks, refining

@@ -53,6 +53,8 @@ MOVED = {
     "lines.formats.ovito": "crystallography.formats.ovito",
     "lines.formats.paradis": "crystallography.formats.paradis",
     "lines.joining": "lines.matching.joining",
+    "lines.light_field": "light_field",
+    "lines.light_field.field_map": "lines.record.field_map",
     "lines.line_width": "lines.detection.line_width",
     "lines.linking": "tracking.lines",
     "lines.network_detector": "lines.detection.neural_detector",

@@ -26,9 +26,9 @@ from hyperspy_stereo.geometry.points import (
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.geometry.rescaling import Calibrated, rescaling
 from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geometry
-from hyperspy_stereo.lines.by_hand.labels import set_labels
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
+from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.provenance import WithProvenance, note_rescaling
 from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.lines.fit.refine import RefinedLines
-    from hyperspy_stereo.lines.light_field.field_map import FieldMap
+    from hyperspy_stereo.lines.record.field_map import FieldMap
     from hyperspy_stereo.lines.series.record import Series
     from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview

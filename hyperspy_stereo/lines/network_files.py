@@ -24,8 +24,8 @@ from hyperspy_stereo.files.writing import replacing, write_file
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine, invert_affine
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.contrast_match import match_arrays, match_from_arrays
-from hyperspy_stereo.lines.light_field.field_map import FieldMap
 from hyperspy_stereo.lines.matches import ViewPoints
+from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.series.record import Series
 from hyperspy_stereo.lines.source_images import ARRAY_NAMES, SourceImages
 from hyperspy_stereo.provenance import record_from_text

@@ -14,7 +14,7 @@ from skimage.transform import resize, resize_local_mean
 
 from hyperspy_stereo.geometry.affine import apply_affine, identity_affine, invert_affine
 from hyperspy_stereo.geometry.views import projection_matrices
-from hyperspy_stereo.lines.by_hand.labels import labels_of
+from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.overlay import (

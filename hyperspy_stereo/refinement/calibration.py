@@ -19,7 +19,7 @@ from hyperspy_stereo.crystallography.likelihood import (
     glide_likelihood,
 )
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.light_field.calibration import Calibration, predicted
+from hyperspy_stereo.light_field.calibration import Calibration, predicted
 from hyperspy_stereo.refinement.moves.burgers import Comparison
 from hyperspy_stereo.refinement.prior import SIDEWAYS_SIGMA_NM
 from hyperspy_stereo.refinement.vectors import Vectors

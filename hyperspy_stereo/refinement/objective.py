@@ -17,7 +17,7 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.lines.light_field.calibration import Calibration
+from hyperspy_stereo.light_field.calibration import Calibration
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.misfit import Fit, Measurement, Window

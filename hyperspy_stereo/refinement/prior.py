@@ -13,8 +13,8 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.lines.light_field.depths import PIXEL_EVIDENCE
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.depths import PIXEL_EVIDENCE
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.refinement.chain import Steps, log_evidence_of
 from hyperspy_stereo.refinement.curves import path_tangents
 from hyperspy_stereo.refinement.foil import Foil

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.refinement.lines import Line
 
 MIN_SUPPORT = 0.15  # of a line that the fit takes for a visible one

@@ -9,8 +9,8 @@ import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.contrast_match import Match
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import trusted_moves

@@ -10,7 +10,7 @@ from typing import TypeVar
 import numpy as np
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.refinement.chain import Posterior, posterior_of
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.misfit import Measurement

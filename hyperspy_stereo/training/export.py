@@ -14,7 +14,7 @@ import pandas as pd
 import torch
 
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.light_field.line_net import LineNet
+from hyperspy_stereo.light_field.line_net import LineNet
 from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
 from hyperspy_stereo.neural.weights import FOLDER, check_target, file_of
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns

@@ -7,8 +7,8 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.cores import CoreVolume
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.foil import Foil

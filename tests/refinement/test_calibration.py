@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.lines.light_field.calibration import calibration_from_text
+from hyperspy_stereo.light_field.calibration import calibration_from_text
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import Evidence, probabilities, trusted_moves
 from hyperspy_stereo.refinement.moves.burgers import Comparison

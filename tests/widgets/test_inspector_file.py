@@ -10,7 +10,7 @@ import pytest
 from hyperspy_stereo import AlignmentWarning, DislocationNetwork
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.lines.by_hand.corrections import traces_of
+from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 

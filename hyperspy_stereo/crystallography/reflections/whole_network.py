@@ -26,7 +26,7 @@ from hyperspy_stereo.crystallography.reflections.node_balance import (
 from hyperspy_stereo.crystallography.reflections.scan_evidence import RefinedScan, Testimony
 from hyperspy_stereo.crystallography.structure.nodes import MIN_JUNCTION_PROBABILITY
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
-from hyperspy_stereo.lines.light_field.calibration import Calibration, predicted
+from hyperspy_stereo.light_field.calibration import Calibration, predicted
 
 MIN_PRESENCE = 0.55  # of an arm, summed over the scans; with less it is mostly false
 CHANGE_COST = 5.0  # minus the logarithm of the odds that the vector changes at a point of a line

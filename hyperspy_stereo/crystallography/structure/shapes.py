@@ -10,8 +10,8 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
-from hyperspy_stereo.lines.by_hand.labels import add_label_column
 from hyperspy_stereo.lines.contrast_match import Match
+from hyperspy_stereo.lines.record.labels import add_label_column
 
 if TYPE_CHECKING:
     import pandas as pd

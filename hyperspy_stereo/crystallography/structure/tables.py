@@ -17,8 +17,8 @@ from hyperspy_stereo.crystallography.structure.shapes import (
     path_vector,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
-from hyperspy_stereo.lines.by_hand.labels import add_label_column, labels_of
 from hyperspy_stereo.lines.density import counted_points
+from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
 from hyperspy_stereo.lines.series.record import series_of
 
 if TYPE_CHECKING:

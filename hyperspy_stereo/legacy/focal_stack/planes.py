@@ -6,13 +6,13 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from hyperspy_stereo.lines.light_field.features import (
+from hyperspy_stereo.light_field.features import (
     CONTRAST_FLOOR,
     RowMoments,
     local_maps,
     plane_cues,
 )
-from hyperspy_stereo.lines.light_field.field import LightField
+from hyperspy_stereo.light_field.field import LightField
 from hyperspy_stereo.scan.light_field import N_ROWS
 from hyperspy_stereo.threads import in_threads
 

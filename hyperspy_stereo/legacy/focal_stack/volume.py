@@ -22,8 +22,8 @@ from hyperspy_stereo.legacy.focal_stack.core_net import (
 )
 from hyperspy_stereo.legacy.focal_stack.planes import focal_stack
 from hyperspy_stereo.legacy.focal_stack.texture import zone_images
-from hyperspy_stereo.lines.light_field.field import LightField
-from hyperspy_stereo.lines.light_field.views import (
+from hyperspy_stereo.light_field.field import LightField
+from hyperspy_stereo.light_field.views import (
     SURVEY_PX,
     Views,
     can_be_binned,
@@ -31,7 +31,7 @@ from hyperspy_stereo.lines.light_field.views import (
     focused_field,
     survey_windows,
 )
-from hyperspy_stereo.lines.light_field.volume import MIRRORS, SMALL_SCAN_PIXELS
+from hyperspy_stereo.light_field.volume import MIRRORS, SMALL_SCAN_PIXELS
 from hyperspy_stereo.progress import counted
 
 TILE_PX, TILE_OVERLAP_PX = 192, 16  # what one pass decides, and what it sees beyond on each side

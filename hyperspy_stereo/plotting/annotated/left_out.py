@@ -10,7 +10,7 @@ from scipy import ndimage
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from hyperspy_stereo.lines.light_field.field_map import FieldMap
+    from hyperspy_stereo.lines.record.field_map import FieldMap
 
 COLOUR, OPACITY = "#4878a8", 0.35
 MIN_LABEL_RADIUS = 0.04  # of the image's side; a smaller part has no room for its name

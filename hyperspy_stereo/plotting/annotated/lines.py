@@ -17,7 +17,7 @@ from matplotlib.patheffects import withStroke
 from matplotlib.transforms import Affine2D, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
-from hyperspy_stereo.lines.by_hand.labels import labels_of
+from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_rimmed_lines,

@@ -12,7 +12,7 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
 from hyperspy_stereo.crystal.indices import plane_label
-from hyperspy_stereo.lines.by_hand.labels import labels_of
+from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,

@@ -12,11 +12,11 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
-from hyperspy_stereo.lines.by_hand.corrections import traces_of
-from hyperspy_stereo.lines.by_hand.drawing import Trace
-from hyperspy_stereo.lines.by_hand.labels import labels_of
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.light_field.by_hand.drawing import Trace
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, literal
 
 BEYOND_ENDS_PX = 8  # for which the section goes straight on: the line may continue there

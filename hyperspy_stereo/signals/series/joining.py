@@ -34,7 +34,7 @@ from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+    from hyperspy_stereo.light_field.scan_cores import ScanCores
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 ROTATION_SIGMA_DEG = 0.7  # between two indexed patterns; most of it is that of the scan rotation

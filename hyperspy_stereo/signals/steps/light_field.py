@@ -15,8 +15,7 @@ from scipy import ndimage
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.sampling import shifted_linearly
-from hyperspy_stereo.lines import source_images
-from hyperspy_stereo.lines.light_field.cores import (
+from hyperspy_stereo.light_field.cores import (
     FAULT,
     MIN_FAULT_PROBABILITY,
     OTHER_GRAIN,
@@ -24,7 +23,8 @@ from hyperspy_stereo.lines.light_field.cores import (
     CoreVolume,
     is_usable,
 )
-from hyperspy_stereo.lines.light_field.field_map import FieldMap
+from hyperspy_stereo.lines import source_images
+from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
@@ -69,9 +69,9 @@ def detect_cores(
 
     The volume is kept with the `scan`, if one is given, for the next step that has the same views.
     """
-    from hyperspy_stereo.lines.light_field.calibration import calibration_from_text
-    from hyperspy_stereo.lines.light_field.features import Optics
-    from hyperspy_stereo.lines.light_field.views import Views
+    from hyperspy_stereo.light_field.calibration import calibration_from_text
+    from hyperspy_stereo.light_field.features import Optics
+    from hyperspy_stereo.light_field.views import Views
     from hyperspy_stereo.neural.device import device_for_volumes
     from hyperspy_stereo.signals.steps import core_networks
     from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
@@ -179,9 +179,9 @@ def traced_network(
 
     Also return what to record: the limits by which a line was kept, and the estimated scores.
     """
-    from hyperspy_stereo.lines.light_field.findings import findings_of, warnings_for
-    from hyperspy_stereo.lines.light_field.quality import causes_of_poor_result
-    from hyperspy_stereo.lines.light_field.reconstruction import MIN_LENGTH_PX
+    from hyperspy_stereo.light_field.findings import findings_of, warnings_for
+    from hyperspy_stereo.light_field.quality import causes_of_poor_result
+    from hyperspy_stereo.light_field.reconstruction import MIN_LENGTH_PX
     from hyperspy_stereo.signals.steps import core_networks
 
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))

@@ -11,7 +11,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.views import rotate_incidence
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps import calibrating, light_field

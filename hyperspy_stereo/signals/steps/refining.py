@@ -17,12 +17,12 @@ from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_a
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.fingerprint import digest_of
-from hyperspy_stereo.lines.by_hand.junctions import close_junctions
-from hyperspy_stereo.lines.by_hand.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.light_field.by_hand.junctions import close_junctions
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.density import has_fitted_thickness
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.orientation_frames import in_scan
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.lines import Line
 from hyperspy_stereo.refinement.result import (

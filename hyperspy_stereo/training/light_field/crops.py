@@ -11,9 +11,9 @@ import numpy as np
 import torch
 
 from hyperspy_stereo.compiled import compiled
-from hyperspy_stereo.lines.light_field.cores import FAULT, OTHER_GRAIN
-from hyperspy_stereo.lines.light_field.features import N_SETTINGS, Optics, network_input
-from hyperspy_stereo.lines.light_field.field import LightField, blurred
+from hyperspy_stereo.light_field.cores import FAULT, OTHER_GRAIN
+from hyperspy_stereo.light_field.features import N_SETTINGS, Optics, network_input
+from hyperspy_stereo.light_field.field import LightField, blurred
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field.conditions import SCENE_SHAPE

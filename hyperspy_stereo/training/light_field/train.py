@@ -13,7 +13,7 @@ import numba
 import numpy as np
 import torch
 
-from hyperspy_stereo.lines.light_field.line_net import LineNet, trained_network
+from hyperspy_stereo.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.neural.weights import load_weights, read_info, restore
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import (

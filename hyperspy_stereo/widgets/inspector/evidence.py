@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.source_images import image_in_focus, rows_with_dark_lines
 from hyperspy_stereo.progress import stages

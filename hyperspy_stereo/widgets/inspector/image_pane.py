@@ -8,8 +8,8 @@ import numpy as np
 from matplotlib.artist import Artist
 from matplotlib.backends.backend_agg import RendererAgg
 
-from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch

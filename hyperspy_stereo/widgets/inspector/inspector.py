@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from numpy.typing import ArrayLike
 
-from hyperspy_stereo.lines.by_hand import corrections
-from hyperspy_stereo.lines.by_hand.change import Change, changed_network
+from hyperspy_stereo.light_field.by_hand import corrections
+from hyperspy_stereo.light_field.by_hand.change import Change, changed_network
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section

@@ -10,8 +10,8 @@ import ipywidgets as widgets
 import numpy as np
 
 from hyperspy_stereo.crystallography.structure.shapes import path_vector
-from hyperspy_stereo.lines.by_hand.labels import labels_of
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of
 
 ROW = "{:>4} {:>6} {:>5} {:>3} {}"
 HEADER_PX = 18

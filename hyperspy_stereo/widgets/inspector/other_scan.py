@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
-from hyperspy_stereo.lines.by_hand.change import Change, from_scan
-from hyperspy_stereo.lines.by_hand.labels import labels_of, set_labels
+from hyperspy_stereo.light_field.by_hand.change import Change, from_scan
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.warning_classes import ImageQualityWarning

@@ -10,8 +10,8 @@ import ipywidgets as widgets
 import numpy as np
 from matplotlib import colormaps
 
-from hyperspy_stereo.lines.by_hand.corrections import RADIUS_PX, traces_of
-from hyperspy_stereo.lines.by_hand.labels import labels_of
+from hyperspy_stereo.light_field.by_hand.corrections import RADIUS_PX, traces_of
+from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
 from hyperspy_stereo.plotting.network_scene import network_scene

@@ -8,9 +8,9 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.by_hand.corrections import dragged_depths, traces_of
-from hyperspy_stereo.lines.by_hand.drawing import Trace
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.by_hand.corrections import dragged_depths, traces_of
+from hyperspy_stereo.light_field.by_hand.drawing import Trace
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import new_figure, plain_style

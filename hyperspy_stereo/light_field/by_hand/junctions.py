@@ -9,10 +9,10 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.by_hand.change import COINCIDENT_PX, JUNCTIONS, RECORD_RADIUS_PX
-from hyperspy_stereo.lines.by_hand.drawing import Trace, connection
-from hyperspy_stereo.lines.light_field.linking import MEETING_PX
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.by_hand.change import COINCIDENT_PX, JUNCTIONS, RECORD_RADIUS_PX
+from hyperspy_stereo.light_field.by_hand.drawing import Trace, connection
+from hyperspy_stereo.light_field.linking import MEETING_PX
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 
 DEPTH_WEIGHT = 0.2  # of a difference in depth against one in the image, in choosing a point

@@ -9,9 +9,9 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
-from hyperspy_stereo.lines.light_field.cores import FAULT, INCLUSION, MAX_VACUUM, CoreVolume
-from hyperspy_stereo.lines.light_field.depths import Section
-from hyperspy_stereo.lines.light_field.tracing import SIGN_GRADIENT, directions_of
+from hyperspy_stereo.light_field.cores import FAULT, INCLUSION, MAX_VACUUM, CoreVolume
+from hyperspy_stereo.light_field.depths import Section
+from hyperspy_stereo.light_field.tracing import SIGN_GRADIENT, directions_of
 
 SPREAD_PX = 3.0  # how far from its core a line's image reaches
 MAX_OTHER_MATTER = 0.3  # fraction of vacuum or of another grain, in a pixel that counts as a slab

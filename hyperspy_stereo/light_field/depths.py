@@ -14,8 +14,8 @@ import numpy as np
 from scipy import linalg, ndimage
 
 from hyperspy_stereo.compiled import compiled, compiled_part
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
-from hyperspy_stereo.lines.light_field.tracing import DEPTH_GRADIENT, SIGN_GRADIENT
+from hyperspy_stereo.light_field.cores import CoreVolume
+from hyperspy_stereo.light_field.tracing import DEPTH_GRADIENT, SIGN_GRADIENT
 
 # Neighbouring pixels share most of what they know: each counts as this fraction of a measurement.
 PIXEL_EVIDENCE = 0.3

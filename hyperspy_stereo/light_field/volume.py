@@ -12,7 +12,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from hyperspy_stereo.lines.light_field.cores import (
+from hyperspy_stereo.light_field.cores import (
     FAULT,
     LOOP_DEPTH,
     LOOP_PLANE,
@@ -21,9 +21,9 @@ from hyperspy_stereo.lines.light_field.cores import (
     CoreVolume,
     is_usable,
 )
-from hyperspy_stereo.lines.light_field.features import SIDE_PLANE_PX, Optics, network_input
-from hyperspy_stereo.lines.light_field.field import LightField
-from hyperspy_stereo.lines.light_field.line_net import (
+from hyperspy_stereo.light_field.features import SIDE_PLANE_PX, Optics, network_input
+from hyperspy_stereo.light_field.field import LightField
+from hyperspy_stereo.light_field.line_net import (
     N_DIRECTION,
     N_PER_SPOT,
     REGIONS,
@@ -32,8 +32,8 @@ from hyperspy_stereo.lines.light_field.line_net import (
     Mixture,
     Spots,
 )
-from hyperspy_stereo.lines.light_field.regions import false_vacuum, whole_other_grain
-from hyperspy_stereo.lines.light_field.views import (
+from hyperspy_stereo.light_field.regions import false_vacuum, whole_other_grain
+from hyperspy_stereo.light_field.views import (
     SURVEY_PX,
     Views,
     brightness_of,

@@ -10,9 +10,9 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.geometry.polyline import evenly, tangents
-from hyperspy_stereo.lines.light_field.linking import MEETING_PX
-from hyperspy_stereo.lines.light_field.reconstruction import EDGE_PX, smoothed_path
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.linking import MEETING_PX
+from hyperspy_stereo.light_field.reconstruction import EDGE_PX, smoothed_path
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 
 # A voxel costs 1 / (probability + this): a path takes a detour of twenty times a gap's length.
 EMPTY_PROBABILITY = 0.05

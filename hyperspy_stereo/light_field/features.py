@@ -14,8 +14,8 @@ import torch
 from torch import Tensor
 from torch.nn import functional
 
-from hyperspy_stereo.lines.light_field.field import LightField
-from hyperspy_stereo.lines.light_field.filters import blur, shifted_sums
+from hyperspy_stereo.light_field.field import LightField
+from hyperspy_stereo.light_field.filters import blur, shifted_sums
 from hyperspy_stereo.scan.light_field import N_ROWS
 
 N_FEATURES, N_SETTINGS = 12 * N_ROWS + 16, 2 * N_ROWS + 12

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.lines.light_field.calibration import Calibration, calibration_from_text
+from hyperspy_stereo.light_field.calibration import Calibration, calibration_from_text
 from hyperspy_stereo.threads import in_threads
 
 # The channels of `CoreVolume.orientation`, for the unit tangent t of a line in nm: tx^2 - ty^2 and

@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.lines.light_field.cores import MAX_VACUUM, MIN_REGION_FRACTION
+from hyperspy_stereo.light_field.cores import MAX_VACUUM, MIN_REGION_FRACTION
 
 MIN_SEED_FRACTION = 0.01  # of the foil, that the U-Net takes for another grain
 MIN_CORE_PX = 150  # area of the cores, by which the first grain is known

@@ -12,12 +12,12 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.geometry.views import ViewGeometry
-from hyperspy_stereo.lines.light_field import linking
-from hyperspy_stereo.lines.light_field.cores import INCLUSION, CoreVolume
-from hyperspy_stereo.lines.light_field.depths import Section
-from hyperspy_stereo.lines.light_field.loops import Loop, find_loops
-from hyperspy_stereo.lines.light_field.quality import Quality, quality_features
-from hyperspy_stereo.lines.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
+from hyperspy_stereo.light_field import linking
+from hyperspy_stereo.light_field.cores import INCLUSION, CoreVolume
+from hyperspy_stereo.light_field.depths import Section
+from hyperspy_stereo.light_field.loops import Loop, find_loops
+from hyperspy_stereo.light_field.quality import Quality, quality_features
+from hyperspy_stereo.light_field.tracing import MIN_POINTS, directions_of, trace_ridges
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.summary import CONFIRMED, TOO_SMALL, UNCONFIRMED
 

@@ -11,7 +11,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.compiled import compiled, compiled_part
-from hyperspy_stereo.lines.light_field.cores import (
+from hyperspy_stereo.light_field.cores import (
     DIP,
     DOUBLE_ANGLE,
     SIGNED_DIRECTION,

@@ -15,7 +15,7 @@ import torch
 from scipy.fft import next_fast_len
 from torch import Tensor
 
-from hyperspy_stereo.lines.light_field.filters import blur
+from hyperspy_stereo.light_field.filters import blur
 
 BACKGROUND_SIGMA_PX = 6.0
 MIN_BACKGROUND = 0.05  # fraction of a view's mean; below it contrast would be noise alone

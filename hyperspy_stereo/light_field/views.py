@@ -9,7 +9,7 @@ import numpy as np
 import torch
 from torch.nn import functional
 
-from hyperspy_stereo.lines.light_field.field import LightField
+from hyperspy_stereo.light_field.field import LightField
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
 

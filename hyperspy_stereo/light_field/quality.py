@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from hyperspy_stereo.lines.light_field.calibration import Calibration, predicted
-from hyperspy_stereo.lines.light_field.cores import CoreVolume
+from hyperspy_stereo.light_field.calibration import Calibration, predicted
+from hyperspy_stereo.light_field.cores import CoreVolume
 
 POOR_RECALL = 0.7  # an estimate below it is within two of its errors of one half, and warns
 # Each of these parts the usual scans of the proving ground from those that have that difficulty.

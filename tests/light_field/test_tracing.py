@@ -9,7 +9,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.legacy.focal_stack import rules
 from hyperspy_stereo.legacy.focal_stack.converted import FocalStackVolume
-from hyperspy_stereo.lines.light_field.reconstruction import lines_from_cores
+from hyperspy_stereo.light_field.reconstruction import lines_from_cores
 from hyperspy_stereo.lines.summary import agreement_of_halves
 
 SHAPE = (24, 64, 64)

@@ -10,14 +10,14 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.lines.by_hand.change import Change
-from hyperspy_stereo.lines.by_hand.drawing import Trace, connection, continuation, drawn_trace
-from hyperspy_stereo.lines.by_hand.junctions import DEPTH_WEIGHT, attached
-from hyperspy_stereo.lines.by_hand.labels import labels_of, with_new_labels
-from hyperspy_stereo.lines.light_field.linking import MEETING_PX, MIN_PIECE_POINTS
-from hyperspy_stereo.lines.light_field.reconstruction import RIGHT_DEPTH
-from hyperspy_stereo.lines.light_field.scan_cores import ScanCores
+from hyperspy_stereo.light_field.by_hand.change import Change
+from hyperspy_stereo.light_field.by_hand.drawing import Trace, connection, continuation, drawn_trace
+from hyperspy_stereo.light_field.by_hand.junctions import DEPTH_WEIGHT, attached
+from hyperspy_stereo.light_field.linking import MEETING_PX, MIN_PIECE_POINTS
+from hyperspy_stereo.light_field.reconstruction import RIGHT_DEPTH
+from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of, with_new_labels
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 RADIUS_PX = 6.0  # from a line, within which a position means it

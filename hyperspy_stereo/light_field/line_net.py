@@ -17,7 +17,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional
 
-from hyperspy_stereo.lines.light_field.features import N_FEATURES, N_SETTINGS
+from hyperspy_stereo.light_field.features import N_FEATURES, N_SETTINGS
 from hyperspy_stereo.neural.weights import restore
 
 STRIDE = 8  # px; the sides of what the network sees are multiples of it

@@ -9,10 +9,10 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
-from hyperspy_stereo.lines.by_hand.drawing import Trace
-from hyperspy_stereo.lines.by_hand.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.light_field.by_hand.drawing import Trace
 from hyperspy_stereo.lines.contrast_match import Match, match_of_points
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.selection import selected_part
 from hyperspy_stereo.lines.series.poses import moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import Series

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import numpy as np
 from scipy import ndimage, special
 
-from hyperspy_stereo.lines.light_field.cores import (
+from hyperspy_stereo.light_field.cores import (
     INCLUSION,
     LOG_DIAMETER,
     LOOP,

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.lines.light_field.cores import (
+from hyperspy_stereo.light_field.cores import (
     FAULT,
     MAX_VACUUM,
     MIN_FAULT_PROBABILITY,
@@ -16,7 +16,7 @@ from hyperspy_stereo.lines.light_field.cores import (
     VACUUM,
     CoreVolume,
 )
-from hyperspy_stereo.lines.light_field.loops import count_inclusions
+from hyperspy_stereo.light_field.loops import count_inclusions
 
 # From these on a finding is told: fractions of the field, a number, and an angle.
 MIN_FRACTIONS = {"vacuum": MIN_VACUUM_FRACTION, "other_grain": 0.02, "planar_faults": 0.01}

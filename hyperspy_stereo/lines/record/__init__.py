@@ -1,0 +1,1 @@
+"""What a network carries besides its points."""
