@@ -22,8 +22,8 @@ from benchmarks.scans.series_scores import (
     shared_truth,
     true_candidates,
 )
-from hyperspy_stereo.crystallography.reflections import whole_network
 from hyperspy_stereo.light_field.calibration import Calibration
+from hyperspy_stereo.series import whole_network
 from hyperspy_stereo.signals.series import joining
 
 N_ROUNDS = 3  # lines are cut and linked by the very numbers that are fitted to them

@@ -1,7 +1,7 @@
-import hyperspy_stereo.crystallography.reflections.result
+import hyperspy_stereo.series.pairs.result
 
 from .orientation import FoilOrientation as FoilOrientation
 from .structure import Crystal as Crystal
 from .structure import crystal as crystal
 
-combine_reflections = hyperspy_stereo.crystallography.reflections.result.combine_reflections
+combine_reflections = hyperspy_stereo.series.pairs.result.combine_reflections

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
+from hyperspy_stereo.crystallography.further_reflections import FurtherReflections
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.progress import counted

@@ -13,7 +13,7 @@ from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.burnt_in import without_text
 from hyperspy_stereo.registration.by_particles import register_by_particles
 from hyperspy_stereo.registration.pair import align_tilted, checked_image, on_working_grid
-from hyperspy_stereo.registration.series import align_series, on_one_grid
+from hyperspy_stereo.registration.tilt_series import align_series, on_one_grid
 from hyperspy_stereo.warning_classes import AlignmentWarning
 
 MAX_SCALE_CHANGE = 0.018  # relative, between two tilts at one magnification

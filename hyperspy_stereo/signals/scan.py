@@ -701,7 +701,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         --------
         >>> s.calibrate_crystal("Ni").next_reflections().head(3)  # doctest: +SKIP
         """
-        from hyperspy_stereo.crystallography.reflections.planning import plan_reflections
+        from hyperspy_stereo.series.planning import plan_reflections
 
         limit = checks.real_number(max_tilt, "max_tilt", "degrees")
         if lines is not None and getattr(lines, "match", None) is None:

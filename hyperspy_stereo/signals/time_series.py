@@ -13,7 +13,7 @@ from hyperspy_stereo.cluster import active_client, as_finished
 from hyperspy_stereo.files.pictures import has_channels
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.view_stack import ViewStack
-from hyperspy_stereo.tracking.series import TimeSeries
+from hyperspy_stereo.tracking.time_series import TimeSeries
 from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:

@@ -6,14 +6,14 @@ import numpy as np
 import pytest
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.crystallography.reflections.adjustment import adjust_poses
-from hyperspy_stereo.crystallography.reflections.arms import cut_into_arms
-from hyperspy_stereo.crystallography.reflections.linking import link_arms
-from hyperspy_stereo.crystallography.reflections.matching import Copies, match_lines, triangulated
-from hyperspy_stereo.crystallography.reflections.merging import merge_lines
-from hyperspy_stereo.crystallography.reflections.node_balance import balance_nodes
-from hyperspy_stereo.crystallography.reflections.registration import Pose
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
+from hyperspy_stereo.series.adjustment import adjust_poses
+from hyperspy_stereo.series.arms import cut_into_arms
+from hyperspy_stereo.series.linking import link_arms
+from hyperspy_stereo.series.matching import Copies, match_lines, triangulated
+from hyperspy_stereo.series.merging import merge_lines
+from hyperspy_stereo.series.node_balance import balance_nodes
+from hyperspy_stereo.series.registration import Pose
 
 UP, TILTED = np.array([0, 0, 1.0]), np.array([np.sin(0.4), 0, np.cos(0.4)])
 HALF = np.array([[1, 1, 0], [1, -1, 0], [1, 0, 1], [1, 0, -1], [0, 1, 1], [0, 1, -1]]) / 2

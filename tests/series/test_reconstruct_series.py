@@ -16,9 +16,9 @@ from benchmarks.scans.series_scores import series_scores
 from hyperspy_stereo import DislocationNetwork, ImageQualityWarning, load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.crystallography.reflections.planning import plan_reflections
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.series.planning import plan_reflections
 from hyperspy_stereo.signals.series import joining
 from hyperspy_stereo.warning_classes import warnings_of
 

@@ -11,7 +11,7 @@ from hyperspy_stereo.signals.time_series import MapSeries
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
 from hyperspy_stereo.tracking.lines import link_lines
 from hyperspy_stereo.tracking.particles import link_points
-from hyperspy_stereo.tracking.series import TimeSeries
+from hyperspy_stereo.tracking.time_series import TimeSeries
 
 QUADRANTS = [45, 135, 225, 315]
 

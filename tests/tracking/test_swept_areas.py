@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import DislocationNetwork
-from hyperspy_stereo.tracking.series import TimeSeries
+from hyperspy_stereo.tracking.time_series import TimeSeries
 
 S = np.linspace(0, 1, 201)
 CIRCLE = np.cos(2 * np.pi * S), np.sin(2 * np.pi * S)

@@ -12,26 +12,26 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.likelihood import candidates_of
-from hyperspy_stereo.crystallography.reflections.inputs import reflection_label
-from hyperspy_stereo.crystallography.reflections.placing import (
-    Origin,
-    Reflection,
-    common_lateral,
-    registered,
-)
-from hyperspy_stereo.crystallography.reflections.registration import Pose
-from hyperspy_stereo.crystallography.reflections.scan_evidence import RefinedScan
-from hyperspy_stereo.crystallography.reflections.whole_network import (
-    MIN_VECTOR_PROBABILITY,
-    Judge,
-    WholeNetwork,
-    whole_network,
-)
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
+from hyperspy_stereo.series.inputs import reflection_label
+from hyperspy_stereo.series.placing import (
+    Origin,
+    Reflection,
+    common_lateral,
+    registered,
+)
+from hyperspy_stereo.series.registration import Pose
+from hyperspy_stereo.series.scan_evidence import RefinedScan
+from hyperspy_stereo.series.whole_network import (
+    MIN_VECTOR_PROBABILITY,
+    Judge,
+    WholeNetwork,
+    whole_network,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.light_field.scan_cores import ScanCores

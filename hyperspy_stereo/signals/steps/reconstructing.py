@@ -10,7 +10,7 @@ import numpy as np
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detected_views import DetectedViews, sets_to_match
 from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit
-from hyperspy_stereo.registration.series import misplaced_views
+from hyperspy_stereo.registration.tilt_series import misplaced_views
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
 from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning

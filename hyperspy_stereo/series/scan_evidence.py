@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 import numpy as np
 
-from hyperspy_stereo.crystallography.reflections.matching import Copies, match_lines
-from hyperspy_stereo.crystallography.reflections.registration import Pose
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.contrast_match import Match
+from hyperspy_stereo.series.matching import Copies, match_lines
+from hyperspy_stereo.series.registration import Pose
 
 # The terms of the evidence: for each, the length in lateral tolerances over which it comes to count
 # in full. Errors are shared along a line, so that a longer one adds no more.

@@ -14,19 +14,19 @@ from scipy.spatial import cKDTree
 from scipy.special import expit, log_softmax, logit
 
 from hyperspy_stereo.crystallography.likelihood import Candidate, glide_likelihood
-from hyperspy_stereo.crystallography.reflections.arms import MIN_ARM_LENGTH, Arms, cut_into_arms
-from hyperspy_stereo.crystallography.reflections.linking import link_arms
-from hyperspy_stereo.crystallography.reflections.matching import Copies, best_states
-from hyperspy_stereo.crystallography.reflections.merging import merge_lines
-from hyperspy_stereo.crystallography.reflections.node_balance import (
+from hyperspy_stereo.crystallography.structure.nodes import MIN_JUNCTION_PROBABILITY
+from hyperspy_stereo.geometry.polyline import arc_length, evenly
+from hyperspy_stereo.light_field.calibration import Calibration, predicted
+from hyperspy_stereo.series.arms import MIN_ARM_LENGTH, Arms, cut_into_arms
+from hyperspy_stereo.series.linking import link_arms
+from hyperspy_stereo.series.matching import Copies, best_states
+from hyperspy_stereo.series.merging import merge_lines
+from hyperspy_stereo.series.node_balance import (
     Balance,
     balance_nodes,
     direction_at,
 )
-from hyperspy_stereo.crystallography.reflections.scan_evidence import RefinedScan, Testimony
-from hyperspy_stereo.crystallography.structure.nodes import MIN_JUNCTION_PROBABILITY
-from hyperspy_stereo.geometry.polyline import arc_length, evenly
-from hyperspy_stereo.light_field.calibration import Calibration, predicted
+from hyperspy_stereo.series.scan_evidence import RefinedScan, Testimony
 
 MIN_PRESENCE = 0.55  # of an arm, summed over the scans; with less it is mostly false
 CHANGE_COST = 5.0  # minus the logarithm of the odds that the vector changes at a point of a line

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import numpy as np
 
-from hyperspy_stereo.crystallography.reflections.arms import Arms
-from hyperspy_stereo.crystallography.reflections.matching import Copies
-from hyperspy_stereo.crystallography.reflections.merging import bent_to
+from hyperspy_stereo.series.arms import Arms
+from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.merging import bent_to
 
 
 def link_arms(arms: Arms, pairs: Sequence[tuple[int, ...]], junctions: Collection[int]) -> Arms:

@@ -11,10 +11,10 @@ from hyperspy_stereo.crystal.burgers import LONG_VECTOR_WEIGHT
 from hyperspy_stereo.crystal.extinction import extinction_parameters
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystallography.further_reflections import low_index_reflections
 from hyperspy_stereo.crystallography.likelihood import candidates_of
-from hyperspy_stereo.crystallography.reflections.further import low_index_reflections
-from hyperspy_stereo.crystallography.reflections.scan_evidence import with_doubt
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.series.scan_evidence import with_doubt
 
 MAX_EXTINCTION_RATIO = 1.9  # to that of the strongest reflection; weaker ones show lines poorly
 DECIDING_FRACTION = 0.8  # of the probability that is left once a line's g.b are known

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import numpy as np
 from scipy.special import softmax
 
-from hyperspy_stereo.crystallography.reflections.arms import Arms
+from hyperspy_stereo.series.arms import Arms
 
 Group = tuple[int, ...]  # of ends, as `Arms.ends_by_node` numbers them
 

@@ -13,14 +13,14 @@ from itertools import permutations
 import numpy as np
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.crystallography.reflections.matching import (
+from hyperspy_stereo.series.matching import (
     MATCH_CHI2,
     MATCH_CORRELATION,
     Copies,
     match_lines,
     precision_of,
 )
-from hyperspy_stereo.crystallography.reflections.registration import Pose
+from hyperspy_stereo.series.registration import Pose
 
 WIDENINGS = (2.5, 2.0, 1.5, 1.0, 1.0, 1.0)  # of the tolerance, round by round
 SHIFT_SIGMA = 5.0  # lateral tolerances about the shift that a network has got by itself

@@ -15,8 +15,8 @@ import numpy as np
 from scipy import linalg, ndimage
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.crystallography.reflections.registration import Pose
 from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.series.registration import Pose
 
 # Lengths are in lateral tolerances (`registration.Curves`), which are about 5 nm.
 LATERAL_SIGMA = 0.4  # of a line in its image

@@ -7,12 +7,12 @@ from dataclasses import replace
 
 import numpy as np
 
-from hyperspy_stereo.crystallography.reflections.matching import (
+from hyperspy_stereo.geometry.polyline import runs
+from hyperspy_stereo.series.matching import (
     Copies,
     match_lines,
     triangulated,
 )
-from hyperspy_stereo.geometry.polyline import runs
 
 # Lengths are in lateral tolerances.
 MIN_BRANCH = 3.0  # of a stretch that branches off a known line

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 from scipy.ndimage import gaussian_filter
 
-from hyperspy_stereo.registration.series import align_series
+from hyperspy_stereo.registration.tilt_series import align_series
 from hyperspy_stereo.simulation.particles import particle_views
 
 TILTS = 1000 * np.radians([[10, 0], [0, 0], [-10, 0]])

@@ -10,7 +10,7 @@ import numpy as np
 from scipy.cluster.hierarchy import DisjointSet
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.crystallography.reflections.matching import Copies
+from hyperspy_stereo.series.matching import Copies
 
 # Lengths are in lateral tolerances. An end meets a line within the first in the image and the
 # second in depth, and may stop short of it by the third: contrast is confused near a node.

@@ -16,6 +16,7 @@ from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystallography.conservation import conservation_likelihood, signed_vectors
 from hyperspy_stereo.crystallography.decision import Decision, decide
+from hyperspy_stereo.crystallography.further_reflections import FurtherReflections
 from hyperspy_stereo.crystallography.likelihood import (
     Candidate,
     candidates_of,
@@ -23,25 +24,24 @@ from hyperspy_stereo.crystallography.likelihood import (
     glide_likelihood,
     visibility_likelihood,
 )
-from hyperspy_stereo.crystallography.reflections.contrast import ContrastGauge, compare_sightings
-from hyperspy_stereo.crystallography.reflections.fitted import FittedContrast
-from hyperspy_stereo.crystallography.reflections.further import FurtherReflections
-from hyperspy_stereo.crystallography.reflections.inputs import (
+from hyperspy_stereo.crystallography.structure.nodes import Segment, Skeleton, find_skeleton
+from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.series.inputs import (
     checked_inputs,
     checked_shifts,
     reflection_label,
 )
-from hyperspy_stereo.crystallography.reflections.merging import merge_lines
-from hyperspy_stereo.crystallography.reflections.placing import (
+from hyperspy_stereo.series.merging import merge_lines
+from hyperspy_stereo.series.pairs.contrast import ContrastGauge, compare_sightings
+from hyperspy_stereo.series.pairs.fitted import FittedContrast
+from hyperspy_stereo.series.placing import (
     Origin,
     Reflection,
     common_lateral,
     registered,
 )
-from hyperspy_stereo.crystallography.reflections.registration import smooth_tangents
-from hyperspy_stereo.crystallography.structure.nodes import Segment, Skeleton, find_skeleton
-from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.series.registration import smooth_tangents
 from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
 
 if TYPE_CHECKING:

@@ -10,10 +10,11 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystallography.reflections.adjustment import adjust_poses
-from hyperspy_stereo.crystallography.reflections.inputs import reflection_label
-from hyperspy_stereo.crystallography.reflections.matching import Copies
-from hyperspy_stereo.crystallography.reflections.registration import (
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.series.adjustment import adjust_poses
+from hyperspy_stereo.series.inputs import reflection_label
+from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.registration import (
     SAFE_OVER_CHANCE,
     Curves,
     Pose,
@@ -21,7 +22,6 @@ from hyperspy_stereo.crystallography.reflections.registration import (
     register,
     register_near,
 )
-from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.warning_classes import AlignmentWarning
 
 MAX_SPARSE_LINES = 3  # so few fit some lines of another network by chance

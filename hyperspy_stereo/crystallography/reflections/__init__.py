@@ -1,1 +1,0 @@
-"""One area under several reflections: from the networks to their Burgers vectors."""

@@ -1,0 +1,1 @@
+"""Several scans of one area, each under its own reflection, become one network."""

@@ -1,0 +1,1 @@
+"""``combine_reflections``: Burgers vectors from the images of a stereo pair per reflection."""
