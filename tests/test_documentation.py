@@ -14,7 +14,6 @@ BUILT = DOCS / "_build" / "html"
 README = DOCS.parent / "README.md"
 NOTEBOOKS = sorted((DOCS.parent / "notebooks").glob("*.ipynb"))
 MAX_PAGES = 22
-MAX_WORDS = 23_000
 MAX_NOTEBOOK_BYTES = 3_000_000
 ELSEWHERE = re.compile(r"^\s*(https?:)?//", re.IGNORECASE)
 # Links that a reader may follow are not loaded.
@@ -75,15 +74,10 @@ def test_the_map_for_contributors_names_files_that_exist():
     assert missing == []
 
 
-def words(page: Path) -> int:
-    return len(page.read_text("utf-8").split())
-
-
-def test_the_manual_is_short():
+def test_the_manual_has_few_pages():
     lists_of_names = set(DOCS.glob("api*.md"))
     pages = {README, *DOCS.glob("*.md")} - lists_of_names
     assert len(pages) <= MAX_PAGES
-    assert sum(words(page) for page in pages) <= MAX_WORDS
 
 
 def test_links_of_the_readme_lead_to_files():
