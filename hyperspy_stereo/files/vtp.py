@@ -17,13 +17,17 @@ from pathlib import Path
 import numpy as np
 
 VTK_TYPES = {"f8": "Float64", "f4": "Float32", "i8": "Int64", "i4": "Int32", "u1": "UInt8"}
-POINT_ARRAYS = ("sigma", "confidence", "line")
 CHECKSUM = re.compile(rb"<!-- crc32 ([0-9a-f]{8}) -->")
 
 
-def write_vtp(arrays: dict[str, np.ndarray], metadata: str, units: str = "px") -> str:
-    """Text of a .vtp file."""
-    points, line = arrays["points"], arrays["line"]
+def write_vtp(
+    points: np.ndarray,
+    point_arrays: dict[str, np.ndarray],
+    field_arrays: dict[str, np.ndarray],
+    texts: dict[str, str],
+) -> str:
+    """Text of a .vtp file. Of the `point_arrays`, "line" joins points, and the first is shown."""
+    line = point_arrays["line"]
     ends = np.flatnonzero(np.diff(line, append=-1)) + 1 if len(line) else np.zeros(0, np.int64)
     root = ET.Element(
         "VTKFile",
@@ -34,11 +38,10 @@ def write_vtp(arrays: dict[str, np.ndarray], metadata: str, units: str = "px") -
     )
     poly = ET.SubElement(root, "PolyData")
     field = ET.SubElement(poly, "FieldData")
-    append_text(field, "metadata", metadata)
-    append_text(field, "units", units)
-    for name, array in arrays.items():
-        if name not in ("points", *POINT_ARRAYS):
-            append_array(field, name, array, tuples=len(array))
+    for name, text in texts.items():
+        append_text(field, name, text)
+    for name, array in field_arrays.items():
+        append_array(field, name, array, tuples=len(array))
     piece = ET.SubElement(
         poly,
         "Piece",
@@ -48,9 +51,9 @@ def write_vtp(arrays: dict[str, np.ndarray], metadata: str, units: str = "px") -
         NumberOfStrips="0",
         NumberOfPolys="0",
     )
-    data = ET.SubElement(piece, "PointData", Scalars="sigma")
-    for name in POINT_ARRAYS:
-        append_array(data, name, arrays[name])
+    data = ET.SubElement(piece, "PointData", Scalars=next(iter(point_arrays)))
+    for name, array in point_arrays.items():
+        append_array(data, name, array)
     append_array(ET.SubElement(piece, "Points"), "Points", points)
     lines = ET.SubElement(piece, "Lines")
     append_array(lines, "connectivity", np.arange(len(points)))
@@ -94,8 +97,8 @@ def read_vtp(root: ET.Element) -> dict[str, np.ndarray]:
     }
     piece = "PolyData/Piece"
     arrays["points"] = array_values(root.find(f"{piece}/Points/DataArray")).reshape(-1, 3)
-    for name in POINT_ARRAYS:
-        arrays[name] = array_values(root.find(f"{piece}/PointData/DataArray[@Name='{name}']"))
+    for element in root.findall(f"{piece}/PointData/DataArray"):
+        arrays[element.attrib["Name"]] = array_values(element)
     return arrays
 
 

@@ -51,6 +51,18 @@ class Rescaling:
         return not np.array_equal(self.before.incidence, self.after.incidence)
 
     @property
+    def lateral_nm(self) -> float:
+        """Factor of lengths in the images that are kept in nm, whatever the unit of the result."""
+        return self.lateral / self.given
+
+    @property
+    def angular(self) -> float:
+        """Factor of the directions of the views."""
+        if not self.changes_angle:
+            return 1.0
+        return float(np.linalg.norm(self.after.incidence) / np.linalg.norm(self.before.incidence))
+
+    @property
     def axial(self) -> float:
         """Factor of depths."""
         if not self.changes_angle:

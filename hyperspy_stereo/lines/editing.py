@@ -14,6 +14,8 @@ from hyperspy_stereo.geometry.polyline import bridge
 from hyperspy_stereo.lines.drawn_evidence import drawn_confidence
 from hyperspy_stereo.lines.fit.refined_network import refine_network
 from hyperspy_stereo.lines.fit.reprojection import Projection, in_space
+from hyperspy_stereo.lines.record.parts import hand_on_point_values
+from hyperspy_stereo.lines.record.point_values import UNKNOWN
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
 )
@@ -152,6 +154,8 @@ def _fitted(
         sigma=np.concatenate([network.sigma, sigma]),
         confidence=np.append(network.confidence, confidence),
     )
+    sources = np.append(np.arange(len(network.points)), np.full(len(points), UNKNOWN))
+    hand_on_point_values(network, more, sources)
     return refine_network(
         more, views.images, views.incidence, views.azimuth, only=np.array([number])
     )

@@ -128,6 +128,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.image_shape = as_shape(image_shape)
         self.scan_shape = as_shape(scan_shape)
         self.to_scan = as_affine(to_scan)
+        # Each attribute from here on has its entry in `record.parts.PARTS`.
         self.views = views
         self._rejected = dict(rejected or {})
         self._foil_thickness: tuple[float, float] | None = None
@@ -144,7 +145,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         self.source_images: SourceImages | None = None
         #: Fraction of the field of view that is neither vacuum nor left out; it enters the density.
         self.foil_fraction = 1.0
-        #: Of a scan, maps of what was `searched` and of its `thickness`; ``.npz`` keeps them.
+        #: Of a scan, maps of what was `searched` and of its `thickness`.
         self.field_map: FieldMap | None = None
         #: How the scan was calibrated and cleaned, for the report; None for other sources.
         self.scan_overview: ScanOverview | None = None
@@ -240,24 +241,15 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
     def replaced(self, **changes: Any) -> DislocationNetwork:
         """The same network with other points, sigma, ... or in another frame."""
-        names = ("points", "line_index", "sigma", "confidence")
-        same = {name: getattr(self, name) for name in names} | {"rejected": self._rejected}
-        new = type(self).seen_by(self.view_geometry, **{**same, **changes})
-        if self.foil_thickness_error is not None:
-            new.set_foil_thickness(self.foil_thickness, self.foil_thickness_error)
-        return self._hand_on_origin(new)
+        from hyperspy_stereo.lines.record.parts import hand_on
 
-    def _hand_on_origin(self, new: DislocationNetwork) -> DislocationNetwork:
-        """Give a changed network this one's record, crystal and images, as far as they apply."""
-        new.provenance, new.crystal_frame = self.provenance, self.crystal_frame
-        new.foil_fraction, new.scan_overview = self.foil_fraction, self.scan_overview
-        new.indexed_pattern, new.field_map = self.indexed_pattern, self.field_map
-        if np.array_equal(new.line_index, self.line_index):
-            new.burgers, new.match, new.series = self.burgers, self.match, self.series
-        else:
+        names = ("points", "line_index", "sigma", "confidence")
+        same = {name: getattr(self, name) for name in names}
+        new = type(self).seen_by(self.view_geometry, **{**same, **changes})
+        hand_on(self, new)
+        new._rejected = dict(changes.get("rejected", self._rejected) or {})
+        if not np.array_equal(new.line_index, self.line_index):
             set_labels(new, [])
-        if np.array_equal(new.incidence, self.incidence) and new.image_shape == self.image_shape:
-            new.source_images = self.source_images
         return new
 
     def rescale(
@@ -288,7 +280,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         >>> lines.rescale(pixel_size=2.0, units="nm").total_length
         100.0
         """
-        from hyperspy_stereo.lines.density import has_fitted_thickness
+        from hyperspy_stereo.lines.record.parts import hand_on_rescaled
 
         change = rescaling(self.view_geometry, pixel_size, stereo_angle, units)
         network = type(self).seen_by(
@@ -297,20 +289,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
             self.line_index,
             self.sigma * change.axial,
             self.confidence,
-            views=self._views,
-            rejected={
-                reason: (count, length * change.lateral)
-                for reason, (count, length) in self._rejected.items()
-            },
         )
-        if self._foil_thickness is not None:
-            factor = change.axial if has_fitted_thickness(self) else change.given
-            thickness, error = self._foil_thickness
-            network._foil_thickness = thickness * factor, error * factor
-        network.fit = None if change.changes_angle else self.fit
-        note_rescaling(self._hand_on_origin(network), change)
-        if self.field_map is not None:
-            network.field_map = self.field_map.scaled(change.axial)
+        hand_on_rescaled(self, network, change)
+        note_rescaling(network, change)
         return network
 
     # Lines -----------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.geometry.points import as_choice
 from hyperspy_stereo.geometry.polyline import runs
 from hyperspy_stereo.lazy import elsewhere
-from hyperspy_stereo.lines.contrast_match import match_of_points
+from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.summary import CONFIRMED, UNCONFIRMED
 
 if TYPE_CHECKING:
@@ -82,9 +82,7 @@ def selected_part(
         confidence=network.confidence[kept],
         rejected=tally,
     )
-    part_of_network.burgers = None if network.burgers is None else network.burgers[kept]
-    part_of_network.match = None if network.match is None else match_of_points(network.match, kept)
-    part_of_network.series = None if network.series is None else network.series.of_points(kept)
+    hand_on_point_values(network, part_of_network, np.flatnonzero(kept))
     return part_of_network
 
 

@@ -14,7 +14,6 @@ from hyperspy_stereo.scan.refocusing.focal_series import FocalSeries
 from hyperspy_stereo.threads import in_threads
 
 LEVELS = 255  # in which probabilities are stored
-ARRAY_NAMES = ("images", "lines", "boundary", "incidence", "refocused")
 PLANE_STEP_PX, MAX_PLANES = 1.0, 16  # of parallax in the outermost view
 BLEND_SIGMA_PX = 2.0  # over which one plane of focus gives way to the next
 BACKGROUND_DISTANCE_PX = 6.0  # from a line

@@ -13,14 +13,16 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.files.paths import check_format, path_to_write, whole_file
+from hyperspy_stereo.files.text_table import decoded
 from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.network_files import network_from_bytes, network_to_bytes
+from hyperspy_stereo.lines.series.record import find_scan
 from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
-VERSION = 3
+VERSION = 4  # 3 had neither the series of its lines nor the scan of each edit
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 
@@ -29,11 +31,13 @@ class Edit:
     """A call of one of the editor's tools.
 
     Positions on a pair are x and y in px of its left view. Those in a scan are x, y and maybe z in
-    the unit of its lines, and a refinement is a step without any.
+    the unit of its lines, and a refinement is a step without any. For the lines of a series, `scan`
+    is the index of the scan that the positions are in.
     """
 
     tool: str
     positions: tuple[tuple[float, ...], ...]
+    scan: int = 0
 
     @property
     def code(self) -> str:
@@ -44,7 +48,7 @@ class Edit:
     def scaled(self, factors: tuple[float, float, float]) -> Edit:
         """Return the same call for lines whose x, y and z were multiplied by some factors."""
         positions = (np.multiply(each, factors[: len(each)]) for each in self.positions)
-        return Edit(self.tool, tuple(tuple(position.tolist()) for position in positions))
+        return replace(self, positions=tuple(tuple(position.tolist()) for position in positions))
 
 
 @dataclass(frozen=True)
@@ -107,13 +111,14 @@ class EditFile:
         if (content := self._content) is None:
             return Corrections(lines)
         with whole_file(self.path, "file of edits"):
-            steps = [_edit_of(entry, self.source) for entry in content["edits"]]
+            last_scan = None if self.lacks_lines else find_scan(lines, content["image"])
+            steps = [_edit_of(entry, self.source, last_scan or 0) for entry in content["edits"]]
             if self.lacks_lines:
                 return Corrections(lines, steps, doubt=self._doubt_without_lines(lines, image))
             start = _lines_of(content["start"])
             corrected = _lines_of(content["corrected"])
             n_made = range(len(steps) + 1)[content["n_made"]]
-            is_same_source = is_same_image(content["image"], self._image)
+            is_same_source = last_scan is not None or is_same_image(content["image"], self._image)
         start, change = calibrated_like(start, lines)
         corrected, _ = calibrated_like(corrected, lines)
         if self.source == "scan":
@@ -126,6 +131,12 @@ class EditFile:
                 f"The corrections in {self.path.name} were made on another {self.source}, or "
                 f"before this one was changed. Open the file with that {self.source}, and give "
                 f"each {self.source} a file of its own."
+            )
+        if (find_scan(start, self._image) or 0) != (find_scan(lines, self._image) or 0):
+            raise ValueError(
+                f"The corrections in {self.path.name} were made on lines in the frame of another "
+                "scan, as in a series with other scans or in another order. Open the file with "
+                "those lines, or give another file."
             )
         if not saved.edits:  # a refinement suits any lines
             return Corrections(lines, later=saved.later)
@@ -170,7 +181,10 @@ class EditFile:
         if not self.path.exists():
             return None
         with whole_file(self.path, "file of edits"):
-            content = json.loads(self.path.read_text(encoding="utf-8-sig"))
+            text = decoded(self.path.read_bytes())
+            if not text.strip():  # as a file browser makes it
+                return None
+            content = json.loads(text)
             check_format(content, FORMAT, VERSION)
             return content if content["edits"] else None
 
@@ -193,12 +207,12 @@ class EditFile:
         )
 
 
-def _edit_of(entry: dict[str, Any], source: str) -> Edit:
+def _edit_of(entry: dict[str, Any], source: str, default_scan: int) -> Edit:
     positions = tuple(tuple(map(float, position)) for position in entry["positions"])
     allowed = {2} if source == "pair" else {2, 3}
     if not set(map(len, positions)) <= allowed:
         raise ValueError(f"{list(positions)} are no positions")
-    return Edit(str(entry["tool"]), positions)
+    return Edit(str(entry["tool"]), positions, int(entry.get("scan", default_scan)))
 
 
 def _text_of(lines: DislocationNetwork) -> str:

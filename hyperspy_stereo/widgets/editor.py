@@ -59,8 +59,9 @@ class Editor(LastingPanel):
     _tools: ClassVar[Mapping[str, Tool]]
     _status: Any  # the line of text below the widgets
 
-    def __init__(self, lines: DislocationNetwork, maker: str) -> None:
+    def __init__(self, lines: DislocationNetwork, maker: str, scan_index: int = 0) -> None:
         self.lines = lines
+        self._scan_index = scan_index  # within a series, of the scan that positions are in
         self._maker = maker
         self._edits: list[Edit] = []
         self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
@@ -118,7 +119,10 @@ class Editor(LastingPanel):
 
     def _restore(self, edits: Sequence[Edit], corrected: DislocationNetwork) -> None:
         """Arrive at the `corrected` lines, if possible by their steps, which can then be undone."""
-        refusals = self._repeat(edits)
+        if any(edit.scan != self._scan_index for edit in edits):
+            refusals = ["Some were made on another scan of the series."]
+        else:
+            refusals = self._repeat(edits)
         self._unused = []
         if not refusals and are_same_lines(self.lines, corrected):
             return
@@ -157,9 +161,10 @@ class Editor(LastingPanel):
         self: AnyEditor, tool: str, lines: DislocationNetwork, *positions: ArrayLike
     ) -> AnyEditor:
         """Go on with the `lines` that a tool has made."""
-        edit = Edit(tool, tuple(tuple(np.asarray(each, float).tolist()) for each in positions))
+        plain_positions = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
+        edit = Edit(tool, plain_positions, self._scan_index)
         if positions:  # a step without any is not made by hand, and has a record of its own
-            lines.note_edit(edit.code)
+            lines.note_edit(f"{edit.code} on scan {edit.scan + 1}" if edit.scan else edit.code)
         elif edit in self._unused:
             self._unused.remove(edit)
         self._go_on(edit, lines)

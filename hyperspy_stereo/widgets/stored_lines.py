@@ -10,6 +10,7 @@ from hyperspy_stereo.geometry.rescaling import Rescaling
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.parts import complete_parts
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 
 MAX_SHIFT_PX = 0.5  # of a point that counts as the same, in the image and in its disparity
@@ -39,10 +40,7 @@ def calibrated_like(
         units = present.units if has_other_units else None
         lines = stored.rescale(step_ratio * stored.pixel_size, angle, units)
 
-    lines.scan_overview = present.scan_overview
-    lines.indexed_pattern = present.indexed_pattern
-    if lines.image_shape == present.image_shape and np.allclose(lines.to_scan, present.to_scan):
-        lines.source_images = present.source_images
+    complete_parts(lines, present)
     if present.foil_thickness_error is not None and not has_fitted_thickness(present):
         lines.set_foil_thickness(present.foil_thickness, present.foil_thickness_error)
     return lines, Rescaling(stored.view_geometry, lines.view_geometry)

@@ -119,4 +119,12 @@ def test_a_file_of_version_1_says_what_it_assumes_until_it_has_its_lines(detecte
         editor = lines.edit(pair, path)
     assert editor.lines.n_lines == lines.n_lines - 1
     editor.cut(middle(lines, 1))
-    assert json.loads(path.read_text())["version"] == 3
+    assert json.loads(path.read_text())["version"] == 4
+
+
+@pytest.mark.parametrize("content", [b"", b"\r\n", b"\xef\xbb\xbf", " \n".encode("utf-16")])
+def test_an_empty_file_has_no_corrections_yet(detected, content, tmp_path):
+    lines, pair = detected
+    (path := tmp_path / "edits.json").write_bytes(content)
+    lines.edit(pair, path).delete(middle(lines, 0))
+    assert lines.edit(pair, path).lines.n_lines == lines.n_lines - 1

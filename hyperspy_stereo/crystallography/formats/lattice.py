@@ -19,15 +19,6 @@ LINE_LENGTH = 100  # ParaDiS reads lines into a short buffer
 BOX_MARGIN = 0.05  # of the longest side: periodic boxes fold back what touches them
 
 
-def sign_note(network: DislocationNetwork) -> str:
-    """Return a sentence on what is known about the signs of the Burgers vectors."""
-    stereo = network.provenance.get("Stereo", {})
-    is_refined = stereo.get("Refinement", {}).get("applied") and "Reflections" not in stereo
-    if is_refined or "Series" in stereo:
-        return "Signs of b (FS/RH) were measured from the contrast of the lines."
-    return "Signs of b are consistent at junctions; their common sign was not measured."
-
-
 def nanometres_per_unit(network: DislocationNetwork, suffix: str) -> float:
     """Return the length of a network's unit; refuse a network in px."""
     if network.units not in METRES:

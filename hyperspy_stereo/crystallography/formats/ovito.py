@@ -15,9 +15,9 @@ from hyperspy_stereo.crystallography.formats.lattice import (
     network_of,
     numbers,
     read_description,
-    sign_note,
 )
 from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.lines.record.signs import describe_signs
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -44,7 +44,8 @@ def ca_text(network: DislocationNetwork) -> str:
     rows = [
         "CA_FILE_VERSION 6",
         "CA_LIB_VERSION 0.0.0",
-        f"METADATA In Angstrom. {sign_note(network)}",
+        f"METADATA In Angstrom. {describe_signs(network)}",
+        "METADATA Vectors are in OVITO's convention: -b, opposite to those of the tables.",
     ]
     rows += description_lines(network, "METADATA", lines=line_numbers)
     rows += _structure(frame, vectors)

@@ -6,6 +6,7 @@ import re
 import warnings
 from collections import defaultdict
 from itertools import pairwise
+from textwrap import wrap
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -13,17 +14,18 @@ import numpy as np
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystallography.formats.gliding import choose_planes, project_nodes, thinned
 from hyperspy_stereo.crystallography.formats.lattice import (
+    LINE_LENGTH,
     description_lines,
     enclosing_box,
     nanometres_per_unit,
     network_of,
     numbers,
     read_description,
-    sign_note,
 )
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import periodic_parts
+from hyperspy_stereo.lines.record.signs import describe_signs
 from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
@@ -84,7 +86,8 @@ def data_text(network: DislocationNetwork) -> str:
     lines = [_as_ranges([tag[node] for node in path]) for path in paths]
     rows = [
         f"# burgMag = {magnitude * METRES['nm']:.12g}",
-        f"# {sign_note(network)}",
+        *(f"# {part}" for part in wrap(describe_signs(network), LINE_LENGTH)),
+        "# The convention is FS/RH, for the sense from a node to its neighbour.",
         f"# {movement}",
     ]
     rows += ["# The axes are those of the crystal: useLabFrame is not needed."]

@@ -15,8 +15,8 @@ from hyperspy_stereo.crystallography.structure.junctions import (
     junction_probability,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, runs, tangents
-from hyperspy_stereo.light_field.by_hand.change import COINCIDENT_PX
 from hyperspy_stereo.light_field.by_hand.junctions import attached_ends
+from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.provenance import is_from_light_field
 
 if TYPE_CHECKING:

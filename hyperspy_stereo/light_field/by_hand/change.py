@@ -10,18 +10,16 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.light_field.by_hand.drawing import Trace
-from hyperspy_stereo.lines.contrast_match import Match, match_of_points
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.record.parts import hand_on_point_values
+from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX, UNKNOWN
 from hyperspy_stereo.lines.selection import selected_part
-from hyperspy_stereo.lines.series.poses import moved_points, scan_poses
-from hyperspy_stereo.lines.series.record import Series
+from hyperspy_stereo.lines.series.poses import moved_points
 
-COINCIDENT_PX = 1e-6  # points this near were given as one, and not measured
 # Entries below metadata.Stereo, with x and y in pixels of the scan, and how near they mean a line.
 JOINS, JUNCTIONS = "joins", "closed_junctions"
 RECORD_RADIUS_PX = 6.0
-UNKNOWN = -1  # as the index of the point that a new one comes from
 
 
 @dataclass(frozen=True, eq=False)
@@ -80,14 +78,11 @@ def changed_network(network: DislocationNetwork, change: Change) -> DislocationN
     set_labels(result, [line.label for line in lines])
     _note_positions(result, change)
 
-    result.burgers = result.match = result.series = None
-    if (sources == UNKNOWN).all():
-        return result
-    if network.burgers is not None:
-        result.burgers = _taken(network.burgers, sources, np.nan)
-    if network.match is not None:
-        result.match = _match_of(network.match, sources)
-    result.series = _series_of(network, result, sources, change.attached_at)
+    hand_on_point_values(network, result, sources)
+    if result.series is not None and change.attached_at is not None:
+        offsets = result.points - from_scan(result, change.attached_at[None])
+        is_at_junction = np.linalg.norm(offsets, axis=1) < COINCIDENT_PX * result.pixel_size
+        result.series.junctions[is_at_junction] = 1.0
     return result
 
 
@@ -137,51 +132,3 @@ def _note_positions(network: DislocationNetwork, change: Change) -> None:
     if change.cut_at is not None and (joins := record.get(JOINS)):
         is_elsewhere = np.hypot(*(joins - change.cut_at[:2] / step).T) > RECORD_RADIUS_PX
         network.note(**{JOINS: np.array(joins)[is_elsewhere]})
-
-
-def _taken(values: np.ndarray, sources: np.ndarray, unknown: float) -> np.ndarray:
-    """Return the rows of some points, and a value for `unknown` ones."""
-    rows = values[sources]
-    rows[sources == UNKNOWN] = unknown
-    return rows
-
-
-def _match_of(match: Match, sources: np.ndarray) -> Match:
-    """Return a match in which changed lines have no evidence; its images stay those of the fit."""
-    result, is_new = match_of_points(match, sources), sources == UNKNOWN
-    result.support[is_new] = result.g_dot_b[is_new] = np.nan
-    result.likelihood[is_new] = 1 / len(match.candidates)
-    if result.probability is not None and result.next_g is not None:
-        result.probability[is_new] = result.next_g[is_new] = 0
-    if result.refuted is not None:
-        result.refuted[is_new] = False
-    return result
-
-
-def _series_of(
-    before: DislocationNetwork,
-    after: DislocationNetwork,
-    sources: np.ndarray,
-    attached_at: np.ndarray | None,
-) -> Series | None:
-    """Return what the scans of a series say of the points that have stayed where they were."""
-    series, poses = before.series, scan_poses(before)
-    if series is None or poses is None:
-        return None
-    tolerance = COINCIDENT_PX * after.pixel_size
-    distances, nearest = cKDTree(before.points).query(after.points)
-    is_own = (sources != UNKNOWN) & (before.points[sources] == after.points).all(axis=1)
-    same = np.where(is_own, sources, np.where(distances < tolerance, nearest, UNKNOWN))
-    junctions = _taken(series.junctions, same, 0.0)
-    if attached_at is not None:
-        offsets = after.points - from_scan(after, attached_at[None])
-        junctions[np.linalg.norm(offsets, axis=1) < tolerance] = 1.0
-    in_scans = [moved_points(pose, after.points_in_scan)[:, :2] for pose in poses]
-    return replace(
-        series,
-        positions=np.stack(in_scans, axis=1).astype(np.float32),
-        visibility=_taken(series.visibility, same, np.nan),
-        g_dot_b=_taken(series.g_dot_b, sources, np.nan),
-        probability=_taken(series.probability, sources, 0.0),
-        junctions=junctions,
-    )

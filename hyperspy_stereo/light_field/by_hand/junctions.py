@@ -9,11 +9,12 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
-from hyperspy_stereo.light_field.by_hand.change import COINCIDENT_PX, JUNCTIONS, RECORD_RADIUS_PX
+from hyperspy_stereo.light_field.by_hand.change import JUNCTIONS, RECORD_RADIUS_PX
 from hyperspy_stereo.light_field.by_hand.drawing import Trace, connection
 from hyperspy_stereo.light_field.linking import MEETING_PX
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 
 DEPTH_WEIGHT = 0.2  # of a difference in depth against one in the image, in choosing a point
 MAX_OVERSHOOT_POINTS = 6  # by which a line may have run on beyond the one that it ends on

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass
 
 import numpy as np
 
@@ -30,19 +30,6 @@ class FieldMap:
     def searched(self) -> np.ndarray:
         """Where lines were looked for."""
         return np.isfinite(self.thickness)
-
-    def scaled(self, factor: float) -> FieldMap:
-        """Return the maps for depths that are larger by a `factor`."""
-        return replace(self, thickness=factor * self.thickness)
-
-    def arrays(self, prefix: str) -> dict[str, np.ndarray]:
-        """Return all maps by their names in a file."""
-        return {prefix + name: values for name, values in vars(self).items()}
-
-    @classmethod
-    def of_arrays(cls, arrays: dict[str, np.ndarray], prefix: str) -> FieldMap:
-        """Undo `arrays`."""
-        return cls(*(arrays[prefix + field.name] for field in fields(cls)))
 
     def __repr__(self) -> str:
         return f"<FieldMap, {self.searched.mean():.0%} of the scan searched>"

@@ -29,6 +29,20 @@ def scan_poses(network: DislocationNetwork) -> np.ndarray | None:
     return poses if errors.max(initial=0) < MAX_ERROR_PX else None
 
 
+def positions_in_scans(network: DislocationNetwork, points: np.ndarray) -> np.ndarray:
+    """Return x and y (n, S, 2) in the px of each scan, for points (n, 3) of the first scan.
+
+    Without poses, the positions that the series has stored for its own points are continued.
+    """
+    assert network.series is not None
+    if (poses := scan_poses(network)) is not None:
+        return np.stack([moved_points(pose, points)[:, :2] for pose in poses], axis=1)
+    n_points, n_scans, _ = network.series.positions.shape
+    design = np.column_stack([network.points_in_scan, np.ones(n_points)])
+    affine = np.linalg.lstsq(design, network.series.positions.reshape(n_points, 2 * n_scans))[0]
+    return moved_points(affine.T, points).reshape(-1, n_scans, 2)
+
+
 def moved_points(pose: np.ndarray, points: np.ndarray) -> np.ndarray:
     """Return points (..., 3) in the frame to which a pose leads."""
     return points @ pose[:, :3].T + pose[:, 3]

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.image.fingerprint import is_same_image
+
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
@@ -109,6 +111,12 @@ def series_of(network: DislocationNetwork, method: str) -> Series:
             "crystal) returns them. For other lines, call line_table() and plot_overlay()."
         )
     return network.series
+
+
+def find_scan(network: DislocationNetwork, fingerprint: str) -> int | None:
+    """Return the index of a scan in the series of a network, by its image; None if it has none."""
+    recorded = network.provenance.get("Stereo", {}).get("Series", {}).get("fingerprints", [])
+    return next((n for n, each in enumerate(recorded) if is_same_image(fingerprint, each)), None)
 
 
 def is_in_fields(positions: np.ndarray, shapes: np.ndarray) -> np.ndarray:

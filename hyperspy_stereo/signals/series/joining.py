@@ -17,6 +17,7 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
+from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.series.inputs import reflection_label
 from hyperspy_stereo.series.placing import (
     Origin,
@@ -127,6 +128,11 @@ def as_network(
             "g": [reflection_label(foil) for foil in foils],
             "zone_axis": [direction_label(foil.zone_axis, crystal.hexagonal) for foil in foils],
             "tilt": np.degrees(np.arccos(beams[:, 2].clip(-1, 1))),
+            "convergence_angle": [
+                member.lines.metadata.get_item(CONVERGENCE_ANGLE) for member in members
+            ],
+            "scan_rotation": [record["scan_rotation"] for record in records],
+            "scan_rotation_sigma": [record.get("scan_rotation_sigma") for record in records],
             "explained": [scan.match.explained for scan in judge.scans],
             "visible_fraction": visible_fraction(crystal, *(foil.g for foil in foils)),
             "min_probability": MIN_VECTOR_PROBABILITY,

@@ -24,7 +24,7 @@ from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.inspector import origin
 from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_frame, check_type
-from hyperspy_stereo.widgets.inspector.other_scan import other_scan_of
+from hyperspy_stereo.widgets.inspector.other_scan import OtherScan, other_scan_of
 from hyperspy_stereo.widgets.inspector.panel import Panel
 
 if TYPE_CHECKING:
@@ -92,7 +92,10 @@ class Inspector(Editor):
         else:
             saved = file.corrections_for(lines, bright_field)
         start = saved.start
-        super().__init__(start, f"{variable_name(scan, 's')}.inspect({', '.join(arguments)})")
+        maker = f"{variable_name(scan, 's')}.inspect({', '.join(arguments)})"
+        if other is not None and start is not lines:  # their series may be registered otherwise
+            other = self._other_scan = OtherScan.of(start, other.index, other.own_lines)
+        super().__init__(start, maker, 0 if other is None else other.index)
         self._scan, self._foil, self._show_progressbar = scan, foil, show_progressbar
         if start is not lines:  # those of the file may come from other weights
             reading = reading.with_network_of(start)

@@ -8,12 +8,14 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
+from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.light_field.by_hand.change import Change, from_scan
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
+from hyperspy_stereo.lines.series.record import find_scan
 from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 from hyperspy_stereo.widgets.inspector.origin import bright_field_of
 
@@ -23,10 +25,18 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, eq=False)
 class OtherScan:
-    """The lines that a scan gives alone, and the pose (3, 4) from the first scan to this one."""
+    """A scan's index in its series, the lines it gives alone, and the pose from the first scan."""
 
+    index: int
     own_lines: DislocationNetwork
-    pose: np.ndarray
+    pose: np.ndarray  # (3, 4), in the unit of the lines
+
+    @classmethod
+    def of(cls, lines: DislocationNetwork, index: int, own_lines: DislocationNetwork) -> OtherScan:
+        """Return a scan as the series of some `lines` has registered it."""
+        steps = [*3 * [lines.view_geometry.scan_step], 1.0]
+        pose = own_lines.view_geometry.scan_step * _pose_in_px(lines, index) / steps
+        return cls(index, own_lines, pose)
 
     def seen(self, lines: DislocationNetwork) -> DislocationNetwork:
         """Return the lines of the series in the frame of this scan."""
@@ -53,28 +63,49 @@ def other_scan_of(
     record = lines.provenance.get("Stereo", {}).get("Series", {})
     if lines.series is None or "fingerprints" not in record:
         return None
+    own_angle = scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
+    angle = own_angle or lines.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
     if not scan.metadata.has_item(scan_state.DISC):
-        recorded = lines.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
-        angle = scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE) or recorded
         scan.calibrate_disc(angle, show_progressbar=show_progressbar)
-    fingerprint = image_fingerprint(bright_field_of(scan))
-    is_it = [is_same_image(fingerprint, each) for each in record["fingerprints"]]
-    if not any(is_it[1:]):
+    index = find_scan(lines, image_fingerprint(bright_field_of(scan)))
+    if not index:
         return None
+    pose = _pose_in_px(lines, index)
+    if own_angle is None and "convergence_angle" in record:
+        scan_state.write_convergence_angle(scan, record["convergence_angle"][index])
+    sign = None
+    if not scan.metadata.has_item("Stereo.scan_rotation"):
+        _restore_camera(scan, lines, index)
+        if lines.n_lines:
+            sign = 1 if moved_points(pose, lines.points_in_scan)[:, 2].mean() > 0 else -1
+    settings = ScanReading(scan, {}).with_network_of(lines).settings
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", ImageQualityWarning)  # the series has given them already
+        own = scan.reconstruct(defocus_sign=sign, show_progressbar=show_progressbar, **settings)
+    if own.units != lines.units:
+        own = own.rescale(units=lines.units)
+    own.note(Crystal={"g": record["g"][index], "azimuth": lines.series.azimuths[index]})
+    return OtherScan.of(lines, index, own)
+
+
+def _pose_in_px(lines: DislocationNetwork, index: int) -> np.ndarray:
     if (poses := scan_poses(lines)) is None:
         raise ValueError(
             "The depths of these lines were rescaled, so that they fit only the first scan of "
             "their series. Inspect them on that, or call reconstruct_series() with the right angle."
         )
-    number = is_it.index(True, 1)
-    sign = None
-    if lines.n_lines and not scan.metadata.has_item("Stereo.scan_rotation"):
-        sign = 1 if moved_points(poses[number], lines.points_in_scan)[:, 2].mean() > 0 else -1
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", ImageQualityWarning)  # the series has given them already
-        own = scan.reconstruct(defocus_sign=sign, show_progressbar=show_progressbar)
-    if own.units != lines.units:
-        own = own.rescale(units=lines.units)
-    own.note(Crystal={"g": record["g"][number], "azimuth": lines.series.azimuths[number]})
-    steps = [*3 * [lines.view_geometry.scan_step], 1.0]
-    return OtherScan(own, own.view_geometry.scan_step * poses[number] / steps)
+    return poses[index]
+
+
+def _restore_camera(scan: Diffraction4DStereo, lines: DislocationNetwork, index: int) -> None:
+    """Give a scan that was loaded anew the rotation and the flip that it had in its series."""
+    stereo = lines.provenance["Stereo"]
+    series = stereo["Series"]
+    if "scan_rotation" in series:  # earlier files lack it, and it is measured again
+        scan_state.write(
+            scan,
+            scan_rotation=series["scan_rotation"][index],
+            scan_rotation_sigma=series["scan_rotation_sigma"][index],
+            scan_flip=stereo["scan_flip"],
+            scan_flip_source=stereo["scan_flip_source"],
+        )

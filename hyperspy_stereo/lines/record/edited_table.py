@@ -1,0 +1,89 @@
+"""The network of a ``.csv`` file whose rows were edited after it was saved."""
+
+from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels
+from hyperspy_stereo.lines.record.parts import Basis, hand_on_point_values, parts_of
+from hyperspy_stereo.lines.record.point_values import UNKNOWN, find_sources
+from hyperspy_stereo.lines.selection import selected_part
+from hyperspy_stereo.warning_classes import RecordedWarning
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+MAX_ROUNDING_PX = 0.05  # by which a spreadsheet may have changed a point that was not edited
+
+
+def renumber_lines(numbers: np.ndarray) -> np.ndarray:
+    """Return 0, 1, 2, ... for the numbers of lines in a table, which may have gaps."""
+    if not (numbers == np.floor(numbers)).all():
+        raise ValueError("the column 'line' must have a whole number in each row")
+    is_first_row = np.diff(numbers, prepend=np.nan) != 0
+    values, n_blocks = np.unique(numbers[is_first_row], return_counts=True)
+    if (n_blocks > 1).any():
+        raise ValueError(
+            f"the rows of line {values[n_blocks.argmax()]:.0f} are apart, as after sorting: keep "
+            "the rows of each line together, in their order along it"
+        )
+    return np.cumsum(is_first_row) - 1
+
+
+def apply_edited_rows(
+    saved: DislocationNetwork, rows: dict[str, np.ndarray], file_name: str
+) -> DislocationNetwork:
+    """Return the network of edited `rows`, with all that the `saved` one knows of their lines."""
+    edited = saved.replaced(
+        points=rows["points"],
+        line_index=rows["line"],
+        sigma=rows["sigma"],
+        confidence=rows["confidence"],
+    )
+    sources = find_sources(saved, edited)
+    known = np.flatnonzero(sources != UNKNOWN)
+    shifts = np.abs(edited.points[known] - saved.points[sources[known]]).max(axis=1)
+    rounded = known[shifts <= MAX_ROUNDING_PX * saved.pixel_size]
+    edited.points[rounded] = saved.points[sources[rounded]]
+
+    hand_on_point_values(saved, edited, sources)
+    is_kept = np.isin(np.arange(len(saved.points)), sources)
+    edited._rejected = selected_part(saved, is_kept)._rejected
+    set_labels(edited, _inherit_labels(saved, edited, sources))
+    edited.note_edit(f"{file_name} was edited: {edited.n_lines} lines for {saved.n_lines}")
+
+    new_lines = np.unique(edited.line_index[sources == UNKNOWN])
+    if len(new_lines) and any(part.basis is Basis.POINTS for part, _ in parts_of(saved)):
+        warnings.warn(
+            f"Line {', '.join(map(str, new_lines))} of {file_name} was added, moved, reversed or "
+            "joined in the table, and has no Burgers vector. The other lines keep theirs.",
+            RecordedWarning,
+            stacklevel=4,
+        )
+    if saved.fit is not None:
+        warnings.warn(
+            f"{file_name} was edited: the fit, which belongs to the lines as they were saved, is "
+            "left out.",
+            RecordedWarning,
+            stacklevel=4,
+        )
+    return edited
+
+
+def _inherit_labels(
+    saved: DislocationNetwork, edited: DislocationNetwork, sources: np.ndarray
+) -> list[int]:
+    """Return the numbers that figures have printed on the lines; further lines get new ones."""
+    unclaimed = dict(enumerate(labels_of(saved)))
+    next_label = max(unclaimed.values(), default=-1) + 1
+    labels = []
+    for source, *_ in edited.split_by_line(sources):
+        if source != UNKNOWN and saved.line_index[source] in unclaimed:
+            labels.append(unclaimed.pop(saved.line_index[source]))
+        else:
+            labels.append(next_label)
+            next_label += 1
+    return labels

@@ -1,0 +1,238 @@
+"""What a network consists of besides its points and their frame, and how each part is handed on.
+
+A new part needs one entry in `PARTS`. It is then saved in every format and in files of corrections,
+and follows ``keep``, ``rescale`` and the editors.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.geometry.rescaling import Rescaling
+from hyperspy_stereo.lines.contrast_match import Match
+from hyperspy_stereo.lines.density import has_fitted_thickness
+from hyperspy_stereo.lines.record import encodings, point_values
+from hyperspy_stereo.lines.record.field_map import FieldMap
+from hyperspy_stereo.lines.record.point_values import PointChange
+from hyperspy_stereo.lines.series.record import Series
+from hyperspy_stereo.lines.source_images import SourceImages
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.fit.refine import RefinedLines
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+
+class Basis(Enum):
+    """What a part describes, and so how long it holds."""
+
+    SPECIMEN = auto()  # whatever becomes of the lines
+    VIEWS = auto()  # as long as they have the same directions and pixels
+    POINTS = auto()  # it has a row for each, which follows that point
+    LINES = auto()  # as they were found: any change of their points ends it
+
+
+@dataclass(frozen=True)
+class Part:
+    """An attribute of a network; None stands for a part that the network lacks.
+
+    Attributes
+    ----------
+    name : str
+        Name of the attribute.
+    basis : Basis
+        What the part describes.
+    encoding : Encoding
+        How the part is written and read.
+    rescale : callable, optional
+        Returns the part in another calibration, if it contains lengths or angles.
+    take : callable, optional
+        Returns the part for other points; needed if its basis is `POINTS`.
+    complete : callable, optional
+        Returns the part for stored lines, with what their file omits taken from the present lines
+        of the same data. It is given the part of the present lines, and both networks.
+    """
+
+    name: str
+    basis: Basis
+    encoding: encodings.Encoding
+    rescale: Callable[[Any, Rescaling, DislocationNetwork], Any] | None = None
+    take: Callable[[Any, PointChange], Any] | None = None
+    complete: Callable[[Any, DislocationNetwork, DislocationNetwork], Any] | None = None
+
+
+def _rescale_rejected(rejected: dict, change: Rescaling, network: DislocationNetwork) -> dict:
+    return {reason: (n, length * change.lateral) for reason, (n, length) in rejected.items()}
+
+
+def _rescale_thickness(
+    thickness: tuple[float, float], change: Rescaling, network: DislocationNetwork
+) -> tuple[float, float]:
+    factor = change.axial if has_fitted_thickness(network) else change.given
+    return thickness[0] * factor, thickness[1] * factor
+
+
+def _rescale_field_map(maps: FieldMap, change: Rescaling, network: DislocationNetwork) -> FieldMap:
+    return replace(maps, thickness=float(change.axial) * maps.thickness)
+
+
+def _rescale_images(
+    images: SourceImages, change: Rescaling, network: DislocationNetwork
+) -> SourceImages:
+    if not change.changes_angle:
+        return images
+    return replace(images, incidence=change.angular * images.incidence)
+
+
+def _rescale_match(match: Match, change: Rescaling, network: DislocationNetwork) -> Match:
+    return replace(match, step=match.step * change.lateral_nm, angles=match.angles * change.angular)
+
+
+def _rescale_series(series: Series, change: Rescaling, network: DislocationNetwork) -> Series:
+    return replace(series, steps=series.steps * change.lateral_nm)
+
+
+def _rescale_fit(
+    fit: RefinedLines, change: Rescaling, network: DislocationNetwork
+) -> RefinedLines | None:
+    return None if change.changes_angle else fit
+
+
+def _adopt(part: Any, stored: DislocationNetwork, present: DislocationNetwork) -> Any:
+    return part
+
+
+def _complete_field_map(
+    maps: FieldMap, stored: DislocationNetwork, present: DislocationNetwork
+) -> FieldMap | None:
+    if stored.field_map is None and _have_same("Detection.weights.sha256", stored, present):
+        return maps  # files before format 11 lack it
+    return stored.field_map
+
+
+def _complete_images(
+    images: SourceImages, stored: DislocationNetwork, present: DislocationNetwork
+) -> SourceImages | None:
+    has_same_shape = stored.image_shape == present.image_shape
+    return images if has_same_shape and np.allclose(stored.to_scan, present.to_scan) else None
+
+
+def _complete_match(
+    match: Match, stored: DislocationNetwork, present: DislocationNetwork
+) -> Match | None:
+    if stored.match is None or not _have_same("Refinement.digest", stored, present):
+        return stored.match
+    return replace(
+        stored.match, measured=match.measured, simulated=match.simulated, angles=match.angles
+    )
+
+
+def _complete_series(
+    series: Series, stored: DislocationNetwork, present: DislocationNetwork
+) -> Series | None:
+    if not _have_same("Series.fingerprints", stored, present):
+        return stored.series
+    if stored.series is not None:
+        return replace(stored.series, images=series.images)
+    if stored.match is not None:  # they were fitted to one of the scans since
+        return None
+    # Files of corrections before format 4 lack the series.
+    sources = point_values.find_sources(present, stored)
+    return point_values.take_series(series, PointChange(present, stored, sources))
+
+
+def _have_same(entry: str, first: DislocationNetwork, second: DislocationNetwork) -> bool:
+    """Return whether two networks have an entry below ``metadata.Stereo``, and agree on it."""
+    value = first.metadata.get_item(f"Stereo.{entry}")
+    return value is not None and value == second.metadata.get_item(f"Stereo.{entry}")
+
+
+PARTS = (
+    Part("provenance", Basis.SPECIMEN, encodings.PROVENANCE),  # rescaled by `note_rescaling`
+    Part("_rejected", Basis.SPECIMEN, encodings.REJECTED, _rescale_rejected),
+    Part("_foil_thickness", Basis.SPECIMEN, encodings.THICKNESS, _rescale_thickness),
+    Part("foil_fraction", Basis.SPECIMEN, encodings.FOIL_FRACTION),
+    Part("crystal_frame", Basis.SPECIMEN, encodings.CRYSTAL_FRAME),
+    Part(
+        "field_map",
+        Basis.SPECIMEN,
+        encodings.FIELD_MAP,
+        _rescale_field_map,
+        complete=_complete_field_map,
+    ),
+    Part("scan_overview", Basis.SPECIMEN, encodings.SCAN_OVERVIEW, complete=_adopt),
+    Part("indexed_pattern", Basis.SPECIMEN, encodings.INDEXED_PATTERN, complete=_adopt),
+    Part(
+        "source_images",
+        Basis.VIEWS,
+        encodings.SOURCE_IMAGES,
+        _rescale_images,
+        complete=_complete_images,
+    ),
+    Part("burgers", Basis.POINTS, encodings.BURGERS, take=point_values.take_burgers),
+    Part(
+        "match",
+        Basis.POINTS,
+        encodings.MATCH,
+        _rescale_match,
+        take=point_values.take_match,
+        complete=_complete_match,
+    ),
+    Part(
+        "series",
+        Basis.POINTS,
+        encodings.SERIES,
+        _rescale_series,
+        take=point_values.take_series,
+        complete=_complete_series,
+    ),
+    Part("_views", Basis.LINES, encodings.VIEWS),
+    Part("fit", Basis.LINES, encodings.FIT, _rescale_fit),
+)
+
+
+def parts_of(network: DislocationNetwork) -> list[tuple[Part, Any]]:
+    """Return the parts that a network has, each with its value."""
+    values = [(part, getattr(network, part.name)) for part in PARTS]
+    return [(part, value) for part, value in values if value is not None]
+
+
+def hand_on(before: DislocationNetwork, after: DislocationNetwork) -> None:
+    """Give a changed network the parts that hold for it as they are."""
+    unchanged = {Basis.SPECIMEN}
+    if np.array_equal(after.line_index, before.line_index):
+        unchanged.add(Basis.POINTS)
+    has_same_shape = after.image_shape == before.image_shape
+    if has_same_shape and np.array_equal(after.incidence, before.incidence):
+        unchanged.add(Basis.VIEWS)
+    for part, value in parts_of(before):
+        if part.basis in unchanged:
+            setattr(after, part.name, value)
+
+
+def hand_on_point_values(
+    before: DislocationNetwork, after: DislocationNetwork, sources: np.ndarray
+) -> None:
+    """Give each point of a changed network the values of its source, an index or `UNKNOWN`."""
+    for part, value in parts_of(before):
+        if part.take is not None:
+            setattr(after, part.name, part.take(value, PointChange(before, after, sources)))
+
+
+def hand_on_rescaled(
+    before: DislocationNetwork, after: DislocationNetwork, change: Rescaling
+) -> None:
+    """Give the same lines in another calibration all their parts."""
+    for part, value in parts_of(before):
+        setattr(after, part.name, part.rescale(value, change, before) if part.rescale else value)
+
+
+def complete_parts(stored: DislocationNetwork, present: DislocationNetwork) -> None:
+    """Give stored lines what their file omits, from lines of the same data and calibration."""
+    for part, value in parts_of(present):
+        if part.complete is not None:
+            setattr(stored, part.name, part.complete(value, stored, present))
