@@ -148,10 +148,10 @@ class Registration:
 
 def register(fixed: Curves, moving: Curves, rotation: np.ndarray, sigma: float) -> Registration:
     """Find the pose that lays `moving` on `fixed`, near a `rotation` known to `sigma` degrees."""
-    pose, shared = _best_pose(fixed, moving, rotation, sigma)
+    pose, shared = best_pose(fixed, moving, rotation, sigma)
     # Inverted in a point, lines keep their directions and planes, but not their arrangement.
     inverted = Curves(-moving.points, moving.tangents, moving.lateral, moving.axial)
-    _, by_chance = _best_pose(fixed, inverted, rotation, sigma)
+    _, by_chance = best_pose(fixed, inverted, rotation, sigma)
     fraction = max(len(moving.points) / len(fixed.points), 1.0)
     return Registration(pose, fraction * shared, fraction * by_chance)
 
@@ -161,19 +161,19 @@ def register_near(fixed: Curves, moving: Curves, expected: Pose, sigma: float) -
 
     Few shifts are tried, so that chance matches little, and few common lines are significant.
     """
-    pose, shared = _best_pose(fixed, moving, expected.rotation, sigma, expected.shift)
+    pose, shared = best_pose(fixed, moving, expected.rotation, sigma, expected.shift)
     inverted_points = 2 * moving.points.mean(axis=0) - moving.points
     inverted = Curves(inverted_points, moving.tangents, moving.lateral, moving.axial)
     by_chance = 0.0
     for angle in np.linspace(0, 2 * np.pi, N_DECOYS, endpoint=False):
         aside = 2 * MAX_DRIFT * fixed.lateral * np.array([np.cos(angle), np.sin(angle), 0])
-        _, matched = _best_pose(fixed, inverted, expected.rotation, sigma, expected.shift + aside)
+        _, matched = best_pose(fixed, inverted, expected.rotation, sigma, expected.shift + aside)
         by_chance = max(by_chance, matched)
     fraction = max(len(moving.points) / len(fixed.points), 1.0)
     return Registration(pose, fraction * shared, fraction * by_chance, MIN_SHARED_NEAR)
 
 
-def _best_pose(
+def best_pose(
     fixed: Curves,
     moving: Curves,
     rotation: np.ndarray,

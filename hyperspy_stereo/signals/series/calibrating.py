@@ -14,28 +14,25 @@ from hyperspy_stereo.crystal.one_grain import Option, index_alike
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.scan.bands.shared_camera import (
-    BandDirections,
-    SharedCamera,
-    fit_camera,
     wrapped,
 )
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.solution import Solution
 from hyperspy_stereo.scan.rotation import UNCERTAIN, UNCERTAIN_ROTATION
+from hyperspy_stereo.series.camera import OwnCamera, Setup
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.series.remarks import Remarks
-from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal import indexing, orienting
+from hyperspy_stereo.signals.steps.rollback import Snapshot
 from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of, withdraw_warnings
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
-GIVEN_SIGMA_DEG = 0.1  # of a rotation that the user has calibrated
-# Of a scan's own rotation from the shared one. Up to the first it is kept for its views, so that
-# lines that were found earlier keep their frame. Beyond the second the scan itself was rotated.
-MAX_KEPT_ERROR_DEG, MAX_MEASURING_ERROR_DEG = 5.0, 20.0
+# A scan keeps its own rotation for its views up to this error, so that lines that were found
+# earlier keep their frame.
+MAX_KEPT_ERROR_DEG = 5.0
 MAX_TILT_DEG, MAX_TWIST_DEG = 45.0, 20.0  # from the first scan, within one grain
 # Minus the logarithm of the odds of an orientation, for the square of the standard errors by which
 # another beats it. It is half that of a Gaussian, as the errors of the model have long tails.
@@ -51,6 +48,7 @@ class Member:
     scan: Diffraction4DStereo
     hints: Hints
     solution: Solution
+    alone: Snapshot  # of the scan as it was calibrated by itself
 
 
 def calibrate_alone(
@@ -73,96 +71,79 @@ def calibrate_alone(
     return indexing.solve_pattern(scan, material, hints)
 
 
+def read_camera(scan: Diffraction4DStereo) -> OwnCamera:
+    """Return the rotation and the flip that a scan has in its metadata."""
+    stereo = scan.metadata.Stereo
+    return OwnCamera(
+        rotation=stereo.get_item("scan_rotation"),
+        sigma=stereo.get_item("scan_rotation_sigma"),
+        band_azimuth=float(stereo.kikuchi_azimuth),
+        flip=bool(stereo.get_item("scan_flip")),
+        flip_source=scan_state.flip_source(scan),
+    )
+
+
 def share_calibration(
-    members: Sequence[Member], defocus_sign: int | None, remarks: Remarks
+    members: Sequence[Member], setup: Setup, remarks: Remarks
 ) -> list[FoilOrientation]:
-    """Give the scans one camera and one indexing; return their orientations in their scans."""
-    cameras = _share_camera(members, defocus_sign)
-    if len(members) > 1 and max(camera.sigma for camera in cameras) <= UNCERTAIN:
+    """Give the scans a setup and one indexing; return their orientations in their scans."""
+    rotations, sigma = setup.fit_rotations()
+    for index, member in enumerate(members):
+        member.alone.restore()
+        _write_camera(member.scan, setup, index)
+    if len(members) > 1 and sigma <= UNCERTAIN and not setup.offsets.any():
         remarks.withdraw(UNCERTAIN_ROTATION)
         for member in members:
             for text in warnings_of(member.scan):
                 if text.startswith(UNCERTAIN_ROTATION):
                     withdraw_warnings(member.scan, "calibrate_rotation", text)
-    return _share_crystal(members, cameras, remarks)
+    return _share_crystal(members, rotations.tolist(), setup.flip, remarks)
 
 
-def _share_camera(members: Sequence[Member], defocus_sign: int | None) -> list[SharedCamera]:
-    """Fit rotation and flip to all scans, and give them to those that contradict; return each's."""
-    bands = [_band_directions(member.scan) for member in members]
-    if not any(bands):
-        raise ValueError(
-            "None of the scans shows the parallax from which the scan rotation is measured. Give "
-            "it to one of them, by calibrate_rotation(rotation=...)."
-        )
-    camera = fit_camera([band for band in bands if band], is_signed=defocus_sign is not None)
-    sources = {
-        scan_state.flip_source(member.scan)
-        for member in members
-        if bool(member.scan.metadata.get_item("Stereo.scan_flip")) == camera.flip
-    }
-    source = "measured" if camera.shows_flip or "measured" in sources else "assumed"
-    source = "given" if "given" in sources else source
-    return [
-        _adopt_camera(member, band, camera, source)
-        for member, band in zip(members, bands, strict=True)
-    ]
+def _write_camera(scan: Diffraction4DStereo, setup: Setup, index: int) -> None:
+    """Write what a scan, as it was calibrated alone, takes from the setup of its series."""
+    scan_state.write(scan, scan_flip=setup.flip, scan_flip_source=setup.flip_source)
+    if setup.cameras[index].is_given:
+        return
+    if setup.is_reversed[index] and (defocus := scan_state.current_defocus(scan)) is not None:
+        scan_state.write_defocus(scan, -defocus)
+    rotations, sigma = setup.fit_rotations()
+    own = float(setup.own_rotations[index])
+    if abs(wrapped(own - rotations[index])) <= MAX_KEPT_ERROR_DEG:
+        scan_state.write(scan, scan_rotation=own)
+    else:
+        scan_state.write(scan, scan_rotation=float(rotations[index]), scan_rotation_sigma=sigma)
 
 
-def _band_directions(scan: Diffraction4DStereo) -> BandDirections | None:
-    stereo = scan.metadata.Stereo
-    if not stereo.has_item("scan_rotation"):
-        return None
-    flip, azimuth = bool(stereo.get_item("scan_flip")), float(stereo.kikuchi_azimuth)
-    return BandDirections(
-        in_scan=stereo.scan_rotation + (-azimuth if flip else azimuth),
-        on_detector=azimuth,
-        sigma=stereo.get_item("scan_rotation_sigma") or GIVEN_SIGMA_DEG,
-        flip=None if scan_state.flip_source(scan) == "assumed" else flip,
-    )
-
-
-def _adopt_camera(
-    member: Member, band: BandDirections | None, camera: SharedCamera, flip_source: str
-) -> SharedCamera:
-    """Write what a scan takes from the shared camera; return the camera that holds for it."""
-    scan = member.scan
-    if band is not None and band.flip is (not camera.flip):
-        warnings.warn(
-            f"{member.name} has scan_flip={band.flip}, but the Kikuchi bands of all scans agree "
-            f"only with {camera.flip}, which is taken.",
-            CalibrationWarning,
-            stacklevel=5,
-        )
-    scan_state.write(scan, scan_flip=camera.flip, scan_flip_source=flip_source)
-    if band is None:
-        scan_state.write(scan, scan_rotation=camera.rotation, scan_rotation_sigma=camera.sigma)
-        return camera
-
-    own, is_given = band.rotation(camera.flip), band.sigma == GIVEN_SIGMA_DEG
-    if not is_given and abs(wrapped(own - camera.rotation)) > 180 - MAX_MEASURING_ERROR_DEG:
-        own = wrapped(own + 180)  # its focus was on the other side of the foil
-        if (defocus := scan_state.current_defocus(scan)) is not None:
-            scan_state.write_defocus(scan, -defocus)
-    error = abs(wrapped(own - camera.rotation))
-    if error > max(MAX_MEASURING_ERROR_DEG, calibrating.MAX_ROTATION_SIGMAS * band.sigma):
-        warnings.warn(
-            f"{member.name} has a scan rotation of {own:.0f}°, which it keeps, and the others have "
-            f"{camera.rotation:.0f}°. If that was not changed at the microscope, give it by "
-            f"calibrate_rotation({camera.rotation:.0f}).",
-            CalibrationWarning,
-            stacklevel=5,
-        )
-        camera = camera._replace(rotation=own, sigma=band.sigma)
-    elif error > MAX_KEPT_ERROR_DEG and not is_given:
-        own = camera.rotation
-        scan_state.write(scan, scan_rotation_sigma=camera.sigma)
-    scan_state.write(scan, scan_rotation=own)
-    return camera
+def warn_of_setup(members: Sequence[Member], setup: Setup) -> None:
+    """Name the scans whose rotations differ, and those whose own calibration was overruled."""
+    rotations, _ = setup.fit_rotations()
+    messages = []
+    for index, (member, camera) in enumerate(zip(members, setup.cameras, strict=True)):
+        if camera.flip_source != "assumed" and camera.flip != setup.flip:
+            messages.append(
+                f"{member.name} has scan_flip={camera.flip}, but the scans together have "
+                f"{setup.flip}, which is taken."
+            )
+        if setup.contradicts(index):
+            messages.append(
+                f"{member.name} has a scan rotation of {setup.own_rotations[index]:.0f}° by "
+                f"itself, and {members[0].name} of {setup.own_rotations[0]:.0f}°. Their lines do "
+                f"not confirm that, and are joined with {rotations[index]:.0f}° and "
+                f"{rotations[0]:.0f}°. If you know both, give them by calibrate_rotation()."
+            )
+        elif setup.offsets[index] and not (camera.is_given and setup.cameras[0].is_given):
+            messages.append(
+                f"{member.name} has a scan rotation of {rotations[index]:.0f}°, which it keeps, "
+                f"and {members[0].name} of {rotations[0]:.0f}°. If neither the rotation nor the "
+                "camera length was changed at the microscope, give it by calibrate_rotation()."
+            )
+    for message in messages:
+        warnings.warn(message, CalibrationWarning, stacklevel=4)
 
 
 def _share_crystal(
-    members: Sequence[Member], cameras: Sequence[SharedCamera], remarks: Remarks
+    members: Sequence[Member], rotations: Sequence[float], flip: bool, remarks: Remarks
 ) -> list[FoilOrientation]:
     """Calibrate the crystal of each scan; return their orientations in the indices of the first."""
     material = members[0].solution.reflectors.crystal
@@ -178,20 +159,21 @@ def _share_crystal(
                 f"{member.name} is of another grain than {members[0].name}: at the least, its "
                 f"crystal is tilted by {chosen.tilt:.0f}° and turned by {chosen.twist:.0f}° about "
                 "the beam, which a double-tilt holder does not do. Leave it out, or crop all scans "
-                "to one grain."
+                "to one grain. If another camera length has rotated its pattern that far, record "
+                "all scans with one."
             )
 
     foils: list[FoilOrientation] = []
     naming = np.eye(3)
-    for member, camera, chosen, own in zip(members, cameras, indexings, fits, strict=True):
+    for member, rotation, chosen, own in zip(members, rotations, indexings, fits, strict=True):
         margins = np.sqrt(chosen.costs.clip(0) / COST_PER_VARIANCE)
         judged = [(fit, float(margin)) for (fit, _), margin in zip(own, margins, strict=True)]
         best, _ = judged.pop(chosen.choice)
         solution = replace(member.solution, best=best, others=judged)
         with remarks.of(member.name):
             indexing.accept_solution(member.scan, member.hints, solution)
-        foil = orienting.calibrated_foil(member.scan, camera.rotation, camera.flip)
-        to_scan = orienting.detector_to_scan(camera.rotation, camera.flip)
+        foil = orienting.calibrated_foil(member.scan, rotation, flip)
+        to_scan = orienting.detector_to_scan(rotation, flip)
         matrix = orienting.lattice_in_scan(best.matrix @ chosen.symmetry, to_scan)
         if not foils:  # the first has the indices that its hints ask for
             naming = matrix.T @ foil.matrix

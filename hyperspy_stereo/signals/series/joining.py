@@ -18,6 +18,7 @@ from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.series.camera_check import ROTATION_SIGMA_DEG
 from hyperspy_stereo.series.inputs import reflection_label
 from hyperspy_stereo.series.placing import (
     Origin,
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.light_field.scan_cores import ScanCores
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-ROTATION_SIGMA_DEG = 0.7  # between two indexed patterns; most of it is that of the scan rotation
 ADVICE = (
     "All scans must show one area, with the same side of the focus: check that, or leave this one "
     "out."

@@ -18,13 +18,13 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series import calibrating, joining
 from hyperspy_stereo.signals.series.remarks import Remarks
+from hyperspy_stereo.signals.series.tracing import Tracer
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.crystal.indexing import checked_hints
-from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.warning_classes import ImageQualityWarning, warnings_of
+from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.crystal.orientation import FoilOrientation
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
 
@@ -45,14 +45,15 @@ def reconstruct_series(
 
     The scans are calibrated together, and each is reconstructed and refined. Their lines are then
     registered, triangulated, merged and cut at junctions. Calibrations stay in the metadata of the
-    scans, as after ``reconstruct()``.
+    scans, as after ``reconstruct()``; a series that fails leaves its scans as they were.
 
     Parameters
     ----------
     scans : sequence of Diffraction4DStereo
         Two or more, lazy or not, of one area in one grain, each under another reflection. Between
         them the specimen may have been shifted, and tilted by some 30 degrees in a double-tilt
-        holder. They need their step in a unit of length, and the beam energy in their metadata.
+        holder, and the scan may have been rotated. They need their step in a unit of length, and
+        the beam energy in their metadata. A rotation that was given to a scan is kept.
     crystal : str, path or Crystal
         Name of a built-in crystal, such as "Ni", or a ``.cif`` file.
     convergence_angle : float, optional
@@ -97,16 +98,14 @@ def reconstruct_series(
     names = [f"{verb} scan {n}" for verb in ("Calibrating", "Reconstructing") for n in numbers]
     remarks = Remarks()
     try:
-        with stages([*names, "Joining"], "Reconstructed", checks.wanted(show_progressbar)) as job:
+        with (
+            restore_on_failure(*scans),
+            stages([*names, "Joining"], "Reconstructed", checks.wanted(show_progressbar)) as job,
+        ):
             members = _calibrated(
                 scans, material, hints, convergence_angle, defocus_sign, job, remarks
             )
-            with remarks.of():
-                foils = calibrating.share_calibration(members, defocus_sign, remarks)
-            refined = _refined(members, foils, defocus_sign, options, job, remarks)
-            job.begin("Joining")
-            with remarks.of():
-                network = _joined(refined)
+            network = _join(members, Tracer(defocus_sign, options, job), remarks)
             if network.series is not None:
                 # They name the lines of single scans, which are now merged and numbered anew.
                 remarks.withdraw(refining.REFUTED_LINES)
@@ -185,74 +184,42 @@ def _calibrated(
         job.begin(f"Calibrating scan {number + 1}")
         name = _name(number, scan)
         try:
-            with remarks.of(name):
+            with restore_on_failure(scan), remarks.of(name):
                 given = material, own, convergence_angle, defocus_sign
                 solution = calibrating.calibrate_alone(scan, *given)
-            members.append(calibrating.Member(number, name, scan, own, solution))
+            members.append(calibrating.Member(number, name, scan, own, solution, Snapshot(scan)))
         except ValueError as refusal:
             refusals.append((number, name, str(refusal)))
-    _leave_out(refusals, len(members), remarks)
+    remarks.leave_out(refusals, len(members))
     return members
 
 
-def _refined(
-    members: list[calibrating.Member],
-    foils: list[FoilOrientation],
-    defocus_sign: int | None,
-    options: dict[str, Any],
-    job: Stages,
-    remarks: Remarks,
-) -> list[joining.RefinedMember]:
-    """Return the refined lines of the scans that add any."""
-    refined: list[joining.RefinedMember] = []
-    refusals = []
-    for member, foil in zip(members, foils, strict=True):
-        job.begin(f"Reconstructing scan {member.number + 1}")
-        twins = [each.name for each in refined if not np.cross(each.foil.g, foil.g).any()]
-        if twins:
-            reason = f"It has the Kikuchi band of {twins[0]}, which shows the same lines."
-            refusals.append((member.number, member.name, reason))
-            continue
-        with remarks.of(member.name):
-            # Its side of the focus is settled, and may be the other one.
-            sign = defocus_sign and int(
-                np.sign(member.scan.metadata.Stereo.get_item("defocus") or 0)
-            )
-            lines = member.scan.reconstruct(None, sign or None, **options)
-            try:
-                if lines.n_lines == 0:
-                    raise ValueError("It shows no lines, by which it could be registered.")
-                lines = member.scan.refine(lines, foil, False)
-            except ValueError as refusal:
-                refusals.append((member.number, member.name, str(refusal)))
-                continue
-            cores = ScanReading.of(member.scan, lines, False).cores(refining.step_nm(member.scan))
-        for text in warnings_of(lines):
-            remarks.add(text, None, member.name)
-        refined.append(joining.RefinedMember(member.name, lines, foil, cores))
-    _leave_out(refusals, len(refined), remarks)
-    return refined
+def _join(
+    members: list[calibrating.Member], tracer: Tracer, remarks: Remarks
+) -> DislocationNetwork:
+    """Return the network of the scans that can be registered, or the lines of the only one."""
+    refined, setup = tracer.trace(members, remarks)
+    tracer.job.begin("Joining")
+    with remarks.of():
+        reflections = joining.place_members(list(refined.values()))
+    placed = [list(refined)[reflection.number] for reflection in reflections]
+    for member in members:  # no lines confirm what the series has told a scan that is left out
+        if not any(member.scan is members[index].scan for index in placed):
+            member.alone.restore()
+    if len(placed) > 1:
+        with remarks.of():
+            return joining.joined_network([refined[index] for index in placed], reflections)
 
-
-def _leave_out(refusals: list[tuple[int, str, str]], n_used: int, remarks: Remarks) -> None:
-    """Warn of the scans that cannot be used, by number, name and reason; refuse if all are such."""
-    if n_used == 0:
-        reasons = " ".join(f"{name}: {reason}" for _, name, reason in refusals)
-        raise ValueError(f"None of the scans can be used. {reasons}")
-    for number, name, reason in refusals:
-        frame = ", and the result is in the frame of the next" if number == 0 else ""
-        remarks.add(f"{name} is left out{frame}. {reason}", ImageQualityWarning)
-
-
-def _joined(members: list[joining.RefinedMember]) -> DislocationNetwork:
-    reflections = joining.place_members(members)
-    if len(reflections) > 1:
-        placed = [members[reflection.number] for reflection in reflections]
-        return joining.joined_network(placed, reflections)
-    warnings.warn(
-        f"Only {members[0].name} could be used: these are its refined lines, without those that "
-        "its reflection hides.",
+    (index,) = placed
+    remarks.add(
+        f"Only {members[index].name} could be used: these are its refined lines, without those "
+        "that its reflection hides.",
         ImageQualityWarning,
-        stacklevel=3,
     )
-    return members[0].lines
+    own = setup.cameras[index]
+    has_own_flip = (own.flip, own.flip_source) == (setup.flip, setup.flip_source)
+    if own.rotation is None or (has_own_flip and not setup.is_reversed[index]):
+        return refined[index].lines
+    members[index].alone.restore()
+    alone, _ = tracer.trace([members[index]], remarks)
+    return alone[0].lines

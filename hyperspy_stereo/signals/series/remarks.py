@@ -6,7 +6,7 @@ import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.warning_classes import ImageQualityWarning, RecordedWarning
 
 
 class Remarks:
@@ -44,6 +44,21 @@ class Remarks:
         """Drop the warnings that begin with some words, as the series has settled them."""
         for text in [text for text in self._names if text.startswith(beginning)]:
             del self._names[text]
+
+    def extend(self, other: Remarks) -> None:
+        """Add the warnings that were held back elsewhere."""
+        for text, names in other._names.items():
+            for name in names or [""]:
+                self.add(text, other._categories.get(text), name)
+
+    def leave_out(self, refusals: list[tuple[int, str, str]], n_used: int) -> None:
+        """Warn of unusable scans, by number, name and reason; refuse a series of only such."""
+        if n_used == 0:
+            reasons = " ".join(f"{name}: {reason}" for _, name, reason in refusals)
+            raise ValueError(f"None of the scans can be used. {reasons}")
+        for number, name, reason in refusals:
+            frame = ", and the result is in the frame of the next" if number == 0 else ""
+            self.add(f"{name} is left out{frame}. {reason}", ImageQualityWarning)
 
     @property
     def messages(self) -> list[tuple[str, type[Warning] | None]]:

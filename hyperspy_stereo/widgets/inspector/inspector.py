@@ -18,6 +18,7 @@ from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
+from hyperspy_stereo.signals.steps.rollback import restore_on_failure
 from hyperspy_stereo.warning_classes import WarningLog
 from hyperspy_stereo.widgets.cell_output import variable_name
 from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
@@ -74,7 +75,15 @@ class Inspector(Editor):
     ) -> None:
         arguments = [] if lines is None else [variable_name(lines, "lines")]
         arguments += [] if foil is None else [f"foil={variable_name(foil, 'foil')}"]
-        file = None if path is None else EditFile(path, "scan")
+        maker = f"{variable_name(scan, 's')}.inspect({', '.join(arguments)})"
+        self._scan, self._foil, self._show_progressbar = scan, foil, show_progressbar
+        # The scan takes what it lacks from the calibration of the lines, which may prove foreign.
+        with restore_on_failure(scan):
+            self._open(lines, None if path is None else EditFile(path, "scan"), maker)
+
+    def _open(self, lines: DislocationNetwork | None, file: EditFile | None, maker: str) -> None:
+        """Read the scan for some lines, and go on with the corrections of a file."""
+        scan, show_progressbar = self._scan, self._show_progressbar
         if lines is None:
             lines = scan.reconstruct(show_progressbar=show_progressbar)
         check_type(lines)
@@ -92,11 +101,9 @@ class Inspector(Editor):
         else:
             saved = file.corrections_for(lines, bright_field)
         start = saved.start
-        maker = f"{variable_name(scan, 's')}.inspect({', '.join(arguments)})"
         if other is not None and start is not lines:  # their series may be registered otherwise
             other = self._other_scan = OtherScan.of(start, other.index, other.own_lines)
         super().__init__(start, maker, 0 if other is None else other.index)
-        self._scan, self._foil, self._show_progressbar = scan, foil, show_progressbar
         if start is not lines:  # those of the file may come from other weights
             reading = reading.with_network_of(start)
         traced = start if other is None else other.own_lines

@@ -55,7 +55,7 @@ def check_same_scan(lines: DislocationNetwork, bright_field: np.ndarray, cores: 
     if are_shown:
         fact = "This scan shows the lines, but its image is not the one that they were found in"
     message = f"{fact}: check that they are not of another scan."
-    warnings.warn(message, AlignmentWarning, stacklevel=4)
+    warnings.warn(message, AlignmentWarning, stacklevel=5)
 
 
 def lines_of_earlier_file(
@@ -87,7 +87,7 @@ def lines_of_earlier_file(
         f'lines, traced again with the weights "{EARLIER_WEIGHTS}". To correct the new lines '
         "instead, give another file.",
         AlignmentWarning,
-        stacklevel=4,
+        stacklevel=5,
     )
     if lines.foil_thickness_error is not None and not has_fitted_thickness(lines):
         earlier.set_foil_thickness(lines.foil_thickness, lines.foil_thickness_error)
