@@ -252,14 +252,14 @@ def test_broken_file_is_refused(tmp_path, content, message):
 
 
 CUT = [
-    ("merlintools/HAADF.dm3", r"struct\.error.*copy it again"),
-    ("nion/ref_F_1_2.dm4", r"struct\.error.*copy it again"),
+    ("merlintools/HAADF.dm3", "is cut short.*copy it again"),
+    ("nion/ref_F_1_2.dm4", "is cut short.*copy it again"),
     ("rsciio/blockfile/test1.blo", r"2 x 3 patterns of 144 x 144 px, .* Copy or export"),
     ("rsciio/blockfile/test2.blo", r"cut short or damaged.* Copy or export"),
-    ("rsciio/emd/Si100_4D.emd", "OSError: .*truncated.*copy it again"),
-    ("rsciio/emd/fei_example_tem_stack.emd", "OSError: .*truncated.*copy it again"),
-    ("rsciio/hspy/example2_v3.1.hspy", "OSError: .*truncated.*copy it again"),
-    ("rsciio/tvips/test_tvips_2345_split_000.tvips", "(IndexError|ValueError): .*copy it again"),
+    ("rsciio/emd/Si100_4D.emd", "is cut short.*copy it again"),
+    ("rsciio/emd/fei_example_tem_stack.emd", "is cut short.*copy it again"),
+    ("rsciio/hspy/example2_v3.1.hspy", "is cut short.*copy it again"),
+    ("rsciio/tvips/test_tvips_2345_split_000.tvips", "cut short.*copy it again"),
 ]
 
 
@@ -280,7 +280,9 @@ def test_cut_hspy_is_refused(tmp_path, lazy):
     hs.signals.Signal2D(np.arange(4096.0).reshape(64, 64)).save(path)
     with path.open("r+b") as stream:
         stream.truncate(path.stat().st_size // 2)
-    with pytest.raises(ValueError, match=r"view\.hspy cannot be read \(OSError: .*copy it again"):
+    with pytest.raises(
+        ValueError, match=r"view\.hspy cannot be read: it is cut short.*copy it again"
+    ):
         hyperspy_stereo.load(path, lazy=lazy)
 
 

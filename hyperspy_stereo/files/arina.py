@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import warnings
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -26,6 +27,7 @@ from hyperspy_stereo.files.recording import (
     whole_rows,
 )
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MASTER_FILE = "master file of a Dectris camera"
 DATA_FILE_ENDING = re.compile(r"_data_\d{6}$")
@@ -258,13 +260,28 @@ def _read_microscope(master: Path) -> _Microscope:
                     positive_number(voltage),
                 )
             if (scan := file.get("STEM Metadata")) is not None:
-                step = positive_number(value_of(scan, "Pixel Size"))
+                step = _calibrated_step(scan, path.name)
                 return _Microscope(
                     stated_shape(value_of(scan, "NumPixelsX"), value_of(scan, "NumPixelsY")),
                     (step, step),
                     positive_number(value_of(scan, "High Tension")),
                 )
     return _Microscope()
+
+
+def _calibrated_step(scan: h5py.Group, file_name: str) -> float | None:
+    """Return the step in nm, unless the file says that it is only a nominal one."""
+    step = positive_number(value_of(scan, "Pixel Size"))
+    flag = value_of(scan, "IsPixelSizeCalibrated")
+    if step is None or flag in (None, 1) or str(flag).lower() in ("1", "true"):
+        return step
+    warnings.warn(
+        f"{file_name} says that its scan step of {step:.4g} nm is not calibrated, so lengths are "
+        "in px. Set scale and units of both scan axes, or give --pixel.",
+        CalibrationWarning,
+        stacklevel=7,
+    )
+    return None
 
 
 def _length_nm(group: h5py.Group, name: str) -> float | None:

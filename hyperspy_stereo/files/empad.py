@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import math
 import re
 import warnings
@@ -24,7 +25,7 @@ from hyperspy_stereo.files.recording import (
     whole_rows,
 )
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, RecordedWarning
 
 SIDE_PX = 128
 FRAME = np.dtype([("data", "<f4", (SIDE_PX, SIDE_PX)), ("footer", "<f4", (2, SIDE_PX))])
@@ -35,18 +36,46 @@ SHAPE_IN_NAME = re.compile(r"_x(\d+)_y(\d+)")
 
 def raw_file(header: Path) -> Path | None:
     """Return the ``.raw`` file of an ``.xml``, whether it is there or not; None if it has none."""
+    return next(iter(_raw_candidates(header)), None)
+
+
+def _raw_candidates(header: Path) -> list[Path]:
+    """Return the files that a header may describe, the likeliest first; else the one it names.
+
+    The camera gives all scans of one shape the same name, which the header keeps when both files
+    are renamed. A file with the header's own stem is therefore likelier than the named one.
+    """
     text = header.read_text("utf-8", "replace")
     named = re.search(r"""<raw_file[^>]*\bfilename=["']([^"']+)""", text)
     if named is None:
-        return None
+        return []
     beside = header.with_name(PureWindowsPath(named[1]).name)  # it may name a folder, too
-    candidates = (beside, header.parent / named[1], header.with_suffix(".raw"))
-    return next((file for file in candidates if file.exists()), beside)
+    renamed = sorted(header.parent.glob(f"{glob.escape(header.stem)}.[rR][aA][wW]"))
+    as_named = [file for file in (beside, header.parent / named[1]) if file.exists()]
+    return list(dict.fromkeys(renamed[:1] + as_named[:1])) or [beside]
+
+
+def _headers_of(raw: Path) -> list[Path]:
+    return sorted(file for file in raw.parent.glob("*.[xX][mM][lL]") if raw_file(file) == raw)
+
+
+def _warn_of_unsure_pair(header: Path) -> None:
+    """Warn if a header could belong to another ``.raw`` file, or its file to another header."""
+    raw, *others = _raw_candidates(header)
+    rivals = [file.name for file in _headers_of(raw) if file != header]
+    if others and not _headers_of(others[0]):
+        fact = f"{header.name} names {others[0].name}, but is read with {raw.name}"
+    elif rivals and raw.stem != header.stem:
+        fact = f"{header.name} is read with {raw.name}, which {', '.join(rivals)} names too"
+    else:
+        return
+    message = f"{fact}. If that is another scan, give each .xml and its .raw the same name."
+    warnings.warn(message, RecordedWarning, stacklevel=6)
 
 
 def header_file(raw: Path) -> Path | None:
     """Return the ``.xml`` file that describes a ``.raw`` file, if there is one in its folder."""
-    headers = sorted(file for file in raw.parent.glob("*.[xX][mM][lL]") if raw_file(file) == raw)
+    headers = _headers_of(raw)
     headers = [file for file in headers if file.stem == raw.stem] or headers
     if len(headers) > 1:
         raise ValueError(
@@ -76,6 +105,8 @@ def read_empad(
     planned = None if n_in_series else _planned_shape(root, raw, n_frames)
     shape = given or planned
     _check_frames(raw, shape, has_header=header is not None)
+    if header is not None:
+        _warn_of_unsure_pair(header)
     if shape is not None:
         n_planned = n_in_series if planned is None else math.prod(planned)
         positions: tuple[int, ...] = (whole_rows(raw.name, n_frames, shape, n_planned), shape[0])

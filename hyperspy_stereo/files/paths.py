@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from hyperspy_stereo.files.truncation import ADVICE, describe_truncation
+
 # No fault of the file. On damage, zipfile, NumPy and the parsers raise some twenty other kinds.
 NOT_DAMAGE = (
     FileNotFoundError,
@@ -52,9 +54,12 @@ def whole_file(path: Path, what: str) -> Iterator[None]:
     except NOT_DAMAGE:
         raise
     except Exception as error:
-        raise ValueError(
-            f"{path.name} is not a whole {what} ({type(error).__name__}: {error})."
-        ) from error
+        fact = f"{path.name} is not a whole {what}"
+        if cause := describe_truncation(path, error):
+            raise ValueError(f"{fact}: {cause}.") from error
+        is_explained = type(error) is ValueError  # as this package's own readers raise it
+        guess = "" if is_explained else f" If it was cut short or damaged, {ADVICE}."
+        raise ValueError(f"{fact} ({type(error).__name__}: {error}).{guess}") from error
 
 
 def check_format(metadata: Mapping[str, Any], form: str, version: int) -> None:

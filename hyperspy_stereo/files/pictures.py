@@ -12,6 +12,8 @@ import numpy as np
 from numpy.typing import NDArray
 from tifffile import PHOTOMETRIC, TiffFile, imread
 
+from hyperspy_stereo.files.paths import whole_file
+
 TIFF = {".tif", ".tiff"}
 # Files that are read at once where each pattern has its own.
 _TOGETHER = 100
@@ -96,6 +98,10 @@ def through_palette(path: Path, data: NDArray) -> NDArray:
 
 def stack_of_files(paths: Sequence[Path], first: NDArray | da.Array) -> da.Array:
     """Images of many files, one each, as a stack (N, H, W) that is read when it is needed."""
+    # A file that was copied in part is mostly the smallest; any other is named when it is read.
+    smallest = min(paths, key=lambda path: path.stat().st_size)
+    with whole_file(smallest, "image"):
+        _read_image(smallest)
     blocks = []
     for start in range(0, len(paths), _TOGETHER):
         group = paths[start : start + _TOGETHER]
@@ -104,18 +110,24 @@ def stack_of_files(paths: Sequence[Path], first: NDArray | da.Array) -> da.Array
     return da.concatenate(blocks)
 
 
+def _read_image(path: Path) -> NDArray:
+    read = picture(path)
+    if read is None and path.suffix.lower() in TIFF:
+        read = imread(path)  # making a signal of each would take ten times as long
+        read = read if read.ndim == 2 else None
+    if read is None:
+        read = np.asarray(without_colour(hs.load(path).data))
+        while read.ndim > 2 and len(read) == 1:  # a series of one image
+            read = read[0]
+    return read
+
+
 def _images(paths: Sequence[Path], shape: tuple[int, ...], dtype: np.dtype) -> NDArray:
     """Read files as the first one of them was read."""
     images = np.empty((len(paths), *shape), dtype)
     for image, path in zip(images, paths, strict=True):
-        read = picture(path)
-        if read is None and path.suffix.lower() in TIFF:
-            read = imread(path)  # making a signal of each would take ten times as long
-            read = read if read.ndim == 2 else None
-        if read is None:
-            read = np.asarray(without_colour(hs.load(path).data))
-            while read.ndim > 2 and len(read) == 1:  # a series of one image
-                read = read[0]
+        with whole_file(path, "image"):
+            read = _read_image(path)
         read = through_palette(path, read)
         if read.shape != shape:
             raise ValueError(

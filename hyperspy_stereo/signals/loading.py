@@ -20,8 +20,10 @@ from hyperspy_stereo.files.own_readers import read_recording
 from hyperspy_stereo.files.paths import whole_file
 from hyperspy_stereo.files.pictures import picture, stack_of_files, through_palette, without_colour
 from hyperspy_stereo.files.recording import Recording, positive_number
+from hyperspy_stereo.files.truncation import describe_truncation, refuse_truncated
 from hyperspy_stereo.geometry.pixel_size import length_name
 from hyperspy_stereo.provenance import name_sources, source_files
+from hyperspy_stereo.scan.source_files import require_whole_files
 from hyperspy_stereo.signals import result_files
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, ENERGY_LIMITS_KEV
@@ -122,6 +124,7 @@ def _load(
     if {p.suffix.lower() for p in paths} == {".mib"} and set(reader_arguments) <= MIB_ARGUMENTS:
         return load_mib(paths, shape, lazy, **reader_arguments)  # type: ignore[arg-type]
     _check_companion(path)
+    refuse_truncated(path)
     recording = read_recording(path, shape, reader_arguments) if len(paths) == 1 else None
     if recording is not None:
         signal = _as_signal(recording, lazy)
@@ -132,6 +135,7 @@ def _load(
         if {"reader", "file_format"} & set(reader_arguments):
             known.pop("file_format", None)
         signal = _read(path, known, reader_arguments, lazy and path.suffix.lower() not in PICTURES)
+        require_whole_files(signal.data)
         _state_energy(signal, signal.original_metadata.get_item(DIRECT_ELECTRON_VOLTAGE))
         if path.suffix.lower() == ".tvips":  # whose reader leaves it in eV
             _state_energy(signal, signal.metadata.get_item(BEAM_ENERGY))
@@ -364,6 +368,8 @@ def _unreadable(path: Path, known: dict, arguments: dict, error: Exception) -> s
     """What a reader failed with, and what can be done."""
     from rsciio import IO_PLUGINS
 
+    if cause := describe_truncation(path, error):
+        return f"{path.name} cannot be read: {cause}."
     kind = type(error)
     name = kind.__name__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__name__}"
     reason = next(iter(str(error).strip().splitlines()), "no message")

@@ -211,3 +211,12 @@ def test_real_file_opens_or_names_the_package_that_it_needs(shared_data):
     scan = load(master)
     assert np.asarray(scan.data).shape == (4, 4, 192, 192)
     assert scan.metadata.get_item(ENERGY) == 300
+
+
+def test_a_step_that_is_not_calibrated_is_named_and_not_used(write):
+    master = write(counts_of(4, 4, (16, 16), np.uint8))
+    describe(master, {"Pixel Size": 2.5, "IsPixelSizeCalibrated": 1})
+    assert load(master).axes_manager[0].scale == 2.5
+    describe(master, {"Pixel Size": 2.5, "IsPixelSizeCalibrated": 0})
+    with pytest.warns(UserWarning, match=r"2\.5 nm is not calibrated"):
+        assert load(master).axes_manager[0].units != "nm"

@@ -136,3 +136,22 @@ def test_series_and_options_of_hyperspys_reader(tmp_path):
     one = "<scan_parameters><series_count>1</series_count></scan_parameters>"
     header = write(tmp_path, one, raw="series_x1.raw", n_bytes=FRAMES[0, 0].nbytes)
     np.testing.assert_array_equal(load(header).data, PATTERNS[0, 0])
+
+
+@pytest.mark.parametrize("raw", ["g200.raw", "g200.RAW"])
+def test_a_renamed_pair_is_not_the_scan_that_has_its_old_name(tmp_path, raw):
+    header = write(tmp_path, raw=raw, named="scan_x5_y3.raw").rename(tmp_path / "g200.xml")
+    later = write(tmp_path)
+    (tmp_path / "scan_x5_y3.raw").write_bytes((-FRAMES).tobytes())
+    for path, patterns in ((header, PATTERNS), (tmp_path / raw, PATTERNS), (later, -PATTERNS)):
+        np.testing.assert_array_equal(load(path).data, patterns)
+    later.unlink()
+    with pytest.warns(UserWarning, match=f"names scan_x5_y3.raw, but is read with {raw}"):
+        load(header)
+
+
+def test_a_header_whose_frames_another_names_too_is_doubted(tmp_path):
+    header = write(tmp_path).rename(tmp_path / "g200.xml")
+    write(tmp_path)
+    with pytest.warns(UserWarning, match=r"scan_x5_y3\.raw, which a\.xml names too"):
+        load(header)
