@@ -33,6 +33,7 @@ SUBJECTS = {
     "detection": ["real-pictures", "people-labels", "adapting", "unlabelled"],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
     "columns": ["accuracy", "real-images", "regions", "interstitials", "shapes", "platinum"],
+    "loops": [],
     "topology": [],
     "sizes": [],
 }

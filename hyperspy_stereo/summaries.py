@@ -47,6 +47,23 @@ def format_length(length: float, units: str) -> str:
     return f"{text} {units}"
 
 
+def is_judged(explained: float | None) -> bool:
+    """Return whether a fit has an explained fraction; a record has None where a match has NaN."""
+    return explained is not None and bool(np.isfinite(explained))
+
+
+def format_explained(explained: float | None) -> str:
+    """Return the fraction of the contrast that a fit explains, for a table."""
+    return f"{explained:.0%}" if is_judged(explained) else "too little contrast to judge"
+
+
+def describe_explained(explained: float | None) -> str:
+    """Return what a fit has explained, as the predicate of a sentence."""
+    if is_judged(explained):
+        return f"explained {explained:.0%} of the contrast above the noise"
+    return "could not be judged, as the scan has too little contrast above the noise"
+
+
 def html_table(caption: str, figures: list[tuple[str, str]]) -> str:
     """Names and values as a table for notebooks."""
     rows = "".join(

@@ -37,9 +37,11 @@ SIGMAS_OF_INTERVAL = 1.645  # on either side, for 90 %
 MIN_VISIBLE_FRACTION = 0.3  # a reflection that hides the usual vectors says little of all lines
 
 
-def network_density(network: DislocationNetwork) -> tuple[float, float]:
-    """Density and its 1-sigma in ``network.density_units``; NaN if the volume is not known."""
-    density, of_count, of_thickness = _density_with_errors(network)
+def network_density(
+    network: DislocationNetwork, is_chosen: np.ndarray | None = None
+) -> tuple[float, float]:
+    """Density of all or some lines (L,), and its 1-sigma; NaN if the volume is not known."""
+    density, of_count, of_thickness = _density_with_errors(network, is_chosen)
     return density, density * float(np.hypot(of_count, of_thickness))
 
 
@@ -70,8 +72,8 @@ def visible_fraction_of(network: DislocationNetwork) -> float | None:
     return visible if visible >= MIN_VISIBLE_FRACTION else None
 
 
-def _density_with_errors(network: DislocationNetwork) -> tuple[float, float, float]:
-    """Return the density, and its relative errors by the number of lines and by the thickness."""
+def searched_volume(network: DislocationNetwork) -> tuple[float, float]:
+    """Return the volume in which lines are counted, and its relative error; NaN if unknown."""
     image, scan = network.image_shape, network.scan_shape
     if image is not None:
         pixels = np.prod(image) if scan is None else inside_scan(network.to_scan, image, scan).sum()
@@ -82,7 +84,7 @@ def _density_with_errors(network: DislocationNetwork) -> tuple[float, float, flo
     if network.series is not None:
         volume *= network.series.shared_fraction
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
-        return np.nan, np.nan, np.nan
+        return np.nan, np.nan
     error = network.foil_thickness_error
     if error is None and (by_network := thickness_by_network(network)) is not None:
         error = by_network[1]
@@ -91,12 +93,24 @@ def _density_with_errors(network: DislocationNetwork) -> tuple[float, float, flo
     if error is None:
         order = np.argsort(network.points[:, 2])
         error = np.hypot(*network.sigma[order[[0, -1]]])
+    return float(volume), float(error / thickness)
+
+
+def _density_with_errors(
+    network: DislocationNetwork, is_chosen: np.ndarray | None = None
+) -> tuple[float, float, float]:
+    """Return the density, and its relative errors by the number of lines and by the thickness."""
+    volume, of_thickness = searched_volume(network)
+    if np.isnan(volume):
+        return np.nan, np.nan, np.nan
     whole = continued_lines(network.lines, network.pixel_size)
     counted = point_lengths(network.points, network.line_index) * counted_points(network)
+    if is_chosen is not None:
+        counted *= is_chosen[network.line_index]
     lengths = np.bincount(whole[network.line_index], counted)
     each = lengths / volume / METRES.get(network.units, 1.0) ** 2
     density = float(each.sum())
-    return density, float(np.linalg.norm(each) / (density or 1.0)), float(error / thickness)
+    return density, float(np.linalg.norm(each) / (density or 1.0)), of_thickness
 
 
 def counted_points(network: DislocationNetwork) -> np.ndarray:

@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.crystallography.lines import CrystalLines
     from hyperspy_stereo.lines.contrast_match import Match
     from hyperspy_stereo.lines.fit.refine import RefinedLines
+    from hyperspy_stereo.lines.loops import SmallLoops
     from hyperspy_stereo.lines.record.field_map import FieldMap
     from hyperspy_stereo.lines.series.record import Series
     from hyperspy_stereo.lines.source_images import SourceImages
@@ -470,6 +471,28 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Unit of :attr:`density`."""
         return "m^-2" if self.units in METRES else f"{self.units}^-2"
 
+    def small_loops(self, max_diameter: float | None = None) -> SmallLoops:
+        """Return the diameters and the number density of small loops, and the density without them.
+
+        :attr:`density` includes their length, which after irradiation may exceed that of all other
+        lines.
+
+        Parameters
+        ----------
+        max_diameter : float, optional
+            Diameter below which a closed line is a small loop, in :attr:`units`. By default 25 nm,
+            or 11 px if that is more.
+
+        Examples
+        --------
+        >>> square = [[0, 0, 0], [5, 0, 0], [5, 5, 0], [0, 5, 0], [0, 0, 0]]
+        >>> DislocationNetwork(square, [0] * 5, units="nm").small_loops().diameters.round(1)
+        array([6.4])
+        """
+        from hyperspy_stereo.lines.loops import measure_small_loops
+
+        return measure_small_loops(self, max_diameter)
+
     def in_crystal(self, foil: FoilOrientation, lateral: float | None = None) -> CrystalLines:
         """Directions, habit planes, Burgers vectors: `crystallography.lines.crystal_lines`."""
         from hyperspy_stereo.crystallography import crystal_lines
@@ -481,7 +504,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Columns: `line`, `length`, its middle `x`, `y`, `z`, `z_min` and `z_max`; `azimuth` (0 is
         right, 90 down), `inclination` and `direction_error` of a straight line through it; median
-        `sigma` and mean `confidence`; and the `diameter` of closed lines, if there are any. Lines
+        `sigma` and mean `confidence`; and `diameter` and `diameter_error` of any loops. Lines
         of a scan begin with `scan_x`, `scan_y` and `scan_azimuth`, as its images show them; `x`,
         `y` and `azimuth` are those in its rotated views. With a `foil`, or after
         ``calibrate_crystal`` or ``combine_reflections``, also `direction` [uvw], `plane` (hkl),

@@ -14,8 +14,15 @@ from hyperspy_stereo.lines.density import (
     thickness_by_network,
     visible_fraction_of,
 )
+from hyperspy_stereo.lines.loops import describe_loops
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
-from hyperspy_stereo.summaries import format_interval, format_length, format_with_error, html_table
+from hyperspy_stereo.summaries import (
+    format_explained,
+    format_interval,
+    format_length,
+    format_with_error,
+    html_table,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -55,10 +62,13 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     ]
     figures[1:1] = _loop_figures(network)
     if (match := network.match) is not None:
-        figures.insert(0, ("contrast explained", f"{100 * match.explained:.0f} %"))
+        figures.insert(
+            0, ("contrast explained", format_explained(match.explained).replace("%", " %"))
+        )
     if network.series is not None:
         figures[:0] = _series_figures(network)
     density, error = network.density, network.density_error
+    small_loops = describe_loops(network.small_loops())
     if np.isfinite(density):
         source = "ends of threading lines" if reliable_surfaces(network) else "extent of the points"
         if network.foil_thickness_error is not None and not has_fitted_thickness(network):
@@ -67,10 +77,13 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
             source = "as the U-Net sees the faces"
         figures += [
             ("density of found lines", format_with_error(density, error, network.density_units)),
+            *small_loops,
             *_density_of_all_lines(network),
             ("foil thickness", f"{network.foil_thickness:.4g} {units} ({source})"),
         ]
-    elif not shows_thickness(network):
+    else:
+        figures += small_loops
+    if not shows_thickness(network):
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
     stereo = network.provenance.get("Stereo", {})
     estimates = stereo.get("Reconstruction", {})
@@ -115,7 +128,10 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     ends = network.points[network.series.junctions > 0]
     nodes, n_arms = np.unique(ends, axis=0, return_counts=True)
     return [
-        ("reflections (contrast explained)", ", ".join(f"{g} ({part:.0%})" for g, part in scans)),
+        (
+            "reflections (contrast explained)",
+            ", ".join(f"{g} ({format_explained(part)})" for g, part in scans),
+        ),
         ("lines with a Burgers vector", f"{n_named}"),
         ("junctions", f"{len(nodes[n_arms > 2])}"),
     ]

@@ -14,6 +14,7 @@ from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.summaries import describe_explained
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
     CalibrationWarning,
@@ -224,9 +225,7 @@ class Editor(LastingPanel):
             doubts = [in_red(each.message) for each in caught if each.category in SHOWN_WARNINGS]
             state = f"{self.lines.n_lines} lines; {last}"
             if self.lines.match is not None:
-                state += (
-                    f"; the last fit explained {self.lines.match.explained:.0%} of the contrast"
-                )
+                state += f"; the last fit {describe_explained(self.lines.match.explained)}"
             self._status.value = "<br>".join([state, *dict.fromkeys(doubts)])
 
     def _history_buttons(self, width: int) -> list[widgets.Button]:

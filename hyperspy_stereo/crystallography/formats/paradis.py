@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import warnings
 from collections import defaultdict
-from itertools import pairwise
+from itertools import islice, pairwise
 from textwrap import wrap
 from typing import TYPE_CHECKING
 
@@ -24,7 +24,8 @@ from hyperspy_stereo.crystallography.formats.lattice import (
 )
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.geometry.polyline import periodic_parts
+from hyperspy_stereo.geometry.polyline import loop_diameter, periodic_parts
+from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.signs import describe_signs
 from hyperspy_stereo.warning_classes import RecordedWarning
 
@@ -71,7 +72,9 @@ def data_text(network: DislocationNetwork) -> str:
         paths.append(path.tolist())
         for one, other in pairwise(paths[-1]):
             _connect(arms, one, other, vector / magnitude)
-        if len(normals := frame.glide_normals(vector)):
+        # The errors of a small loop exceed its size: it would be flattened into one slip plane.
+        is_spot = loop_diameter(network.points[chain]) < MAX_DIAMETER_PX * network.pixel_size
+        if not is_spot and len(normals := frame.glide_normals(vector)):
             chosen = choose_planes(network.points[path], variance[path], normals)
             planes.update(zip(pairwise(paths[-1]), chosen, strict=True))
     segments = np.array(list(planes))
@@ -188,11 +191,16 @@ def read_data(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     if not found:
         raise ValueError("it has no nodalData, or was cut short")
     description, frame = read_description(head.splitlines())
+    if description and not text.endswith(("\n", "\r")):
+        raise ValueError("it was cut short, and ends within a line")
     rows = [row.partition("#")[0] for row in body.splitlines()[1:]]
     words = iter(" ".join(rows).replace(",", " ").split())
 
     def take(count: int) -> np.ndarray:
-        return np.array([next(words) for _ in range(count)], float)
+        values = list(islice(words, count))
+        if len(values) < count:
+            raise ValueError("it was cut short, or has fewer nodes than its nodeCount")
+        return np.array(values, float)
 
     count = int(head.partition("nodeCount")[2].replace("=", " ").split()[0])
     records = {}

@@ -14,8 +14,9 @@ from hyperspy_stereo.crystallography.structure.junctions import (
     junction_features,
     junction_probability,
 )
-from hyperspy_stereo.geometry.polyline import arc_length, runs, tangents
+from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter, runs, tangents
 from hyperspy_stereo.light_field.by_hand.junctions import attached_ends
+from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.provenance import is_from_light_field
 
@@ -82,6 +83,9 @@ def find_skeleton(
     settled = set(np.ravel(exact))
     contacts = [(end, other) for end, other in contacts if end not in settled]
     contacts += _crossings(points, sigma, lines, network.line_index)
+    # The ring of a loop that shows as a spot is not resolved, nor what touches it.
+    is_spot = np.array([loop_diameter(points[line]) < MAX_DIAMETER_PX for line in lines])
+    contacts = [pair for pair in contacts if not is_spot[network.line_index[list(pair)]].any()]
     segments, name_of = _split_at(exact + contacts, points, lines, arc)
 
     # Arms that share a point were put there on purpose, unless the tracing did it.
@@ -160,6 +164,10 @@ def _split_at(
     segments = []
     for line in lines:
         stops = line[is_stop[line]].tolist()
+        is_within_one_node = len({name_of[stop] for stop in stops}) == 1
+        if is_within_one_node and loop_diameter(points[line]) > 0:  # a loop, however small
+            segments.append(Segment(name_of[stops[0]], name_of[stops[0]], line))
+            continue
         for one, other in pairwise(stops):
             if name_of[one] != name_of[other] or arc[other] - arc[one] >= 2 * NODE_PX:
                 segments.append(Segment(name_of[one], name_of[other], np.arange(one, other + 1)))

@@ -9,8 +9,9 @@ import numpy as np
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
-from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.contrast_match import Match
+from hyperspy_stereo.lines.loops import measure_diameters
 from hyperspy_stereo.lines.record.labels import add_label_column
 
 if TYPE_CHECKING:
@@ -86,10 +87,11 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     from hyperspy_stereo.crystallography.structure.table_display import LineTable
 
     rows, geometry = [], network.view_geometry
+    diameters, diameter_errors = measure_diameters(network)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         row, points = describe_path(network, path, frame), network.points[path]
         x, y, z = row["direction"]
-        row["diameter"] = loop_diameter(points)
+        row.update(diameter=diameters[number], diameter_error=diameter_errors[number])
         middle = (points if np.isnan(row["diameter"]) else points[1:]).mean(axis=0)
         row.update(zip("xyz", middle, strict=True))
         row.update(
@@ -120,8 +122,10 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
         # What a person compares with an image comes first.
         columns = [f"scan_{name}" if name in ROTATED_COLUMNS else name for name in columns]
         columns += ROTATED_COLUMNS
-    if any(np.isfinite(row["diameter"]) for row in rows):
+    if np.isfinite(diameters).any():
         columns.append("diameter")
+    if np.isfinite(diameter_errors).any():
+        columns.append("diameter_error")
     table = LineTable(rows, columns=columns)
     add_label_column(table, network)
     table.attrs["units"] = network.units

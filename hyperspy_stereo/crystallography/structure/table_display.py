@@ -11,6 +11,7 @@ LEADING = (
     "label",
     "length",
     "diameter",
+    "diameter_error",
     "burgers",
     "g_dot_b",
     "support",
@@ -19,7 +20,10 @@ LEADING = (
     "z",
     "sigma",
 )
-LENGTHS = ("length", "diameter", "x", "y", "z", "scan_x", "scan_y", "z_min", "z_max", "sigma")
+LENGTHS = (
+    *("length", "diameter", "diameter_error"),
+    *("x", "y", "z", "scan_x", "scan_y", "z_min", "z_max", "sigma"),
+)
 ANGLES = ("azimuth", "scan_azimuth", "inclination", "direction_error", "plane_error", "character")
 WHOLE_TABLE = {"line", "length", "z_min", "z_max", "inclination", "direction_error", "confidence"}
 STYLE = "<style>table.stereo-lines td, table.stereo-lines th { white-space: nowrap; }</style>"

@@ -11,6 +11,7 @@ import numpy as np
 from matplotlib import rc_context
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
+from matplotlib.ticker import MaxNLocator
 
 from hyperspy_stereo.plotting.annotated.scans import plot_scans
 from hyperspy_stereo.plotting.overlay import (
@@ -22,15 +23,18 @@ from hyperspy_stereo.plotting.overlay import (
 from hyperspy_stereo.plotting.report.calibration_chart import draw_indexed_pattern, draw_overview
 from hyperspy_stereo.plotting.report.match import plot_match
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
+from hyperspy_stereo.summaries import describe_explained
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.contrast_match import Match
+    from hyperspy_stereo.lines.loops import SmallLoops
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 
 DPI = 150
 WIDTH_INCH = 7.0
 N_MATCH_ROWS = 4
+N_LOOP_BINS = 20  # at most
 OVERLAY_FONT_PT = 7.5
 
 
@@ -62,6 +66,17 @@ def figures_html(result: Any) -> str:
         )
         figures.append((_views(result), caption))
     figures.append((_histograms(result, is_network), "Distributions of size, depth and its error."))
+    if is_network and len(loops := result.small_loops()):
+        caption = (
+            f"Diameters of the small loops ({len(loops)}), and their mean (orange). Faint loops, "
+            "and those below about two pixels, are missed."
+        )
+        if np.isfinite(loops.mean_diameter[1]):
+            caption += (
+                " The band is the error of the mean; that of one diameter is "
+                f"{np.nanmean(loops.diameter_errors / loops.diameters):.0%}."
+            )
+        figures.append((_loop_histogram(loops), caption))
     return "\n".join(
         f'<figure><img alt="{escape(caption)}" src="{_data_address(figure)}">'
         f"<figcaption><b>Figure {number}.</b> {escape(caption)}</figcaption></figure>"
@@ -74,10 +89,7 @@ def match_html(match: Match | None) -> str:
     """Return the figure of a refined network's match, as HTML that contains it."""
     if match is None:
         return ""
-    caption = (
-        f"Dynamical contrast of the lines explains {match.explained:.0%} of what the scan shows "
-        "above its noise."
-    )
+    caption = f"The simulated images of the lines {describe_explained(match.explained)}."
     if len(match.angles) == 0:
         return f"<p>{escape(caption)}</p>"
     caption += " Each column is one incidence across the Kikuchi band."
@@ -160,6 +172,21 @@ def _histograms(result: Any, is_network: bool) -> Figure:
         ax.set(xlabel=f"{name} ({literal(result.units)})", ylabel=count)
         ax.yaxis.get_major_locator().set_params(integer=True)
         ax.spines[["top", "right"]].set_visible(False)
+    return figure
+
+
+def _loop_histogram(loops: SmallLoops) -> Figure:
+    figure = new_figure(WIDTH_INCH, 2.3, layout="constrained")
+    ax = figure.add_subplot()
+    edges = MaxNLocator(N_LOOP_BINS, steps=[1, 2, 5]).tick_values(0, 1.2 * loops.diameters.max())
+    ax.hist(loops.diameters, edges, color=OKABE_ITO["blue"], edgecolor="white")
+    mean, error = loops.mean_diameter
+    ax.axvline(mean, color=OKABE_ITO["orange"])
+    if np.isfinite(error):
+        ax.axvspan(mean - error, mean + error, color=OKABE_ITO["orange"], alpha=0.2, lw=0, zorder=0)
+    ax.set(xlabel=f"diameter ({literal(loops.units)})", ylabel="small loops")
+    ax.yaxis.set_major_locator(MaxNLocator(5, integer=True))
+    ax.spines[["top", "right"]].set_visible(False)
     return figure
 
 

@@ -12,6 +12,7 @@ from typing import Any
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
 from hyperspy_stereo.provenance import is_from_light_field
+from hyperspy_stereo.summaries import describe_explained, format_explained
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
@@ -263,7 +264,7 @@ def _before_last_fit(stereo: dict[str, Any], edits: list[str]) -> list[str]:
         sentences += _edits(edits[n_told : int(n_edits)])
         sentences.append(
             f"A {'further' if number else 'first'} fit of the lines' contrast to the scan "
-            f"explained {explained:.0%} of it."
+            f"{describe_explained(explained)}."
         )
         n_told = int(n_edits)
     return sentences + _edits(edits[n_told:])
@@ -275,7 +276,7 @@ def edits_and_fits(stereo: dict[str, Any]) -> list[str]:
     if steps and (last := stereo.get("Refinement")) is not None:
         fits = [*last.get("earlier_fits", []), (last.get("edits_before", 0), last["explained"])]
         for n_edits, explained in reversed(fits):
-            steps.insert(int(n_edits), f"refine: {explained:.0%} of the contrast explained")
+            steps.insert(int(n_edits), f"refine: {describe_explained(explained)}")
     return steps
 
 
@@ -287,7 +288,7 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
         f"Many-beam contrast of the lines in {fit['crystal']} (systematic row of g = {fit['g']}, "
         f"{fit['beam_energy']:g} keV, isotropic elasticity, column approximation [contrast])"
     )
-    explained = f"explained {fit['explained']:.0%} of the contrast above the noise"
+    explained = describe_explained(fit["explained"])
     if not fit["applied"]:
         return [f"{model} {explained}; the lines were therefore left as they were."]
     split = f", dissociated by {width:g} nm," if (width := fit["split_width_nm"]) else ""
@@ -312,10 +313,10 @@ def _series(stereo: dict[str, Any]) -> list[str]:
     if (series := stereo.get("Series")) is None:
         return []
     tilts = " and ".join(f"{tilt:.0f}°" for tilt in series["tilt"][1:])
-    explained = ", ".join(f"{part:.0%}" for part in series["explained"])
+    explained = ", ".join(map(format_explained, series["explained"]))
     return [
         f"The reflections were g = {', '.join(series['g'])}, with tilts of {tilts} from the first "
-        f"scan; the fits explained {explained} of their contrast.",
+        f"scan; of their contrast, the fits explained: {explained}.",
         "Scan rotation and flip were fitted to all scans together, and their orientations were "
         "given one indexing.",
         "The lines of the scans were registered, triangulated where several showed them, merged, "
@@ -347,6 +348,13 @@ def _density(network: Any) -> list[str]:
         sentences.append(
             f"For the density of all lines it was divided by {visible:.2f}, the fraction of the "
             f"Burgers vectors that {shown_by}, assuming equivalent vectors to be equally frequent."
+        )
+    if len(loops := network.small_loops()):
+        sentences.append(
+            f"Closed lines below {loops.max_diameter:.3g} {loops.units} in diameter were counted "
+            "as small loops, and the density is given with and without them. Their number per "
+            "volume omits those that were too faint or too small to be found. The error of their "
+            "diameters was measured on simulated scans."
         )
     return sentences
 
