@@ -13,11 +13,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import fields
 from pathlib import Path
+from typing import Any
 
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.outputs import check_folder, print_result, print_warning, write_result
-from hyperspy_stereo.command.series import HINTS, SHARED_OPTIONS, run_series, series_jobs
+from hyperspy_stereo.command.parsing import StrictParser
+from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
 from hyperspy_stereo.warning_classes import WarningLog
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
@@ -26,7 +28,8 @@ DEMO_HELP = """\
 Without files it takes a simulated scan and compares the lines with the true ones. With --scan, or
 with --left, --right and --angle, it does what "scan" or "pair" does, and adds pictures."""
 SERIES_HELP = """\
-It needs --crystal. The hints --g and --zone-axis are optional, and are given once for each scan."""
+It needs --crystal. --g, --zone-axis and --kikuchi are optional, and are given once for each scan.
+--alpha, --pixel, --shape, --rotation and --vacuum are given once for all, or once for each."""
 BATCH_HELP = """\
 The table has a row for each job, and may be saved by any spreadsheet. Its columns are the options
 of "pair" (left, right, angle, pixel, ...) or of "scan" (scan, alpha, defocus_sign, ...), and an
@@ -45,7 +48,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
         return train(arguments[1:])
     parser = _parser()
-    options = parser.parse_args(_with_negative_values_attached(arguments))
+    try:
+        options = parser.parse_args(_with_negative_values_attached(arguments))
+    except ValueError as repetition:
+        sys.stderr.write(f"{parser.prog}: {repetition}\n")
+        return BAD_INPUT
     log = WarningLog()
     try:
         with warnings.catch_warnings():
@@ -79,7 +86,10 @@ def _with_negative_values_attached(arguments: list[str]) -> list[str]:
 def _single(options: argparse.Namespace) -> int:
     given = {field.name: getattr(options, field.name, None) for field in fields(Job)}
     for name in ("left", "right", "scan"):
-        given[name] = given[name] or getattr(options, f"{name}_file", None)
+        file = getattr(options, f"{name}_file", None)
+        if file and given[name] not in (None, file):
+            raise ValueError(f"Both {file} and --{name} {given[name]} are given: give one of them.")
+        given[name] = given[name] or file
     texts = {name: text for name, text in given.items() if text}
     with _seldom_collecting_garbage():
         if options.command == "demo":
@@ -99,9 +109,9 @@ def _single(options: argparse.Namespace) -> int:
 def _series(options: argparse.Namespace) -> int:
     given = {name: value for name, value in vars(options).items() if value}
     texts = {name: given[name] for name in SHARED_OPTIONS if name in given}
-    hints = {name: given[name] for name in HINTS if name in given}
+    per_scan = {name: given[name] for name in PER_SCAN_OPTIONS if name in given}
     with _seldom_collecting_garbage():
-        run_series(series_jobs(options.scans, texts, hints), options.out)
+        run_series(series_jobs(options.scans, texts, per_scan), options.out)
     sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")
     return 0
 
@@ -126,7 +136,7 @@ def _batch(options: argparse.Namespace) -> int:
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="hyperspy-stereo", description=__doc__)
+    parser = StrictParser(prog="hyperspy-stereo", description=__doc__)
     parser.add_argument("--version", action="version", version=__version__)
     commands = parser.add_subparsers(dest="command", required=True)
     demo = commands.add_parser(
@@ -153,10 +163,10 @@ def _parser() -> argparse.ArgumentParser:
                 )
     series.add_argument("scans", nargs="+", metavar="SCAN", help="two or more 4D-STEM scans")
     for field in fields(Job):
-        if field.name in (*SHARED_OPTIONS, *HINTS):
-            action = "append" if field.name in HINTS else "store"
+        if field.name in (*SHARED_OPTIONS, *PER_SCAN_OPTIONS):
+            action: dict[str, Any] = {"action": "append"} if field.name in PER_SCAN_OPTIONS else {}
             option = f"--{field.name.replace('_', '-')}"
-            series.add_argument(option, action=action, help=field.metadata["help"])
+            series.add_argument(option, help=field.metadata["help"], **action)
     batch.add_argument("table", type=Path, help="the jobs, as a .csv file")
     batch.add_argument("--scheduler", help="address of a dask.distributed scheduler, or its file")
     batch.add_argument("--workers", type=int, help="number of processes to start on this computer")

@@ -277,15 +277,13 @@ def _set_step(scan: Diffraction4DStereo, step: float, file_name: str) -> None:
         axis.units = "nm"
 
 
-def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
+def enter_calibration(scan: Diffraction4DStereo, job: Job, needs_disc: bool = False) -> None:
+    """Give a scan the calibrations that a job knows; ``reconstruct`` measures the rest."""
     from hyperspy_stereo.signals.loading import load
 
-    # What the job knows is entered here; `reconstruct` calibrates the rest.
-    job.check_for_refining(scan)
-    foil = _foil(job)
-    matches_views = job.method == "ridge"  # in two views, in place of the light field
+    matches_views = job.method == "ridge"
     sets_rotation = matches_views or job.rotation is not None or job.flip is not None
-    if job.vacuum or sets_rotation or job.clean is not None:
+    if needs_disc or job.vacuum or sets_rotation or job.clean is not None:
         vacuum = load(job.vacuum) if job.vacuum else None
         scan.calibrate_disc(job.alpha, vacuum, show_progressbar=False, clean=job.clean)
     if job.kikuchi is not None:
@@ -298,7 +296,12 @@ def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
                 raise
             scan.metadata.Stereo.scan_flip = job.flip  # a foil without lines needs no rotation
 
-    if matches_views:
+
+def _reconstruct_scan(scan: Diffraction4DStereo, job: Job) -> Result:
+    job.check_for_refining(scan)
+    foil = _foil(job)
+    enter_calibration(scan, job)
+    if job.method == "ridge":  # in two views, in place of the light field
         pair = scan.virtual_stereo(show_progressbar=False)
         if pair._lazy:
             pair.compute(show_progressbar=False)

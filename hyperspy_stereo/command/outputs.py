@@ -98,7 +98,7 @@ class Result:
 
 def check_folder(out: Path, inputs: Collection[Path], names: Sequence[str] = JOB_FILES) -> None:
     """Refuse a folder in which a job's files cannot be written, or would replace other ones."""
-    for name in names:
+    for name in (*names, *_find_earlier_extras(out)):
         path = out / name
         if is_among(path, inputs):
             raise ValueError(f"{path} is an input, and a result has that name: give another --out.")
@@ -108,6 +108,23 @@ def check_folder(out: Path, inputs: Collection[Path], names: Sequence[str] = JOB
                 f"{path} is not recognised as {KINDS[name].contents}, and a result has that name: "
                 "give another --out, or move or delete that file."
             )
+
+
+def _find_earlier_extras(folder: Path) -> list[str]:
+    """Return the names of the files that only an earlier series or demo has written to a folder.
+
+    A user's own figure may have such a name, so a figure counts only beside the files that are
+    written with it.
+    """
+    names = [
+        name for name in ("report.html", *SERIES_FILES, *DEMO_FILES) if (folder / name).is_file()
+    ]
+    found = {name for name in names if KINDS[name].is_in(folder / name)}
+    extras = list(SERIES_FILES) if found.intersection(SERIES_TABLES) else []
+    if found >= {"report.html", "network.png", "detection.png"}:
+        extras += ["network.png", "detection.png", "comparison.png"]
+        extras += ["anaglyph.png", "views.hspy"] if "anaglyph.png" in found else []
+    return [name for name in extras if name in found]
 
 
 def _is_result(path: Path) -> bool:
@@ -128,7 +145,8 @@ def is_among(path: Path, files: Collection[Path]) -> bool:
 def write_result(result: Result, out: Path, interactive_page: bool = False) -> None:
     """Write the `JOB_FILES` that a result gives to the folder `out`, but for the receipt."""
     out.mkdir(parents=True, exist_ok=True)
-    for name in (RECEIPT, PAGE, OVERLAY, *SCAN_FILES):  # an earlier job's would pass for this one's
+    # An earlier job's files would pass for this one's.
+    for name in (RECEIPT, PAGE, OVERLAY, *SCAN_FILES, *_find_earlier_extras(out)):
         (out / name).unlink(missing_ok=True)
     for name in NETWORK_FILES:
         result.network.save(out / name)
@@ -204,6 +222,7 @@ def print_result(result: Result) -> None:
     """Print the warnings, the calibration or the registration, and what was found."""
     from hyperspy_stereo.lines.summary import summary_figures
     from hyperspy_stereo.plotting.report.calibration import calibration_rows
+    from hyperspy_stereo.summaries import describe_explained
 
     for message in result.warnings:
         print_warning(message)
@@ -224,9 +243,11 @@ def print_result(result: Result) -> None:
     for name, value in summary_figures(network):
         if name.startswith("density "):
             print_row("density", f"{name.removeprefix('density ')}: {value}")
+        elif name.startswith("small loops"):
+            print_row("loops", f"{name}: {value}")
     if network.match is not None:
         table = network.line_table()
-        print_row("match", f"{network.match.explained:.0%} of the contrast is explained")
+        print_row("match", f"the lines {describe_explained(network.match.explained)}")
         print_row("vectors", f"signed g·b of {table.g_dot_b.notna().sum()} lines")
     if network.series is not None:
         table = network.line_table()

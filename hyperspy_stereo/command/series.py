@@ -4,43 +4,46 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Mapping, Sequence
+from itertools import cycle
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hyperspy_stereo.command import outputs
-from hyperspy_stereo.command.job import Job, load_scan
+from hyperspy_stereo.command.job import Job, enter_calibration, load_scan
 from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 SHARED_OPTIONS = (
-    *("crystal", "alpha", "defocus_sign", "shape", "beam_energy", "pixel", "thickness"),
+    *("crystal", "defocus_sign", "flip", "clean", "beam_energy", "thickness"),
     *("weights", "device"),
 )
-HINTS = ("g", "zone_axis")  # given once for each scan
+HINTS = ("g", "zone_axis", "kikuchi")  # of a reflection, so that one value cannot hold for all
+PER_SCAN_OPTIONS = (*HINTS, "alpha", "pixel", "shape", "rotation", "vacuum")
 
 
 def series_jobs(
-    files: Sequence[str], texts: Mapping[str, str], hints: Mapping[str, Sequence[str]]
+    files: Sequence[str], texts: Mapping[str, str], per_scan: Mapping[str, Sequence[str]]
 ) -> list[Job]:
-    """Return a job for each file, with the shared settings and its own hints."""
+    """Return a job for each file, with the shared settings and its own."""
     if len(files) < 2 or "crystal" not in texts:
         raise ValueError(
             "A series needs two or more scans and their crystal, such as: series a.mib b.mib c.mib "
             "--crystal Ni."
         )
-    for name, values in hints.items():
-        if len(values) != len(files):
+    settings = [{**texts, "scan": file} for file in files]
+    for name, values in per_scan.items():
+        holds_for_all = len(values) == 1 and name not in HINTS
+        if len(values) != len(files) and not holds_for_all:
             option = f"--{name.replace('_', '-')}"
             raise ValueError(
                 f"There are {len(files)} scans and {len(values)} times {option}: give it once for "
-                "each scan, in their order, or not at all."
+                f"each scan, in their order, or {'not at all' if name in HINTS else 'just once'}."
             )
-    return [
-        Job.of_texts({**texts, "scan": file, **{name: hints[name][n] for name in hints}}, Path())
-        for n, file in enumerate(files)
-    ]
+        for of_scan, value in zip(settings, cycle(values)):
+            of_scan[name] = value
+    return [Job.of_texts(of_scan, Path()) for of_scan in settings]
 
 
 def run_series(jobs: Sequence[Job], out: Path) -> None:
@@ -72,11 +75,20 @@ def _reconstruct(jobs: Sequence[Job]) -> DislocationNetwork:
         scans.append(load_scan(each.scan, each))
         each.check_for_refining(scans[-1])
     of_loading = list(log.messages)
+    has_one_angle = len({each.alpha for each in jobs}) == 1
+    for scan, each in zip(scans, jobs, strict=True):
+        try:
+            enter_calibration(scan, each, needs_disc=not has_one_angle)
+        except ValueError as refusal:
+            # A scan that shows no disc fails again in the series, which names it and leaves it out.
+            is_plain_disc = has_one_angle and each.vacuum is None and each.clean is None
+            if scan.metadata.has_item("Stereo.Disc") or not is_plain_disc:
+                raise ValueError(f"{each.scan}: {refusal}") from None
     assert job.crystal is not None
     network = reconstruct_series(
         scans,
         job.crystal,
-        job.alpha,
+        job.alpha if has_one_angle else None,
         job.defocus_sign,
         g=[each.g for each in jobs],
         zone_axis=[each.zone_axis for each in jobs],

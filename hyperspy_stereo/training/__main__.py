@@ -10,15 +10,17 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from hyperspy_stereo.command.parsing import StrictParser
+
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one subcommand; see ``--help``."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s", datefmt="%H:%M:%S")
     parser = _parser()
-    options, rest = parser.parse_known_args(arguments)
-    given = vars(options)
-    command, function = given.pop("command"), given.pop("function")
     try:
+        options, rest = parser.parse_known_args(arguments)
+        given = vars(options)
+        command, function = given.pop("command"), given.pop("function")
         if command == "evaluate":  # reads its own options, so that only it knows them
             evaluate(rest)
             return 0
@@ -49,7 +51,7 @@ def evaluate(arguments: Sequence[str]) -> None:
 
 def _parser() -> argparse.ArgumentParser:
     """Describe the command line; each option is named after the argument that it sets."""
-    parser = argparse.ArgumentParser(
+    parser = StrictParser(
         prog="python -m hyperspy_stereo.training",
         description="Draw scenes, train the networks on them, evaluate and export them.",
     )

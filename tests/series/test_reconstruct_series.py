@@ -1,6 +1,8 @@
 """One simulated area under three reflections, with a mirrored camera, from the scans to a paper."""
 
+import json
 import warnings
+from copy import copy, deepcopy
 from dataclasses import replace
 from functools import cache
 
@@ -17,10 +19,13 @@ from hyperspy_stereo import DislocationNetwork, ImageQualityWarning, load, recon
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.neural.weights import read_info
 from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.planning import plan_reflections
 from hyperspy_stereo.signals.series import joining
 from hyperspy_stereo.warning_classes import warnings_of
+from hyperspy_stereo.widgets import edit_file
 
 pytestmark = [
     pytest.mark.slow,
@@ -155,11 +160,30 @@ def test_another_area_is_refused_by_name_even_if_it_is_the_first():
         joining.place_members([foreign, *others])
 
 
-def test_another_grain_is_refused_by_name():
+def test_another_grain_is_refused_by_name_and_no_scan_is_changed():
     first, second, _ = scans()
     second.data = np.rot90(second.data, axes=(2, 3))[::-1].swapaxes(0, 1)
+    first.calibrate_disc(30)
+
+    def state():
+        return [(s.metadata.as_dictionary(), repr(s.axes_manager)) for s in (first, second)]
+
+    before = deepcopy(state())
     with pytest.raises(ValueError, match=r"scans\[1\] is of another grain than scans\[0\]"):
         reconstruct_series([first, second], "Ni", recorded()[1][0]["alpha_mrad"], 1)
+    np.testing.assert_equal(state(), before)
+
+
+def test_a_rotated_scan_is_joined_and_shows_the_mirrored_camera():
+    (first, second, _), truths = recorded()
+    given = [as_signal(first, truths[0]), as_signal(np.rot90(second, -1).copy(), truths[1])]
+    with pytest.warns(UserWarning, match=r"scans\[1\] has a scan rotation of .* which it keeps"):
+        network = reconstruct_series(given, "Ni", truths[0]["alpha_mrad"], 1)
+    assert series_scores(network, truths[:2])["right"] > 0.9
+    for scan, offset in zip(given, (0, 90), strict=True):
+        stereo = scan.metadata.Stereo
+        assert (stereo.scan_flip, stereo.scan_flip_source) == (True, "measured")
+        assert abs(wrapped(stereo.scan_rotation - truths[0]["rotation_deg"] - offset)) < 8
 
 
 def test_the_command_leaves_out_a_scan_that_cannot_be_used(tmp_path, capsys):
@@ -171,10 +195,12 @@ def test_the_command_leaves_out_a_scan_that_cannot_be_used(tmp_path, capsys):
     options = ["--crystal", "Ni", "--alpha", str(truth["alpha_mrad"]), "--defocus-sign", "1"]
     assert main(["series", *files, *options, "--g", "200", "--out", str(tmp_path)]) == 2
     assert "once for each scan" in capsys.readouterr().err
+    options += ["--flip", "yes", "--rotation", str(truth["rotation_deg"])]
     assert main(["series", *files, *options, "--out", str(tmp_path / "out")]) == 0
     assert "scans[1] (b.hspy) is left out" in capsys.readouterr().err
     network = load(tmp_path / "out" / "network.npz")
     assert network.provenance["Stereo"]["sources"] == ["a.hspy", "c.hspy"]
+    assert network.metadata.Stereo.Series.scan_rotation == [truth["rotation_deg"]] * 2
     assert len(pd.read_csv(tmp_path / "out" / "contrast.csv")) == network.n_lines
     assert (tmp_path / "out" / "scans.png").stat().st_size > 10_000
 
@@ -247,3 +273,65 @@ def test_its_lines_are_corrected_on_another_scan(is_loaded_anew):
     assert edited.density == pytest.approx(network.density, rel=0.03)
     with pytest.raises(ValueError, match="fitted to all scans"):
         editor.refine()
+
+
+def middle_of_line(editor, line):
+    points = traces_of(editor._seen)[line].points
+    return points[len(points) // 2]
+
+
+def assert_same_series(found, expected):
+    pd.testing.assert_frame_equal(found.contrast_table(), expected.contrast_table())
+    pd.testing.assert_frame_equal(found.junction_table(), expected.junction_table())
+    assert found.density == pytest.approx(expected.density)
+    assert len(found.series.images) == 3 and found.field_map is not None
+
+
+def test_one_file_of_format_4_takes_corrections_on_several_scans(tmp_path):
+    network, (first, _, third), _ = reconstructed()
+    path = tmp_path / "edits.json"
+    editor = third.inspect(network, path)
+    editor = first.inspect(editor.delete(middle_of_line(editor, 0)).lines, path)
+    corrected = editor.cut(middle_of_line(editor, editor.lines.line_lengths.argmax())).lines
+    assert [edit["scan"] for edit in json.loads(path.read_text())["edits"]] == [2, 0]
+    again = third.inspect(network, path)
+    assert_same_series(again.lines, corrected)
+    with pytest.raises(ValueError, match="made on another scan"):
+        again.undo()
+
+
+def test_corrections_of_format_3_regain_their_series(tmp_path):
+    network, (first, *_), _ = reconstructed()
+    path = tmp_path / "edits.json"
+    editor = first.inspect(network, path)
+    corrected = editor.delete(middle_of_line(editor, 1)).lines
+    content = json.loads(path.read_text()) | {"version": 3}
+    del content["edits"][0]["scan"]
+    for name, lines in (("start", copy(network)), ("corrected", copy(corrected))):
+        lines.series = lines.field_map = None
+        content[name] = edit_file._text_of(lines)
+    path.write_text(json.dumps(content))
+    assert_same_series(first.inspect(corrected, path).lines, corrected)
+
+
+def test_a_later_scan_is_inspected_with_the_weights_of_the_series():
+    network, given, _ = reconstructed()
+    network = copy(network)
+    weights = network.metadata.Stereo.Detection.weights
+    weights.name = "light-field-3"
+    weights.sha256 = read_info(weights.name, "light_field")["sha256"]
+    own_lines = given[2].inspect(network)._other_scan.own_lines
+    assert own_lines.metadata.Stereo.Detection.weights.name == "light-field-3"
+
+
+def test_a_fit_with_too_little_contrast_is_named_so(tmp_path, reports_without_figures):
+    network, _, members = reconstructed()
+    series, single = copy(network), copy(members[0].lines)
+    series.metadata.Stereo.Series.explained = [0.5, np.nan, 0.5]
+    single.metadata.Stereo.Refinement.explained = np.nan
+    single.match = replace(single.match, explained=np.nan)
+    for lines in (series, single):
+        lines = load(lines.keep(lines.line_index > 0).save(tmp_path / "lines.vtp"))
+        assert "too little contrast to judge" in repr(lines)
+        assert "too little contrast" in methods_of(lines, "Dislocations")[0]
+        assert "nan%" not in lines.report(tmp_path / "report.html").read_text("utf-8")
