@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
+
+from hyperspy.misc.utils import DictionaryTreeBrowser
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -13,11 +15,10 @@ AXIS_ATTRIBUTES = ("name", "scale", "offset", "units")
 
 
 class Snapshot:
-    """The metadata and the axes of a signal at one moment; its data are not copied."""
+    """The metadata and the axes of a signal at one moment; no value is copied."""
 
     def __init__(self, signal: Signal2D) -> None:
-        self._signal = signal
-        self._metadata = signal.metadata.as_dictionary()
+        self._nodes = list(_walk(signal.metadata))
         manager = signal.axes_manager
         self._axes = [
             (axis, {name: getattr(axis, name) for name in AXIS_ATTRIBUTES})
@@ -27,12 +28,23 @@ class Snapshot:
 
     def restore(self) -> None:
         """Put the signal back to that moment, in place."""
-        metadata = self._signal.metadata
-        for branch in list(metadata.keys()):
-            delattr(metadata, branch)
-        metadata.add_dictionary(self._metadata)
+        for node, entries in self._nodes:
+            for name in set(node.keys()) - set(entries):
+                delattr(node, name)
+            for name, value in entries.items():
+                if node.get_item(name) is not value:
+                    node[name] = value
         for axis, attributes in self._axes:
             axis.trait_set(**attributes)
+
+
+def _walk(node: DictionaryTreeBrowser) -> Iterator[tuple[DictionaryTreeBrowser, dict[str, Any]]]:
+    """Yield each node with its entries; ``as_dictionary`` would turn markers into plain values."""
+    entries = {name: node[name] for name in list(node.keys())}
+    yield node, entries
+    for value in entries.values():
+        if isinstance(value, DictionaryTreeBrowser):
+            yield from _walk(value)
 
 
 @contextmanager
