@@ -70,6 +70,7 @@ MOVED = {
     "lines.ridge_detector": "image.ridge_detector",
     "lines.ridge_detector.despike": "image.bad_pixels.despike",
     "lines.shared_lines": "lines.matching.shared_lines",
+    "lines.source_images": "lines.record.source_images",
     "lines.structure": "crystallography.structure",
     "lines.structure.boundary_fit": "crystallography.structure.boundary_fit",
     "lines.structure.graph": "crystallography.structure.graph",

@@ -45,8 +45,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines
     from hyperspy_stereo.lines.loops import SmallLoops
     from hyperspy_stereo.lines.record.field_map import FieldMap
+    from hyperspy_stereo.lines.record.source_images import SourceImages
     from hyperspy_stereo.lines.series.record import Series
-    from hyperspy_stereo.lines.source_images import SourceImages
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
     from hyperspy_stereo.signals.view_stack import ViewStack

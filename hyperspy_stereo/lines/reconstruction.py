@@ -17,7 +17,7 @@ from hyperspy_stereo.lines.matching.confidence import chance_warnings, with_exis
 from hyperspy_stereo.lines.matching.joining import with_doubtful_stretches, with_whole_lines
 from hyperspy_stereo.lines.matching.match import match_views
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.source_images import SourceImages
+from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.registration.foreshortening import foreshortening, stretched
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,

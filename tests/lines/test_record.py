@@ -21,9 +21,9 @@ from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.record.parts import PARTS, Basis
+from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.poses import moved_points
 from hyperspy_stereo.lines.series.record import Series
-from hyperspy_stereo.lines.source_images import SourceImages
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 from hyperspy_stereo.signals.steps.calibrating import MAY_BE_MIRRORED

@@ -12,7 +12,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
-from hyperspy_stereo.lines.source_images import SourceImages
+from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.plotting import style
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_rimmed_lines
 from hyperspy_stereo.plotting.annotated.labels import place_labels
@@ -35,7 +35,7 @@ def network(n_lines):
     }
     lines = DislocationNetwork(points, np.repeat(np.arange(n_lines), 40), **frame)
     nothing, image = np.zeros((2, 1, 1)), rng.random((SIDE, SIDE))
-    lines.source_images = SourceImages(nothing, nothing, nothing, np.zeros((2, 2)), image)
+    lines.record.source_images = SourceImages(nothing, nothing, nothing, np.zeros((2, 2)), image)
     lines.crystal_frame = CrystalFrame.of_foil(FoilOrientation("Ni", (0, 1, 1), (1, -1, 1)))
     lines.burgers = np.tile([0.5, -0.5, 0], (len(points), 1))
     lines.note(Refinement={"g": "(1-11)", "azimuth": 30.0})

@@ -19,7 +19,7 @@ from hyperspy_stereo.crystallography.structure.boundary_fit import (
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.image.boundary_bands import BoundaryBand
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.source_images import LEVELS, SourceImages
+from hyperspy_stereo.lines.record.source_images import LEVELS, SourceImages
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 COLUMNS = (

@@ -16,8 +16,8 @@ from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from
 from hyperspy_stereo.lines.matches import MatchedLines, ViewPoints
 from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.fit_state import fit_from_state, fit_state
+from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.record import Series
-from hyperspy_stereo.lines.source_images import SourceImages
 from hyperspy_stereo.provenance import record_from_text
 from hyperspy_stereo.scan.cleaning.overview import ScanOverview
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern

@@ -19,8 +19,8 @@ from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.record import encodings, point_values
 from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.point_values import PointChange
+from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.record import Series
-from hyperspy_stereo.lines.source_images import SourceImages
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.fit.refine import RefinedLines

@@ -15,7 +15,7 @@ from hyperspy_stereo.crystallography.likelihood import (
     Sighting,
 )
 from hyperspy_stereo.geometry.affine import apply_affine
-from hyperspy_stereo.lines.source_images import LEVELS
+from hyperspy_stereo.lines.record.source_images import LEVELS
 from hyperspy_stereo.lines.summary import agreement_of_halves
 from hyperspy_stereo.series.placing import Reflection
 from hyperspy_stereo.series.registration import SAME_LINE, smooth_tangents

@@ -23,9 +23,9 @@ from hyperspy_stereo.light_field.cores import (
     CoreVolume,
     is_usable,
 )
-from hyperspy_stereo.lines import source_images
+from hyperspy_stereo.lines.record import source_images
 from hyperspy_stereo.lines.record.field_map import FieldMap
-from hyperspy_stereo.lines.source_images import SourceImages, half_disc_views
+from hyperspy_stereo.lines.record.source_images import SourceImages, half_disc_views
 from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.signals import checks

@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.views import slopes
 from hyperspy_stereo.image.limits import check_size
-from hyperspy_stereo.lines.source_images import in_scan_frame, refocused_image
+from hyperspy_stereo.lines.record.source_images import in_scan_frame, refocused_image
 from hyperspy_stereo.particles.cloud import ParticleCloud
 from hyperspy_stereo.particles.detection.refocused import SpatialDetections
 from hyperspy_stereo.particles.profile import Detections
