@@ -1,24 +1,21 @@
-"""Refines lines against a scan: reads its views along the band, hands them down, and warns."""
+"""Refines lines against a scan: hands both down to the fit, records its result, and warns."""
 
 from __future__ import annotations
 
 import warnings
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import numpy as np
-from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
-from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.light_field.by_hand.junctions import close_junctions
-from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.orientation_frames import in_scan
@@ -31,17 +28,13 @@ from hyperspy_stereo.refinement.result import (
     Refinement,
     refine_lines,
 )
-from hyperspy_stereo.refinement.views import (
-    BandViews,
-    band_masks,
-    merge_views,
-    row_pitch_px,
-    scan_positions,
+from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.steps import projecting
+from hyperspy_stereo.signals.steps.band_views import (
+    align_with_band,
+    find_band_of_g,
+    read_band_views,
 )
-from hyperspy_stereo.scan.detectors import incidence_of
-from hyperspy_stereo.scan.rectified import rectify_many
-from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.steps import calibrating, projecting
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
@@ -50,28 +43,14 @@ if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
     from hyperspy_stereo.progress import Stages
-    from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
     from hyperspy_stereo.signals.steps.reading import ScanReading
 
 STAGES = ("Checking the orientation", "Reading the light field", "Fitting the contrast")
 STEP_LIMITS_NM = (0.5, 10.0)
 MIN_SCAN_PX = 16
-MIN_ROWS = 3
-DETECTOR_VARIANCE_PX = 0.25  # of the width of a pixel, and of its point spread
-AZIMUTH_SIGMA_DEG = 2.0  # of the direction of g as it is given
-MAX_AZIMUTH_ERROR_DEG, MAX_USABLE_ERROR_DEG = 12.0, 60.0
 # Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
 ANGULAR_SCALE_LIMITS = (0.84, 1.1)
 REFUTED_LINES = "The scan refutes line"  # begins a warning
-
-
-class _Band(NamedTuple):
-    """The Kikuchi band of g on the detector, and how the detector lies against the scan."""
-
-    line: calibrating.Line
-    direction: str | float  # as `virtual_stereo` takes it
-    rotation: float
-    flip: bool
 
 
 def refined_network(
@@ -90,7 +69,7 @@ def refined_network(
     nm_per_px = _nm_per_px(lines, step)
     points = lines.points_in_scan * nm_per_px
     nm_per_unit = nm_per_px * affine_scale(lines.to_scan) / lines.pixel_size
-    band = _band_of_g(scan, foil)
+    band = find_band_of_g(scan, foil)
     cores = reading.cores(step, band.direction, band.rotation)
     # Lines of two views, or of an earlier calibration, may count their depths from another plane.
     nearby = cores.depth_of_nearby_lines(points[:, :2])
@@ -106,7 +85,7 @@ def refined_network(
         start = [replace(line, sigma=cores.sigma_along(line.points)) for line in start]
 
     views = read_band_views(scan, foil, band, cores, step, defocus)
-    foil = _along_band(foil, views, scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0)
+    foil = align_with_band(foil, views, scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0)
     row = Row.of_foil(foil, energy)
     inputs = views.contrast, views.step, energy, foil.crystal.direct, foil.matrix, foil.g
     is_whole = lines.match is not None and lines.match.measured.size > 0
@@ -166,71 +145,6 @@ def _earlier_fits(last_fit: dict | None) -> list[list[float]]:
         return []
     last = [last_fit.get("edits_before", 0), last_fit["explained"]]
     return [*last_fit.get("earlier_fits", []), last]
-
-
-def _band_of_g(scan: Signal2D, foil: FoilOrientation) -> _Band:
-    calibrated = calibrating.line_of_detectors(scan, "auto", False)
-    rotation, flip = _scan_rotation(scan, foil, calibrated[0])
-    azimuth = (-1 if flip else 1) * (foil.azimuth - rotation) - 90
-    line = _line_of_g(scan, scan_state.disc_frames(scan), calibrated, azimuth)
-    return _Band(line, "auto" if line is calibrated else line[0], rotation, flip)
-
-
-def read_band_views(
-    scan: Signal2D,
-    foil: FoilOrientation,
-    of_g: _Band,
-    cores: ScanCores,
-    step: float,
-    defocus: float,
-) -> BandViews:
-    """Return the rows along the band, in focus on the `cores`; lengths are in nm."""
-    line, _, rotation, flip = of_g
-    frames, energy = calibrating.frames_along(scan, line), scan_state.beam_energy(scan)
-    band = calibrating.band_of_line(scan, frames, line)
-    centre = float(np.mean(band.get("edges", band["w0"])))
-    mrad_per_px = scan_state.read(scan).mrad_per_px * frames.reader.binning
-    band_width = 1e3 * Row.of_foil(foil, energy).band_width
-    usable = np.ones(frames.reader.shape, bool) if frames.dead is None else ~frames.dead
-    masks = band_masks(frames.disc, usable, line[0], centre, band_width, mrad_per_px)
-    if masks.shape[1] < MIN_ROWS:
-        raise ValueError(
-            f"The disc has room for only {masks.shape[1]} rows of views along the Kikuchi band, "
-            f"and {MIN_ROWS} are needed. Tilt the band into the middle of the disc, or record "
-            "with a longer camera length."
-        )
-
-    is_used = masks.any(axis=(2, 3))
-    with checks.progress(False):
-        sums = np.asarray(frames.views(masks[is_used]))
-    counts = np.zeros((*is_used.shape, *sums.shape[1:]), np.float32)
-    sums = projecting.cleaned_views(sums, scan_state.cleaning(scan))
-    displacement = projecting.displacement_by_following(scan, frames, rotation, flip)
-    counts[is_used] = sums if displacement is None else rectify_many(sums, 0.0, displacement)
-
-    on_detector = incidence_of(masks[is_used], frames.disc, None, mrad_per_px)
-    incidence = np.zeros((*is_used.shape, 2))
-    incidence[is_used] = 1e-3 * rotate_incidence(on_detector, rotation, flip=flip)
-    across = np.array([[-np.sin(np.radians(line[0])), np.cos(np.radians(line[0]))]])
-    normal = rotate_incidence(across, rotation, flip=flip)[0]
-    sense = np.copysign(1.0, normal @ foil.g_vector()[:2])
-    rad_per_px = 1e-3 * mrad_per_px
-    resolution = rad_per_px * np.sqrt(row_pitch_px(mrad_per_px) ** 2 / 6 + DETECTOR_VARIANCE_PX)
-    shape = counts.shape[2], counts.shape[3]
-    positions, aperture = scan_positions(shape, step), rad_per_px * frames.disc.radius
-    return merge_views(
-        counts,
-        incidence,
-        depths=cores.depth_of_nearby_lines(positions).reshape(shape),
-        normal=sense * normal,
-        band_centre=sense * centre * rad_per_px,
-        resolution=resolution,
-        step=step,
-        defocus=defocus,
-        aperture=aperture,
-        spherical=cores.cores.spherical * cores.voxel_size / aperture**3,
-        is_slab=cores.is_slab(positions).reshape(shape),
-    )
 
 
 def _orientation(
@@ -293,40 +207,6 @@ def step_nm(scan: Signal2D) -> float:
     return float(step)
 
 
-def _scan_rotation(
-    scan: Signal2D, foil: FoilOrientation, band_azimuth: float
-) -> tuple[float, bool]:
-    """Return the calibrated rotation; without one, that which lays g across the band."""
-    if scan.metadata.has_item("Stereo.scan_rotation"):
-        return projecting.scan_rotation(scan, None)
-    warnings.warn(
-        "The scan rotation is not calibrated, and is taken from the azimuth of g, up to 180°. "
-        "Call s.reconstruct() or s.calibrate_rotation() first.",
-        CalibrationWarning,
-        stacklevel=5,
-    )
-    sense = -1 if scan.metadata.get_item("Stereo.scan_flip") else 1
-    return projecting.scan_rotation(scan, foil.azimuth - sense * (band_azimuth + 90))
-
-
-def _line_of_g(
-    scan: Signal2D, frames: DiscFrames, calibrated: calibrating.Line, azimuth: float
-) -> calibrating.Line:
-    """Return the calibrated line, unless it crosses a band at the `azimuth` that g asks for."""
-    is_crossing = abs((azimuth - calibrated[0] + 90) % 180 - 90) > MAX_USABLE_ERROR_DEG
-    of_g = azimuth % 180, 0.0
-    if not is_crossing or "edges" not in calibrating.band_of_line(scan, frames, of_g):
-        return calibrated
-    warnings.warn(
-        f"The calibrated Kikuchi band runs at {calibrated[0]:.0f}° on the detector, and that of g "
-        f"at {of_g[0]:.0f}°, which is used. Check the azimuth of g, or call "
-        f"calibrate_kikuchi({of_g[0]:.0f}) and reconstruct again.",
-        CalibrationWarning,
-        stacklevel=5,
-    )
-    return of_g
-
-
 def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
     """Warn if the Kikuchi band is not as wide as g makes it."""
     model = result.state.model
@@ -341,32 +221,6 @@ def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:
             CalibrationWarning,
             stacklevel=4,
         )
-
-
-def _along_band(foil: FoilOrientation, views: BandViews, rotation_sigma: float) -> FoilOrientation:
-    """Return the orientation with the azimuth and the tilt of g that the Kikuchi band measures."""
-    g = foil.g_vector()
-    across = views.normal[1] * g[0] - views.normal[0] * g[1]
-    error = float(np.degrees(np.arctan2(across, views.normal @ g[:2])))
-    fact = (
-        f"The azimuth of g is given as {foil.azimuth:.0f}°, and the Kikuchi band has it at "
-        f"{foil.azimuth + error:.0f}° or {(foil.azimuth + error + 180) % 360:.0f}°."
-    )
-    if abs(error) > MAX_USABLE_ERROR_DEG:
-        raise ValueError(
-            f"{fact} Give the direction of g in the scan, from x (right) towards y (down): it "
-            "decides the sign of every Burgers vector."
-        )
-    trust = AZIMUTH_SIGMA_DEG**2 / (AZIMUTH_SIGMA_DEG**2 + rotation_sigma**2)
-    if abs(error) > MAX_AZIMUTH_ERROR_DEG:
-        message = f"{fact} The first of these is used; check it, and the scan rotation."
-        warnings.warn(message, CalibrationWarning, stacklevel=4)
-        trust = 1.0
-    foil = rotated_foil(foil, Rotation.from_euler("z", trust * error, degrees=True).as_matrix())
-    # The middle of the band lies in the lattice planes.
-    g = foil.g_vector() / np.linalg.norm(g)
-    excess = g[2] + float(views.slope @ views.normal)
-    return rotated_foil(foil, Rotation.from_rotvec(excess * np.cross([0, 0, 1], g)).as_matrix())
 
 
 def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) -> None:
