@@ -19,6 +19,7 @@ SUBJECTS = {
         "light-field",
         "mixed-field",
         "orientation",
+        "bent-fields",
         "refinement",
         "series",
         "calibrate",

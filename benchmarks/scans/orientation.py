@@ -6,8 +6,7 @@
 An orientation is right within 3 degrees of the truth or of a symmetric equivalent, on the detector.
 A warning counts as unsure, and an error as refused. The hints are g with the wrong sign, and the
 nearest zone axis of low indices. `error` is the median of the right ones in degrees, `angle` the
-largest error of their convergence angle, and `seconds` the longest call. The scan itself is made
-unreadable before the call.
+largest error of their convergence angle, and `seconds` the longest call.
 
 Recorded scans are those of another program, in the format of the proving ground.
 """
@@ -19,7 +18,6 @@ import time
 import warnings
 from pathlib import Path
 
-import dask.array as da
 import numpy as np
 import pandas as pd
 from scipy.spatial.transform import Rotation
@@ -34,17 +32,6 @@ from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MAX_ERROR_DEG = 3.0
 VERDICTS = ("right", "unsure", "refused", "wrong")
-
-
-def without_data(scan: Diffraction4DStereo) -> Diffraction4DStereo:
-    """Return a lazy copy of a calibrated scan, which fails if it is read."""
-
-    def refuse(block: np.ndarray) -> np.ndarray:
-        raise AssertionError("The scan was read.")
-
-    lazy = scan.as_lazy()
-    lazy.data = da.map_blocks(refuse, lazy.data, meta=lazy.data._meta)
-    return lazy
 
 
 def judged(scan: Diffraction4DStereo, truth: dict, is_hinted: bool) -> dict:
@@ -76,7 +63,7 @@ def accuracy(paths: list[Path]) -> None:
     rows = []
     for path in paths:
         scan, truth = load_scan(path)
-        scan = without_data(scan.calibrate_disc(truth["alpha_mrad"]))
+        scan.calibrate_disc(truth["alpha_mrad"])
         if not rows:
             judged(scan, truth, True)  # compiles
         alone, hinted = (judged(scan, truth, is_hinted) for is_hinted in (False, True))

@@ -333,9 +333,12 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """Find the orientation of the crystal from the Bragg lines in the mean pattern.
 
         Lines then have directions and planes in Miller indices, and :meth:`refine` needs no
-        orientation. The fit also checks the convergence angle. It uses the pattern that
+        orientation. The fit also checks the convergence angle. It uses the patterns that
         :meth:`calibrate_disc` has kept, and the beam energy in keV from
         ``metadata.Acquisition_instrument.TEM.beam_energy``.
+
+        In a bent foil the Bragg lines are followed over the scan, and the result is the mean
+        orientation. If the edges of the Kikuchi band were mistaken, the crystal corrects them.
 
         Parameters
         ----------
@@ -626,7 +629,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             Lines of this scan, as :meth:`reconstruct` returns them.
         foil : FoilOrientation, optional
             By default that of :meth:`calibrate_crystal`. One that is given is checked against the
-            mean pattern, and replaced with a warning if that contradicts it.
+            mean pattern, and replaced with a warning if that surely contradicts it.
         show_progressbar : bool, optional
 
         Returns

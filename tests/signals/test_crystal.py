@@ -3,18 +3,22 @@
 import warnings
 from dataclasses import replace
 
+import dask.array as da
 import hyperspy.api as hs
 import numpy as np
 import pytest
 
-from benchmarks.scans.orientation import judged, without_data
+from benchmarks.scans.bent_fields import BENT, bending_error
+from benchmarks.scans.orientation import judged
 from benchmarks.scans.proving_ground import KINDS, as_signal, simulated_scan
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.upright import upright
+from hyperspy_stereo.scan.bands.in_pattern import band_along
 from hyperspy_stereo.signals.steps.crystal import orienting
+from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
 from hyperspy_stereo.simulation import Microscope, random_specimen
 from hyperspy_stereo.simulation.imaging.scan_stack import scan_stack
 from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of
@@ -25,6 +29,17 @@ NICKEL = ORIENTATION.crystal
 
 def degrees_from(foil, matrix):
     return nearest_setting(NICKEL, foil.matrix, matrix)[1]
+
+
+def without_data(scan: Diffraction4DStereo) -> Diffraction4DStereo:
+    """Return a lazy copy of a calibrated scan, which fails if it is read."""
+
+    def refuse(block: np.ndarray) -> np.ndarray:
+        raise AssertionError("The scan was read.")
+
+    lazy = scan.as_lazy()
+    lazy.data = da.map_blocks(refuse, lazy.data, meta=lazy.data._meta)
+    return lazy
 
 
 @pytest.fixture(scope="module")
@@ -51,6 +66,17 @@ def scan(recorded):
 @pytest.fixture(scope="module")
 def lines(scan):
     return scan.reconstruct()
+
+
+@pytest.fixture
+def mistaken_band_edge(monkeypatch):
+    """Let the calibration find one edge so far out that the middle is wrong by 14 of 60 mrad."""
+
+    def with_wrong_edge(pattern, disc, *arguments):
+        band = band_along(pattern, disc, *arguments)
+        return replace(band, edges=(band.edges[0], band.edges[1] + 28 / 60 * disc.radius))
+
+    monkeypatch.setattr("hyperspy_stereo.signals.steps.calibrating.band_along", with_wrong_edge)
 
 
 def test_the_orientation_is_found_and_named_by_the_hints(scan):
@@ -156,6 +182,71 @@ def test_a_typed_orientation_that_fits_keeps_its_indices_and_gets_the_measured_t
     assert is_checked and (foil.zone_axis, foil.g) == (typed.zone_axis, typed.g)
     assert degrees_from(typed, ORIENTATION.matrix) > 1.5
     assert degrees_from(foil, ORIENTATION.matrix) < 0.5
+
+
+@pytest.mark.parametrize("doubt", ["rival", "angle"])
+def test_an_unsure_pattern_does_not_overrule_a_typed_orientation(scan, monkeypatch, doubt):
+    lattice = MeasuredLattice.of_scan(scan)
+    unsure = {
+        "rival": replace(lattice, matrices=[*lattice.matrices, np.eye(3)]),
+        "angle": replace(lattice, convergence_angle=52.0),
+    }
+    monkeypatch.setattr(orienting, "_measure_lattice", lambda *_: unsure[doubt])
+    typed = FoilOrientation("Ni", (1, 3, 0), (0, 0, 2), 93)
+    with pytest.warns(CalibrationWarning, match="which is kept.* from the zone axis"):
+        checked = orienting.checked_foil(scan, typed, scan.metadata.Stereo.scan_rotation, False)
+    assert checked == (typed, False)
+
+
+def test_the_crystal_has_the_band_between_its_edges_unless_a_rival_disagrees(scan):
+    stereo, lattice = scan.metadata.Stereo, MeasuredLattice.of_scan(scan)
+    middle, _ = lattice.predict_band(stereo.kikuchi_azimuth)
+    between_edges = np.mean(stereo.kikuchi_edges)
+    assert stereo.Disc.radius * np.mean(middle) == pytest.approx(between_edges, abs=0.4)
+    assert not stereo.has_item("kikuchi_correction")
+    with_rival = replace(lattice, matrices=[*lattice.matrices, np.eye(3)])
+    assert with_rival.predict_band(stereo.kikuchi_azimuth) is None
+
+
+def test_a_band_that_is_calibrated_after_the_crystal_is_corrected_too(scan, mistaken_band_edge):
+    stereo = scan.deepcopy().calibrate_kikuchi().metadata.Stereo
+    true_middle = np.mean(scan.metadata.Stereo.kikuchi_edges)
+    assert stereo.kikuchi_centres.mean() == pytest.approx(true_middle, abs=0.4)
+    assert stereo.kikuchi_correction < -0.2 * stereo.Disc.radius
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_typed", [False, True])
+def test_the_fit_reads_the_band_of_the_crystal(scan, recorded, mistaken_band_edge, is_typed):
+    misled = recorded.deepcopy().calibrate_disc().calibrate_kikuchi()
+    lines = misled.calibrate_rotation(scan.metadata.Stereo.scan_rotation, False).reconstruct()
+    if not is_typed:
+        misled.calibrate_crystal("Ni")
+    foil = ORIENTATION if is_typed else None
+    with pytest.warns(CalibrationWarning, match=r"Kikuchi band 1[3-5] mrad from"):
+        misled.refine(lines.keep(lines.line_index < 0), foil)
+    refined = misled.refine(misled.reconstruct(), foil)
+    assert refined.match.explained > 0.5
+    assert "mrad from" not in " ".join(warnings_of(refined))
+
+
+@pytest.mark.slow
+def test_a_bent_foil_is_indexed_and_followed_without_reading_it_again():
+    counts, truth = simulated_scan(68_104, BENT, (40, 40))
+    bent, rows_read = as_signal(counts, truth).as_lazy(), []
+
+    def count_rows(block):
+        rows_read.append(len(block))
+        return block
+
+    bent.data = da.map_blocks(count_rows, bent.data, meta=bent.data._meta)
+    bent.calibrate_disc(truth["alpha_mrad"])
+    rows_read.clear()
+    assert judged(bent, truth, is_hinted=False)["verdict"] == "right"
+    assert not rows_read
+    assert bending_error(bent, truth) < 2
+    bending = bent.metadata.Stereo.Crystal.bending
+    np.testing.assert_array_equal(bent.inav[4:, :].metadata.Stereo.Crystal.bending, bending[:, 4:])
 
 
 def test_signs_come_with_a_warning_until_the_flip_is_known(scan):

@@ -7,6 +7,7 @@ patterns are compared by their profiles across the band.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 from scipy import interpolate, ndimage
@@ -37,6 +38,11 @@ class Cells:
     x: np.ndarray  # (columns,)
     scan_shape: tuple[int, int]
 
+    @property
+    def positions(self) -> np.ndarray:
+        """x and y (cells, 2) of their middles, row by row."""
+        return np.stack(np.meshgrid(self.x, self.y), axis=-1).reshape(-1, 2)
+
 
 @dataclass(frozen=True, eq=False)
 class LocalBand:
@@ -55,29 +61,49 @@ class LocalBand:
     shifts: np.ndarray
 
 
+class BandInCells(NamedTuple):
+    """The direction of a band in degrees, and for each cell its shift and whether it shows."""
+
+    azimuth: float
+    shifts: np.ndarray  # (cells,) along (-sin, cos) of the azimuth, smoothed over the scan
+    has_band: np.ndarray
+
+
+def follow_band(
+    cells: Cells, disc: Disc, dead: np.ndarray | None, azimuth: float | None = None
+) -> BandInCells | None:
+    """Find the band of some `azimuth`, or the main one, in each cell; None if too few show it."""
+    patterns = cells.patterns.reshape(-1, *cells.patterns.shape[2:])
+    pixels = disc_pixels(patterns, disc, dead)
+    if pixels is None or len(patterns) < MIN_CELLS:
+        return None
+    if azimuth is None:
+        azimuth = _main_azimuth(pixels)
+    profiles = _profiles(pixels, azimuth)
+    shifts, has_band = _shifts_from(_typical_profile(profiles), profiles, cells.patterns.shape[:2])
+    if has_band.sum() < MIN_CELLS:
+        return None
+    return BandInCells(azimuth, smooth_shifts(shifts, has_band, cells), has_band)
+
+
 def local_band(
     cells: Cells, disc: Disc, dead: np.ndarray | None, azimuth: float | None = None
 ) -> LocalBand:
     """Follow the band of some `azimuth` (degrees) over a scan; by default its main one."""
-    uniform = LocalBand(None, np.zeros(cells.scan_shape))
-    patterns = cells.patterns.reshape(-1, *cells.patterns.shape[2:])
-    pixels = disc_pixels(patterns, disc, dead)
-    if pixels is None or len(patterns) < MIN_CELLS:
-        return uniform
-    profiles = _profiles(pixels, _main_azimuth(pixels) if azimuth is None else azimuth)
-    grid_shape = cells.patterns.shape[:2]
-    shifts, has_band = _shifts_from(_typical_profile(profiles), profiles, grid_shape)
-    if has_band.sum() < MIN_CELLS:
-        return uniform
+    band = follow_band(cells, disc, dead, azimuth)
+    if band is None:
+        return LocalBand(None, np.zeros(cells.scan_shape))
 
-    smooth = _smoothed(shifts, has_band, cells)
+    _, smooth, has_band = band
+    patterns = cells.patterns.reshape(-1, *cells.patterns.shape[2:])
+    grid_shape = cells.patterns.shape[:2]
     is_alike = has_band & (np.abs(smooth[:, None] - smooth) < SAME_SHIFT)
     in_part = is_alike[np.where(has_band, is_alike.sum(axis=1), 0).argmax()]
     is_uniform = in_part.mean() > UNIFORM_FRACTION
     origin = smooth[has_band if is_uniform else in_part].mean()
     return LocalBand(
         None if is_uniform else patterns[in_part].mean(axis=0),
-        disc.radius * _at_positions(smooth.reshape(grid_shape) - origin, cells),
+        disc.radius * interpolate_cells(smooth.reshape(grid_shape) - origin, cells),
     )
 
 
@@ -130,9 +156,9 @@ def _shifts_from(
     return PROFILE_STEP * (best - correlation.shape[1] // 2), has_band
 
 
-def _smoothed(shifts: np.ndarray, has_band: np.ndarray, cells: Cells) -> np.ndarray:
+def smooth_shifts(shifts: np.ndarray, has_band: np.ndarray, cells: Cells) -> np.ndarray:
     """Return at each cell the plane through the shifts of those around it that have the band."""
-    positions = np.stack(np.meshgrid(cells.x, cells.y), axis=-1).reshape(-1, 2)
+    positions = cells.positions
     spacing = np.sqrt(np.prod(cells.scan_shape) / len(positions))
     offsets = (positions[has_band] - positions[:, None]) / max(SMOOTHING_PX, spacing)
     squared = (offsets**2).sum(axis=2)
@@ -148,7 +174,7 @@ def _smoothed(shifts: np.ndarray, has_band: np.ndarray, cells: Cells) -> np.ndar
     return smooth.clip(smooth[has_band].min(), smooth[has_band].max())
 
 
-def _at_positions(values: np.ndarray, cells: Cells) -> np.ndarray:
+def interpolate_cells(values: np.ndarray, cells: Cells) -> np.ndarray:
     """Interpolate the values (rows, columns) of the cells at all positions of the scan."""
     for axis, (middles, size) in enumerate(zip((cells.y, cells.x), cells.scan_shape, strict=True)):
         spline = interpolate.make_interp_spline(

@@ -38,12 +38,15 @@ class Pattern:
         Bright-field disc, in these pixels.
     rad_per_px : float
         Angle of a pixel by the convergence angle that was given.
+    whole_scan : Pattern or None
+        If only the inside of the disc is used: the mean pattern, which has the rim and the halo.
     """
 
     image: np.ndarray
     used: np.ndarray
     disc: Disc
     rad_per_px: float
+    whole_scan: Pattern | None = None
 
     @classmethod
     def of_mean(
@@ -117,7 +120,7 @@ class Pattern:
 
     def illumination(self, radii: np.ndarray) -> np.ndarray:
         """Return the mean level at distances in px: the disc with the halo around it."""
-        return np.interp(radii, *self._radial_profile)
+        return np.interp(radii, *(self.whole_scan or self)._radial_profile)
 
     def local_mean(self, values: np.ndarray, sigma: float) -> np.ndarray:
         """Return the Gaussian mean (n,) over `sigma` px of values (n,) at the used pixels."""

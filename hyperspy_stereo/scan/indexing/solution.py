@@ -41,6 +41,9 @@ OUTLIER_MEDIANS = 5.0  # of the absolute residual
 # Both were chosen on the development half of the proving ground.
 MIN_SIGNIFICANCE = 2.3  # standard errors by which a fit must beat a rival
 MIN_PROMINENCE = 1.2  # misfit of the median candidate over that of the best
+# Below this prominence a pattern has few lines. If it also lacks their bright partners around the
+# disc, a wrong orientation can beat the right one by `MIN_SIGNIFICANCE`.
+CLEAR_PROMINENCE, MIN_SIGNIFICANCE_OF_FEW_LINES = 1.5, 4.0
 
 
 @dataclass(frozen=True, eq=False)
@@ -61,6 +64,8 @@ class Solution:
         Misfit of a usual wrong orientation over that of the best.
     contradicts_hints : bool
         Whether the hints do not admit `best`.
+    line_shifts : (Ny, Nx, 2) ndarray or None
+        `Bending.shifts` of the scan; None if it is uniform.
     """
 
     pattern: Pattern
@@ -70,11 +75,24 @@ class Solution:
     others: list[tuple[Fit, float]]
     prominence: float
     contradicts_hints: bool
+    line_shifts: np.ndarray | None = None
 
     @property
     def rivals(self) -> list[Fit]:
         """Other orientations that the pattern does not exclude."""
-        return [fit for fit, margin in self.others if margin < MIN_SIGNIFICANCE]
+        min_margin = MIN_SIGNIFICANCE_OF_FEW_LINES if self.has_few_lines else MIN_SIGNIFICANCE
+        return [fit for fit, margin in self.others if margin < min_margin]
+
+    @property
+    def has_few_lines(self) -> bool:
+        """Whether only the inside of the disc was indexed, and many orientations fit it."""
+        return self.pattern.whole_scan is not None and self.prominence < CLEAR_PROMINENCE
+
+    @property
+    def is_clear(self) -> bool:
+        """Whether the best fit stands far out, without a rival, at the given convergence angle."""
+        is_prominent = self.prominence >= CLEAR_PROMINENCE
+        return bool(is_prominent and not self.rivals and is_usual_scale(self.best.scale))
 
     @property
     def significance(self) -> float:

@@ -98,6 +98,7 @@ STORED = {
         Stored("kikuchi_width", _OF_BAND, if_measured=Basis.PATTERN, is_in_px=True),
         Stored("kikuchi_edges", _OF_BAND, if_measured=Basis.PATTERN, is_in_px=True),
         Stored("kikuchi_centres", _OF_BAND | Basis.RECORDING, map_of="scan", is_in_px=True),
+        Stored("kikuchi_correction", _OF_BAND | Basis.RECORDING, is_in_px=True),
         Stored("kikuchi_slit_offset", _OF_BAND | Basis.PATTERN, is_in_px=True),
         Stored("kikuchi_slit_axes", _OF_BAND | Basis.PATTERN, is_in_px=True),
         Stored("Warnings.calibrate_kikuchi", _OF_BAND | Basis.PATTERN),
@@ -114,6 +115,7 @@ STORED = {
     ),
     "calibrate_crystal": (
         Stored("Crystal", _OF_CRYSTAL),
+        Stored("Crystal.bending", _OF_CRYSTAL, map_of="scan"),
         Stored("Warnings.calibrate_crystal", _OF_CRYSTAL),
     ),
 }

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.scan.bands.in_pattern import band_along, find_bands
+from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH, band_along, find_bands
 from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.kikuchi import kikuchi_azimuth
@@ -22,6 +22,8 @@ from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
+
 Line = tuple[float, float]  # azimuth in degrees, and offset from the disc's centre in px
 
 # A given rotation is doubted if it is this far from the measured one, and by so many sigma.
@@ -30,6 +32,8 @@ MIN_SIGNED_PARALLAX_PX = 0.7  # at the rim; nearer to the focus the sign of the 
 # The rows follow a band that moves by the first, and as far as the second to either side: beyond it
 # too little of the disc would be left for them.
 MIN_FOLLOWED_MRAD, MAX_FOLLOWED_RADII = 12.0, 0.35
+# The fit of the contrast moves the band by so much itself, and the U-Net need not run again for it.
+MAX_BAND_ERROR_MRAD = 3.0
 MIN_CHECKED_SIDE = 24  # positions
 MIN_ANGLE_MRAD = 3.0
 MAX_ANGLE_ERROR = 0.1  # relative, against the scale of the detector axes
@@ -69,7 +73,7 @@ def find_kikuchi(signal: Signal2D, show_progressbar: bool | None) -> tuple[float
     frames = scan_state.disc_frames(signal)
     with checks.progress(show_progressbar):
         patterns, descan = frames.part()
-        uniform = local_band(_cells(frames), frames.disc, frames.dead).pattern
+        uniform = local_band(read_cells(frames), frames.disc, frames.dead).pattern
     pattern = frames.pattern if uniform is None else uniform
     azimuth, band = kikuchi_azimuth(patterns, frames.disc, descan, frames.dead, pattern)
     return azimuth, _scaled(band, frames.reader.binning)
@@ -87,15 +91,51 @@ def locate_band(signal: Signal2D) -> None:
     """Write where the calibrated band lies at each position, unless the mean pattern says that."""
     frames, (azimuth, _) = scan_state.disc_frames(signal), line_of_detectors(signal, "auto", False)
     with checks.progress(False):
-        local = local_band(_cells(frames), frames.disc, frames.dead, azimuth)
-    scan_state.write(signal, kikuchi_centres=None)
-    if local.pattern is None:
-        return
-    if (band := band_along(local.pattern, frames.disc, azimuth, frames.dead)) is not None:
+        local = local_band(read_cells(frames), frames.disc, frames.dead, azimuth)
+    scan_state.write(signal, kikuchi_centres=None, kikuchi_correction=None)
+    band = None
+    if local.pattern is not None:
+        band = band_along(local.pattern, frames.disc, azimuth, frames.dead)
+    if band is not None:
         binning = frames.reader.binning
         centres = (binning * (band.centre + local.shifts)).astype(np.float32)
         edges = [binning * edge for edge in band.edges]
         scan_state.write(signal, kikuchi_centres=centres, kikuchi_edges=edges)
+    if signal.metadata.has_item(scan_state.CRYSTAL):
+        from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
+
+        correct_band(signal, MeasuredLattice.of_scan(signal))
+
+
+def correct_band(signal: Signal2D, lattice: MeasuredLattice | None) -> None:
+    """Move the calibrated band to where an indexed lattice has it, if its edges were mistaken."""
+    stereo = signal.metadata.Stereo
+    if lattice is None or signal.data.ndim != 4 or not stereo.has_item("kikuchi_azimuth"):
+        return
+    line = line_of_detectors(signal, "auto", False)
+    prediction = lattice.predict_band(line[0])
+    if prediction is None:
+        return
+    middle, width = prediction
+    predicted = np.full(signal.data.shape[:2], stereo.Disc.radius * middle)
+
+    measured = _band_centres(signal, line)
+    if measured is None:
+        frames = scan_state.disc_frames(signal)
+        band = band_of_line(signal, frames, line)
+        centre = frames.reader.binning * np.mean(band.get("edges", band["w0"]))
+        measured = centre + predicted - np.median(predicted)
+    correction = float(np.median(predicted - measured))
+    if abs(correction) * scan_state.read(signal).mrad_per_px < MAX_BAND_ERROR_MRAD:
+        return
+    centres = (measured + correction).astype(np.float32)
+    half_distance = EDGES_PER_BAND_WIDTH * stereo.Disc.radius * width / 2
+    scan_state.write(
+        signal,
+        kikuchi_centres=centres,
+        kikuchi_edges=(np.median(centres) + np.array([-half_distance, half_distance])).tolist(),
+        kikuchi_correction=correction,
+    )
 
 
 def frames_along(signal: Signal2D, line: Line) -> DiscFrames:
@@ -119,7 +159,8 @@ def _band_centres(signal: Signal2D, line: Line) -> np.ndarray | None:
     return np.asarray(centres)
 
 
-def _cells(frames: DiscFrames) -> Cells:
+def read_cells(frames: DiscFrames) -> Cells:
+    """Return the mean patterns of the cells of a scan, whose disc is kept for later steps."""
     frames.keep_in_memory()
     return frames.remembered("cells", (), frames.cells)
 
@@ -157,7 +198,7 @@ def band_of_line(signal: Signal2D, frames: DiscFrames, line: Line) -> dict:
     band: dict[str, Any] = {"w0": line[1]}
     if signal.metadata.has_item("Stereo.kikuchi_width"):  # measured and not given
         band["width"] = float(signal.metadata.Stereo.kikuchi_width)
-    if (centres := _band_centres(signal, line)) is not None:  # the mean pattern is smeared
+    if (centres := _band_centres(signal, line)) is not None:  # the mean pattern would mislead
         half_width = np.ptp(signal.metadata.Stereo.kikuchi_edges) / 2
         band["edges"] = (centres.min() + centres.max()) / 2 + np.array([-half_width, half_width])
         return _scaled(band, 1 / frames.reader.binning)

@@ -28,6 +28,7 @@ from hyperspy_stereo.refinement.result import (
     Refinement,
     refine_lines,
 )
+from hyperspy_stereo.scan.light_field import LAYOUT
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import projecting
 from hyperspy_stereo.signals.steps.band_views import (
@@ -50,6 +51,7 @@ STEP_LIMITS_NM = (0.5, 10.0)
 MIN_SCAN_PX = 16
 # Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
 ANGULAR_SCALE_LIMITS = (0.84, 1.1)
+SAME_EDGES_MRAD = 0.1  # lines that were traced after a correction of the band record its edges
 REFUTED_LINES = "The scan refutes line"  # begins a warning
 
 
@@ -65,6 +67,7 @@ def refined_network(
     step, energy = step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
     foil, is_checked = _orientation(scan, lines, foil)
+    _warn_of_moved_band(scan, lines)
     job.begin("Reading the light field")
     nm_per_px = _nm_per_px(lines, step)
     points = lines.points_in_scan * nm_per_px
@@ -205,6 +208,26 @@ def step_nm(scan: Signal2D) -> float:
             f"{STEP_LIMITS_NM[1]:g} nm. Check the units, or bin a finer scan with s.rebin()."
         )
     return float(step)
+
+
+def _warn_of_moved_band(scan: Signal2D, lines: DislocationNetwork) -> None:
+    """Warn if the crystal has corrected the band since the lines were traced."""
+    stereo = scan.metadata.Stereo
+    is_traced = lines.metadata.get_item("Stereo.Detection.method") == LAYOUT
+    if not is_traced or not stereo.has_item("kikuchi_correction"):
+        return
+    mrad_per_px = scan_state.read(scan).mrad_per_px
+    traced_edges = lines.metadata.get_item("Stereo.Disc.kikuchi_edges", default=np.inf)
+    distance = mrad_per_px * np.abs(np.subtract(traced_edges, stereo.kikuchi_edges)).max()
+    if distance > SAME_EDGES_MRAD:
+        warnings.warn(
+            "The indexed crystal has the middle of the Kikuchi band "
+            f"{mrad_per_px * abs(stereo.kikuchi_correction):.0f} mrad from where it was taken to "
+            "be when the lines were traced. The fit uses the corrected band. Call reconstruct() "
+            "again, which now uses it too, and may find better lines.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
 
 
 def _warn_of_other_width(result: Refinement, foil: FoilOrientation) -> None:

@@ -1,9 +1,10 @@
-"""The crystal of a scan: indexes its mean pattern, warns, and records what was found."""
+"""The crystal of a scan: indexes its Bragg lines, warns, and records what was found."""
 
 from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
+from functools import cache
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -16,11 +17,16 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
 from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
+from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
+from hyperspy_stereo.scan.indexing.bending import Bending, measure_bending
+from hyperspy_stereo.scan.indexing.field import index_field
 from hyperspy_stereo.scan.indexing.hints import Hints, band_reflection, nearest_zone_axis
 from hyperspy_stereo.scan.indexing.pattern import Pattern
 from hyperspy_stereo.scan.indexing.search import SCALES, is_usual_scale
 from hyperspy_stereo.scan.indexing.solution import Solution, better_lattice, index_pattern
-from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.steps import calibrating
+from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
 from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
@@ -61,12 +67,13 @@ def accept_solution(scan: Signal2D, hints: Hints, solution: Solution) -> None:
     is_doubted = doubt_lattice(scan, solution)
     if not is_doubted:  # else the hints, the rivals and the angle are those of a wrong lattice
         _warn_of_doubts(scan, material, hints, solution)
-    _write_solution(scan, hints, solution, is_sure=not (is_doubted or solution.rivals))
+    _write_solution(scan, hints, solution, is_doubted)
+    calibrating.correct_band(scan, MeasuredLattice.of_scan(scan))
     log.recorded_in(scan, "calibrate_crystal")
 
 
 def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
-    """Index the mean pattern that `calibrate_disc` has kept; refuse one that cannot be."""
+    """Index the patterns that `calibrate_disc` has kept; refuse a scan that cannot be indexed."""
     reflectors = reflectors_of(material, scan_state.beam_energy(scan))
     clean = scan_state.clean_scan(scan)
     angle = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
@@ -76,11 +83,25 @@ def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
             f"lines are indexed from {MIN_RADIUS_PX:g} px and {MIN_ANGLE_MRAD:g} mrad. Record with "
             "a wider probe and less binning, or give a FoilOrientation to refine()."
         )
-    pattern = Pattern.of_mean(clean.pattern, clean.bad_pixels, clean.disc, clean.stretch, angle)
-    bands = find_bands(pattern.image, pattern.disc, ~pattern.used) or _calibrated_band(
-        scan, pattern
-    )
-    solution = index_pattern(pattern, reflectors, bands, hints)
+    mean = Pattern.of_mean(clean.pattern, clean.bad_pixels, clean.disc, clean.stretch, angle)
+
+    @cache
+    def index(pattern: Pattern) -> Solution | None:
+        bands = find_bands(pattern.image, pattern.disc, ~pattern.used)
+        bands = bands or _calibrated_band(scan, pattern)
+        return index_pattern(pattern, reflectors, bands, hints) if bands else None
+
+    # A file is read for its bending only if the band or the mean pattern gives cause.
+    needs_reading = scan._lazy and kept_disc(scan.data) is None
+    may_be_uniform = not scan.metadata.has_item("Stereo.kikuchi_centres")
+    solution = index(mean) if needs_reading and may_be_uniform else None
+    if solution is None or not solution.is_clear:
+        solution = index_field(mean, _measure_bending(scan, mean), index)
+    if solution is None:
+        raise ValueError(
+            "The mean pattern shows no Kikuchi band, from which its indexing starts. Tilt the "
+            "crystal until one runs through the disc, or name it by calibrate_kikuchi(azimuth=...)."
+        )
     if not solution.is_explained:
         lowest, highest = angle * SCALES[[0, -1]]
         advice = (
@@ -97,20 +118,28 @@ def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
     return solution
 
 
+def _measure_bending(scan: Signal2D, mean: Pattern) -> Bending | None:
+    if scan.data.ndim != 4:
+        return None
+    frames = scan_state.disc_frames(scan)
+    with checks.progress(False):
+        cells = calibrating.read_cells(frames)
+    azimuth = scan.metadata.get_item("Stereo.kikuchi_azimuth")
+    return measure_bending(mean, cells, frames.disc, frames.dead, azimuth)
+
+
 def _calibrated_band(scan: Signal2D, pattern: Pattern) -> list[Band]:
     stereo = scan.metadata.Stereo
     if not stereo.has_item("kikuchi_azimuth"):
-        raise ValueError(
-            "The mean pattern shows no Kikuchi band, from which its indexing starts. Tilt the "
-            "crystal until one runs through the disc, or name it by calibrate_kikuchi(azimuth=...)."
-        )
+        return []
     offset = stereo.get_item("kikuchi_offset", 0.0) * pattern.disc.radius / stereo.Disc.radius
     return [Band(float(stereo.kikuchi_azimuth), (offset, offset), 0.0)]
 
 
-def _write_solution(scan: Signal2D, hints: Hints, solution: Solution, is_sure: bool) -> None:
-    """Record an indexing in place of an earlier one."""
+def _write_solution(scan: Signal2D, hints: Hints, solution: Solution, is_doubted: bool) -> None:
+    """Record an indexing in place of an earlier one; a lattice that `is_doubted` gets no rivals."""
     material, pattern, best = solution.reflectors.crystal, solution.pattern, solution.best
+    lattice = MeasuredLattice.of_solution(solution)
     scan_state.write(scan, Crystal=None)
     scan_state.write(
         scan,
@@ -121,10 +150,12 @@ def _write_solution(scan: Signal2D, hints: Hints, solution: Solution, is_sure: b
         given_g=hints.g and list(hints.g),
         given_zone_axis=hints.zone_axis and list(hints.zone_axis),
         to_detector=best.matrix,
-        convergence_angle=1e3 * best.scale * pattern.rad_per_px * pattern.disc.radius,
+        rivals=np.array(lattice.matrices[1:]) if lattice.has_rivals and not is_doubted else None,
+        bending=lattice.bending,
+        convergence_angle=lattice.convergence_angle,
         explained=solution.explained,
         significance=solution.significance,
-        is_sure=is_sure,
+        is_sure=not (is_doubted or lattice.has_rivals),
         images=solution.images.astype(np.float32),
         centre=list(pattern.disc.centre),
         rad_per_px=best.scale * pattern.rad_per_px,
@@ -169,7 +200,7 @@ def _warn_of_doubts(scan: Signal2D, material: Crystal, hints: Hints, solution: S
             f"which is rotated by {angle:.0f}°, fits nearly as well. Indices and Burgers vectors "
             f"may be wrong. {_what_would_settle(solution, rival, hints)}"
         )
-    if not is_usual_scale(solution.best.scale):
+    if not is_usual_scale(solution.best.scale) and not solution.has_few_lines:
         given = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
         fitted = given * solution.best.scale
         has_excuse = any(is_usual_scale(rival.scale) for rival in solution.rivals)
@@ -206,6 +237,11 @@ def _what_would_settle(solution: Solution, rival: Fit, hints: Hints) -> str:
     by_zone = Hints(zone_axis=(u, v, w))
     if hints.zone_axis is None and not by_zone.admit(material, rival.matrix, max_angle):
         return "The zone axis that you tilted from would settle it: give zone_axis=(u, v, w)."
+    if solution.pattern.whole_scan is not None:
+        return (
+            "Neither g nor the zone axis tells them apart in this uneven field: crop the scan to a "
+            "thick and uniform part, or tilt by some degrees along the band."
+        )
     return (
         "Neither g nor the zone axis tells them apart: record a pattern with a shorter camera "
         "length, or tilt by some degrees along the band."

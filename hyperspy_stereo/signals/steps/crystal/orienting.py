@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import warnings
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -19,11 +20,13 @@ from hyperspy_stereo.crystal.naming import foil_of_matrix, named_setting
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.crystal.text import crystal_of_text
 from hyperspy_stereo.scan.indexing.hints import MAX_LINE_DISTANCE_RAD, band_reflection, unit
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
+from hyperspy_stereo.scan.indexing.search import is_usual_scale
 from hyperspy_stereo.signals import scan_state
+from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal import indexing
+from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
@@ -126,9 +129,12 @@ def warn_of_unknown_flip(scan: Signal2D) -> None:
 def checked_foil(
     scan: Signal2D, typed: FoilOrientation, rotation: float, flip: bool
 ) -> tuple[FoilOrientation, bool]:
-    """Return a typed orientation as the pattern corrects it, and whether it could be checked."""
-    measured = _measured_orientations(scan, typed)
-    if not measured:
+    """Return a typed orientation as the pattern corrects it, and whether it could be checked.
+
+    A pattern that confirms or replaces the orientation also corrects the band of the scan.
+    """
+    lattice = _measure_lattice(scan, typed)
+    if lattice is None:
         if typed.azimuth == 0 and typed.tilt == (0, 0):
             warnings.warn(
                 "The azimuth of g is 0, which is its default, and the mean pattern could not be "
@@ -138,17 +144,29 @@ def checked_foil(
             )
         return typed, False
     to_scan = detector_to_scan(rotation, flip)
-    measured = [lattice_in_scan(matrix, to_scan) for matrix in measured]
-    for matrix in measured:
+    measured = [lattice_in_scan(matrix, to_scan) for matrix in lattice.matrices]
+    for matrix, on_detector in zip(measured, lattice.matrices, strict=True):
         setting = nearest_setting(typed.crystal, matrix, typed.matrix)[0]
         error = Rotation.from_matrix(setting @ typed.matrix.T).as_rotvec(degrees=True)
         if np.hypot(*error[:2]) < MAX_TILT_ERROR_DEG and abs(error[2]) < MAX_AZIMUTH_ERROR_DEG:
             # The pattern knows the tilt ten times better than a goniometer does.
             tilt = Rotation.from_rotvec(error * (1, 1, 0), degrees=True)
+            calibrating.correct_band(scan, replace(lattice, matrices=[on_detector]))
             return rotated_foil(typed, tilt.as_matrix()), True
 
     band_azimuth = scan.metadata.get_item("Stereo.kikuchi_azimuth")
     cause, foil = _undo_mistake(scan, typed, measured, to_scan, band_azimuth)
+    scale = lattice.convergence_angle / scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE)
+    if lattice.has_rivals or not is_usual_scale(scale):
+        warnings.warn(
+            "The mean pattern does not confirm the given orientation, which is kept, because the "
+            f"indexing is unsure. It suggests that {cause} If so, Burgers vectors are wrong: "
+            f"compare the match with that of {foil!r}.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+        return typed, False
+    calibrating.correct_band(scan, lattice)
     warnings.warn(
         f"The mean pattern contradicts the given orientation: {cause} It shows {foil!r}, which is "
         "used. s.calibrate_crystal(crystal).refine(lines) needs no orientation.",
@@ -158,19 +176,19 @@ def checked_foil(
     return foil, True
 
 
-def _measured_orientations(scan: Signal2D, typed: FoilOrientation) -> list[np.ndarray]:
-    """Return the orientations on the detector that the pattern allows; none if it tells nothing."""
-    node = scan.metadata.get_item(scan_state.CRYSTAL)
-    if node is not None and node.is_sure and crystal_of_text(str(node.structure)) == typed.crystal:
-        return [np.asarray(node.to_detector, float)]
+def _measure_lattice(scan: Signal2D, typed: FoilOrientation) -> MeasuredLattice | None:
+    """Return the lattice of the typed crystal as the pattern shows it; None if it tells nothing."""
+    calibrated = MeasuredLattice.of_scan(scan)
+    if calibrated and not calibrated.has_rivals and calibrated.reflectors.crystal == typed.crystal:
+        return calibrated
     hints = indexing.checked_hints(typed.crystal, typed.g, [float(u) for u in typed.zone_axis])
     try:
         solution = indexing.solve_pattern(scan, typed.crystal, hints)
     except ValueError:
-        return []
+        return None
     if indexing.doubt_lattice(scan, solution):
-        return []
-    return [fit.matrix for fit in (solution.best, *solution.rivals)]
+        return None
+    return MeasuredLattice.of_solution(solution)
 
 
 def _undo_mistake(
