@@ -146,6 +146,6 @@ def _count_per_volume(network: DislocationNetwork, is_chosen: np.ndarray) -> tup
     volume, relative_error = searched_volume(network)
     volume *= METRES.get(network.units, 1.0) ** 3
     inside = np.array([line.mean() for line in network.split_by_line(counted_points(network))])
-    count = np.count_nonzero(is_chosen & (inside >= 0.5))
+    count = int(np.count_nonzero(is_chosen & (inside >= 0.5)))
     error = np.hypot(np.sqrt(max(count, 1)), count * relative_error)
     return float(count / volume), float(error / volume)

@@ -35,7 +35,7 @@ def network(n_lines):
     }
     lines = DislocationNetwork(points, np.repeat(np.arange(n_lines), 40), **frame)
     nothing, image = np.zeros((2, 1, 1)), rng.random((SIDE, SIDE))
-    lines.record.source_images = SourceImages(nothing, nothing, nothing, np.zeros((2, 2)), image)
+    lines.source_images = SourceImages(nothing, nothing, nothing, np.zeros((2, 2)), image)
     lines.crystal_frame = CrystalFrame.of_foil(FoilOrientation("Ni", (0, 1, 1), (1, -1, 1)))
     lines.burgers = np.tile([0.5, -0.5, 0], (len(points), 1))
     lines.note(Refinement={"g": "(1-11)", "azimuth": 30.0})
