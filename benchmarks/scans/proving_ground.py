@@ -18,6 +18,7 @@ from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.simulation import Counter, Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.detectors import disc_motion
+from hyperspy_stereo.simulation.imaging.lattice_fringes import lattice_fringes
 from hyperspy_stereo.simulation.imaging.many_beams import Camera, many_beam_planes
 from hyperspy_stereo.simulation.imaging.microscope import scan_path
 from hyperspy_stereo.simulation.imaging.scan_stack import counted_patterns
@@ -58,6 +59,9 @@ class Kind:
     features: tuple[str, ...] = ()  # of `microstructure.FEATURES`
     bending: Range = (18, 30)  # mrad over the field, if that is one of them
     drift: float = 0.0  # nm during the scan
+    row_jitter: Range = (0.05, 0.2)  # px
+    source_size: Range = (0.2, 1.5)  # nm
+    is_coherent: bool = False  # whether lattice fringes are simulated
 
 
 KINDS = {
@@ -105,6 +109,20 @@ ALLOYS = {
     "irradiated": replace(ALLOY, features=("loops", "cavities", "grain")),
 }
 EMPTY = {name: replace(kind, density=(0, 0)) for name, kind in KINDS.items()}
+# Near the focus of a small source. A steady scan gives a regular moire, which jitter scrambles.
+SHARP = Kind(source_size=(0.04, 0.08), focus_above=(0, 25))
+STEADY = replace(SHARP, row_jitter=(0, 0.005))
+NEAR_FOCUS = {
+    "jitter": SHARP,
+    "steady": STEADY,
+    "further": replace(SHARP, focus_above=(30, 100), row_jitter=(0, 0.03)),
+    "underfocus": replace(SHARP, thickness=(115, 125), focus_above=(-150, -125)),
+    "narrow": replace(STEADY, convergence_angle=(25, 35), focus_above=(10, 60)),
+    "tilted": replace(SHARP, tilt=(10, 25), focus_above=(10, 50), row_jitter=(0, 0.05)),
+    "edge": replace(SHARP, features=("edge",), row_jitter=(0, 0.05)),
+    "bent": replace(SHARP, features=("bent",), bending=(10, 25), row_jitter=(0, 0.05)),
+}
+FRINGES = {name: replace(kind, is_coherent=True) for name, kind in NEAR_FOCUS.items()}
 # For each part of the proving ground: its first seed, its number of scans, and their kinds.
 HALVES = {
     "development": (66_100, 4 * len(KINDS), KINDS),
@@ -113,6 +131,11 @@ HALVES = {
     "clean": (66_500, 20, {"clean": CLEAN}),
     "development-alloys": (66_600, 3 * len(ALLOYS), ALLOYS),
     "frozen-alloys": (66_700, 3 * len(ALLOYS), ALLOYS),
+    # The same foils with lattice fringes and without.
+    "development-fringes": (68_100, 4 * len(FRINGES), FRINGES),
+    "development-near-focus": (68_100, 4 * len(FRINGES), NEAR_FOCUS),
+    "frozen-fringes": (68_200, 4 * len(FRINGES), FRINGES),
+    "frozen-near-focus": (68_200, 4 * len(FRINGES), NEAR_FOCUS),
 }
 
 
@@ -172,14 +195,14 @@ def simulated_scan(
 
 def drawn_microscope(rng: np.random.Generator, kind: Kind) -> Microscope:
     """Draw the settings of a microscope."""
-    noise = ScanNoise(row_jitter=rng.uniform(0.05, 0.2), drift=kind.drift)
+    noise = ScanNoise(row_jitter=rng.uniform(*kind.row_jitter), drift=kind.drift)
     return Microscope(
         voltage=float(rng.choice(kind.voltages)),
         convergence_angle=rng.uniform(*kind.convergence_angle),
         pixel_size=rng.uniform(*kind.step),
         focus_depth=-rng.uniform(*kind.focus_above),
         spherical_aberration=rng.uniform(*kind.spherical),
-        source_size=rng.uniform(0.2, 1.5),
+        source_size=rng.uniform(*kind.source_size),
         dose=log_uniform(rng, *kind.dose),
         scan=noise,
         counter=Counter(dead_pixels=5),
@@ -231,9 +254,11 @@ def recorded_scan(
     planes = many_beam_planes(foil, microscope, camera, shape, *sampling, aberrations)
     pixels = np.arange(len(planes)).reshape(DETECTOR_SHAPE)
     path = scan_path(microscope.scan, shape, step, rng)
-    counts, _ = counted_patterns(
-        planes, pixels, camera.aperture, radius, path, (1, 1), descan, 0.002, microscope, rng
-    )
+    fringes = None
+    if kind.is_coherent:
+        fringes = lattice_fringes(foil, microscope, camera, path, aberrations)
+    recording = path, (1, 1), descan, 0.002, microscope, rng
+    counts, _ = counted_patterns(planes, pixels, camera.aperture, radius, *recording, fringes)
     thickness = foil.specimen.thickness_at(*np.meshgrid(*np.linspace(0, foil.specimen.size, 9).T))
     return counts, {
         "setup": {

@@ -76,7 +76,10 @@ class Reflections:
 
     def two_beams(self) -> Reflections:
         """Return the direct beam and g alone."""
-        kept = [0, self._number_of_g()]
+        return self.subset([0, self._number_of_g()])
+
+    def subset(self, kept: list[int]) -> Reflections:
+        """Return the reflections with these numbers, which begin with 0."""
         pairs = np.ix_(kept, kept)
         return replace(
             self,

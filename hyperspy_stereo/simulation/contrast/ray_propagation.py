@@ -53,7 +53,7 @@ def beam_intensities(
         (volume.steps.ravel(), volume.lateral.ravel()),
         _layout(volume),
         (_nearest_columns(volume, rays), rays.slopes.astype(np.float32)),
-        _crossed_levels(volume, rays),
+        crossed_levels(volume, rays),
         np.ascontiguousarray(components, np.float32),
         (*slice_tables(half_slices, direct), slice_tables(empty_half_slices, direct)[1]),
         images,
@@ -61,7 +61,7 @@ def beam_intensities(
     return images
 
 
-def _crossed_levels(volume: StrainVolume, rays: Rays) -> np.ndarray:
+def crossed_levels(volume: StrainVolume, rays: Rays) -> np.ndarray:
     """Return the levels (m, 2, ny, nx) at which the rays enter and leave the crystal."""
     depths = np.empty((len(rays.slopes), 2, *volume.scan_shape), np.float32)
     origins = rays.origins / volume.pixel_size + volume.margin

@@ -66,6 +66,15 @@ class Camera:
         return sparse.csc_array((weights, indices), shape=(n_pixels, len(directions)))
 
 
+def probe_rays(
+    incidence: np.ndarray, foil: PreparedFoil, microscope: Microscope, aberrations: Aberrations
+) -> Rays:
+    """Return the rays of some incidences (n, 2) in rad, as focus and aberrations place them."""
+    spherical = {"C30": 1e6 * microscope.spherical_aberration}
+    errors = ray_displacement(incidence, aberrations) + ray_displacement(incidence, spherical)
+    return Rays(incidence, errors - microscope.focus_in(foil.specimen.thickness) * incidence)
+
+
 def many_beam_planes(
     foil: PreparedFoil,
     microscope: Microscope,
@@ -81,19 +90,12 @@ def many_beam_planes(
     `slice_thickness` is in nm; `supersampling` is the number of incidences per pixel along g.
     """
     specimen, step, pixel = foil.specimen, microscope.pixel_size, camera.rad_per_px
-    spherical = {"C30": 1e6 * microscope.spherical_aberration}
-    focus = microscope.focus_in(specimen.thickness)
-
-    def rays_of(incidence: np.ndarray) -> Rays:
-        errors = ray_displacement(incidence, aberrations) + ray_displacement(incidence, spherical)
-        return Rays(incidence, errors - focus * incidence)
-
     reflections = [excited_reflections(grain, microscope) for grain in foil.grains]
     edge_width = np.sqrt(max(camera.edge_width**2 - TRIANGLE_VARIANCE_PX, 0.01)) * pixel
     steps = STEP_ALONG_BAND_PX * pixel, pixel / supersampling
     radius = np.hypot(*camera.rays.T).max() + pixel
     lattice = IncidenceLattice.over_probe(reflections[0], camera.cone, edge_width, steps, radius)
-    rays = rays_of(lattice.directions[lattice.lit])
+    rays = probe_rays(lattice.directions[lattice.lit], foil, microscope, aberrations)
     pixels = camera.pixel_weights(lattice.directions).tocsr()
     grid = scan_shape, step, slice_thickness
     planes = foil_signals(foil, reflections, lattice, rays, pixels, grid, show_progressbar)
@@ -102,7 +104,7 @@ def many_beam_planes(
     top, bottom = foil.faces_at(x, y)
     _scatter_inelastically(planes, camera, microscope, bottom - top)
     shade_spots(planes, specimen, camera.rays, microscope)
-    shade_dirt(planes, foil, rays_of(camera.rays), step)
+    shade_dirt(planes, foil, probe_rays(camera.rays, foil, microscope, aberrations), step)
     return planes
 
 

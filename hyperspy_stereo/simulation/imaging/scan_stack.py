@@ -21,6 +21,7 @@ from hyperspy_stereo.simulation.imaging.detectors import (
     disc_motion,
     sample_patterns,
 )
+from hyperspy_stereo.simulation.imaging.lattice_fringes import lattice_fringes
 from hyperspy_stereo.simulation.imaging.many_beams import Camera, many_beam_planes
 from hyperspy_stereo.simulation.imaging.microscope import (
     Microscope,
@@ -86,6 +87,7 @@ def scan_stack(
     show_progressbar: bool = False,
     beams: Literal["two", "many"] = "two",
     aberrations: Aberrations | None = None,
+    coherent: bool = False,
 ) -> ScanStack:
     """Simulate a 4D-STEM scan of a specimen by dynamical diffraction.
 
@@ -127,6 +129,9 @@ def scan_stack(
     aberrations : mapping, optional
         With many beams, aberrations of the probe by Krivanek's names, each in nm or as (nm,
         azimuth in the scan in degrees): ``{"C12": (8, 30), "C50": 1e6}``. The truth ignores them.
+    coherent : bool, default False
+        With many beams, let the discs of the systematic row interfere. Their lattice fringes need a
+        ``Microscope(source_size=...)`` below the spacing of the planes, such as 0.08 nm.
 
     Raises
     ------
@@ -152,6 +157,8 @@ def scan_stack(
     require(beams in ("two", "many"), "beams", '"two" or "many"', beams)
     if aberrations and beams == "two":
         raise ValueError('aberrations are simulated with many beams only: give beams="many".')
+    if coherent and beams == "two":
+        raise ValueError('A coherent probe is simulated with many beams only: give beams="many".')
     microscope, shape = _scan_grid(specimen, microscope, scan_shape)
     detector_shape = _two_counts(detector_shape, "detector_shape", 16)
     vacuum_shape = _two_counts(vacuum_shape, "vacuum_shape", 1)
@@ -194,6 +201,7 @@ def scan_stack(
     truth, _ = scanned_truth(
         specimen, geometry, render, slicing, [path] * 2, microscope, line_width
     )
+    fringe_planes = None
     if beams == "many":
         camera = Camera(detector_shape, centre, radius, edge_width, to_scan, 1e-3 * cone)
         ratio = poissons_ratio(specimen.poisson_ratio if poisson_ratio is None else poisson_ratio)
@@ -201,14 +209,15 @@ def scan_stack(
         settings = slice_thickness, supersampling, aberrations or {}, show_progressbar
         planes = many_beam_planes(foil, microscope, camera, shape, *settings)
         slots, aperture = np.arange(len(planes)).reshape(detector_shape), camera.aperture
+        if coherent:
+            fringe_planes = lattice_fringes(foil, microscope, camera, path, aberrations or {})
     else:
         disc = centre, radius, edge_width
         sampling = sample_patterns(detector_shape, disc, microscope, to_scan, g, supersampling)
         planes = _planes(specimen, sampling, shape, microscope, slicing, show_progressbar)
         slots, aperture = sampling.slots, sampling.aperture
-    stack, vacuum = counted_patterns(
-        planes, slots, aperture, radius, path, vacuum_shape, plane, background, microscope, rng
-    )
+    recording = path, vacuum_shape, plane, background, microscope, rng
+    stack, vacuum = counted_patterns(planes, slots, aperture, radius, *recording, fringe_planes)
     degrees = float(np.rad2deg(azimuth))
     degrees = 0.0 if degrees > 180.0 - 1e-9 else degrees
     normal = np.array([-np.sin(np.deg2rad(degrees)), np.cos(np.deg2rad(degrees))])
@@ -313,8 +322,12 @@ def counted_patterns(
     background: float,
     microscope: Microscope,
     rng: np.random.Generator,
+    fringe_planes: np.ndarray | None = None,
 ) -> tuple[np.ndarray, np.ndarray]:
-    """Count the patterns of a scan and of a coarse one in vacuum."""
+    """Count the patterns of a scan and of a coarse one in vacuum.
+
+    Lattice fringes are too fine to be interpolated: `fringe_planes` follow the `path` already.
+    """
     (ny, nx), (height, width), counter = planes.shape[1:], slots.shape, microscope.counter
 
     def distort(first: int) -> None:
@@ -322,6 +335,8 @@ def counted_patterns(
         part[:] = scanned(blurred(part, microscope), path)
 
     in_threads(distort, range(0, len(planes), 256))
+    if fringe_planes is not None:
+        planes += fringe_planes
     counting = bool(np.isfinite(microscope.dose))
     limit = (counter.limit or 65535) if counting else 0
     rate = microscope.dose / (np.pi * radius**2) if counting else 1.0
