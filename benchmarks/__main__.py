@@ -18,6 +18,7 @@ SUBJECTS = {
     "scans": [
         "light-field",
         "mixed-field",
+        "fringes",
         "orientation",
         "bent-fields",
         "refinement",

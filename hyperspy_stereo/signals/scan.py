@@ -102,8 +102,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
     ) -> Diffraction4DStereo:
         """Find the bright-field disc, and the faults of detector and scan, in one pass.
 
-        Bad pixels, spikes, a dark level, an elliptical disc, an uneven dose, flyback and serpentine
-        order are corrected wherever the scan is read from now on; its data stay as they are.
+        Bad pixels, spikes, a dark level, an elliptical disc, an uneven dose, flyback, serpentine
+        order and the moiré of lattice fringes are corrected wherever the scan is read from now on;
+        its data stay as they are.
 
         Parameters
         ----------
@@ -150,8 +151,9 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         frames = None if vacuum is None else _vacuum(vacuum, self.data.shape[-2:])
         dead = scan_state.dead_pixels(self)
         clean = scan_state.cleaning(self).enabled if clean is None else bool(clean)
+        step_nm = scan_state.stated_step_nm(self)
         with checks.progress(show_progressbar):
-            scan = clean_scan(self.data, frames, dead, descan, clean)
+            scan = clean_scan(self.data, frames, dead, descan, clean, step_nm)
 
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
         fitted_to = None if vacuum is None else ", ".join(vacuum_files) or "an array"
@@ -535,7 +537,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         min_length : float, optional
             Shortest line as seen in the image, in the unit of the scan; by default 6 px.
         foil_thickness : float, optional
-            Thickness for the density of the lines, in the unit of the scan.
+            Measured thickness along the beam, in the unit of the scan: for the density of the
+            lines, and for the slab of :meth:`refine`.
         show_progressbar : bool, optional
         device : str, optional
             Where the U-Net runs, such as "cpu" or "cuda:1". By default on a CUDA card if PyTorch
@@ -626,7 +629,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Parameters
         ----------
         lines : DislocationNetwork
-            Lines of this scan, as :meth:`reconstruct` returns them.
+            Lines of this scan, as :meth:`reconstruct` returns them. A thickness that you have
+            given them, as by ``lines.set_foil_thickness()``, sets the slab of the fit.
         foil : FoilOrientation, optional
             By default that of :meth:`calibrate_crystal`. One that is given is checked against the
             mean pattern, and replaced with a warning if that surely contradicts it.

@@ -7,24 +7,29 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import numpy as np
 
 from hyperspy_stereo.files.axes import patterns_first, restore_pixel_sizes
 from hyperspy_stereo.files.merlin import inspect_mib, misread, seam_cross
+from hyperspy_stereo.geometry.pixel_size import METRES, length_name
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
-from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
+from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan, Fringes
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.direct_reading import untouched_file
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.source_files import require_whole_files
 
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
 BEAM_ENERGY = "Acquisition_instrument.TEM.beam_energy"
 ENERGY_LIMITS_KEV = (20.0, 3000.0)
 DISC, CLEANING, CRYSTAL = "Stereo.Disc", "Stereo.Cleaning", "Stereo.Crystal"
-BASIS = "Stereo.Basis"
+BASIS, FRINGES = "Stereo.Basis", "Stereo.Fringes"
 CALIBRATE = "call calibrate_disc(convergence_angle=..., vacuum=...) first"
 
 
@@ -177,6 +182,13 @@ def beam_energy(signal) -> float:
     return float(energy)
 
 
+def stated_step_nm(signal: Signal2D) -> float | None:
+    """Return the step of a scan along x in nm; None if its axis has no unit of length."""
+    axes = signal.axes_manager.navigation_axes
+    unit = length_name(axes[0].units) if axes and axes[0].is_uniform else None
+    return None if unit is None else abs(axes[0].scale) * METRES[unit] / METRES["nm"]
+
+
 def stated_mrad_per_px(signal) -> float:
     """Return the angle of a detector pixel as the axes state it; 0 if they are not in mrad."""
     axes = signal.axes_manager.signal_axes
@@ -278,6 +290,7 @@ def write_clean_scan(signal, scan: CleanScan, vacuum: str | None) -> None:
     write(signal, DISC, descan=scan.descan, stretch=scan.stretch)
     write(signal, DISC, pattern=scan.pattern.astype(np.float32))
     write_cleaning(signal, scan.cleaning)
+    write_item(signal, FRINGES, None if scan.fringes is None else scan.fringes._asdict())
     if scan.bad_pixels.any():
         write(signal, dead_pixels=scan.bad_pixels)
 
@@ -295,7 +308,15 @@ def clean_scan(signal) -> CleanScan:
     x, y = (int(px) for px in signal.metadata.get_item(f"{DISC}.bin_origin", default=(0, 0)))
     response = signal.metadata.get_item(f"{DISC}.response")
     response = None if response is None else np.asarray(response)
-    return CleanScan(state.disc, state.stretch, state.descan, pattern, bad, found, (x, y), response)
+    geometry = state.disc, state.stretch, state.descan
+    return CleanScan(*geometry, pattern, bad, found, (x, y), response, _fringes(signal))
+
+
+def _fringes(signal: Signal2D) -> Fringes | None:
+    node = signal.metadata.get_item(FRINGES)
+    if node is None or not node.has_item("amplitudes"):  # a row of a scan has lost them
+        return None
+    return Fringes(np.asarray(node.amplitudes, np.float32), np.asarray(node.patterns, np.float32))
 
 
 def disc_frames(signal) -> DiscFrames:

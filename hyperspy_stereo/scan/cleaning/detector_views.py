@@ -27,6 +27,17 @@ def detector_views(
 
     Only the rows under the masks are read, and only patterns with spikes are repaired.
     """
+    views = _repaired_views(stack, scan, masks)
+    if scan.fringes is None:
+        return views
+    runs, moves, _ = placed_masks(masks, stack, scan.descan)
+    fringes = _sums_of_patterns(*scan.fringes, runs, moves)
+    return views - np.moveaxis(fringes, 2, 0)
+
+
+def _repaired_views(
+    stack: np.ndarray | Array, scan: CleanScan, masks: np.ndarray
+) -> np.ndarray | Array:
     cleaning = scan.cleaning
     if not cleaning.dark_level and cleaning.spike_ceiling is None:
         return project(stack, masks, scan.descan)
@@ -67,13 +78,20 @@ def _corrected_sums(
             patterns = reader.read(part_of(block, (slice(row, row + 1), columns)))
             sums[row, columns] = sum_block(patterns[0], runs, moves[row, columns])
     if dark_level:
-        sums -= dark_level * _mask_areas(runs, moves)
+        levels = np.full((*moves.shape[:2], 1), dark_level, np.float32)
+        sums -= _sums_of_patterns(levels, np.ones((*runs.shape, 1), np.float32), runs, moves)
     return np.moveaxis(finished_views(np.moveaxis(sums, 2, 0), np.float32), 0, 2)
 
 
-def _mask_areas(runs: Runs, moves: np.ndarray) -> np.ndarray:
-    """Return the weight (ny, nx, V) of each mask that is on the detector at each position."""
+def _sums_of_patterns(
+    amplitudes: np.ndarray, patterns: np.ndarray, runs: Runs, moves: np.ndarray
+) -> np.ndarray:
+    """Return the sums (ny, nx, V) under moving masks of patterns (H, W, K) times amplitudes."""
+    frames = np.ascontiguousarray(np.moveaxis(patterns, 2, 0))
     distinct, index = np.unique(moves.reshape(-1, 3), axis=0, return_inverse=True)
-    ones = np.ones((1, *runs.shape), np.float32)
-    areas = np.concatenate([sum_block(ones, runs, move[None]) for move in distinct])
-    return areas[index.ravel()].reshape(*moves.shape[:2], -1)
+    sums = np.empty((*moves.shape[:2], runs.n_views), np.float32)
+    for number, move in enumerate(distinct):
+        has_move = index.reshape(moves.shape[:2]) == number
+        of_frames = sum_block(frames, runs, np.tile(move, (len(frames), 1)))
+        sums[has_move] = amplitudes[has_move] @ of_frames
+    return sums

@@ -32,7 +32,7 @@ from hyperspy_stereo.scan.cleaning.kept_disc import (
     keep,
     kept_disc,
 )
-from hyperspy_stereo.scan.cleaning.record import CleanScan
+from hyperspy_stereo.scan.cleaning.record import CleanScan, Fringes
 from hyperspy_stereo.scan.dead_pixels import dead_for_moving_masks
 from hyperspy_stereo.scan.direct_reading import FrameFile
 from hyperspy_stereo.scan.disc import Disc
@@ -69,11 +69,20 @@ class BinCorrection:
         What `_bin_repairs` returns.
     rounding : sparse array or None
         Resamples a flattened pattern so that its disc is round.
+    fringes : Fringes or None
+        Lattice fringes in the bins, which are subtracted.
     """
 
     dark: np.ndarray | None
     repairs: Repairs | None
     rounding: csr_array | None
+    fringes: Fringes | None = None
+
+    def applied_at(self, index: tuple, patterns: np.ndarray) -> np.ndarray:
+        """Do as `applied_to` for the patterns at an `index` of the scan, and remove fringes."""
+        if self.fringes is not None:
+            patterns = self.fringes.removed_from(patterns, index)
+        return self.applied_to(patterns)
 
     def applied_to(self, patterns: np.ndarray) -> np.ndarray:
         """Return the corrected patterns (..., h, w); these themselves if there is nothing to do."""
@@ -141,7 +150,8 @@ class DiscFrames:
         if hidden.any():  # with the border of the shadow, whose copies would count twice
             shadow = ndimage.binary_dilation(hidden > 0.3)
             dead = dead_for_moving_masks(shadow, descan, stack.shape[:2])
-        correction = BinCorrection(dark, _bin_repairs(reader, response), rounding)
+        fringes = None if scan.fringes is None else scan.fringes.binned(reader)
+        correction = BinCorrection(dark, _bin_repairs(reader, response), rounding, fringes)
         return cls(stack, scan, reader, correction, is_needed, binned_disc, descan, pattern, dead)
 
     def on_detector(self, positions: np.ndarray) -> np.ndarray:
@@ -166,7 +176,8 @@ class DiscFrames:
         views = np.empty((len(masks), *kept.shape[:2]), np.float32)
 
         def sum_row(row: int) -> None:
-            views[:, row] = _sums_of_row(self.correction.applied_to(kept[row]), runs, moves[row])
+            patterns = self.correction.applied_at((row,), kept[row])
+            views[:, row] = _sums_of_row(patterns, runs, moves[row])
 
         in_threads(sum_row, range(len(kept)))
         return views
@@ -205,6 +216,8 @@ class DiscFrames:
             area = slice(top, min(top + ROWS_PER_CELL, n_rows)), slice(0, n_columns)
             raw = self._kept(area)
             raw = read_patterns(self.stack[area], self.reader, n_blocks=1) if raw is None else raw
+            if self.correction.fringes is not None:
+                raw = self.correction.fringes.removed_from(raw, area)
             for members, pattern in zip(columns, of_row, strict=True):
                 in_cell = raw[:, members][is_in_place[area][:, members]]
                 pattern[:] = self.correction.applied_to(in_cell.mean(axis=0, dtype=np.float32))
@@ -249,6 +262,8 @@ class DiscFrames:
             patterns = read_patterns(self.stack[rows, columns], self.reader, n_blocks=4)
         else:
             patterns = kept[rows, columns]
+        if self.correction.fringes is not None:
+            patterns = self.correction.fringes.removed_from(patterns, (rows, columns))
         return self.correction.applied_to(patterns.mean(axis=(0, 1), dtype=float)[None])[0]
 
     def part(self) -> tuple[np.ndarray, np.ndarray | None]:
@@ -260,9 +275,28 @@ class DiscFrames:
                 (a.start + a.stop - n) / 2 for a, n in zip(area, self.stack.shape, strict=False)
             ]
             descan = np.column_stack([descan[:, :2], descan @ (*middle[::-1], 1)])
-        patterns = self.correction.applied_to(self._patterns_of(area).astype(np.float32))
+        patterns = self.correction.applied_at(area, self._patterns_of(area).astype(np.float32))
         patterns = self.scan.cleaning.part(area).corrected(np.moveaxis(patterns, (0, 1), (2, 3)))
         return np.ascontiguousarray(np.moveaxis(patterns, (2, 3), (0, 1))), descan
+
+    def raw_tile(self, tile: Area) -> np.ndarray:
+        """Return the uncorrected patterns (ny, nx, h, w) of a small part of the specimen."""
+        stored_at = self.scan.cleaning.in_order(np.indices(self.stack.shape[:2]))
+        rows, columns = stored_at[:, *tile]
+        top, left = rows.min(), columns.min()
+        area = slice(top, rows.max() + 1), slice(left, columns.max() + 1)
+        patterns = self._kept(area)
+        if patterns is None:
+            patterns = read_patterns(self.stack[area], self.reader, n_blocks=1)
+        return patterns[rows - top, columns - left]
+
+    def raw_sums(self, weights: np.ndarray) -> np.ndarray:
+        """Return the sums (Ny, Nx, K) of the uncorrected patterns times `weights` (h, w, K)."""
+        kept = self._kept(None)
+        if kept is not None:
+            return np.array(in_threads(lambda row: np.tensordot(row, weights), kept))
+        blocks = map_blocks(self.stack, _weighted_sums, self.reader, weights)
+        return computed(joined(blocks, weights.shape[2:]))[0]
 
     def _kept(self, area: Area | None) -> np.ndarray | None:
         """Return the kept patterns of an area, or of the whole scan."""
@@ -326,6 +360,12 @@ def _compact_patterns(block: np.ndarray | FrameFile, area: Area, reader: FrameRe
     return compact(reader.read(block))
 
 
+def _weighted_sums(
+    block: np.ndarray | FrameFile, area: Area, reader: FrameReader, weights: np.ndarray
+) -> np.ndarray:
+    return np.tensordot(reader.read(block), weights)
+
+
 def _sums_of_block(
     block: np.ndarray | FrameFile,
     area: Area,
@@ -338,7 +378,8 @@ def _sums_of_block(
     sums = np.empty((block.shape[0], runs.n_views, block.shape[1]), np.float32)
     for row, row_moves in enumerate(moves[area]):
         patterns = reader.read(part_of(block, np.s_[row : row + 1, 0 : block.shape[1]]))
-        sums[row] = _sums_of_row(correction.applied_to(patterns[0]), runs, row_moves)
+        patterns = correction.applied_at((area[0].start + row, area[1]), patterns[0])
+        sums[row] = _sums_of_row(patterns, runs, row_moves)
     return sums.transpose(0, 2, 1)
 
 

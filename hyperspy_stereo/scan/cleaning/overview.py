@@ -40,13 +40,9 @@ class ScanOverview:
     vacuum: np.ndarray
     notes: tuple[str, ...]
 
-    def arrays(self, prefix: str) -> dict[str, np.ndarray]:
-        """Return all fields as arrays, for a file."""
-        return {prefix + name: np.asarray(value) for name, value in vars(self).items()}
-
     @classmethod
     def of_arrays(cls, arrays: dict[str, np.ndarray], prefix: str) -> ScanOverview:
-        """Undo `arrays`."""
+        """Return the overview whose fields a file has stored under a `prefix`."""
         values = {field.name: arrays[prefix + field.name] for field in fields(cls)}
         notes = tuple(str(note) for note in values.pop("notes"))
         return cls(**values, notes=notes)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader
 from hyperspy_stereo.scan.disc import Disc
 
 
@@ -94,6 +96,21 @@ def _copy_neighbours(values: np.ndarray, is_replaced: np.ndarray) -> None:
     values[..., bad] = values[..., good[abs(good - bad[:, None]).argmin(axis=1)]]
 
 
+class Fringes(NamedTuple):
+    """The lattice fringes of a scan in counts, as a sum of K patterns at each position."""
+
+    amplitudes: np.ndarray  # (Ny, Nx, K), in the order of recording
+    patterns: np.ndarray  # (H, W, K), on the detector or in its bins
+
+    def removed_from(self, patterns: np.ndarray, index: tuple) -> np.ndarray:
+        """Return without their fringes the patterns (..., H, W) at an `index` of the scan."""
+        return patterns - np.tensordot(self.amplitudes[index], self.patterns, (-1, -1))
+
+    def binned(self, reader: FrameReader) -> Fringes:
+        """Return the fringes in the patterns of a reader."""
+        return Fringes(self.amplitudes, reader.binned(self.patterns).astype(np.float32))
+
+
 @dataclass(frozen=True, eq=False)
 class CleanScan:
     """The disc of a scan, and its cleaning.
@@ -111,3 +128,4 @@ class CleanScan:
     cleaning: Cleaning
     bin_origin: tuple[int, int] = (0, 0)  # x, y of a corner of the bins, which follow a crop
     response: np.ndarray | None = None
+    fringes: Fringes | None = None

@@ -10,10 +10,13 @@ import numpy as np
 
 from hyperspy_stereo.image.bad_pixels import filled
 from hyperspy_stereo.scan.cleaning import detector_faults
+from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.disc_window import foretold_reader
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
+from hyperspy_stereo.scan.cleaning.lattice_fringes import find_fringes, warn_of_fringes
 from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, with_scan_faults
-from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
+from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan, Fringes
+from hyperspy_stereo.scan.cleaning.scan_faults import is_serpentine
 from hyperspy_stereo.scan.cleaning.survey import Survey, sample_of, spike_ceiling, survey_scan
 from hyperspy_stereo.scan.dead_pixels import (
     find_dead_pixels,
@@ -42,10 +45,12 @@ def clean_scan(
     known_bad: np.ndarray | None,
     descan: bool,
     clean: bool = True,
+    step_nm: float | None = None,
 ) -> CleanScan:
     """Find the disc and the faults of a scan in one pass; of a series or a pattern, its disc.
 
     Without `clean`, the faults only serve to find the disc, and none is corrected or named.
+    The step, if it is known, tells a moire from an image of the lattice.
     """
     survey, stuck = _survey(stack, known_bad, clean) if stack.ndim == 4 else (None, None)
     mean = mean_pattern(stack) if survey is None else survey.mean
@@ -102,13 +107,32 @@ def clean_scan(
         steady = _steady_pattern(mean, parts, plane, bad)
     _note_bad_pixels(bad, radii < 1, disc, notes)
     cleaning = Cleaning(dark_level=dark, spike_ceiling=ceiling)
+    response = _response(mean, bad, is_copied)
+    scan = CleanScan(disc, stretch, plane, steady, bad, cleaning, response=response)
     if survey is not None:
-        cleaning = with_scan_faults(cleaning, survey, bad, radii, notes)
+        # Fringes come first, as they would pass for faults of the dose or of the order.
+        fringes = find_fringes(DiscFrames.of(stack, scan), step_nm)
+        cleaning = with_scan_faults(cleaning, _without(fringes, survey), bad, radii, notes)
+        if cleaning.is_serpentine:
+            fringes = find_fringes(DiscFrames.of(stack, replace(scan, cleaning=cleaning)), step_nm)
+        scan = replace(scan, fringes=fringes)
+        if fringes is not None:
+            notes.append(warn_of_fringes(scan))
         if ceiling is not None:
             cleaning = replace(cleaning, has_spikes=survey.n_above > _n_always_above(survey))
-    cleaning = replace(cleaning, notes=tuple(notes))
-    response = _response(mean, bad, is_copied)
-    return CleanScan(disc, stretch, plane, steady, bad, cleaning, response=response)
+    return replace(scan, cleaning=replace(cleaning, notes=tuple(notes)))
+
+
+def _without(fringes: Fringes | None, survey: Survey) -> Survey:
+    """Return a survey whose thumbnails have no fringes, unless the scan winds."""
+    if fringes is None:
+        return survey
+    # Rows that run backwards look like fringes, and would not be told once those are removed.
+    recorded = np.nan_to_num(survey.thumbnails).reshape(*survey.n_above.shape, -1)
+    if is_serpentine(recorded) or is_serpentine(recorded.swapaxes(0, 1)):
+        return survey
+    thumbnails = fringes.binned(survey.reader).removed_from(survey.thumbnails, np.s_[:, :])
+    return replace(survey, thumbnails=thumbnails)
 
 
 def _check_order_of_axes(survey: Survey, mean: np.ndarray) -> None:

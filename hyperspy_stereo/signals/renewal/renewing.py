@@ -12,6 +12,7 @@ import numpy as np
 from hyperspy_stereo.scan.cleaning import validity
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.kept_disc import drop
+from hyperspy_stereo.scan.cleaning.lattice_fringes import warn_of_fringes
 from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
 from hyperspy_stereo.scan.cleaning.scan_faults import MIN_SIDE
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
@@ -90,9 +91,10 @@ def _measure_disc(
     if has_other_counts:
         drop(signal.data)
     log, bad = WarningLog(), scan_state.dead_pixels(signal)
+    settings = old.descan is not None, old.cleaning.enabled, scan_state.stated_step_nm(signal)
     try:
         with checks.progress(show_progressbar):
-            new = clean_scan(signal.data, None, bad, old.descan is not None, old.cleaning.enabled)
+            new = clean_scan(signal.data, None, bad, *settings)
     except ValueError as refusal:
         if has_other_counts:
             raise ValueError(f"{OTHER_DATA} {refusal}") from None
@@ -103,6 +105,9 @@ def _measure_disc(
     changed = with_differences(changed & ~Basis.PATTERN, signal, new)
     if not has_other_counts:
         new = _with_faults_of_whole(new, old.cleaning, signal.data.shape[:-2])
+        if new.fringes is None and old.fringes is not None:  # a part may be too small to show them
+            new = replace(new, fringes=old.fringes, cleaning=old.cleaning)
+            warn_of_fringes(new)
     vacuum = None if Basis.RECORDING in changed else signal.metadata.get_item("Stereo.Disc.vacuum")
     if vacuum is not None:  # its patterns are gone, and what they gave stays
         new = replace(new, disc=old.disc, descan=old.descan, stretch=old.stretch)

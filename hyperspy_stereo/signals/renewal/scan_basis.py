@@ -89,6 +89,9 @@ STORED = {
         Stored("Disc.vacuum", Basis.RECORDING),
         Stored("Cleaning", Basis.DETECTOR | Basis.COUNTS),
         Stored("Cleaning.vacuum", Basis.POSITIONS),
+        Stored("Fringes", Basis.DETECTOR | Basis.COUNTS),
+        Stored("Fringes.amplitudes", Basis.DETECTOR | Basis.COUNTS, map_of="scan"),
+        Stored("Fringes.patterns", Basis.DETECTOR | Basis.COUNTS, map_of="detector"),
         Stored("Warnings.calibrate_disc", _OF_DISC_WARNINGS),
     ),
     "calibrate_kikuchi": (

@@ -15,6 +15,7 @@ from hyperspy_stereo.signals.renewal.scan_basis import Basis, forget, mark_deriv
 from hyperspy_stereo.signals.scan_state import (
     CLEANING,
     DISC,
+    FRINGES,
     cleaning,
     current_defocus,
     flip_source,
@@ -155,6 +156,8 @@ def _carry_binned_cleaning(source, binned, factors: np.ndarray) -> None:
     found = changed(found, dark_level=found.dark_level * n_summed)
     if found.spike_ceiling is not None:
         found = changed(found, spike_ceiling=found.spike_ceiling * n_summed)
+    if (patterns := binned.metadata.get_item(f"{FRINGES}.patterns")) is not None:
+        write(binned, FRINGES, patterns=patterns * n_summed)  # they were averaged
     shape = binned.data.shape[:-2]
     if found.dose is not None and found.bright_field is not None and shape != found.dose.shape:
         if found.is_serpentine:

@@ -1,0 +1,154 @@
+"""The part of the cleaning that concerns lattice fringes: whether a scan has any, and which."""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import dataclass
+
+import numpy as np
+from scipy import ndimage
+
+from hyperspy_stereo.scan.bands.in_pattern import find_bands
+from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
+from hyperspy_stereo.scan.cleaning.ellipse import disc_radii
+from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, SWITCH_OFF
+from hyperspy_stereo.scan.cleaning.record import CleanScan, Fringes
+from hyperspy_stereo.scan.dead_pixels import lost_frames
+from hyperspy_stereo.scan.fringes.carrier import SLOW_SIGMA_PX, find_carrier
+from hyperspy_stereo.scan.fringes.separation import fringes_of_wave, separate_fringes, tiles_of
+from hyperspy_stereo.threads import in_threads, one_blas_thread
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+
+MIN_SIDE = 24  # positions; in a smaller scan the specimen fits any wave
+MIN_STEP_NM = 0.25  # with finer steps, the lattice is what a scan is meant to show
+MIN_BRIGHTNESS = 0.2  # of a bin that is used, relative to the bright part of the disc
+SAMPLED_TILES = 3  # along each side of the scan
+# A scan has fringes if this fraction of the sampled tiles has a carrier with such a margin, and
+# with such a contrast: the rms of a bin, relative to its mean.
+MIN_TILE_FRACTION, MIN_MARGIN, MIN_CONTRAST = 0.2, 0.15, 0.015
+SLOWNESS_TOLERANCE = 0.2  # by which the carrier of one tile may be slower than that of the scan
+MAX_SAFE_SLOWNESS = 0.3  # a slower moire is removed only in part
+# Principal components, and the positions that they are taken from.
+TO_RECOGNISE, TO_SEPARATE = (32, 2**11), (64, 2**13)
+KEPT_POWER = 0.99  # fraction of the fringes that their stored patterns contain
+
+
+@dataclass(frozen=True, eq=False)
+class _Components:
+    """The principal components of some patterns, each bin divided by its shot noise."""
+
+    mean: np.ndarray  # (h, w), as read
+    noise: np.ndarray  # (h, w); 0 for bins that are not used
+    vectors: np.ndarray  # (K, h, w)
+
+    @classmethod
+    def of(cls, tiles: np.ndarray, noise: np.ndarray, number: int, n_positions: int) -> _Components:
+        """Find them in some of the patterns of tiles (n, ny, nx, h, w)."""
+        patterns = tiles.reshape(-1, *noise.shape)
+        # Positions on a grid could all have one phase of the fringes.
+        rng = np.random.default_rng(0)
+        samples = patterns[rng.permutation(len(patterns))[:n_positions]].astype(np.float32)
+        mean = samples.mean(axis=0)
+        samples -= mean
+        samples *= _inverse(noise)
+        samples = samples.reshape(len(samples), -1)
+        # Subspace iteration: only the space that the vectors span matters.
+        vectors = rng.standard_normal((noise.size, number), np.float32)
+        for _ in range(3):
+            vectors, _ = np.linalg.qr(samples.T @ (samples @ vectors))
+        return cls(mean, noise, vectors.T.reshape(-1, *noise.shape))
+
+    @property
+    def weights(self) -> np.ndarray:
+        """What patterns are multiplied with (h, w, K) to give the components."""
+        return np.moveaxis(self.vectors * _inverse(self.noise), 0, 2)
+
+
+@one_blas_thread()
+def find_fringes(frames: DiscFrames, step_nm: float | None) -> Fringes | None:
+    """Return the lattice fringes of a scan; None if it has none, or too faint ones to matter."""
+    shape = frames.stack.shape[:2]
+    resolves_lattice = step_nm is not None and step_nm < MIN_STEP_NM
+    if resolves_lattice or min(shape) < MIN_SIDE:
+        return None
+    frames.keep_in_memory()
+    tiles = np.array([frames.raw_tile(tile) for tile in tiles_of(shape, SAMPLED_TILES)])
+    noise = _shot_noise(frames)
+    max_slowness = _recognise(tiles, noise, frames)
+    if max_slowness is None:
+        return None
+
+    components = _Components.of(tiles, noise, *TO_SEPARATE)
+    sums = frames.raw_sums(np.dstack([components.weights, noise > 0]))
+    images = sums[..., :-1] - np.tensordot(components.mean, components.weights)
+    dark = frames.scan.cleaning.dark_level * frames.reader.bin_area[noise > 0].sum()
+    is_lost = lost_frames(sums[None, ..., -1] - dark)
+    images[is_lost] = 0
+    rows, columns = frames.scan.cleaning.in_order(np.indices(shape))
+    fringes = separate_fringes(images[rows, columns], max_slowness)[rows, columns]
+    fringes[is_lost] = 0
+    return _compress(fringes, components, frames) if fringes.any() else None
+
+
+def warn_of_fringes(scan: CleanScan) -> str:
+    """Warn that the fringes of a scan are removed, and return the note for its cleaning."""
+    assert scan.fringes is not None
+    amplitudes, patterns = scan.fringes
+    is_inside = disc_radii(scan.pattern.shape, scan.disc, scan.stretch) < 1
+    variance = patterns[is_inside] ** 2 @ np.mean(amplitudes**2, axis=(0, 1))
+    contrast = np.sqrt(variance.mean()) / scan.pattern[is_inside].mean()
+    note = f"Lattice fringes of {contrast:.0%} make a moiré with the scan, and are removed."
+    coarse = ndimage.gaussian_filter(amplitudes, (SLOW_SIGMA_PX, SLOW_SIGMA_PX, 0))
+    if np.sum(coarse**2) > MAX_SAFE_SLOWNESS * np.sum(amplitudes**2):
+        note += " It is as coarse as the lines, so that some remains, and may falsify their signs."
+    advice = "To avoid them, record with more defocus: 100 nm or more from the foil."
+    warnings.warn(f"{note} {advice} {SWITCH_OFF}", ImageQualityWarning, stacklevel=STACKLEVEL)
+    return note
+
+
+def _recognise(tiles: np.ndarray, noise: np.ndarray, frames: DiscFrames) -> float | None:
+    """Return how slow a carrier of a scan may be; None if its sampled tiles have no fringes."""
+    weights = _Components.of(tiles, noise, *TO_RECOGNISE).weights
+
+    def slowness_in(tile: np.ndarray) -> float | None:
+        images = np.tensordot(tile, weights)
+        carrier = find_carrier(images)
+        if carrier.margin < MIN_MARGIN:
+            return None
+        fringes = fringes_of_wave(images, carrier.followed())
+        contrast = np.sqrt(np.sum(fringes**2, axis=2).mean() / np.sum(noise**2))
+        # By its parallax, a regular array of particles has a carrier too, but no Kikuchi band.
+        mean = frames.correction.applied_to(tile.mean(axis=(0, 1), dtype=np.float32))
+        is_fringed = contrast > MIN_CONTRAST and find_bands(mean, frames.disc, frames.dead)
+        return carrier.slowness if is_fringed else None
+
+    slowness = [value for value in in_threads(slowness_in, tiles) if value is not None]
+    if len(slowness) < MIN_TILE_FRACTION * len(tiles):
+        return None
+    return float(np.median(slowness)) + SLOWNESS_TOLERANCE
+
+
+def _shot_noise(frames: DiscFrames) -> np.ndarray:
+    """Return the root (h, w) of the mean counts of each bin of the disc, and 0 for the others."""
+    level = frames.reader.binned(frames.scan.pattern)
+    is_used = frames.reader.binned(~frames.is_needed) == 0
+    is_used &= level > MIN_BRIGHTNESS * max(np.quantile(level, 0.9), 0)
+    return np.sqrt(np.where(is_used, level, 0), dtype=np.float32)
+
+
+def _inverse(noise: np.ndarray) -> np.ndarray:
+    return np.divide(1, noise, out=np.zeros_like(noise), where=noise > 0)
+
+
+def _compress(fringes: np.ndarray, components: _Components, frames: DiscFrames) -> Fringes:
+    """Express the fringes (Ny, Nx, K) of the components by few patterns on the detector."""
+    samples = fringes.reshape(-1, fringes.shape[2])
+    power, mixtures = np.linalg.eigh(samples.T @ samples)
+    mixtures = mixtures[:, np.cumsum(power) > (1 - KEPT_POWER) * power.sum()]
+    reader = frames.reader
+    per_pixel = components.vectors * components.noise / reader.bin_area
+    binned = np.tensordot(per_pixel, mixtures, (0, 0))
+    bins = [np.arange(len(side)) // reader.binning for side in (reader.rows, reader.columns)]
+    patterns = np.zeros((*frames.stack.shape[2:], mixtures.shape[1]), np.float32)
+    patterns[np.ix_(reader.rows, reader.columns)] = binned[np.ix_(*bins)]
+    return Fringes(fringes @ mixtures, patterns)
