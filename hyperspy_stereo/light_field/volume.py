@@ -54,6 +54,9 @@ MIRRORS = ((False, False), (True, True), (True, False), (False, True))  # along 
 MAX_THICKNESS_PX = 7.0  # of parallax; a foil that is deeper is binned
 MAX_OFF_CENTRE_PX = 4.0  # of the plane that is read, from the sharpest depth
 MIN_MIRRORED_LOGIT = 4.0  # by which the other sign of the depth must fit the contrast better
+# So near to a face of the foil, the focus gives lattice fringes, and even faint ones mislead that
+# test. A result then still warns, but is read upside down only from this logit.
+NEAR_FOCUS_NM, SURE_MIRRORED_LOGIT = 60.0, 12.0
 BINS_PER_FOIL, BINS_PER_PLANE, MAX_PLANES = 22, 4, 28
 MIN_BIN_PX = 0.03
 MIN_CRYSTAL = 1e-3  # weight of a pixel in vacuum; it counts where a tile has nothing else
@@ -128,7 +131,7 @@ def find_cores(
         field, lens = focused_field(views, binning)
         step = None if optics.step is None else binning * optics.step
         binned_optics = replace(optics, step=step, defocus=lens.defocus, spherical=lens.spherical)
-        is_mirrored, middle, thickness = _survey(field, network, binned_optics)
+        logit, is_mirrored, middle, thickness = _survey(field, network, binned_optics)
         if thickness < MAX_THICKNESS_PX or not can_be_binned(field, binning):
             break
         binning *= 2
@@ -144,6 +147,7 @@ def find_cores(
     central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)
     return replace(
         _mirrored_in_depth(cores) if is_mirrored else cores,
+        is_mirrored=logit > MIN_MIRRORED_LOGIT,
         binning=binning,
         spherical=lens.spherical,
         spherical_error=lens.spherical_error,
@@ -151,8 +155,13 @@ def find_cores(
     )
 
 
-def _survey(field: LightField, network: LineNet, optics: Optics) -> tuple[bool, float, float]:
-    """Return whether the depths are mirrored, and the middle and thickness of the upright foil."""
+def _survey(
+    field: LightField, network: LineNet, optics: Optics
+) -> tuple[float, bool, float, float]:
+    """Return the logit that depths are mirrored, and whether to read them so.
+
+    Also return the middle and the thickness of the foil as it is then read.
+    """
     side = min(SURVEY_PX, STRIDE * math.ceil(max(field.shape) / STRIDE))
     margin = _margin_for(0.0)
     windows = survey_windows(field, margin, side)
@@ -163,12 +172,26 @@ def _survey(field: LightField, network: LineNet, optics: Optics) -> tuple[bool, 
         seen = optics.inverted() if is_mirrored else optics
         readings[is_mirrored] = _read(network, list(zip(fields, MIRRORS, strict=False)), 0.0, seen)
     upright, mirrored = (np.mean([one.inversion for one in both]) for both in readings.values())
-    is_mirrored = bool(upright - mirrored > MIN_MIRRORED_LOGIT)
     inside = torch.stack([window.inside[margin:-margin, margin:-margin] for window in windows])
-    inside = inside * torch.stack([reading.is_crystal for reading in readings[is_mirrored]])
-    faces = torch.stack([reading.faces for reading in readings[is_mirrored]], dim=1)
-    top, bottom = _mean_inside(faces, inside)
-    return is_mirrored, _within_range((top + bottom) / 2), bottom - top
+
+    def mean_faces(readings: list[_Reading]) -> list[float]:
+        faces = torch.stack([reading.faces for reading in readings], dim=1)
+        is_crystal = torch.stack([reading.is_crystal for reading in readings])
+        return _mean_inside(faces, inside * is_crystal)
+
+    logit = float(upright - mirrored)
+    is_near_focus = _distance_from_focus(mean_faces(readings[False]), optics) < NEAR_FOCUS_NM
+    is_mirrored = logit > (SURE_MIRRORED_LOGIT if is_near_focus else MIN_MIRRORED_LOGIT)
+    top, bottom = mean_faces(readings[is_mirrored])
+    return logit, is_mirrored, _within_range((top + bottom) / 2), bottom - top
+
+
+def _distance_from_focus(faces: list[float], optics: Optics) -> float:
+    """Return how far the focus is outside a foil with these faces, in nm; inf without a step."""
+    if optics.step is None:
+        return math.inf
+    parallax = max(optics.defocus + faces[0], -optics.defocus - faces[1])
+    return parallax * optics.step / math.tan(optics.convergence_angle / 1000)
 
 
 def _mean_inside(faces: Tensor, inside: Tensor) -> list[float]:
@@ -375,5 +398,4 @@ def _mirrored_in_depth(cores: CoreVolume) -> CoreVolume:
         first_depth=-cores.first_depth - (len(cores.probability) - 1) * cores.bin_depth,
         orientation=signs * cores.orientation[:, ::-1],
         faces=-cores.faces[::-1],
-        is_mirrored=True,
     )
