@@ -13,7 +13,8 @@ rounding  How many lines keep their g.b and b when the start is changed by 1e-5 
 again     The points within two sigma after one refinement, and after three that each start anew.
 speed     Seconds on all cores and on one, and peak memory, by the size of the scan.
 
-Recorded scans are those of another program, in the format of the proving ground.
+Recorded scans are those of another program, in the format of the proving ground. If all lines of a
+scan are parallel, its rotation is given.
 """
 
 from __future__ import annotations
@@ -142,20 +143,25 @@ def print_accuracy(name: str, rows: list[tuple]) -> None:
     ]
     print(
         f"{name:16s} {'  '.join(changes)}  nm {before['nm']:.1f} to {after['nm']:.1f}  2sig "
-        f"{after['2sig']:.2f}  explained {np.mean(explained):.2f}  g.b {found[0]:.2f} "
+        f"{after['2sig']:.2f}  explained {np.nanmean(explained):.2f}  g.b {found[0]:.2f} "
         f"({right[0]:.2f})  b {found[1]:.2f} ({right[1]:.2f})  thickness "
         f"{100 * np.nanmean(np.abs(thickness)):.0f} %",
         flush=True,
     )
 
 
-def accuracy(paths: list[Path]) -> None:
+def accuracy(paths: list[Path], knows_thickness: bool) -> None:
     """Print a row for each scan whose lines are refined, and their mean."""
     rows, stated = [], []
     for path in paths:
         signal, truth = load_scan(path)
         try:
+            if _are_parallel(truth):
+                signal.calibrate_disc(truth["alpha_mrad"])
+                signal.calibrate_rotation(truth["rotation_deg"], scan_flip=False)
             lines = signal.reconstruct(truth["alpha_mrad"], truth["defocus_sign"])
+            if knows_thickness:
+                lines.set_foil_thickness(truth["thickness_nm"])
             refined = signal.refine(lines, nominal_foil(truth))
         except ValueError as refusal:
             print(f"{path.stem:16s} refused: {refusal}")
@@ -171,6 +177,12 @@ def accuracy(paths: list[Path]) -> None:
         print_accuracy(path.stem, rows[-1:])
     print_accuracy(f"mean of {len(rows)}", rows)
     print_calibration(np.concatenate(stated))
+
+
+def _are_parallel(truth: dict) -> bool:
+    """Whether all lines have one direction, which leaves the scan rotation undetermined."""
+    chords = np.array([line[-1] - line[0] for line in TrueLines.of(truth).points])
+    return np.linalg.matrix_rank(chords, tol=1.0) == 1
 
 
 def print_calibration(stated: np.ndarray) -> None:
@@ -281,11 +293,13 @@ def main() -> None:
         "--folder", type=Path, default=FOLDER, help="where simulated scans are kept"
     )
     parser.add_argument("--recorded", type=Path, nargs="+", help="score the scans in these folders")
+    parser.add_argument("--thickness", action="store_true", help="give the true thickness")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
     if options.recorded:
-        accuracy([path for folder in options.recorded for path in sorted(folder.glob("*.json"))])
+        for folder in options.recorded:
+            accuracy(sorted(folder.glob("*.json")), options.thickness)
         return
     for subject in options.subjects:
         if subject == "speed":
@@ -297,7 +311,7 @@ def main() -> None:
         elif subject == "rounding":
             rounding(scan_paths("frozen", options.folder, options.scenes))
         else:
-            accuracy(scan_paths(subject, options.folder, options.scenes))
+            accuracy(scan_paths(subject, options.folder, options.scenes), options.thickness)
 
 
 if __name__ == "__main__":

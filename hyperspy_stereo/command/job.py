@@ -111,7 +111,7 @@ class Job:
     azimuth: float | None = _option(_number, "of g in the scan in degrees; by default measured")
     beam_energy: float | None = _option(_energy, "in keV, such as 200, if the file lacks it")
     pixel: float | None = _option(_number, "pixel size or scan step in nm, if the file lacks it")
-    thickness: float | None = _option(_number, "foil thickness for the density, in nm")
+    thickness: float | None = _option(_number, "measured foil thickness along the beam, in nm")
     weights: Path | None = _option(Path, "your own .safetensors file for the U-Net")
     min_confidence: float | None = _option(_number, "lowest confidence of a line, from 0 to 1")
     min_length: float | None = _option(_number, "shortest line, in nm")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -10,7 +10,15 @@ import numpy as np
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
-PER_POINT = ("support", "g_dot_b", "likelihood", "probability", "next_g", "refuted")
+PER_POINT = (
+    "support",
+    "g_dot_b",
+    "likelihood",
+    "probability",
+    "next_g",
+    "refuted",
+    "g_dot_b_probability",
+)
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -20,7 +28,8 @@ class Match:
     Attributes
     ----------
     explained : float
-        Fraction of the scan's contrast above the noise that the lines account for, 0 to 1.
+        Fraction of the scan's contrast above the noise that the lines account for, 0 to 1. NaN
+        if the scan shows too little above its noise to judge.
     measured, simulated : (rows, Ny, Nx) ndarray
         Relative contrast, without slow changes of brightness, in rows along the Kikuchi band.
     angles : (rows,) ndarray
@@ -44,6 +53,9 @@ class Match:
     refuted : (N,) bool ndarray or None
         For each point, whether its line is false or at a wrong depth by the scan: it lacks the
         contrast of its g·b, or something else shows there. Older files lack it.
+    g_dot_b_probability : (N,) ndarray or None
+        For each point, the probability of its likeliest g·b, also where that is too low for
+        `g_dot_b`; NaN for a line without contrast, or a refuted one. Older files lack it.
     """
 
     explained: float
@@ -58,6 +70,7 @@ class Match:
     probability: np.ndarray | None = None
     next_g: np.ndarray | None = None
     refuted: np.ndarray | None = None
+    g_dot_b_probability: np.ndarray | None = None
 
     @property
     def difference(self) -> np.ndarray:
@@ -71,13 +84,9 @@ class Match:
         return plot_match(self, n_rows)
 
     def __repr__(self) -> str:
+        if np.isnan(self.explained):
+            return "<Match, too little contrast above the noise to judge>"
         return f"<Match, {self.explained:.0%} of the contrast above the noise explained>"
-
-
-def match_of_points(match: Match, chosen: np.ndarray) -> Match:
-    """Return a match for some of its points; the images remain those of all."""
-    known = {name: getattr(match, name) for name in PER_POINT if getattr(match, name) is not None}
-    return replace(match, **{name: values[chosen] for name, values in known.items()})
 
 
 def match_arrays(match: Match, with_images: bool) -> dict[str, np.ndarray]:
@@ -85,6 +94,8 @@ def match_arrays(match: Match, with_images: bool) -> dict[str, np.ndarray]:
     known = {name: value for name, value in vars(match).items() if value is not None}
     arrays = {name: np.atleast_1d(value) for name, value in known.items()}
     arrays["g_dot_b"] = np.nan_to_num(match.g_dot_b)  # g.b = 0 is never stated
+    if match.g_dot_b_probability is not None:
+        arrays["g_dot_b_probability"] = np.nan_to_num(match.g_dot_b_probability)
     if match.refuted is not None:
         arrays["refuted"] = match.refuted.astype(np.uint8)
     arrays["shape"] = np.array(match.measured.shape)
@@ -109,5 +120,6 @@ def match_from_arrays(arrays: dict[str, np.ndarray]) -> Match:
         values["next_g"] = values["next_g"].reshape(-1, 3)
     if "refuted" in values:
         values["refuted"] = values["refuted"].astype(bool)
-    values["g_dot_b"] = np.where(values["g_dot_b"] == 0, np.nan, values["g_dot_b"])
+    for name in values.keys() & {"g_dot_b", "g_dot_b_probability"}:
+        values[name] = np.where(values[name] == 0, np.nan, values[name])
     return Match(**values)

@@ -510,12 +510,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         ``calibrate_crystal`` or ``combine_reflections``, also `direction` [uvw], `plane` (hkl),
         `plane_error`, `burgers` and `character` (0 for a screw). After ``s.refine()`` also
         `support`, a line's measured contrast over its simulated one, which is about 1 if it is
-        there; whether it is `refuted`; the signed `g_dot_b`; and `loop`, "interstitial" or
-        "vacancy" for a closed line whose vector leaves its plane. Where only g·b is known,
-        `candidates` lists the vectors with their probabilities, and `next_g` names the reflection
-        that would decide. Once lines were deleted in the inspector, `label` is the number that
-        figures print, and `line` remains the index. A notebook shows the most important columns
-        first, with their units.
+        there; whether it is `refuted`; the signed `g_dot_b` with its `g_dot_b_probability`; and
+        `loop`, "interstitial" or "vacancy" for a closed line whose vector leaves its plane. Where
+        only g·b is known, `candidates` lists the vectors with their probabilities, and `next_g`
+        names the reflection that would decide. Once lines were deleted in the inspector, `label` is
+        the number that figures print, and `line` remains the index. A notebook shows the most
+        important columns first, with their units.
         """
         from hyperspy_stereo.crystallography import line_table
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 
@@ -48,6 +48,11 @@ class Foil:
         middle, half = zeros.copy(), zeros.copy()
         middle[:3], half[0] = plane, np.diff(faces, axis=0).mean() / 2
         return cls(size, middle - half, middle + half, zeros)
+
+    def with_thickness(self, thickness: float) -> Foil:
+        """Return the slab with another mean thickness in nm, about the same middle."""
+        growth = (thickness - self.thickness) / 2 * (self.degrees == 0)
+        return replace(self, top=self.top - growth, bottom=self.bottom + growth)
 
     @property
     def degrees(self) -> np.ndarray:

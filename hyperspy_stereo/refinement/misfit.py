@@ -22,6 +22,10 @@ MIN_GAIN = 0.1  # less is a model that fits nowhere, whose lines must still be t
 EXCESS_SIGMA_PX = 2.0
 EXCESS_FACTOR = 0.7
 MIN_SIGNAL = 0.02  # fraction of the power of the noise, which is not known better
+# Less contrast cannot be told from an error of the noise: a fraction of the power of the noise, and
+# for small scans a number of standard errors of that power.
+MIN_JUDGED_SIGNAL, MIN_JUDGED_SIGMAS = 0.05, 5.0
+NOISE_SAMPLES = 0.25  # fraction of the values of the views from which their noise is measured
 
 
 class Background:
@@ -100,13 +104,28 @@ class Measurement:
         """Return intensities (N, R) as `data` are, for a gain of 1."""
         return self.background.removed((image / image.mean(axis=0) - 1) * self.views.coverage)
 
+    @property
+    def has_contrast(self) -> bool:
+        """Whether the views show enough above their noise for a fit to be judged."""
+        signal, min_signal = self._signal_and_minimum
+        return signal >= min_signal
+
     def explained(self, residual: np.ndarray) -> float:
-        """Return the fraction of the contrast above the noise that is not in a residual (N, R)."""
+        """Return the fraction of the contrast above the noise that is not in a residual (N, R).
+
+        Unless the measurement `has_contrast`, this is only a lower limit.
+        """
+        reduction = _power(self.data / self.views.noise) - _power(residual / self.views.noise)
+        return reduction / max(self._signal_and_minimum)
+
+    @cached_property
+    def _signal_and_minimum(self) -> tuple[float, float]:
+        """The power above that of the noise, and the least that can be measured."""
         n_knots = np.prod([hats.shape[1] for hats in self.background.hats])
         noise_power = (len(self.data) - n_knots) * self.data.shape[1] * self.views.is_fitted.mean()
-        power = _power(self.data / self.views.noise)
-        signal = max(power - noise_power, MIN_SIGNAL * noise_power)
-        return (power - _power(residual / self.views.noise)) / signal
+        standard_error = np.sqrt(2 * noise_power / NOISE_SAMPLES)
+        min_signal = max(MIN_JUDGED_SIGNAL * noise_power, MIN_JUDGED_SIGMAS * standard_error)
+        return float(_power(self.data / self.views.noise) - noise_power), float(min_signal)
 
 
 class Fit:

@@ -26,7 +26,7 @@ from hyperspy_stereo.threads import one_blas_thread
 # below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
 MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
 # Of a g.b and of a whole vector that are given. Of those of the development half, 0.9 are right.
-MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.85, 0.75
+MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.75, 0.75
 
 
 @dataclass(frozen=True, eq=False)
@@ -61,7 +61,7 @@ class Refinement:
 
     @property
     def thickness(self) -> float:
-        """Of the foil along the beam, nm. The entrance face shows too little to be fitted."""
+        """Along the beam by the U-Net, nm, if none was given. Fitted lines lock that value in."""
         problem = self.state.problem
         return problem.calibration.thickness_factor * problem.traced_foil.thickness
 
@@ -74,16 +74,18 @@ def refine_lines(
     cores: ScanCores,
     foil: FoilOrientation,
     row: Row,
+    thickness: float | None = None,
 ) -> Refinement:
     """Fit lines to the views, in whose frame and nm they are, like all other arguments.
 
-    Lines are not cut near `joins` (k, 2), the positions at which a user has joined two.
+    Lines are not cut near `joins` (k, 2), the positions at which a user has joined two. A
+    measured `thickness` along the beam sets the slab.
     """
     vectors = Vectors(foil, row)
     numbers = [number for number, line in enumerate(start) if np.ptp(line.points, axis=0).any()]
     fitted = [start[number].densified(views.step) for number in numbers]
     points, sigmas = [line.points for line in fitted], [line.sigma for line in fitted]
-    search = Search(views, points, sigmas, joins, cores, vectors)
+    search = Search(views, points, sigmas, joins, cores, vectors, thickness)
     for stage in counted(search.stages if fitted else [], "Refining", show=False):
         stage()
 
@@ -143,12 +145,14 @@ def _match(
     distinct, index = np.unique(probability, axis=0, return_inverse=True)
     unsigned = distinct.reshape(len(distinct), 2, len(uvw)).sum(axis=1)
     deciding = [further.deciding_indices(each / each.sum()) for each in unsigned]
-    given_g_dot_b = _determined(probability, g_dot_b, MIN_PROBABILITY)
+    given_g_dot_b, of_g_dot_b = _determined(probability, g_dot_b, MIN_PROBABILITY)
     is_point_refuted = np.repeat(np.array(refuted, bool), [len(line.points) for line in lines])
     given_g_dot_b[is_point_refuted] = np.nan
-    burgers = _determined(probability, signed, MIN_VECTOR_PROBABILITY)
+    of_g_dot_b[is_point_refuted | (per_point("support", 1)[:, 0] == 0)] = np.nan
+    burgers, _ = _determined(probability, signed, MIN_VECTOR_PROBABILITY)
+    explained = float(np.clip(fit.explained, 0, 1)) if fit.measurement.has_contrast else np.nan
     match = Match(
-        explained=float(np.clip(fit.explained, 0, 1)) if lines else 0.0,
+        explained=explained if lines else 0.0,
         measured=by_row(fit.measurement.data),
         simulated=by_row(fit.simulated),
         angles=1e3 * np.sort(views.across) - state.model.foil.bending[0],
@@ -160,13 +164,19 @@ def _match(
         probability=probability.astype(np.float32),
         next_g=np.reshape(deciding, (-1, 3))[index.ravel()].astype(float),
         refuted=is_point_refuted,
+        g_dot_b_probability=of_g_dot_b.astype(np.float32),
     )
     return match, np.where(np.isnan(given_g_dot_b), np.nan, burgers)
 
 
-def _determined(probability: np.ndarray, values: np.ndarray, minimum: float) -> np.ndarray:
-    """Return for each point the one of the candidates' `values` (K, m) that is probable, or NaN."""
+def _determined(
+    probability: np.ndarray, values: np.ndarray, minimum: float
+) -> tuple[np.ndarray, np.ndarray]:
+    """Return for each point the likeliest of the candidates' `values` (K, m), and its probability.
+
+    The value is NaN where that probability is below the `minimum`.
+    """
     is_same = (values[:, None] == values).all(axis=2)
     of_values = probability @ is_same
-    is_probable = of_values.max(axis=1, keepdims=True) >= minimum
-    return np.where(is_probable, values[of_values.argmax(axis=1)], np.nan)
+    highest = of_values.max(axis=1)
+    return np.where(highest[:, None] >= minimum, values[of_values.argmax(axis=1)], np.nan), highest

@@ -34,7 +34,7 @@ class Search:
     """Lowers the objective step by step; `state` is the best so far.
 
     All lines are tried against the same state, side by side, so that the result depends neither on
-    their order nor on the number of threads.
+    their order nor on the number of threads. A measured `thickness` in nm replaces the U-Net's.
     """
 
     def __init__(
@@ -45,9 +45,12 @@ class Search:
         joins: np.ndarray,
         cores: ScanCores,
         vectors: Vectors,
+        thickness: float | None = None,
     ) -> None:
         positions = scan_positions(views.shape, views.step)[views.is_fitted]
         foil = Foil.through(views.size, positions, cores.faces(positions))
+        if thickness is not None:
+            foil = foil.with_thickness(thickness)
         tracks = _tracks_along(lines, views.slope, joins)
         priors = []
         for points, sigma, track in zip(lines, sigmas, tracks, strict=True):

@@ -81,9 +81,13 @@ def scene():
     curve = Curve(path, candidate.vector)
     measured = views_of(curve)
 
-    def search(points, exit_face=HALF_THICKNESS, seen=measured, joins=(), sigma=25.0):
+    def search(
+        points, exit_face=HALF_THICKNESS, seen=measured, joins=(), sigma=25.0, thickness=None
+    ):
         sigmas, cores = np.full(len(points), sigma), indifferent_cores(exit_face)
-        return Search(seen, [points], [sigmas], np.reshape(joins, (-1, 2)), cores, vectors)
+        return Search(
+            seen, [points], [sigmas], np.reshape(joins, (-1, 2)), cores, vectors, thickness
+        )
 
     return SimpleNamespace(
         vectors=vectors,

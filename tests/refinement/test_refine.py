@@ -17,6 +17,7 @@ from hyperspy_stereo.datasets.demo_scan import ORIENTATION, load_demo_scan
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.refinement.result import MIN_PROBABILITY
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
 from hyperspy_stereo.simulation.dislocation import Dislocation
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -147,6 +148,37 @@ def test_a_join_by_hand_is_recorded_where_it_lies_in_the_scan(part):
 def test_a_thickness_that_the_user_sets_is_not_taken_for_the_fitted_one(refined):
     assert has_fitted_thickness(refined) and has_fitted_thickness(refined.rescale(units="µm"))
     assert not has_fitted_thickness(refined.replaced().set_foil_thickness(222.0))
+
+
+def test_a_measured_thickness_sets_the_slab_also_of_lines_that_were_fitted(part, refined):
+    scan, truth, _ = part
+    again = scan.refine(refined.replaced().set_foil_thickness(truth["thickness_nm"]), ORIENTATION)
+    record = again.provenance["Stereo"]["Refinement"]
+    assert record["given_thickness_nm"] == pytest.approx(truth["thickness_nm"])
+    assert again.foil_thickness == truth["thickness_nm"] and not has_fitted_thickness(again)
+    assert again.match.explained > refined.match.explained - 0.03
+    assert "thickness was given" in str(methods_of(again))
+
+
+def test_a_fit_without_contrast_or_with_an_absurd_thickness_says_so(part, monkeypatch, tmp_path):
+    scan, _, lines = part
+    monkeypatch.setattr("hyperspy_stereo.refinement.misfit.MIN_JUDGED_SIGNAL", 1e3)
+    with pytest.warns(UserWarning) as caught:
+        result = scan.refine(
+            lines.keep(lines.line_index == 0).set_foil_thickness(1500), ORIENTATION
+        )
+    messages = " ".join(str(each.message) for each in caught)
+    assert "too little contrast" in messages and "which the fit uses" in messages
+    assert result.foil_thickness == 1500
+    for suffix in ("npz", "csv", "vtp"):
+        again = DislocationNetwork.load(result.save(tmp_path / f"lines.{suffix}"))
+        assert np.isnan(again.match.explained) and "too little" in repr(again.match)
+
+
+def test_the_table_shows_the_probability_from_which_g_dot_b_is_given(refined, tmp_path):
+    table = DislocationNetwork.load(refined.save(tmp_path / "lines.csv")).line_table()
+    assert table.g_dot_b.notna().any()
+    assert (table.g_dot_b.notna() == (table.g_dot_b_probability >= MIN_PROBABILITY)).all()
 
 
 def test_a_fitted_thickness_follows_a_corrected_step_and_a_given_one_does_not(refined):

@@ -29,7 +29,15 @@ TABLE_COLUMNS = (
     *("azimuth", "inclination", "direction_error", "sigma", "confidence"),
 )
 CRYSTAL_COLUMNS = ("direction", "plane", "plane_error", "burgers", "character")
-MATCH_COLUMNS = ("g_dot_b", "support", "loop", "candidates", "next_g", "refuted")
+MATCH_COLUMNS = (
+    "g_dot_b",
+    "support",
+    "loop",
+    "candidates",
+    "next_g",
+    "refuted",
+    "g_dot_b_probability",
+)
 ROTATED_COLUMNS = ("x", "y", "azimuth")  # which differ between a scan and its views
 MIN_LISTED_PROBABILITY = 0.05  # of a vector among the candidates of a line
 MIN_PRISMATIC_DEG = 25.0  # between the Burgers vector of a loop and its plane; less is glide
@@ -109,6 +117,8 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
             row["direction"] = frame.nearest_direction(row["direction"], row["direction_error"])
         if (match := network.match) is not None:
             row.update(support=match.support[path].mean(), g_dot_b=match.g_dot_b[path[0]])
+            if match.g_dot_b_probability is not None:
+                row["g_dot_b_probability"] = float(match.g_dot_b_probability[path[0]])
             row["loop"] = (
                 "" if frame is None else loop_type(points, row["burgers_uvw"] @ frame.cell)
             )

@@ -14,6 +14,7 @@ LEADING = (
     "diameter_error",
     "burgers",
     "g_dot_b",
+    "g_dot_b_probability",
     "support",
     "refuted",
     "character",

@@ -56,5 +56,8 @@ def plot_match(match: Match, n_rows: int, figure: Figure | None = None) -> Figur
     for ax, name in zip(axes[:, 0], stacks, strict=True):
         ax.set_ylabel(name, fontsize=12)
     scale_bar(axes[-1, -1], (height, width), match.step, "nm")
-    figure.suptitle(f"The lines explain {match.explained:.0%} of the contrast above the noise")
+    title = f"The lines explain {match.explained:.0%} of the contrast above the noise"
+    figure.suptitle(
+        "Too little contrast to judge the lines" if np.isnan(match.explained) else title
+    )
     return figure

@@ -292,8 +292,10 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
     if not fit["applied"]:
         return [f"{model} {explained}; the lines were therefore left as they were."]
     split = f", dissociated by {width:g} nm," if (width := fit["split_width_nm"]) else ""
+    thickness = fit.get("given_thickness_nm")
+    slab = f", whose thickness was given as {thickness:.0f} nm" if thickness else ""
     n_cuts = len(fit.get("cut_from", []))
-    unchecked = ["The orientation was given, and could not be checked against the mean pattern."]
+    unchecked = ["The orientation was given, and the mean pattern could not confirm it."]
     assigned = (
         "Signed Burgers vectors (FS/RH) were assigned from that contrast and from glide planes, "
         f"where one had a probability of {fit['min_probability']:.0%} or more."
@@ -302,7 +304,7 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
         *([] if fit.get("orientation_checked", True) else unchecked),
         f"{model} was then fitted to the views along the Kikuchi band, and {explained}.",
         f"The fit moved the lines{split} with a preference for slip planes, and placed the exit "
-        "face of the foil.",
+        f"face of the foil{slab}.",
         *([f"Lines were cut where their depth or g·b jumps: {n_cuts} times."] if n_cuts else []),
         *([] if "Series" in stereo else [assigned]),
     ]

@@ -24,10 +24,10 @@ from hyperspy_stereo.summaries import html_table
 
 MAX_ROWS = 500
 CRYSTAL_COLUMNS = (
-    *("burgers", "g_dot_b", "support", "refuted", "character", "direction", "plane", "plane_error"),
-    *("loop", "next_g", "candidates"),
+    *("burgers", "g_dot_b", "g_dot_b_probability", "support", "refuted", "character"),
+    *("direction", "plane", "plane_error", "loop", "next_g", "candidates"),
 )
-HEADS = {"burgers": "Burgers vector", "g_dot_b": "g·b"}
+HEADS = {"burgers": "Burgers vector", "g_dot_b": "g·b", "g_dot_b_probability": "P(g·b)"}
 UNLISTED_SETTINGS = ("warnings", "edits", "notes", "poses", "fingerprints")
 STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; color: #1d2433; max-width: 52rem; margin: 2rem auto;

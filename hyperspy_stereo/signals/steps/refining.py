@@ -43,6 +43,7 @@ from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarn
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.light_field.scan_cores import ScanCores
     from hyperspy_stereo.progress import Stages
     from hyperspy_stereo.signals.steps.reading import ScanReading
 
@@ -51,6 +52,7 @@ STEP_LIMITS_NM = (0.5, 10.0)
 MIN_SCAN_PX = 16
 # Of the fitted scale of the angles; with the right g, errors of the model mostly lower it.
 ANGULAR_SCALE_LIMITS = (0.84, 1.1)
+MAX_THICKNESS_RATIO = 3.0  # between a given thickness and the one that the U-Net sees
 SAME_EDGES_MRAD = 0.1  # lines that were traced after a correction of the band record its edges
 REFUTED_LINES = "The scan refutes line"  # begins a warning
 
@@ -90,12 +92,18 @@ def refined_network(
     views = read_band_views(scan, foil, band, cores, step, defocus)
     foil = align_with_band(foil, views, scan.metadata.get_item("Stereo.scan_rotation_sigma") or 0.0)
     row = Row.of_foil(foil, energy)
-    inputs = views.contrast, views.step, energy, foil.crystal.direct, foil.matrix, foil.g
+    inputs = [views.contrast, views.step, energy, foil.crystal.direct, foil.matrix, foil.g]
+    is_given = lines.foil_thickness_error is not None and not has_fitted_thickness(lines)
+    given_thickness = (
+        _slab_thickness(lines.foil_thickness * nm_per_unit, cores) if is_given else None
+    )
+    if given_thickness is not None:
+        inputs.append(given_thickness)
     is_whole = lines.match is not None and lines.match.measured.size > 0
     if is_whole and last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points]):
         return lines.replaced()
     job.begin("Fitting the contrast")
-    result = refine_lines(views, start, joins, cores, foil, row)
+    result = refine_lines(views, start, joins, cores, foil, row, given_thickness)
     _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
     _warn_of_other_width(result, foil)
     _warn_of_doubted_joins(result, labels_of(lines))
@@ -107,14 +115,10 @@ def refined_network(
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
-    thickness = result.thickness
+    thickness = None if is_given else result.thickness
     is_good_fit = result.applied and result.match.explained >= POOR_MATCH
     is_even = views.is_fitted.all()  # else the slab stands for a part of the field only
-    if (
-        is_good_fit
-        and is_even
-        and (lines.foil_thickness_error is None or has_fitted_thickness(lines))
-    ):
+    if is_good_fit and is_even and thickness is not None:
         in_units = thickness / nm_per_unit
         network.set_foil_thickness(in_units, cores.cores.thickness_error * in_units)
     hexagonal = foil.crystal.hexagonal
@@ -133,6 +137,7 @@ def refined_network(
             "earlier_fits": _earlier_fits(last_fit),
             "digest": digest_of([*inputs, network.points]),
             "thickness_nm": thickness,
+            "given_thickness_nm": given_thickness,
             "split_width_nm": result.state.split_width,
             "cut_from": result.origins,
             "extinction_nm": row.extinction / result.state.model.foil.elastic,
@@ -140,6 +145,20 @@ def refined_network(
         }
     )
     return network
+
+
+def _slab_thickness(given_nm: float, cores: ScanCores) -> float | None:
+    """Return a given thickness for the fit; None, with a warning, if the scan rules it out."""
+    seen_nm = cores.bin_height * cores.cores.thickness / cores.cores.bin_depth
+    if seen_nm / MAX_THICKNESS_RATIO < given_nm < seen_nm * MAX_THICKNESS_RATIO:
+        return float(given_nm)
+    warnings.warn(
+        f"The thickness is given as {given_nm:.3g} nm, and the scan shows about {seen_nm:.3g} nm, "
+        "which the fit uses. Check its unit, the scan step and the convergence angle.",
+        CalibrationWarning,
+        stacklevel=4,
+    )
+    return None
 
 
 def _earlier_fits(last_fit: dict | None) -> list[list[float]]:
@@ -254,6 +273,13 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
     )
     if not has_lines:
         message = "There are no lines to refine. match.plot() shows what contrast the scan has."
+    elif np.isnan(result.match.explained):
+        outcome = "the fit may be wrong" if result.applied else "the lines are left as they were"
+        message = (
+            "The views along the band of g show too little contrast above the noise to judge the "
+            f"match: {outcome}. Check the orientation and g, crop the scan to its lines, or "
+            "record with a higher dose."
+        )
     elif is_mirrored and not result.applied:
         message = (
             f"{fact}, and their depths seem to be mirrored: they are left as they were. "
