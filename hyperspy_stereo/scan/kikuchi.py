@@ -108,14 +108,15 @@ def kikuchi_azimuth(
     cuts = [max((n - MIDDLE_PX) // 2, 0) for n in stack.shape[:2]]
     middle = tuple(slice(cut, n - cut) for cut, n in zip(cuts, stack.shape[:2], strict=True))
     centres, maps = _contrast_of_cells(stack[middle], disc, descan, odd)
-    if _is_contrast_elsewhere(bands, centres, maps[0]):
+    rivals = [band for band in bands if band.power >= RIVAL_POWER * bands[0].power]
+    if _is_contrast_elsewhere(rivals, centres, maps[0]):
         with suppress(ValueError):  # the quarters of the scan do not agree on it
             return _band_of_contrast(centres, maps, disc)
-    return _band_of_pattern(bands, centres, maps[0], disc)
+    return _band_of_pattern(rivals, centres, maps[0], disc)
 
 
 def _is_contrast_elsewhere(bands: list[Band], centres: np.ndarray, variance: np.ndarray) -> bool:
-    """Return whether the contrast clearly follows none of the bands of the mean pattern.
+    """Return whether the contrast clearly follows none of the strong bands of the mean pattern.
 
     A small disc is no wider than the band of g, which then looks like shading. The sharpest stripe
     in it may be the line of a weak reflection.
@@ -129,10 +130,9 @@ def _is_contrast_elsewhere(bands: list[Band], centres: np.ndarray, variance: np.
 
 
 def _band_of_pattern(
-    bands: list[Band], centres: np.ndarray, variance: np.ndarray, disc: Disc
+    rivals: list[Band], centres: np.ndarray, variance: np.ndarray, disc: Disc
 ) -> tuple[float, dict]:
     """Choose among the bands of the mean pattern, and find where along its normal contrast is."""
-    rivals = [band for band in bands if band.power >= RIVAL_POWER * bands[0].power]
     fits = [_fit_band(centres, variance, band.azimuth)[1] for band in rivals]
     significance = np.array([fit["significance"] for fit in fits])
     significance[0] = max(RIVAL_MARGIN * significance[0], SIGNIFICANT)
