@@ -11,7 +11,12 @@ from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.scan.bands.over_scan import Cells
 from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.scan.indexing.bending import Bending, measure_bending
-from hyperspy_stereo.scan.indexing.field import MAX_UNIFORM_TILT_RAD, index_field
+from hyperspy_stereo.scan.indexing.field import (
+    MAX_UNIFORM_TILT_RAD,
+    choose_uniform_part,
+    confirm_by_part,
+    index_field,
+)
 from hyperspy_stereo.scan.indexing.fit import Fit
 from hyperspy_stereo.scan.indexing.pattern import Pattern
 from hyperspy_stereo.scan.indexing.solution import Solution
@@ -104,3 +109,24 @@ def test_which_pattern_decides(tilt_mrad, of_aligned, of_mean, winner, is_sure):
     solution = index_field(mean, bending, solutions.get)
     assert solution.pattern is {"mean": mean, "aligned": aligned}[winner]
     assert (not solution.rivals) == is_sure
+
+
+@pytest.mark.parametrize(
+    ("of_part", "is_sure"),
+    [((1, 5, 1.4), True), ((20, 9, 3), False), ((1, 2, 3), False), ((1, 5, 1.1), False)],
+    ids=["confirmed", "not overruled", "unsure too", "unexplained"],
+)
+def test_a_uniform_part_can_only_confirm(of_part, is_sure):
+    mean = as_pattern(draw_patterns(0.0))
+    unsure = solution_of(replace(mean, whole_scan=mean), 0, 1, 3)
+    solution = confirm_by_part(unsure, solution_of(mean, *of_part))
+    assert solution.best is unsure.best
+    assert (not solution.rivals) == is_sure
+
+
+def test_the_uniform_part_is_foil_near_the_mean_orientation():
+    y, x = np.indices((64, 64))
+    tilts = np.dstack([0.04 * (x / 64 - 0.5), 0 * x])
+    part = choose_uniform_part(tilts, bright_field=np.where(y < 40, 100.0, 70.0))
+    assert y[part].min() >= 40
+    assert np.linalg.norm(tilts[part], axis=2).mean() < MAX_UNIFORM_TILT_RAD

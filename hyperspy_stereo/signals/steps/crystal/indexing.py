@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -17,9 +18,10 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
 from hyperspy_stereo.scan.bands.in_pattern import Band, find_bands
+from hyperspy_stereo.scan.cleaning.frame_reader import FrameReader, read_patterns
 from hyperspy_stereo.scan.cleaning.kept_disc import kept_disc
 from hyperspy_stereo.scan.indexing.bending import Bending, measure_bending
-from hyperspy_stereo.scan.indexing.field import index_field
+from hyperspy_stereo.scan.indexing.field import choose_uniform_part, confirm_by_part, index_field
 from hyperspy_stereo.scan.indexing.hints import Hints, band_reflection, nearest_zone_axis
 from hyperspy_stereo.scan.indexing.pattern import Pattern
 from hyperspy_stereo.scan.indexing.search import SCALES, is_usual_scale
@@ -102,6 +104,9 @@ def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
             "The mean pattern shows no Kikuchi band, from which its indexing starts. Tilt the "
             "crystal until one runs through the disc, or name it by calibrate_kikuchi(azimuth=...)."
         )
+    if solution.line_shifts is not None and (solution.rivals or not solution.is_explained):
+        part = _pattern_of_uniform_part(scan, mean.cone * solution.line_shifts, angle)
+        solution = confirm_by_part(solution, None if part is None else index(part))
     if not solution.is_explained:
         lowest, highest = angle * SCALES[[0, -1]]
         advice = (
@@ -126,6 +131,26 @@ def _measure_bending(scan: Signal2D, mean: Pattern) -> Bending | None:
         cells = calibrating.read_cells(frames)
     azimuth = scan.metadata.get_item("Stereo.kikuchi_azimuth")
     return measure_bending(mean, cells, frames.disc, frames.dead, azimuth)
+
+
+def _pattern_of_uniform_part(scan: Signal2D, tilts: np.ndarray, angle: float) -> Pattern | None:
+    """Read the whole patterns of a small part of a bent foil; None for a scan that winds."""
+    clean = scan_state.clean_scan(scan)
+    cleaning, disc = clean.cleaning, clean.disc
+    if cleaning.bright_field is None or cleaning.is_serpentine:
+        return None
+    rows, columns = choose_uniform_part(tilts, cleaning.corrected(cleaning.bright_field))
+    height, width = clean.pattern.shape
+    faults = clean.bad_pixels, cleaning.spike_ceiling
+    reader = FrameReader.repairing(range(height), range(width), 1, *faults)
+    with checks.progress(False):
+        patterns = read_patterns(scan.data[rows, columns], reader, n_blocks=1)
+    mean = patterns.mean(axis=(0, 1), dtype=float) - cleaning.dark_level
+    if clean.descan is not None:
+        y = rows.start + (patterns.shape[0] - tilts.shape[0]) / 2
+        x = columns.start + (patterns.shape[1] - tilts.shape[1]) / 2
+        disc = replace(disc, centre=tuple(disc.centre + clean.descan @ (x, y, 1)))
+    return Pattern.of_mean(mean, clean.bad_pixels, disc, clean.stretch, angle)
 
 
 def _calibrated_band(scan: Signal2D, pattern: Pattern) -> list[Band]:
