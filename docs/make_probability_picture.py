@@ -15,7 +15,6 @@ HERE = Path(__file__).parent
 # Of each source: its name, its file, and its colour. The first table of a file is taken.
 SOURCES = (
     ("independent scans", "refinement_recorded.txt", "orange"),
-    ("own scans", "refinement_simulated.txt", "blue"),
     ("own series", "series.txt", "green"),
 )
 PANELS = {"g.b": "signed g·b", "b": "signed Burgers vector", "junctions": "junction"}

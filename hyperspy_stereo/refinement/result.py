@@ -25,7 +25,7 @@ from hyperspy_stereo.threads import one_blas_thread
 # Fractions of the contrast that are explained. Below the first the lines are not those of the scan;
 # below the second the fit sets no thickness, and does not overrule the U-Net on mirrored depths.
 MIN_EXPLAINED, POOR_MATCH = 0.1, 0.25
-# Of a g.b and of a whole vector that are given. Of those of the development half, 0.9 are right.
+# Of a g.b and of a whole vector that are given. On the development half, about 0.9 are right.
 MIN_PROBABILITY, MIN_VECTOR_PROBABILITY = 0.75, 0.75
 
 
