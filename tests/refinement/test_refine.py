@@ -157,7 +157,7 @@ def test_a_measured_thickness_sets_the_slab_also_of_lines_that_were_fitted(part,
     assert record["given_thickness_nm"] == pytest.approx(truth["thickness_nm"])
     assert again.foil_thickness == truth["thickness_nm"] and not has_fitted_thickness(again)
     assert again.match.explained > refined.match.explained - 0.03
-    assert "thickness was given" in str(methods_of(again))
+    assert "thickness was given" in methods_of(again, "Dislocations")[0]
 
 
 def test_a_fit_without_contrast_or_with_an_absurd_thickness_says_so(part, monkeypatch, tmp_path):
