@@ -13,7 +13,6 @@ from hyperspy_stereo.scan.cleaning import detector_faults
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.disc_window import foretold_reader
 from hyperspy_stereo.scan.cleaning.ellipse import disc_radii, fit_ellipse
-from hyperspy_stereo.scan.cleaning.lattice_fringes import find_fringes, warn_of_fringes
 from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, with_scan_faults
 from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan, Fringes
 from hyperspy_stereo.scan.cleaning.scan_faults import is_serpentine
@@ -24,6 +23,7 @@ from hyperspy_stereo.scan.dead_pixels import (
 )
 from hyperspy_stereo.scan.descan import ScanParts, mean_pattern, moving_disc, parts_of, steady_mean
 from hyperspy_stereo.scan.disc import Disc, fit_disc
+from hyperspy_stereo.scan.fringes.finding import find_fringes, warn_of_fringes
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:

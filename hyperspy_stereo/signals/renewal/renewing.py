@@ -12,10 +12,10 @@ import numpy as np
 from hyperspy_stereo.scan.cleaning import validity
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.kept_disc import drop
-from hyperspy_stereo.scan.cleaning.lattice_fringes import warn_of_fringes
 from hyperspy_stereo.scan.cleaning.record import Cleaning, CleanScan
 from hyperspy_stereo.scan.cleaning.scan_faults import MIN_SIDE
 from hyperspy_stereo.scan.cleaning.stage import clean_scan
+from hyperspy_stereo.scan.fringes.finding import warn_of_fringes
 from hyperspy_stereo.scan.source_files import file_stamps
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
