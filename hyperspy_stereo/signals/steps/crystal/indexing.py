@@ -7,13 +7,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING
+from weakref import WeakKeyDictionary
 
 import numpy as np
 
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.naming import named_setting
 from hyperspy_stereo.crystal.packings import other_packings, presets_packed_as
-from hyperspy_stereo.crystal.reflectors import reflectors_of
+from hyperspy_stereo.crystal.reflectors import Reflectors, reflectors_of
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
@@ -56,6 +57,10 @@ def given_crystal(node: DictionaryTreeBrowser) -> tuple[Crystal, Hints]:
     material = crystal_of_text(str(node.structure))
     g, zone_axis = node.get_item("given_g"), node.get_item("given_zone_axis")
     return material, checked_hints(material, g, zone_axis)
+
+
+# A series accepts each fit twice, and the search of the other packings takes seconds.
+_better_lattices: WeakKeyDictionary[Fit, tuple[Reflectors, Fit] | None] = WeakKeyDictionary()
 
 
 def calibrate_crystal(scan: Signal2D, material: Crystal, hints: Hints) -> None:
@@ -191,7 +196,9 @@ def doubt_lattice(scan: Signal2D, solution: Solution) -> bool:
     """Warn if the atoms of the crystal explain the pattern better in another packing; return so."""
     material, energy = solution.reflectors.crystal, scan_state.beam_energy(scan)
     lattices = (reflectors_of(other, energy) for other in other_packings(material))
-    better = better_lattice(solution, lattices)
+    if solution.best not in _better_lattices:
+        _better_lattices[solution.best] = better_lattice(solution, lattices)
+    better = _better_lattices[solution.best]
     if better is None:
         return False
     reflectors, fit = better
