@@ -57,7 +57,7 @@ class Foil:
     @property
     def degrees(self) -> np.ndarray:
         """Degree of each function of `basis`."""
-        return _powers(self.size).sum(axis=1)
+        return legendre_degrees(self.size)
 
     @property
     def thickness(self) -> float:
@@ -83,6 +83,11 @@ def legendre_basis(size: np.ndarray, points: np.ndarray) -> np.ndarray:
     relative = np.clip(2 * points[..., :2] / size - 1, -1, 1)
     values = np.polynomial.legendre.legvander(relative, powers.max())
     return values[..., 0, powers[:, 0]] * values[..., 1, powers[:, 1]]
+
+
+def legendre_degrees(size: np.ndarray) -> np.ndarray:
+    """Return the degree of each function of `legendre_basis`."""
+    return _powers(size).sum(axis=1)
 
 
 def _powers(size: np.ndarray) -> np.ndarray:

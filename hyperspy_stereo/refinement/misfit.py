@@ -9,7 +9,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.refinement.curves import Curve
-from hyperspy_stereo.refinement.model import TILES_PER_CALL, Model, Slices
+from hyperspy_stereo.refinement.model import TILES_PER_CALL, Model, Slices, Sources
 from hyperspy_stereo.refinement.rays import Rays
 from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
@@ -21,6 +21,7 @@ MIN_GAIN = 0.1  # less is a model that fits nowhere, whose lines must still be t
 # an excess is measured within a blur of so many px, and counts so many times in the variance.
 EXCESS_SIGMA_PX = 2.0
 EXCESS_FACTOR = 0.7
+MIXING_RIDGE = 150.0  # power of a whitened contrast at which its mixing follows the data by half
 MIN_SIGNAL = 0.02  # fraction of the power of the noise, which is not known better
 # Less contrast cannot be told from an error of the noise: a fraction of the power of the noise, and
 # for small scans a number of standard errors of that power.
@@ -134,9 +135,19 @@ class Fit:
     The contrast of the model is scaled by a gain, as diffuse electrons dilute that of the views.
     What it leaves is noise, dirt and contrast that it lacks. These are alike in neighbouring rows,
     and stronger in some, as where another band crosses: so they are given a covariance.
+
+    A fit that `mixes_rows` also fits how much of each simulated row shows in each measured one, as
+    other bands weaken the fine detail of the rocking curve. That needs lines which several scans
+    hold in place.
     """
 
-    def __init__(self, measurement: Measurement, model: Model, curves: Sequence[Curve]) -> None:
+    def __init__(
+        self,
+        measurement: Measurement,
+        model: Model,
+        curves: Sequence[Curve],
+        mixes_rows: bool = False,
+    ) -> None:
         self.measurement, self.model = measurement, model
         self.phases = measurement.phases(model, curves)
         image = measurement.image(model, self.phases)
@@ -145,11 +156,15 @@ class Fit:
         self.whitening = np.diag(1 / views.noise).astype(np.float32)
         #: (N, 1): the inverse of the relative standard deviation at each position.
         self.weights = np.ones((len(data), 1), np.float32)
+        #: (R, R): from the simulated rows to the measured ones, after the gain.
+        self.mixing = np.eye(data.shape[1], dtype=np.float32)
         for _ in range(4):  # gain, covariance and weights each need the others
             whitened = self.whitened(simulated)
             overlap = np.sum(whitened * self.whitened(data), dtype=float)
             self.gain = max(float(overlap / (_power(whitened) + 1e-9)), MIN_GAIN)
-            residual = data - self.gain * simulated
+            if mixes_rows:
+                self.mixing = self._fit_mixing(self.gain * simulated)
+            residual = data - self.gain * simulated @ self.mixing
             weighted = (self.weights * residual).astype(float)
             covariance = weighted.T @ weighted / len(data) + MIN_SIGNAL * np.diag(views.noise**2)
             self.whitening = np.linalg.inv(np.linalg.cholesky(covariance)).T.astype(np.float32)
@@ -161,10 +176,16 @@ class Fit:
         log_determinant = np.linalg.slogdet(covariance)[1]
         #: Minus the logarithm of the likelihood, if positions were independent.
         self.misfit = float(np.sum(log_determinant + data.shape[1] * by_position) / 2)
-        self.simulated = self.gain * simulated
+        self.simulated = self.gain * simulated @ self.mixing
         #: (N, R), `whitened` like all that is compared with it.
         self.residual = self.whitened(residual)
         self.scale = self.gain / image.mean(axis=0)
+
+    def _fit_mixing(self, simulated: np.ndarray) -> np.ndarray:
+        whitened, identity = self.whitened(simulated), np.eye(simulated.shape[1], dtype=np.float32)
+        residual = self.weights * (self.measurement.data - simulated)
+        normal = whitened.T @ whitened + MIXING_RIDGE * identity
+        return identity + self.whitening @ np.linalg.solve(normal, whitened.T @ residual)
 
     @cached_property
     def explained(self) -> float:
@@ -174,7 +195,7 @@ class Fit:
     def change_by(self, model: Model) -> np.ndarray:
         """Return how a foil within the same slices would change the whitened simulation (N, R)."""
         simulated = self.measurement.comparable(self.measurement.image(model, self.phases))
-        return self.whitened(self.gain * simulated - self.simulated)
+        return self.whitened(self.gain * simulated @ self.mixing - self.simulated)
 
     def whitened(self, images: np.ndarray) -> np.ndarray:
         """Return images (N, R) in the units of `residual`."""
@@ -184,14 +205,12 @@ class Fit:
 class Window:
     """A part of the scan in which other curves can be tried in place of the `present` ones."""
 
-    def __init__(
-        self, fit: Fit, rays: Rays, others: Sequence[Curve], present: Sequence[Curve]
-    ) -> None:
+    def __init__(self, fit: Fit, rays: Rays, others: Sources, present: Sequence[Curve]) -> None:
         self.fit, self.rays = fit, rays
         model = fit.model
         self.slices = model.slices(rays)
         self._columns = model.columns(rays, self.slices)
-        self._phase = model.phase(rays, others, self.slices)
+        self._phase = model.phase_from(rays, others, self.slices)
         self._image = model.images(rays, model.propagate(self._phase[None], self._columns))
         self._scale = fit.scale * model.views.coverage[rays.pixels]
         self._weights = fit.weights[rays.pixels]
@@ -209,7 +228,7 @@ class Window:
         """Return what B alternatives add (B, n, R), given their phases (B, tiles, slices, TILE)."""
         model = self.fit.model
         images = model.images(self.rays, model.propagate(phases + self._phase, self._columns))
-        change = ((images - self._image) * self._scale) @ self.fit.whitening
+        change = ((images - self._image) * self._scale) @ (self.fit.mixing @ self.fit.whitening)
         hats, to_knots = self._background
         return (change - hats @ (to_knots @ change)) * self._weights
 

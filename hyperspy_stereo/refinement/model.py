@@ -51,6 +51,7 @@ class Model:
     row: Row
     foil: Foil
     poisson_ratio: float
+    direction_step: float = DIRECTION_STEP_RAD
 
     def with_foil(self, **changes: Any) -> Model:
         """Return the model with some other attributes of the foil."""
@@ -90,14 +91,17 @@ class Model:
         """Return the `phase` of curves whose `sources` are known."""
         phase = np.zeros((rays.xy.shape[1], slices.number, TILE), np.float32)
         segments, faults = sources
-        low = np.minimum(segments[:, 0:2], segments[:, 3:5]) - FIELD_RADIUS_NM
-        high = np.maximum(segments[:, 0:2], segments[:, 3:5]) + FIELD_RADIUS_NM
-        is_near = (low < rays.xy.max(axis=(1, 2))) & (high > rays.xy.min(axis=(1, 2)))
+        starts, ends = segments[:, 0:2], segments[:, 3:5]
+        segments = segments[
+            is_within_field(np.minimum(starts, ends), np.maximum(starts, ends), rays)
+        ]
         height = self.row.slice_height
         x, y = rays.xy
         bundle = phase, x, y, self.views.slope.astype(np.float32), slices.first * height, height
-        add_line_phases(*bundle, segments[is_near.all(axis=1)], self.row.g.astype(np.float32))
+        add_line_phases(*bundle, segments, self.row.g.astype(np.float32))
         if len(faults):
+            corners = faults[:, :9].reshape(-1, 3, 3)[..., :2]
+            faults = faults[is_within_field(corners.min(axis=1), corners.max(axis=1), rays)]
             add_fault_phases(*bundle, faults)
         return phase
 
@@ -126,8 +130,13 @@ class Model:
 
     def images(self, rays: Rays, intensities: np.ndarray, part: Rays | None = None) -> np.ndarray:
         """Return the views (B, n, R) for what `propagate` has returned, or for a `part` of it."""
-        shifts = np.outer(self._view_weights[0], self.views.normal)
+        shifts = np.outer(self.beam_shifts, self.views.normal)
         return rays.shifted_sum(intensities, shifts, self.foil.blur, self.views.shape, part or rays)
+
+    @property
+    def beam_shifts(self) -> np.ndarray:
+        """How far along g the K images of `propagate` are read from their positions, px."""
+        return self._view_weights[0]
 
     @cached_property
     def _across(self) -> np.ndarray:
@@ -137,11 +146,11 @@ class Model:
     @cached_property
     def _beams(self) -> Beams:
         rim = self.views.resolution
-        first = np.floor((self.views.across.min() - rim) / DIRECTION_STEP_RAD)
-        last = np.floor((self.views.across.max() + rim) / DIRECTION_STEP_RAD)
+        first = np.floor((self.views.across.min() - rim) / self.direction_step)
+        last = np.floor((self.views.across.max() + rim) / self.direction_step)
         # They stay the same within the crystal, or the misfit would jump as the band is moved.
-        shift = round(1e-3 * self.foil.bending[0] / DIRECTION_STEP_RAD)
-        directions = DIRECTION_STEP_RAD * (np.arange(first, last + 1) + 0.5 - shift)
+        shift = round(1e-3 * self.foil.bending[0] / self.direction_step)
+        directions = self.direction_step * (np.arange(first, last + 1) + 0.5 - shift)
         return strong_beams(self.row, directions, self.foil.elastic, self.foil.absorptive)
 
     @cached_property
@@ -155,7 +164,7 @@ class Model:
         off_row = beams.directions[:, None, None] - self._across
         sharp = _gaussian(off_row, views.resolution)
         wide = _gaussian(off_row, np.hypot(views.resolution, PLASMON_SIGMA_RAD))
-        weights = DIRECTION_STEP_RAD * (sharp + foil.plasmons * (wide - sharp))
+        weights = self.direction_step * (sharp + foil.plasmons * (wide - sharp))
         weights = weights * self._illumination[:, :, None]
 
         aside = (beams.incidence[:, :, None] - self._across) * views.defocus / views.step
@@ -176,6 +185,12 @@ class Model:
 
         of_row = USED_RADIUS * chord(self._beams.directions)[:, None]
         return np.minimum(chord(self._beams.incidence) / (of_row + 1e-9), 1)
+
+
+def is_within_field(low: np.ndarray, high: np.ndarray, rays: Rays) -> np.ndarray:
+    """Return which rectangles, by their corners (n, 2) in nm, can strain the foil of some rays."""
+    first, last = rays.xy.min(axis=(1, 2)), rays.xy.max(axis=(1, 2))
+    return ((low - FIELD_RADIUS_NM < last) & (high + FIELD_RADIUS_NM > first)).all(axis=1)
 
 
 def _gaussian(x: np.ndarray, sigma: float) -> np.ndarray:

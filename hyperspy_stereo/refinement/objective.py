@@ -42,6 +42,24 @@ SETTINGS = {
 }
 
 
+def imaging_prior(model: Model) -> dict[str, tuple[np.ndarray, np.ndarray]]:
+    """Return the departures of bending and `SETTINGS` from their defaults, and their sigmas."""
+    foil = model.foil
+    bending_sigma = np.where(foil.degrees < 2, BENDING_MRAD, UNEVEN_BENDING_MRAD)
+    # An edge of the band may have been taken for its middle.
+    bending_sigma[0] = 1e3 * model.row.band_width / 2
+    prior = {"bending": (foil.bending, bending_sigma)}
+    for name, (sigma, _, _) in SETTINGS.items():
+        prior[name] = np.array([getattr(foil, name) - getattr(Foil, name)]), np.array([sigma])
+    return prior
+
+
+def imaging_cost(model: Model) -> float:
+    """Return minus the logarithm of the `imaging_prior`."""
+    departures, sigmas = np.concatenate(list(imaging_prior(model).values()), axis=1)
+    return float(np.square(departures / sigmas).sum() / 2)
+
+
 @dataclass(frozen=True, eq=False)
 class Problem:
     """What stays the same during a search; `traced_foil` is that of the U-Net."""
@@ -57,14 +75,6 @@ class Problem:
         """Standard deviation of each coefficient of the exit face, nm."""
         foil = self.traced_foil
         return np.where(foil.degrees < 2, PLANE_SIGMA * foil.thickness, UNEVENNESS_NM)
-
-    @cached_property
-    def bending_sigma(self) -> np.ndarray:
-        """Standard deviation of each coefficient of the bending, mrad."""
-        sigma = np.where(self.traced_foil.degrees < 2, BENDING_MRAD, UNEVEN_BENDING_MRAD)
-        # An edge of the band may have been taken for its middle.
-        sigma[0] = 1e3 * self.vectors.row.band_width / 2
-        return sigma
 
     def exit_face_cost(self, bottom: np.ndarray) -> float:
         """Return the part of the foil's prior for some `Foil.bottom`."""
@@ -97,12 +107,7 @@ class State:
             lambda pair: pair[0].cost(pair[1], foil),
             zip(problem.priors, self.tracks, strict=True),
         )
-        departures = [
-            (getattr(foil, name) - getattr(Foil, name)) / sigma
-            for name, (sigma, _, _) in SETTINGS.items()
-        ]
-        of_foil = np.square([*departures, *(foil.bending / problem.bending_sigma)]).sum() / 2
-        of_foil += problem.exit_face_cost(foil.bottom)
+        of_foil = imaging_cost(self.model) + problem.exit_face_cost(foil.bottom)
         return float(self.fit.misfit / CORRELATED_POSITIONS + sum(of_lines) + of_foil)
 
     def curves_of(self, *tracks: Track) -> list[Curve]:
@@ -114,5 +119,6 @@ class State:
         track = self.tracks[number]
         rays, nearest = track.rays_around(self.model.views, radius)
         others = [each for each in self.tracks if each is not track and track.is_near(each)]
-        window = Window(self.fit, rays, self.curves_of(*others), self.curves_of(track))
+        sources = self.model.sources(self.curves_of(*others))
+        window = Window(self.fit, rays, sources, self.curves_of(track))
         return window, np.eye(len(track.depths), dtype=np.float32)[nearest]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.refinement.foil import legendre_basis
@@ -12,6 +13,7 @@ from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED
 
 TILE_ROWS = 4  # of the scan in a tile; a compact one is far from most segments as a whole
+MIN_RADIUS_PX = 3.5  # of the rays around a line
 
 
 @dataclass(frozen=True, eq=False)
@@ -38,6 +40,20 @@ class Rays:
         pixels = row_column @ (views.shape[1], 1)
         basis = legendre_basis(views.size, np.moveaxis(xy, 0, -1))
         return cls(pixels, np.ascontiguousarray(xy, np.float32), basis, row_column, corner, index)
+
+    @classmethod
+    def around(cls, points: np.ndarray, views: BandViews, radius: float) -> tuple[Rays, np.ndarray]:
+        """Return the rays within `radius` nm of points (m, 3), and the point nearest to each."""
+        image = (points[:, :2] - points[:, 2:] * views.slope) / views.step
+        image = image.clip(0, np.array(views.shape[::-1]) - 1)
+        radius_px = max(radius / views.step, MIN_RADIUS_PX)
+        first = np.maximum(np.floor(image.min(axis=0) - radius_px), 0).astype(int)
+        last = np.minimum(image.max(axis=0) + radius_px + 1, views.shape[::-1]).astype(int)
+        xy = np.mgrid[first[0] : last[0], first[1] : last[1]].reshape(2, -1).T
+        tree = cKDTree(image)
+        is_near = np.isfinite(tree.query(xy, distance_upper_bound=radius_px)[0])
+        rays = cls.through(xy[is_near, ::-1], views)
+        return rays, tree.query(rays.row_column[:, ::-1])[1]
 
     def shifted_sum(
         self,

@@ -15,6 +15,7 @@ from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.calibration import trusted_moves
 from hyperspy_stereo.refinement.lines import Line, refined_pieces
+from hyperspy_stereo.refinement.misfit import Fit
 from hyperspy_stereo.refinement.objective import State
 from hyperspy_stereo.refinement.refuting import is_refuted
 from hyperspy_stereo.refinement.search import Search
@@ -119,11 +120,30 @@ def refine_lines(
     return Refinement(lines, origins, doubted_joins, match, burgers, state, applied)
 
 
+def match_of_fit(fit: Fit, candidates: np.ndarray) -> Match:
+    """Return the images of a fit as a match, which has no values for any points yet."""
+    views = fit.model.views
+
+    def by_row(images: np.ndarray) -> np.ndarray:
+        return images.T.reshape(-1, *views.shape)[np.argsort(views.across)].astype(np.float32)
+
+    return Match(
+        explained=float(np.clip(fit.explained, 0, 1)) if fit.measurement.has_contrast else np.nan,
+        measured=by_row(fit.measurement.data),
+        simulated=by_row(fit.simulated),
+        angles=1e3 * np.sort(views.across) - fit.model.foil.bending[0],
+        step=views.step,
+        support=np.zeros(0),
+        g_dot_b=np.zeros(0),
+        likelihood=np.zeros((0, len(candidates)), np.float32),
+        candidates=candidates,
+    )
+
+
 def _match(
     state: State, lines: list[Line], vectors: Vectors, refuted: list[bool]
 ) -> tuple[Match, np.ndarray]:
     """Return the match of some lines, and the Burgers vectors of their points."""
-    fit, views = state.fit, state.model.views
     uvw = np.array([candidate.uvw for candidate in vectors.candidates])
     signed = np.vstack([uvw, -uvw]) + 0.0
     g_dot_b = np.round(signed @ vectors.foil.g, 6)[:, None]
@@ -138,9 +158,6 @@ def _match(
         values = np.reshape([getattr(line, name) for line in lines], (len(lines), width))
         return np.repeat(values, [len(line.points) for line in lines], axis=0)
 
-    def by_row(images: np.ndarray) -> np.ndarray:
-        return images.T.reshape(-1, *views.shape)[np.argsort(views.across)].astype(np.float32)
-
     probability = per_point("probability", len(signed))
     distinct, index = np.unique(probability, axis=0, return_inverse=True)
     unsigned = distinct.reshape(len(distinct), 2, len(uvw)).sum(axis=1)
@@ -150,17 +167,13 @@ def _match(
     given_g_dot_b[is_point_refuted] = np.nan
     of_g_dot_b[is_point_refuted | (per_point("support", 1)[:, 0] == 0)] = np.nan
     burgers, _ = _determined(probability, signed, MIN_VECTOR_PROBABILITY)
-    explained = float(np.clip(fit.explained, 0, 1)) if fit.measurement.has_contrast else np.nan
-    match = Match(
-        explained=explained if lines else 0.0,
-        measured=by_row(fit.measurement.data),
-        simulated=by_row(fit.simulated),
-        angles=1e3 * np.sort(views.across) - state.model.foil.bending[0],
-        step=views.step,
+    of_images = match_of_fit(state.fit, signed)
+    match = replace(
+        of_images,
+        explained=of_images.explained if lines else 0.0,
         support=per_point("support", 1)[:, 0],
         g_dot_b=given_g_dot_b[:, 0],
         likelihood=per_point("likelihood", len(signed)).astype(np.float32),
-        candidates=signed,
         probability=probability.astype(np.float32),
         next_g=np.reshape(deciding, (-1, 3))[index.ravel()].astype(float),
         refuted=is_point_refuted,

@@ -11,7 +11,6 @@ from functools import cached_property
 from itertools import pairwise
 
 import numpy as np
-from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.refinement.curves import path_tangents, unit
@@ -22,7 +21,7 @@ from hyperspy_stereo.refinement.views import BandViews
 NODE_SPACING_NM = 9.0  # a quarter of a usual extinction distance, over which contrast changes
 DEPTH_WEIGHT = 0.5  # in that spacing: the nodes of a steep line need pixels of their own
 TAIL_NM = 30.0  # by which a line is continued beyond a free end, as no dislocation ends there
-WINDOW_NM, MIN_WINDOW_PX = 15.0, 3.5  # around a line, within which it has most of its contrast
+WINDOW_NM = 15.0  # around a line, within which it has most of its contrast
 MIN_PIECE_NODES = 3  # which give a piece a direction of its own
 UNKNOWN = -1
 
@@ -140,13 +139,4 @@ class Track:
 
     def rays_around(self, views: BandViews, radius: float = WINDOW_NM) -> tuple[Rays, np.ndarray]:
         """Return the rays within `radius` of the line's image, and the node nearest to each."""
-        image = (self.traced[:, :2] - self.traced[:, 2:] * self.ray) / views.step
-        image = image.clip(0, np.array(views.shape[::-1]) - 1)
-        radius_px = max(radius / views.step, MIN_WINDOW_PX)
-        first = np.maximum(np.floor(image.min(axis=0) - radius_px), 0).astype(int)
-        last = np.minimum(image.max(axis=0) + radius_px + 1, views.shape[::-1]).astype(int)
-        xy = np.mgrid[first[0] : last[0], first[1] : last[1]].reshape(2, -1).T
-        tree = cKDTree(image)
-        is_near = np.isfinite(tree.query(xy, distance_upper_bound=radius_px)[0])
-        rays = Rays.through(xy[is_near, ::-1], views)
-        return rays, tree.query(rays.row_column[:, ::-1])[1]
+        return Rays.around(self.traced, views, radius)

@@ -39,7 +39,7 @@ class Vectors:
         normals = np.vstack([each.glide_normals for each in self.candidates])
         is_repeated = np.triu(np.isclose(np.abs(normals @ normals.T), 1), 1).any(axis=0)
         self.glide_normals = normals[~is_repeated]
-        self._partials = [self._leading_partials(each) for each in self.candidates]
+        self._partials = [leading_partials(foil, each) for each in self.candidates]
 
     @property
     def can_split(self) -> bool:
@@ -54,13 +54,8 @@ class Vectors:
         path = path if order > 0 else path[::-1]
         if number == UNKNOWN or self.orders[number] != abs(order):
             return Curve(path, self._vectors[self.orders == abs(order)].mean(axis=0))
-        if width == 0 or not self._partials[number]:
-            return Curve(path, self._vectors[number])
-        tangents = path_tangents(path)
-        normal, leading = min(
-            self._partials[number], key=lambda each: np.square(tangents @ each[0]).sum()
-        )
-        return Curve(path, self._vectors[number], Splitting(normal, leading, width))
+        splitting = choose_splitting(path, self._partials[number], width)
+        return Curve(path, self._vectors[number], splitting)
 
     def curves(self, tracks: Sequence[Track], width: float, order: int = 0) -> list[Curve]:
         """Return the visible pieces of some tracks; if an `order` is given, all have that g.b."""
@@ -71,15 +66,29 @@ class Vectors:
             if (g_dot_b := order or track.orders[piece.start])
         ]
 
-    def _leading_partials(self, candidate: Candidate) -> list[tuple[np.ndarray, np.ndarray]]:
-        """Return the normal of each plane in which a vector splits, and its leading partial."""
-        crystal, partials = self.foil.crystal, []
-        for normal in candidate.glide_normals if crystal.face_centred else ():
-            indices = crystal.direct @ self.foil.matrix.T @ normal
-            plane = np.rint(indices / np.abs(indices).max()).astype(int).tolist()
-            try:
-                leading, _ = dissociate(crystal, candidate.uvw.tolist(), plane)
-            except ValueError:  # only some vectors have Shockley partials
-                continue
-            partials.append((normal, self.foil.burgers(leading)))
-        return partials
+
+def leading_partials(
+    foil: FoilOrientation, candidate: Candidate
+) -> list[tuple[np.ndarray, np.ndarray]]:
+    """Return the normal of each plane in which a vector splits, and its leading partial."""
+    crystal, partials = foil.crystal, []
+    for normal in candidate.glide_normals if crystal.face_centred else ():
+        indices = crystal.direct @ foil.matrix.T @ normal
+        plane = np.rint(indices / np.abs(indices).max()).astype(int).tolist()
+        try:
+            leading, _ = dissociate(crystal, candidate.uvw.tolist(), plane)
+        except ValueError:  # only some vectors have Shockley partials
+            continue
+        partials.append((normal, foil.burgers(leading)))
+    return partials
+
+
+def choose_splitting(
+    path: np.ndarray, partials: Sequence[tuple[np.ndarray, np.ndarray]], width: float
+) -> Splitting | None:
+    """Return the splitting in that plane of the `leading_partials` which contains a path best."""
+    if width == 0 or not partials:
+        return None
+    tangents = path_tangents(path)
+    normal, leading = min(partials, key=lambda each: np.square(tangents @ each[0]).sum())
+    return Splitting(normal, leading, width)

@@ -68,7 +68,7 @@ def test_a_window_predicts_the_change_of_the_whole_misfit(scene):
     fit = Fit(scene.measurement, scene.model, [scene.curve])
     moved = replace(scene.curve, path=scene.curve.path + np.array([0, 1.0, 3.0]))
     rays, _ = scene.search(scene.points).state.tracks[0].rays_around(scene.model.views, 25)
-    window = Window(fit, rays, [], [scene.curve])
+    window = Window(fit, rays, fit.model.sources([]), [scene.curve])
     before, after = window.misfits(np.array([window.present, window.contrast_of([moved])]))
 
     measurement = scene.measurement

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import cache
 
 import numpy as np
 
-from hyperspy_stereo.refinement.foil import Foil
+from hyperspy_stereo.refinement.misfit import Fit
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.objective import (
     BENDING_MRAD,
     CORRELATED_POSITIONS,
     SETTINGS,
     State,
+    imaging_prior,
 )
 from hyperspy_stereo.refinement.views import scan_positions
 from hyperspy_stereo.threads import in_threads
@@ -46,40 +48,54 @@ def with_centred_band(state: State) -> State:
 
 def with_fitted_foil(state: State) -> State:
     """Take one step of Gauss and Newton for the exit face, the bending and the `SETTINGS`."""
-    fit, model, foil, problem = state.fit, state.model, state.model.foil, state.problem
-    basis = foil.basis(scan_positions(model.views.shape, model.views.step)).astype(np.float32)
-    # For each attribute: its departures from what the prior expects, and their sigmas.
-    unknowns = {
-        "bottom": (foil.bottom - problem.traced_foil.bottom, problem.exit_face_sigma),
-        "bending": (foil.bending, problem.bending_sigma),
-    }
-    for name, (sigma, _, _) in SETTINGS.items():
-        unknowns[name] = np.array([getattr(foil, name) - getattr(Foil, name)]), np.array([sigma])
-
-    def response_to(name: str) -> np.ndarray:
-        size = PROBE_SIGMAS * unknowns[name][1][:2].min()
-        probe = size if name in SETTINGS else size * (foil.degrees == 0)
-        probed = model.with_foil(**{name: getattr(foil, name) + probe})
-        return fit.change_by(probed) / size
-
-    responses = in_threads(response_to, unknowns)
-    responses.append(fit.whitened(fit.simulated))  # the gain follows
-    sizes = [*(len(sigmas) for _, sigmas in unknowns.values()), 1]
-    departure, sigma = np.concatenate([*map(np.array, unknowns.values()), [[0], [np.inf]]], axis=1)
-
-    # The derivative of each number is one of the responses times one function of the basis.
-    derivatives = [(each, basis[:, :size]) for each, size in zip(responses, sizes, strict=True)]
-    normal = np.block([[_product(*one, *other) for other in derivatives] for one in derivatives])
-    force = np.vstack([_product(*one, fit.residual, basis[:, :1]) for one in derivatives])[:, 0]
+    problem = state.problem
+    exit_face = state.model.foil.bottom - problem.traced_foil.bottom, problem.exit_face_sigma
+    prior = {"bottom": exit_face, **imaging_prior(state.model)}
+    linearised = LinearisedFoil(state.fit, {name: sigmas for name, (_, sigmas) in prior.items()})
+    departure, sigma = np.concatenate([*map(np.array, prior.values()), [[0], [np.inf]]], axis=1)
     precision = CORRELATED_POSITIONS / sigma**2
-    normal = normal + np.diag(precision)
-    step = np.linalg.lstsq(normal, force - precision * departure, rcond=None)[0]
+    normal = linearised.normal + np.diag(precision)
+    step = np.linalg.lstsq(normal, linearised.force - precision * departure, rcond=None)[0]
+    return state.changed(model=step_foil(state.model, list(prior), step))
 
-    steps = dict(zip(unknowns, np.split(step, np.cumsum(sizes)), strict=False))
-    changes = {name: getattr(foil, name) + steps[name] for name in unknowns}
-    for name, (_, lowest, highest) in SETTINGS.items():
-        changes[name] = float(changes[name].clip(lowest, highest)[0])
-    return state.changed(model=model.with_foil(**changes))
+
+class LinearisedFoil:
+    """The normal equations of a fit for some attributes of its foil, and last for its gain.
+
+    `sigmas` has the prior standard deviations of the numbers of each attribute.
+    """
+
+    def __init__(self, fit: Fit, sigmas: dict[str, np.ndarray]) -> None:
+        model, foil = fit.model, fit.model.foil
+        basis = foil.basis(scan_positions(model.views.shape, model.views.step)).astype(np.float32)
+
+        def derivative_by(name: str) -> tuple[np.ndarray, np.ndarray]:
+            size = PROBE_SIGMAS * sigmas[name][:2].min()
+            probe = size if name in SETTINGS else size * (foil.degrees == 0)
+            probed = model.with_foil(**{name: getattr(foil, name) + probe})
+            return fit.change_by(probed) / size, basis[:, : len(sigmas[name])]
+
+        by_gain = fit.whitened(fit.simulated), basis[:, :1]
+        #: The derivative by each number is a response (N, R) times one of some functions (N, K).
+        self.derivatives = [*in_threads(derivative_by, sigmas), by_gain]
+        self.normal = np.block(
+            [[_product(*one, *other) for other in self.derivatives] for one in self.derivatives]
+        )
+        forces = [_product(*one, fit.residual, basis[:, :1]) for one in self.derivatives]
+        self.force = np.vstack(forces)[:, 0]
+
+
+def step_foil(model: Model, names: Sequence[str], step: np.ndarray) -> Model:
+    """Add the numbers of a `step` to some attributes of the foil, in their order."""
+    changes, first = {}, 0
+    for name in names:
+        value = getattr(model.foil, name)
+        changes[name] = value + step[first : first + np.size(value)]
+        first += np.size(value)
+        if name in SETTINGS:
+            _, lowest, highest = SETTINGS[name]
+            changes[name] = float(changes[name].clip(lowest, highest)[0])
+    return model.with_foil(**changes)
 
 
 def _product(
