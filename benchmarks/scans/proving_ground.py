@@ -61,6 +61,7 @@ class Kind:
     drift: float = 0.0  # nm during the scan
     row_jitter: Range = (0.05, 0.2)  # px
     source_size: Range = (0.2, 1.5)  # nm
+    split_width: Range | None = None  # nm between partials; if None, cores are split by chance
     is_coherent: bool = False  # whether lattice fringes are simulated
 
 
@@ -230,6 +231,8 @@ def drawn_foil(
         rng.uniform(*kind.tilt),
     )
     foil = replace(with_random_preparation(rng, foil), dirt=log_uniform(rng, *kind.dirt))
+    if kind.split_width is not None:
+        foil = replace(foil, split_width=rng.uniform(*kind.split_width))
     return with_features(rng, foil, orientation, kind.features, kind.bending)
 
 

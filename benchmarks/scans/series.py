@@ -3,12 +3,14 @@
     python -m benchmarks scans series [frozen development speed] [--areas N] [--hints]
 
 frozen  For each area of a half of `series_ground`, the figures of `series_scores`; then their means
-        for the first scan alone and for the series, how often vectors and junctions of a stated
+        for each route and for all areas, how often vectors and junctions of a stated
         probability are right, and how often the interval of the density contains the truth.
 speed   Three lazy scans of 256 x 256 positions: the time against that of their single
         reconstructions and refinements, how often each is read, and the peak memory.
 
-Without --hints, nothing is told of g and the zone axes.
+Without --hints, nothing is told of g and the zone axes. With --results FOLDER, each network is
+kept there as AREA.npz, and one that is there already is only scored. So a run can be resumed, and
+the networks that another version has saved can be compared.
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ import argparse
 import json
 import time
 import warnings
+from collections import defaultdict
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from multiprocessing import get_context
@@ -54,26 +57,41 @@ def reconstructed(paths: list[Path], with_hints: bool) -> tuple[DislocationNetwo
     return reconstruct_series(scans, *known, **hints), scans, truths
 
 
-def accuracy(areas: list[list[Path]], with_hints: bool) -> None:
+def result_of(paths: list[Path], with_hints: bool, results: Path | None) -> DislocationNetwork:
+    """Return the network of an area; one that is in the folder of `results` is not made again."""
+    if results is None:
+        return reconstructed(paths, with_hints)[0]
+    file = results / f"{paths[0].stem.removesuffix('_a')}.npz"
+    if not file.exists():
+        results.mkdir(parents=True, exist_ok=True)
+        reconstructed(paths, with_hints)[0].save(file)
+    return DislocationNetwork.load(file)
+
+
+def accuracy(areas: list[list[Path]], with_hints: bool, results: Path | None) -> None:
     """Print a row for each area, their means, and how the stated probabilities hold."""
-    alone, joined, vectors, junctions, is_covered = [], [], [], [], []
+    by_route, vectors, junctions, is_covered = defaultdict(list), [], [], []
     for paths in areas:
         name = paths[0].stem.removesuffix("_a")
+        truths = [json.loads(path.read_text(encoding="utf-8")) for path in paths]
         try:
-            network, scans, truths = reconstructed(paths, with_hints)
+            network = result_of(paths, with_hints, results)
         except ValueError as refusal:
             print(f"{name:16s} refused: {refusal}")
             continue
-        alone.append(series_scores(scans[0].refine(scans[0].reconstruct()), truths))
-        joined.append(series_scores(network, truths))
+        scores = series_scores(network, truths)
+        by_route[name.rpartition("_")[0]].append(scores)
         n_used = 1 if network.series is None else len(network.series.steps)
-        print(score_row(name, joined[-1:]), f" scans {n_used} of {len(paths)}", flush=True)
+        print(score_row(name, [scores]), f" scans {n_used} of {len(paths)}", flush=True)
         if network.series is not None:
             vectors += list(vector_verdicts(network, truths))
             junctions += list(junction_verdicts(network, truths))
             _, low, high = network.density_of_all_lines
             is_covered.append(low <= true_density(truths) <= high)
-    print(score_row(f"first of {len(alone)}", alone))
+    for route, rows in by_route.items():
+        if len(rows) > 1:
+            print(score_row(f"{route} of {len(rows)}", rows))
+    joined = [row for rows in by_route.values() for row in rows]
     print(score_row(f"series of {len(joined)}", joined))
     for name, verdicts in (("b", vectors), ("junctions", junctions)):
         table = pd.DataFrame(verdicts, columns=["stated", "right"])
@@ -149,6 +167,7 @@ def main() -> None:
     parser.add_argument("subjects", nargs="*", default=["frozen"])
     parser.add_argument("--areas", type=int, help="take only the first areas of a half")
     parser.add_argument("--hints", action="store_true", help="tell g and the zone axes")
+    parser.add_argument("--results", type=Path, help="folder in which the networks are kept")
     parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
     options = parser.parse_args()
     _be_quiet()
@@ -156,7 +175,8 @@ def main() -> None:
         if subject == "speed":
             speed(options.folder)
         else:
-            accuracy(series_paths(subject, options.folder, options.areas), options.hints)
+            areas = series_paths(subject, options.folder, options.areas)
+            accuracy(areas, options.hints, options.results)
 
 
 if __name__ == "__main__":

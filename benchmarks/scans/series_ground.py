@@ -2,16 +2,17 @@
 
 The foil is tilted in a double-tilt holder, moves a little, and is focused anew; the camera stays,
 and one in four is mirrored. The scans of an area are kept as AREA_a, AREA_b and AREA_c, like those
-of `proving_ground`. Their truth adds `junctions_nm`, and `series` with the hints of the operator
-and the map `to_a` (3, 4) from the scan to the first.
+of `proving_ground`. Their truth adds `junctions_nm`, `faces_nm` at each position, and `series` with
+the hints of the operator and the map `to_a` (3, 4) from the scan to the first.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import numpy as np
+from numpy.typing import ArrayLike
 from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
@@ -25,11 +26,11 @@ from benchmarks.scans.proving_ground import (
 )
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.orientation import rotated_foil
-from hyperspy_stereo.simulation.dislocation import Dislocation
+from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.specimens.tilting import tilted_specimen
 
-SHAPE = (72, 80)
+SHAPE, BENT_SHAPE = (72, 80), (144, 144)
 OFF_ZONE_DEG, MAX_TILT_DEG = (6.0, 11.0), 30.0  # the second is that from the first scan
 SHIFT_NM = (10.0, 30.0)
 MIRRORED_FRACTION = 0.25
@@ -37,51 +38,83 @@ MIRRORED_FRACTION = 0.25
 USUAL = Kind(density=(1.3e-4, 2.6e-4), thickness=(120, 180))
 IRON = replace(USUAL, crystals=("Fe",))
 HEXAGONAL = replace(USUAL, crystals=("Ti", "Zr"), dose=(25_000, 50_000))
-# The kind of foil, and zone axis and reflection of each scan.
+STEEL = replace(USUAL, crystals=("austenitic steel",), split_width=(3.0, 7.0))
+# Zone axis and reflection of each scan.
+ONE_ZONE = [((0, 1, 1), g) for g in [(2, 0, 0), (1, 1, -1), (1, -1, 1)]]
+TWO_ZONES = [((0, 1, 1), (2, 0, 0)), ((0, 1, 1), (1, 1, -1)), ((1, 1, 2), (2, -2, 0))]
 ROUTES = {
-    "one_zone": (USUAL, [((0, 1, 1), g) for g in [(2, 0, 0), (1, 1, -1), (1, -1, 1)]]),
-    "two_zones": (
-        USUAL,
-        [((0, 1, 1), (2, 0, 0)), ((0, 1, 1), (1, 1, -1)), ((1, 1, 2), (2, -2, 0))],
-    ),
+    "one_zone": (USUAL, ONE_ZONE),
+    "two_zones": (USUAL, TWO_ZONES),
     "bcc": (IRON, [((1, 1, 1), g) for g in [(1, -1, 0), (0, 1, -1), (1, 0, -1)]]),
     "hcp": (
         HEXAGONAL,
         [((1, 1, -2, 3), g) for g in [(1, 0, -1, -1), (0, 1, -1, -1), (1, -1, 0, 0)]],
     ),
-    "two_scans": (USUAL, [((0, 1, 1), (1, 1, -1)), ((0, 1, 1), (1, -1, 1))]),
+    "two_scans": (USUAL, ONE_ZONE[1:]),
     "from_112": (
         USUAL,
         [((1, 1, 2), (1, 1, -1)), ((1, 1, 2), (2, -2, 0)), ((0, 1, 1), (2, 0, 0))],
     ),
     "bcc_001": (IRON, [((0, 0, 1), g) for g in [(1, 1, 0), (1, -1, 0), (2, 0, 0)]]),
+    "split": (STEEL, TWO_ZONES),
+    "edge": (replace(USUAL, features=("edge",)), ONE_ZONE),
+    "loops": (replace(USUAL, features=("loops",)), ONE_ZONE),
+    "bent": (replace(USUAL, features=("bent",), bending=(10, 14)), TWO_ZONES),
 }
-# For each half: its first seed, and for each round of the routes whether its networks are open.
-# Others have knots, in which most arms are too short to be seen.
-HALVES = {
-    "development": (84_100, (False, False, True, True)),
-    "frozen": (84_200, (True, False, True)),
-}
+USUAL_ROUTES = list(ROUTES)[:8]
+# The routes of the areas of a half, in their order.
+AREAS = [
+    *2 * [*USUAL_ROUTES, "edge", "loops"],
+    "bent",
+    *2 * USUAL_ROUTES,
+    *["one_zone", "two_zones", "bent"],
+]
+FIRST_SEEDS = {"development": 96_100, "frozen": 96_200}
+# The networks of a route are open but in this round. There they may have knots, in which most arms
+# are too short to be seen.
+KNOTTED_ROUND = 1
 MIN_OPEN_ARM_NM, MIN_OPEN_JUNCTIONS = 22.0, 3
+N_BISECTIONS = 14  # which find a face to 0.03 nm
+
+
+@dataclass(frozen=True, eq=False, kw_only=True)
+class RemountedFoil(PreparedFoil):
+    """A foil with the very faces of the `first`, to which the map `to_first` (3, 4) leads."""
+
+    first: PreparedFoil
+    to_first: np.ndarray
+
+    def faces_at(self, x: ArrayLike, y: ArrayLike) -> tuple[np.ndarray, np.ndarray]:
+        faces = []
+        for side, depth in enumerate(super().faces_at(x, y)):
+            for step in self.specimen.thickness / 2 ** np.arange(N_BISECTIONS):
+                *xy, z = np.tensordot(self.to_first, np.broadcast_arrays(x, y, depth, 1.0), 1)
+                depth = depth + step * np.sign(self.first.faces_at(*xy)[side] - z)
+            faces.append(depth)
+        return faces[0], np.maximum(*faces)
 
 
 def series_paths(half: str, folder: Path = FOLDER, n_areas: int | None = None) -> list[list[Path]]:
     """Return the files of the truth of each area of a half; missing ones are simulated."""
-    if half not in HALVES:
-        raise ValueError(f"{half!r} is no half of the series: choose from {list(HALVES)}.")
-    first_seed, is_open = HALVES[half]
-    names, count, areas = list(ROUTES), len(is_open) * len(ROUTES), []
-    for number in range(min(count, n_areas or count)):
-        round_number, name = number // len(names), names[number % len(names)]
-        stem = f"{name}_{round_number}"
-        letters = "abc"[: len(ROUTES[name][1])]
-        paths = [folder / f"{half}-series" / f"{stem}_{letter}.json" for letter in letters]
-        if not all(path.exists() for path in paths):
-            scans = simulated_series(first_seed + number, *ROUTES[name], is_open[round_number])
-            for path, (counts, truth) in zip(paths, scans, strict=True):
-                save_scan(path, counts, truth)
-        areas.append(paths)
-    return areas
+    if half not in FIRST_SEEDS:
+        raise ValueError(f"{half!r} is no half of the series: choose from {list(FIRST_SEEDS)}.")
+    return [area_paths(half, number, folder) for number in range(len(AREAS[:n_areas]))]
+
+
+def area_paths(half: str, number: int, folder: Path = FOLDER) -> list[Path]:
+    """Return the files of the truth of one of the `AREAS`, which is simulated if it is missing."""
+    name = AREAS[number]
+    kind, route = ROUTES[name]
+    round_number = AREAS[:number].count(name)
+    stem = f"{name}_{round_number}"
+    paths = [folder / f"{half}-series" / f"{stem}_{letter}.json" for letter in "abc"[: len(route)]]
+    if not all(path.exists() for path in paths):
+        is_open = round_number != KNOTTED_ROUND and name != "bent"
+        shape = BENT_SHAPE if name == "bent" else SHAPE
+        scans = simulated_series(FIRST_SEEDS[half] + number, kind, route, is_open, shape)
+        for path, (counts, truth) in zip(paths, scans, strict=True):
+            save_scan(path, counts, truth)
+    return paths
 
 
 def simulated_series(
@@ -107,6 +140,9 @@ def simulated_series(
         truth["series"] = {"to_a": to_first.tolist(), "g": g, "zone_axis": zone_axis}
         truth |= {"shape": shape, "is_mirrored": to_scan[1]}
         truth["junctions_nm"] = _junctions(foil).tolist()
+        truth["split_width_nm"] = foil.split_width
+        y, x = microscope.pixel_size * np.indices(shape)
+        truth["faces_nm"] = np.round(foil.faces_at(x, y), 1).tolist()
         scans.append((counts, truth))
     return scans
 
@@ -152,10 +188,16 @@ def _remounted(
     lines = tuple(
         Dislocation(line.points + down, line.burgers, line.extend) for line in tilted.dislocations
     )
-    tilted = replace(tilted, dislocations=lines, thickness=thickness)
+    faults = tuple(
+        StackingFault(fault.edge_a + down, fault.edge_b + down, fault.displacement)
+        for fault in tilted.faults
+    )
+    tilted = replace(tilted, dislocations=lines, faults=faults, thickness=thickness)
     middle = np.array([*specimen.size, specimen.thickness]) / 2
     back = middle - rotation.T @ (middle + np.append(shift, 0) + down)
-    return replace(foil, specimen=tilted, slope=slope), np.column_stack([rotation.T, back])
+    to_first = np.column_stack([rotation.T, back])
+    attributes = vars(foil) | {"specimen": tilted, "slope": slope}
+    return RemountedFoil(**attributes, first=foil, to_first=to_first), to_first
 
 
 def _is_open(foil: PreparedFoil) -> bool:

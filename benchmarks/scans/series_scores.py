@@ -2,11 +2,17 @@
 
 Only the volume that all scans share counts. `depth`, `right`, `whole`, `length`, `2sig` and `nm`
 are those of `line_scores`. A true line of 30 nm or more has its vector if a third of it has the
-right signed one; a given vector is right if it is so for 70 % of its stretch. True junctions within
-15 nm of each other count as one, and are found by one within 15 nm and 0.15 of the thickness.
+right signed one; a given vector is right if it is so for 70 % of its stretch.
+
+True junctions are the nodes, and the places at which two lines pass within 3 nm. Those within 15 nm
+of each other count as one, and are found by one within 15 nm and 0.15 of the thickness. A knot from
+which only two branches lead 15 nm away is not asked for. An end dangles if it is in no junction,
+0.12 of the thickness from both faces, and 3 px within all fields.
 """
 
 from __future__ import annotations
+
+from itertools import combinations
 
 import numpy as np
 from scipy.cluster.hierarchy import fclusterdata
@@ -23,28 +29,42 @@ from benchmarks.scans.refinement import MIN_RIGHT, crystal_name, judged, true_ve
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
+from hyperspy_stereo.crystallography.structure.nodes import Skeleton, find_skeleton
+from hyperspy_stereo.geometry.polyline import loop_diameter
+from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 
 FRACTIONS = ("depth", "right", "whole", "length", "2sig", "nm")
-COUNTS = ("lines", "named", "given", "correct", "junctions", "found", "reported", "false")
+COUNTS = (
+    *("lines", "named", "given", "correct"),
+    *("junctions", "found", "reported", "false"),
+    *("ends", "dangling"),
+)
+TOUCH_NM = 3.0  # one scan step
+FACE_FRACTION, BORDER_PX = 0.12, 3.0
 MIN_STRETCH_POINTS = 3
 MIN_SHARED_FRACTION = 0.3  # of a line, for its stated probability to count
 
 
-def is_shared(points: np.ndarray, truths: list[dict]) -> np.ndarray:
+def is_shared(points: np.ndarray, truths: list[dict], margin_px: float = 0.0) -> np.ndarray:
     """Return which points (n, 3) of the first scan lie in the fields of all."""
     is_inside = np.ones(len(points), bool)
     for truth in truths:
         to_first = np.array(truth["series"]["to_a"])
         xy = ((points - to_first[:, 3]) @ to_first[:, :3])[:, :2] / truth["step_nm"]
-        is_inside &= ((xy >= 0) & (xy <= np.subtract(truth["shape"][::-1], 1))).all(axis=1)
+        last = np.subtract(truth["shape"][::-1], 1)
+        is_inside &= ((xy >= margin_px) & (xy <= last - margin_px)).all(axis=1)
     return is_inside
 
 
 def shared_truth(truths: list[dict]) -> dict:
-    """Return the truth of the first scan, as if it showed all lines of the shared volume."""
+    """Return the truth of the first scan, as if it showed all lines of the shared volume.
+
+    Small loops are not asked for: a series keeps them as they were traced.
+    """
     lines = [
-        line | {"g_dot_b": 1.0, "in_field": is_shared(np.array(line["points_nm"]), truths).tolist()}
+        line
+        | {"g_dot_b": float(line.get("kind") != "loop")}
+        | {"in_field": is_shared(np.array(line["points_nm"]), truths).tolist()}
         for line in truths[0]["lines"]
     ]
     return truths[0] | {"lines": lines}
@@ -62,7 +82,9 @@ def series_scores(network: DislocationNetwork, truths: list[dict]) -> dict[str, 
     """Return the `FRACTIONS` and the `COUNTS` of a network in the frame of the first scan."""
     truth = shared_truth(truths)
     points, _ = aligned_points(network, truth)
-    is_inside = is_shared(points, truths)
+    diameters = np.array([loop_diameter(line) for line in network.split_by_line(points)])
+    is_small_loop = diameters[network.line_index] < MAX_DIAMETER_PX * truth["step_nm"]
+    is_inside = is_shared(points, truths) & ~is_small_loop
     scores = line_scores(_stretches(network, is_inside, network.line_index)[0], truth)
 
     burgers = np.full(points.shape, np.nan)
@@ -72,7 +94,9 @@ def series_scores(network: DislocationNetwork, truths: list[dict]) -> dict[str, 
     stretches, kept = _stretches(network, is_inside, labels)
     vectors = judged(stretches, truth, np.full(kept.sum(), np.nan), burgers[kept])[0][1]
 
-    counts = *vectors, *_junction_counts(points[list(find_skeleton(network).probability)], truths)
+    skeleton = find_skeleton(network)
+    junctions = _junction_counts(points[list(skeleton.probability)], truths)
+    counts = *vectors, *junctions, *_end_counts(skeleton, points, truths)
     return {name: scores[name] for name in FRACTIONS} | dict(zip(COUNTS, counts, strict=True))
 
 
@@ -106,9 +130,27 @@ def junction_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.nda
     return np.column_stack([list(stated.values()), is_true])[is_shared(points, truths)]
 
 
+def true_junctions(truth: dict) -> np.ndarray:
+    """Return the nodes (n, 3) of the truth, and the places at which its lines pass each other."""
+    nodes = list(truth["junctions_nm"])
+    lines = [np.array(line["points_nm"]) for line in truth["lines"] if line["kind"] != "loop"]
+    for one, other in combinations([line for line in lines if len(line) > JUNCTION_RADIUS_NM], 2):
+        distances = cdist(one, other)
+        if distances.min() < TOUCH_NM:
+            nodes.append(one[distances.min(axis=1).argmin()])
+    return np.reshape(nodes, (-1, 3))
+
+
+def _count_branches(nodes: np.ndarray, truth: dict) -> int:
+    """Return at how many separate places true lines leave the surroundings of some nodes."""
+    points = np.vstack([line["points_nm"] for line in truth["lines"] if line["kind"] != "loop"])
+    leaving = points[np.abs(cdist(points, nodes).min(axis=1) - JUNCTION_RADIUS_NM) < 1]
+    return int(fclusterdata(leaving, TOUCH_NM, "distance").max()) if len(leaving) > 1 else 0
+
+
 def is_true_junction(points: np.ndarray, truths: list[dict]) -> np.ndarray:
     """Return which points (n, 3) are at which of the true junctions."""
-    true = np.reshape(truths[0]["junctions_nm"], (-1, 3))
+    true = true_junctions(truths[0])
     scale = np.array(
         [JUNCTION_RADIUS_NM, JUNCTION_RADIUS_NM, WHOLE_TOLERANCE * truths[0]["thickness_nm"]]
     )
@@ -139,16 +181,33 @@ def _stretches(
 
 def _junction_counts(reported: np.ndarray, truths: list[dict]) -> tuple[int, int, int, int]:
     """Return the numbers of true, found, reported and false junctions."""
-    true = np.reshape(truths[0]["junctions_nm"], (-1, 3))
+    true = true_junctions(truths[0])
     groups = (
         fclusterdata(true, JUNCTION_RADIUS_NM, "distance") if len(true) > 1 else np.ones(len(true))
     )
     members = groups[:, None] == np.unique(groups)
     meets = is_true_junction(reported, truths) @ members
-    wanted = meets[:, is_shared(true, truths) @ members]
+    is_resolved = [_count_branches(true[group], truths[0]) > 2 for group in members.T]
+    wanted = meets[:, is_shared(true, truths) @ members & np.array(is_resolved, bool)]
     n_found = wanted[linear_sum_assignment(wanted, maximize=True)].sum()
     counts = is_shared(reported, truths)
     return wanted.shape[1], n_found, counts.sum(), (counts & ~meets.any(axis=1)).sum()
+
+
+def _end_counts(skeleton: Skeleton, points: np.ndarray, truths: list[dict]) -> tuple[int, int]:
+    """Return how many ends the segments have in the shared volume, and how many of them dangle."""
+    is_inside, first = is_shared(points, truths), truths[0]
+    n_ends = sum(
+        np.diff(is_inside[segment.points], prepend=False, append=False).sum()
+        for segment in skeleton.segments
+        if segment.start != segment.end
+    )
+    tips = points[[node for node, arms in skeleton.arms().items() if len(arms) == 1]]
+    tips = tips[is_shared(tips, truths, BORDER_PX)]
+    columns, rows = np.rint(tips[:, :2] / first["step_nm"]).astype(int).T
+    top, bottom = np.array(first["faces_nm"])[:, rows, columns]
+    clearance = np.minimum(tips[:, 2] - top, bottom - tips[:, 2])
+    return n_ends, np.sum(clearance > FACE_FRACTION * first["thickness_nm"])
 
 
 def score_row(name: str, rows: list[dict[str, float]]) -> str:
@@ -160,5 +219,5 @@ def score_row(name: str, rows: list[dict[str, float]]) -> str:
         f"{name:16s} {fractions}  b {total['named'] / max(total['lines'], 1):.2f} of "
         f"{total['lines']} ({total['correct'] / max(total['given'], 1):.2f} of {total['given']})  "
         f"junctions {total['found']} of {total['junctions']}, false {total['false']} of "
-        f"{total['reported']}"
+        f"{total['reported']}  dangling {total['dangling'] / max(total['ends'], 1):.3f}"
     )
