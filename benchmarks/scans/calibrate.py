@@ -25,7 +25,7 @@ from tqdm import tqdm
 from benchmarks.scans.line_scores import TrueLines, aligned_points, depth_differences, line_scores
 from benchmarks.scans.proving_ground import FOLDER, as_signal, load_scan, scan_paths
 from benchmarks.scans.refinement import judged, nominal_foil
-from benchmarks.scans.series_fit import fitted_to_series, placed_areas
+from benchmarks.scans.series_fit import fitted_areas, fitted_to_series
 from benchmarks.scans.series_ground import series_paths
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.files.writing import write_file
@@ -220,7 +220,7 @@ def main() -> None:
         # Each part starts from what the one before it states.
         for part in [part for part in PARTS if part in options.parts]:
             if part == "series":
-                areas = placed_areas(series_paths("development", options.folder, options.scenes))
+                areas = fitted_areas(series_paths("development", options.folder, options.scenes))
                 calibration = fitted_to_series(areas, calibration)
             else:
                 calibration = fits[part](paths, calibration)

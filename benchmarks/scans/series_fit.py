@@ -1,4 +1,4 @@
-"""Fits the numbers of a `Calibration` by which a series weighs its vectors and its junctions."""
+"""Fits the numbers of a `Calibration` by which a series states its probabilities and errors."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import NamedTuple
 from unittest import mock
 
 import numpy as np
+from scipy import stats
 from scipy.optimize import minimize
 from scipy.spatial import cKDTree
-from scipy.special import log_softmax
 from sklearn.linear_model import LogisticRegression
 from tqdm import tqdm
 
@@ -23,105 +23,100 @@ from benchmarks.scans.series_scores import (
     true_candidates,
 )
 from hyperspy_stereo.light_field.calibration import Calibration
-from hyperspy_stereo.series import whole_network
+from hyperspy_stereo.series import probabilities
+from hyperspy_stereo.series.joint.arms import resample, with_fine_steps
+from hyperspy_stereo.series.topology.touching import find_contacts
 from hyperspy_stereo.signals.series import joining
 
-N_ROUNDS = 3  # lines are cut and linked by the very numbers that are fitted to them
-RIDGE, INVERSE_RIDGE = 0.15, 3.0  # of the factors, and of the logistic regressions
-WITHIN_TWO_SIGMA = 0.96
+INVERSE_RIDGE = 3.0  # of the logistic regressions
+WITHIN_TWO_SIGMA = 0.95
+DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
+NO_CONTACTS = (-np.inf,)  # as a regression: no arm is cut, so that each is one line
 
 
 class Area(NamedTuple):
-    """The refined scans of an area with their places, and their truths."""
+    """The joint fit of an area, its refined scans with their places, and their truths."""
 
+    fit: joining.JointFit
     members: list[joining.RefinedMember]
     reflections: list
     truths: list[dict]
 
 
 class Examples(NamedTuple):
-    """What the lines and nodes of some areas are judged by, each with what is true."""
+    """What the lines, contacts and depths of some areas are judged by, each with what is true."""
 
-    terms: list[tuple[np.ndarray, int]]
+    vectors: list[tuple[np.ndarray, bool]]
     junctions: list[tuple[np.ndarray, bool]]
-    trust: list[tuple[np.ndarray, bool]]
-    errors_in_sigma: list[float]
+    depths: list[tuple[np.ndarray, float]]
 
 
-def placed_areas(areas: list[list[Path]]) -> list[Area]:
-    """Reconstruct each series up to its registration; those that are refused tell nothing."""
-    placed = []
+def fitted_areas(areas: list[list[Path]]) -> list[Area]:
+    """Reconstruct each series; those that are refused, or lose their first scan, tell nothing."""
+    fitted = []
     for paths in tqdm(areas, "Series"):
-        with mock.patch.object(joining, "joined_network", wraps=joining.joined_network) as join:
+        with mock.patch.object(joining, "as_network", wraps=joining.as_network) as join:
             try:
                 truths = reconstructed(paths, with_hints=False)[2]
             except ValueError:
                 continue
-        if join.called and join.call_args.args[0][0].name == "scans[0]":
-            placed.append(Area(*join.call_args.args, truths))
-    return placed
+        if join.called and join.call_args.args[1][0].name == "scans[0]":
+            fitted.append(Area(*join.call_args.args[:3], truths))
+    return fitted
 
 
 def fitted_to_series(areas: list[Area], known: Calibration) -> Calibration:
     """Return a calibration with the numbers of `reconstruct_series`."""
-    for _ in range(N_ROUNDS):
-        examples = Examples([], [], [], [])
-        for area in areas:
-            _add_examples(area, known, examples)
-        in_sigma = np.quantile(examples.errors_in_sigma, WITHIN_TWO_SIGMA)
-        known = replace(
-            known,
-            series_factors=_factors(examples.terms),
-            junction_fit=_regression(examples.junctions),
-            trust_fit=_regression(examples.trust),
-            series_sigma_factor=round(float(known.series_sigma_factor * in_sigma / 2), 2),
-        )
-    return known
+    known = replace(known, joint_vector_fit=_regression(collect_examples(areas, known).vectors))
+    examples = collect_examples(areas, known)  # the others stand on the probabilities of vectors
+    return replace(
+        known,
+        joint_junction_fit=_regression(examples.junctions),
+        joint_sigma_factors=_sigma_factors(examples.depths),
+    )
 
 
-def _add_examples(area: Area, calibration: Calibration, examples: Examples) -> None:
-    judge = replace(joining.judge_of(area.members, area.reflections), calibration=calibration)
-    features = {name: getattr(whole_network, f"{name}_features") for name in ("junction", "trust")}
-    with (
-        mock.patch.object(whole_network, "junction_features", wraps=features["junction"]) as nodes,
-        mock.patch.object(whole_network, "trust_features", wraps=features["trust"]) as lines,
-    ):
-        whole = whole_network.whole_network(judge)
-    network = joining.as_network(whole, judge, area.members, area.reflections)
-    points, errors = aligned_points(network, shared_truth(area.truths))
-    counts = is_shared(points, area.truths) & np.isfinite(errors)
-    examples.errors_in_sigma.extend((errors / network.sigma)[counts])
+def collect_examples(areas: list[Area], calibration: Calibration) -> Examples:
+    """Return the examples of all areas, within the volumes that their scans share."""
+    examples, uncut = Examples([], [], []), replace(calibration, joint_junction_fit=NO_CONTACTS)
+    for fit, members, reflections, truths in areas:
+        state, evidence, _ = fit
+        network = joining.as_network(fit._replace(loops=[]), members, reflections, uncut, 0.0)
+        points, errors = aligned_points(network, shared_truth(truths))
+        to_truth = (0, 0, points[0, 2] - network.points[0, 2] + members[0].fit.zero_depth)
+        tree = cKDTree(points - to_truth)
+        true, is_counted = true_candidates(network, truths)
+        features = probabilities.vector_features(state, evidence)
+        certainty = probabilities.vector_probabilities(state, evidence, calibration).max(axis=1)
+        for number, arm in enumerate(state.arms):
+            line = np.bincount(
+                network.line_index[tree.query(resample(arm.points, 1.0))[1]]
+            ).argmax()
+            if is_counted[line]:
+                examples.vectors.append((features[number], true[line] == arm.vector))
+            terms = probabilities.sigma_terms(arm, evidence[number], certainty[number])
+            own_errors = errors[tree.query(arm.points)[1]]
+            counts = is_shared(arm.points + to_truth, truths) & np.isfinite(own_errors)
+            examples.depths.extend(zip(terms[counts], own_errors[counts], strict=True))
+        for contact in find_contacts(with_fine_steps(state.arms)):
+            node = contact.point[None] + to_truth
+            if is_shared(node, truths)[0]:
+                of_contact = probabilities.contact_features(contact, certainty)
+                examples.junctions.append((of_contact, is_true_junction(node, truths).any()))
+    return examples
 
-    true, is_counted = true_candidates(network, area.truths)
-    terms = judge.terms(whole.arms.lines, whole.testimonies)
-    examples.terms.extend(zip(terms[true >= 0], true[true >= 0], strict=True))
-    is_right = whole.probability.argmax(axis=1) == true
-    trust = features["trust"](*lines.call_args.args)
-    examples.trust.extend(zip(trust[is_counted], is_right[is_counted], strict=True))
 
-    tree = cKDTree(network.points)
-    for call in nodes.call_args_list:
-        arms, ends, *_ = call.args
-        middle = np.mean([arms.from_end(end).points[0] for end in ends], axis=0)
-        node = points[None, tree.query(middle)[1]]
-        if is_shared(node, area.truths)[0]:
-            is_true = is_true_junction(node, area.truths).any()
-            examples.junctions.append((features["junction"](*call.args), is_true))
+def _sigma_factors(examples: list[tuple[np.ndarray, float]]) -> tuple[float, ...]:
+    """Return the likeliest factors, scaled so that two sigma cover what they should."""
+    terms, errors = map(np.array, zip(*examples, strict=True))
 
+    def cost(factors: np.ndarray) -> float:
+        sigma = np.linalg.norm(terms * factors, axis=1)
+        return -stats.t.logpdf(errors, DEGREES_OF_FREEDOM, scale=sigma).mean()
 
-def _factors(examples: list[tuple[np.ndarray, int]]) -> tuple[float, ...]:
-    """Return the factors on the terms (K, F) of each line that make its true vector likeliest."""
-
-    def cost_and_gradient(factors: np.ndarray) -> tuple[float, np.ndarray]:
-        cost, gradient = RIDGE * factors @ factors, 2 * RIDGE * factors
-        for terms, true in examples:
-            log_probability = log_softmax(terms @ factors)
-            cost -= log_probability[true]
-            gradient += np.exp(log_probability) @ terms - terms[true]
-        return cost, gradient
-
-    start = np.zeros(examples[0][0].shape[1])
-    return tuple(minimize(cost_and_gradient, start, jac=True).x.round(2).tolist())
+    factors = np.abs(minimize(cost, np.ones(terms.shape[1])).x)
+    in_sigma = np.quantile(errors / np.linalg.norm(terms * factors, axis=1), WITHIN_TWO_SIGMA)
+    return tuple((factors * in_sigma / 2).round(2).tolist())
 
 
 def _regression(examples: list[tuple[np.ndarray, bool]]) -> tuple[float, ...]:

@@ -8,6 +8,7 @@ from .structure.planes import plane_table as plane_table
 from .structure.shapes import line_table as line_table
 from .structure.tables import contrast_table as contrast_table
 from .structure.tables import junction_table as junction_table
+from .structure.tables import open_places as open_places
 from .structure.tables import slip_table as slip_table
 
 combine_reflections = hyperspy_stereo.series.pairs.result.combine_reflections

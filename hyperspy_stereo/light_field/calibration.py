@@ -11,6 +11,8 @@ from typing import Any
 from hyperspy_stereo.neural.weights import read_info
 
 EARLIEST = "light-field-3"  # of the weights that have a calibration
+# Weights of version 0.4 have these, for a way of joining scans that the joint fit has replaced.
+RETIRED = ("series_factors", "junction_fit", "trust_fit", "series_sigma_factor")
 
 
 @dataclass(frozen=True)
@@ -34,12 +36,10 @@ class Calibration:
         On the sigma of the refinement's posterior and on the traced one, which add in quadrature.
     order_fit, vector_fit : tuple of float
         Logistic regressions for a right g.b and a right vector; see `refinement.calibration`.
-    series_factors : tuple of float
-        On the terms of the evidence for a vector in a series; see `whole_network.Judge`.
-    junction_fit, trust_fit : tuple of float
-        Logistic regressions for a true junction and a right vector in a series.
-    series_sigma_factor : float
-        On the sigma of triangulated depths.
+    joint_vector_fit, joint_junction_fit : tuple of float
+        Logistic regressions for a right vector and a true junction; see `series.probabilities`.
+    joint_sigma_factors : tuple of float
+        On the terms of the error of a depth in a series, which add in quadrature.
     edge_thickness_error : float
         The `thickness_error` of a field that reaches the vacuum, if the weights can tell that.
     stretch : (float, float)
@@ -55,10 +55,9 @@ class Calibration:
     refined_sigma_factors: tuple[float, ...]
     order_fit: tuple[float, ...]
     vector_fit: tuple[float, ...]
-    series_factors: tuple[float, ...]
-    junction_fit: tuple[float, ...]
-    trust_fit: tuple[float, ...]
-    series_sigma_factor: float
+    joint_vector_fit: tuple[float, ...]
+    joint_junction_fit: tuple[float, ...]
+    joint_sigma_factors: tuple[float, ...]
     edge_thickness_error: float = 0.0
     stretch: tuple[float, float] = (1.0, 1.0)
 
@@ -68,7 +67,9 @@ def calibration_from_text(text: str) -> Calibration:
     """Read a calibration from JSON; what it lacks is that of the earliest weights with one."""
     stored = read_info(EARLIEST, "light_field")["calibration"] | json.loads(text or "{}")
     numbers: dict[str, Any] = {
-        name: tuple(value) if isinstance(value, list) else value for name, value in stored.items()
+        name: tuple(value) if isinstance(value, list) else value
+        for name, value in stored.items()
+        if name not in RETIRED
     }
     return Calibration(**numbers)
 

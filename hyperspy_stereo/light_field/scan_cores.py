@@ -94,9 +94,8 @@ class ScanCores:
         flatness = np.linalg.norm(along, axis=1) + 1e-9
         along /= flatness[:, None]
         tx, ty = along.T
-        thickness = self.bin_height * max(cores.thickness / cores.bin_depth, 1.0)
         offsets = self.depths - points[:, 2:]
-        is_near = np.exp(-0.5 * (offsets / (DEPTH_RANGE * thickness)) ** 2)
+        is_near = np.exp(-0.5 * (offsets / (DEPTH_RANGE * self._thickness)) ** 2)
         voxels, last = apply_affine(self.to_voxels, points[:, :2]), cores.probability.shape[:0:-1]
 
         readings = []
@@ -119,6 +118,10 @@ class ScanCores:
         parallel, any_core, logit = np.swapaxes(readings, 0, 1)
         best = parallel.argmax(axis=0), np.arange(len(points))
         return np.array([parallel[best], any_core.max(axis=0) - parallel[best], logit[best]])
+
+    @cached_property
+    def _thickness(self) -> float:
+        return self.bin_height * max(self.cores.thickness / self.cores.bin_depth, 1.0)
 
     def sigma_along(self, points: np.ndarray) -> np.ndarray:
         """Return the standard deviation (n,) that the volume gives the depths of a line (n, 3)."""

@@ -524,11 +524,11 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def contrast_table(self) -> pd.DataFrame:
         """Return for each line of a series how each reflection shows it, and its vector.
 
-        A column for each g says "visible", "faint", "residual" (seen, but g·b = 0), "invisible" or
-        "not in view". `g·b` follows from the line's vector; without one, it is what the contrast of
-        that scan alone gives. `probability` is that of the likeliest vector, which is named in
-        `burgers` if it is probable enough and contradicts no junction; else `candidates` lists the
-        likeliest.
+        A column for each g says "visible", "faint", "residual" (seen, but with a measured g·b of
+        0), "invisible" or "not in view". `measured` is the g·b that the contrast of that scan alone
+        gives, and `g·b` is that of the line's vector; either is NaN if it is unsure. `probability`
+        is that of the likeliest vector, which is named in `burgers` if it is probable enough and
+        contradicts no junction; else `candidates` lists the likeliest.
         """
         from hyperspy_stereo.crystallography import contrast_table
 
@@ -539,7 +539,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         `burgers` stands for both signs, and is "unknown" in the last row. `plane` is "" for lines
         that lie in no one glide plane, or in several, as screws do. The rows add up to
-        :attr:`density`.
+        :attr:`density`. `density_error` is one sigma, from the number of lines and the thickness.
         """
         from hyperspy_stereo.crystallography import slip_table
 
@@ -549,12 +549,24 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Return a row for each junction, with the `reaction` between its `lines`.
 
         `x`, `y`, `z` and `lines` are those of the figures. The shortest arm is taken for the
-        product, and "?" is an unknown vector; a reaction is `balanced` if all are known, and add
-        up.
+        product, and "?" is an unknown vector. `balanced` says whether the vectors add up, and is
+        missing (``pandas.NA``) unless all are known.
         """
         from hyperspy_stereo.crystallography import junction_table
 
         return junction_table(self)
+
+    def open_places(self) -> pd.DataFrame:
+        """Return the places at which the network of a series does not conserve b.
+
+        No dislocation ends within a crystal, so a line is missing or wrong at each of them. `x`,
+        `y`, `z` and `lines` are those of the figures. `missing` is the vector of a line that would
+        close the place, leading away from it, or "?". These are the places that the fit has left
+        open: an end that you make by hand is not added.
+        """
+        from hyperspy_stereo.crystallography import open_places
+
+        return open_places(self)
 
     def graph(
         self, foil: FoilOrientation | None = None, min_probability: float = 0.5

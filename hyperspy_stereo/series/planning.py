@@ -13,13 +13,14 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystallography.further_reflections import low_index_reflections
 from hyperspy_stereo.crystallography.likelihood import candidates_of
+from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.series.scan_evidence import with_doubt
 
 MAX_EXTINCTION_RATIO = 1.9  # to that of the strongest reflection; weaker ones show lines poorly
 DECIDING_FRACTION = 0.8  # of the probability that is left once a line's g.b are known
 EQUALLY_GOOD = 0.03  # fraction of the lines that is not worth a larger tilt
 COLUMNS = ("g", "tilt", "tilt_x", "tilt_y", "decided", "then", "decided_by_both")
+MIN_DOUBT = 0.03  # of a fit: its line may be another one than it seems
 
 
 def plan_reflections(
@@ -65,7 +66,7 @@ def _population(
     found = (frequency * is_visible)[None]
     if lines is not None and lines.n_lines and lines.match is not None:
         firsts = np.searchsorted(lines.line_index, np.arange(lines.n_lines))
-        probability = with_doubt(lines.match, firsts, uvw)
+        probability = _with_doubt(lines.match, firsts, uvw)
         found = found.sum() * probability / probability.sum()
     return uvw, np.vstack([found, frequency * ~is_visible])
 
@@ -105,3 +106,14 @@ def _within_reach(
             "orientation: give a larger max_tilt."
         )
     return reflections, np.array(tilts)
+
+
+def _with_doubt(match: Match, points: np.ndarray, uvw: np.ndarray) -> np.ndarray:
+    """Return the probabilities (n, K) of all signed vectors at some points of refined lines.
+
+    What the fit doubts is shared by all of them, and those with g.b = 0 are among these.
+    """
+    stated = (match.likelihood if match.probability is None else match.probability)[points]
+    is_same = np.isclose(match.candidates[:, None], uvw).all(axis=2)
+    doubt = np.maximum(1 - stated.sum(axis=1, keepdims=True), MIN_DOUBT)
+    return stated @ is_same + doubt / len(uvw)

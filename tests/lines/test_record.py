@@ -98,6 +98,7 @@ def whole_network():
         probability=rng.random((n, 3)),
         junctions=rng.random(n),
         images=tuple(images[:2]),
+        is_open=rng.random(n) < 0.5,
     )
     network.note(
         Detection={"weights": {"name": "own", "sha256": "5e"}},

@@ -8,16 +8,12 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
 from hyperspy_stereo.series.adjustment import adjust_poses
-from hyperspy_stereo.series.arms import cut_into_arms
-from hyperspy_stereo.series.linking import link_arms
 from hyperspy_stereo.series.matching import Copies, match_lines, triangulated
 from hyperspy_stereo.series.merging import merge_lines
-from hyperspy_stereo.series.node_balance import balance_nodes
 from hyperspy_stereo.series.registration import Pose
+from hyperspy_stereo.series.small_loops import set_loops_aside
 
 UP, TILTED = np.array([0, 0, 1.0]), np.array([np.sin(0.4), 0, np.cos(0.4)])
-HALF = np.array([[1, 1, 0], [1, -1, 0], [1, 0, 1], [1, 0, -1], [0, 1, 1], [0, 1, -1]]) / 2
-UVW = np.vstack([HALF, -HALF])
 
 
 def path(*corners):
@@ -60,58 +56,25 @@ def test_two_near_lines_of_one_scan_stay_two():
     assert len(merged.indices) == 2
 
 
-def fork():
-    """Each of two reflections shows two of the three arms of a node, as one line."""
-    stem, node = (0, -90, 0), (0, 0, 0)
-    views = (
-        copies([path(stem, node, (70, 60, 20))]),
-        copies([path(stem, node, (-70, 60, -9))], TILTED),
-    )
-    return cut_into_arms(merge_lines(views, False))
-
-
-def test_copies_that_part_make_a_node():
-    arms = fork()
-    ((node, ends),) = arms.ends_by_node().items()
-    assert len(ends) == len(arms.nodes) == 3
-    closed = link_arms(arms, [], [node])
-    meeting = np.array([closed.from_end(end).points[0] for end in closed.ends_by_node()[node]])
-    assert (meeting == meeting[0]).all() and np.linalg.norm(meeting[0]) < 10
-
-
-def odds_of(arms, outward_vectors):
-    """Return log odds that are sure of a vector for the first ends of the one node."""
-    log_odds = np.zeros((len(arms.nodes), len(UVW)))
-    (ends,) = arms.ends_by_node().values()
-    for end, number in zip(ends, outward_vectors, strict=False):
-        log_odds[end // 2, (number + 6 * (end % 2)) % 12] = 12
-    return ends, log_odds
-
-
-def test_a_junction_gives_its_third_arm_the_vector_that_is_left():
-    arms = fork()
-    ends, log_odds = odds_of(arms, [0, 8])  # 1/2[110] and 1/2[-10-1]
-    balance = balance_nodes(arms, log_odds, UVW)
-    likeliest = UVW[balance.probability[ends[2] // 2].argmax()]
-    np.testing.assert_array_equal(likeliest * (-1) ** ends[2], [0, -0.5, 0.5])
-
-
-def test_lines_that_cross_with_their_own_vectors_are_linked_again():
-    arms = cut_into_arms(copies([path((-80, 0, 0), (80, 0, 0)), path((0, -60, 1), (0, 60, 1))]))
-    assert len(arms.nodes) == 4
-    log_odds = 8.0 * (np.arange(12) == 3 * arms.origins[:, None])
-    (groups,) = balance_nodes(arms, log_odds, UVW).groups.values()
-    pairs = [group for group, probability in groups.items() if probability > 0.9]
-    assert lengths(link_arms(arms, pairs, []).lines) == pytest.approx([160, 120], abs=0.5)
-
-
 def test_a_loop_stays_closed():
     angles = np.linspace(0, 2 * np.pi, 40)
     loop = 25 * np.column_stack([np.cos(angles), np.sin(angles), 0 * angles])
     loop[-1] = loop[0]
-    arms = cut_into_arms(merge_lines([copies([loop]), copies([loop[::-1]], TILTED)], False))
-    (line,) = (linked := link_arms(arms, [], []).lines).indices
-    np.testing.assert_array_equal(*linked.points[line[[0, -1]]])
+    merged = merge_lines([copies([loop]), copies([loop[::-1]], TILTED)], False)
+    (line,) = merged.indices
+    np.testing.assert_allclose(*merged.points[line[[0, -1]]], atol=1e-6)
+
+
+def test_a_small_loop_is_kept_once_where_two_scans_agree():
+    angles = np.linspace(0, 2 * np.pi, 13)
+    ring = 6 * np.column_stack([np.cos(angles), np.sin(angles), 0 * angles])
+    line = path((-80, 40, 0), (80, 40, 0))
+    first = copies([line, ring + 12 * UP])
+    second = copies([ring - 9 * TILTED, ring + np.array([60, 0, 0])], TILTED)
+    (others,), loops = set_loops_aside([first, second], 3.0)
+    np.testing.assert_array_equal(others.points, line)
+    centres = [loop.points[1:].mean(axis=0) for loop in loops]
+    np.testing.assert_allclose(centres, [(0, 0, 0), (60, 0, 0)], atol=3)
 
 
 def test_three_sets_of_parallel_lines_fix_each_other():

@@ -93,10 +93,11 @@ def test_the_tables_agree_with_the_vectors():
     contrast, slip = network.contrast_table(), network.slip_table()
     named = contrast[contrast.burgers != ""]
     assert list(contrast.burgers) == list(network.line_table().burgers)
-    assert (named.probability >= 0.7).all()
+    assert (named.probability >= network.metadata.Stereo.Series.min_probability).all()
     for g in network.provenance["Stereo"]["Series"]["g"]:
-        assert "visible" not in set(named[g][named[f"g·b {g}"] == 0])
-        assert "invisible" not in set(named[g][named[f"g·b {g}"] != 0])
+        measured = named.dropna(subset=f"measured {g}")
+        assert (measured[f"measured {g}"] == measured[f"g·b {g}"]).mean() > 0.7
+    assert (slip.density_error >= slip.density / np.sqrt(slip.lines)).all()
     assert slip.density.sum() == pytest.approx(network.density)
     estimate, low, high = network.density_of_all_lines
     assert low < estimate < high
@@ -105,21 +106,57 @@ def test_the_tables_agree_with_the_vectors():
     )  # all three hide the zone's own vector
 
 
+def test_the_contrast_table_shows_a_vector_that_contradicts_the_measurement():
+    network = copy(reconstructed()[0])
+    before = network.contrast_table()
+    network.burgers = -network.burgers
+    after = network.contrast_table()
+    for observed in ("(200)", "measured (200)"):
+        pd.testing.assert_series_equal(after[observed], before[observed])
+    assert (after["measured (200)"] * after["g·b (200)"] < 0).any()
+
+
+def test_each_scan_has_a_match_that_is_better_than_its_own():
+    network, _, members = reconstructed()
+    explained = [match.explained for match in network.series.matches]
+    assert explained == network.metadata.Stereo.Series.explained
+    assert sum(explained) > sum(member.lines.match.explained for member in members)
+    assert network.series.matches[2].plot().axes
+
+
+def test_an_open_place_names_the_vector_that_would_close_it():
+    network = copy(reconstructed()[0])
+    is_open = np.arange(len(network.points)) == len(network.lines[0]) - 1
+    network.series = replace(network.series, is_open=is_open)
+    (place,) = network.open_places().itertuples()
+    assert (place.lines, place.missing) == ((0,), network.line_table().burgers[0])
+    network.series = replace(network.series, is_open=None)
+    with pytest.raises(ValueError, match="reconstruct_series"):
+        network.open_places()
+
+
 def test_junctions_are_those_of_the_graph_and_balanced_where_known():
     network = reconstructed()[0]
     table, kinds = network.junction_table(), dict(network.graph().nodes(data="kind"))
     assert len(table) == list(kinds.values()).count("junction") > 0
-    assert (table.balanced == ~table.reaction.str.contains("?", regex=False)).all()
+    assert table.balanced.dropna().all()
+    unknown = copy(network)
+    unknown.burgers = np.nan * network.burgers
+    assert unknown.junction_table().balanced.isna().all()
     assert table.probability.between(0.5, 1, inclusive="left").all()
     assert "junction" not in dict(network.graph(min_probability=1).nodes(data="kind")).values()
 
 
 @pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
-def test_files_of_format_9_keep_what_the_scans_show(suffix, tmp_path):
+def test_files_of_format_12_keep_what_the_scans_show(suffix, tmp_path):
     network = reconstructed()[0]
     again = load(network.save(tmp_path / f"network{suffix}"))
     pd.testing.assert_frame_equal(again.contrast_table(), network.contrast_table())
     pd.testing.assert_frame_equal(again.junction_table(), network.junction_table())
+    pd.testing.assert_frame_equal(again.open_places(), network.open_places())
+    for match, saved in zip(again.series.matches, network.series.matches, strict=True):
+        assert match.explained == pytest.approx(saved.explained)
+        assert np.array_equal(match.simulated, saved.simulated) == (suffix == ".npz")
     assert again.density == pytest.approx(network.density)
     assert len(again.series.images) == (3 if suffix == ".npz" else 0)
     if suffix != ".npz":
@@ -225,6 +262,8 @@ def test_bad_input_is_refused_before_any_scan_is_read():
         reconstruct_series([a, b], "Ni")
     with pytest.raises(ValueError, match="for 2 scans"):
         reconstruct_series([a, b], "Ni", 45, g=(2, 0, 0))
+    with pytest.raises(ValueError, match="from 0 to 1"):
+        reconstruct_series([a, b], "Ni", 45, min_probability=80)
     assert not a.metadata.has_item("Stereo.Disc")
     plain = DislocationNetwork([[0, 0, 0], [9, 0, 0]], [0, 0])
     for method in (plain.contrast_table, plain.slip_table, plain.junction_table, plain.plot_scans):

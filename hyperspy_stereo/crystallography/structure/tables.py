@@ -1,4 +1,4 @@
-"""The tables of a paper: contrast under each reflection, slip systems, and junctions."""
+"""The tables of a paper: contrast under each reflection, slip systems, junctions, open places."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from hyperspy_stereo.crystallography.structure.shapes import (
     path_vector,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
-from hyperspy_stereo.lines.density import counted_points
+from hyperspy_stereo.lines.density import counted_points, network_density
 from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
 from hyperspy_stereo.lines.series.record import series_of
 
@@ -41,17 +41,16 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
         uvw, probability = path_vector(network, path), series.probability[path[0]]
         row: dict[str, Any] = {"line": number, "length": network.line_lengths[number]}
         for scan, (label, hkl) in enumerate(zip(labels, series.reflections, strict=True)):
-            g_dot_b = round(uvw @ hkl, 3) + 0.0
-            if np.isnan(g_dot_b):
-                g_dot_b = _prevailing(series.g_dot_b[path, scan])
-            row[label] = _appearance(series.visibility[path, scan], g_dot_b)
-            row[f"g·b {label}"] = g_dot_b
+            measured = _prevailing(series.g_dot_b[path, scan])
+            row[label] = _appearance(series.visibility[path, scan], measured)
+            row[f"measured {label}"] = measured
+            row[f"g·b {label}"] = round(uvw @ hkl, 3) + 0.0
         row |= {"burgers": frame.vector_label(uvw), "probability": float(probability.max())}
         row["candidates"] = (
             "" if row["burgers"] else candidate_labels(series.candidates, probability, frame)
         )
         rows.append(row)
-    by_scan = [*labels, *(f"g·b {label}" for label in labels)]
+    by_scan = [*labels, *(f"{kind} {label}" for label in labels for kind in ("measured", "g·b"))]
     columns = ["line", "length", *by_scan, "burgers", "probability", "candidates"]
     table = pd.DataFrame(rows, columns=columns)
     add_label_column(table, network)
@@ -80,7 +79,7 @@ def slip_table(network: DislocationNetwork) -> pd.DataFrame:
     lengths = point_lengths(network.points, network.line_index) * counted_points(network)
     labels = np.column_stack([network.line_index, np.nan_to_num(network.burgers)])
     cuts = np.flatnonzero(np.diff(labels, axis=0).any(axis=1)) + 1
-    systems: dict[tuple[str, str], list[float]] = defaultdict(list)
+    systems: dict[tuple[str, str], list[np.ndarray]] = defaultdict(list)
     for path in np.split(np.arange(len(lengths)), cuts):
         if lengths[path].sum() == 0:
             continue
@@ -88,15 +87,26 @@ def slip_table(network: DislocationNetwork) -> pd.DataFrame:
         if np.isfinite(uvw).all():
             label = frame.vector_label(uvw if is_positive(uvw.tolist()) else 0.0 - uvw)
             system = label, _glide_plane(network, path, uvw, frame)
-        systems[system].append(lengths[path].sum())
+        systems[system].append(path)
 
-    rows = [(*system, len(each), sum(each)) for system, each in systems.items()]
+    points_of = {system: np.concatenate(paths) for system, paths in systems.items()}
+    rows = [(*each, len(systems[each]), lengths[points_of[each]].sum()) for each in systems]
     rows.sort(key=lambda row: (row[0] == UNKNOWN, row[0], row[1] == "", row[1]))
     table = pd.DataFrame(rows, columns=["burgers", "plane", "lines", "length"])
     table["fraction"] = table.length / lengths.sum()
     table["density"] = table.fraction * network.density
+    table["density_error"] = table.density * [
+        _relative_error(network, points_of[row[:2]]) for row in rows
+    ]
     table.attrs["density_units"] = network.density_units
     return _with_units(table, network)
+
+
+def _relative_error(network: DislocationNetwork, points: np.ndarray) -> float:
+    """Return that of the density of the lines to which some points belong."""
+    is_chosen = np.isin(np.arange(network.n_lines), network.line_index[points])
+    density, error = network_density(network, is_chosen)
+    return error / density
 
 
 def _glide_plane(
@@ -130,10 +140,32 @@ def junction_table(network: DislocationNetwork) -> pd.DataFrame:
         position = *network.view_geometry.upright(network.points[node, :2]), network.points[node, 2]
         lines = tuple(labels[network.line_index[path[1]]] for path in paths)
         reaction = f"{' + '.join(terms)} → {frame.vector_label(outwards[-1]) or '?'}"
-        is_balanced = bool(np.abs(outwards.sum(axis=0)).max() < 1e-6)
+        is_balanced = None if np.isnan(outwards).any() else np.allclose(outwards.sum(axis=0), 0)
         rows.append((*position, lines, reaction, is_balanced, probability))
     columns = ["x", "y", "z", "lines", "reaction", "balanced", "probability"]
-    return _with_units(pd.DataFrame(rows, columns=columns), network)
+    return _with_units(pd.DataFrame(rows, columns=columns).astype({"balanced": "boolean"}), network)
+
+
+def open_places(network: DislocationNetwork) -> pd.DataFrame:
+    """See `DislocationNetwork.open_places`."""
+    series, frame = series_of(network, "open_places"), _frame_of(network, "open_places")
+    if series.is_open is None:
+        raise ValueError(
+            "These lines were saved by version 0.4, which did not record where the network is "
+            "open. Call reconstruct_series() again."
+        )
+    inwards: dict[tuple, list[np.ndarray]] = defaultdict(list)
+    for line in network.split_by_line(np.arange(len(network.points))):
+        for path in (line, line[::-1]):
+            if series.is_open[path[-1]]:
+                inwards[tuple(network.points[path[-1]])].append(path)
+    rows, labels = [], labels_of(network)
+    for (*xy, z), paths in inwards.items():
+        lines = tuple(labels[network.line_index[path[0]]] for path in paths)
+        missing = np.sum([path_vector(network, path) for path in paths], axis=0)
+        x, y = network.view_geometry.upright(np.array(xy))
+        rows.append((x, y, z, lines, frame.vector_label(missing) or "?"))
+    return _with_units(pd.DataFrame(rows, columns=["x", "y", "z", "lines", "missing"]), network)
 
 
 def _frame_of(network: DislocationNetwork, method: str) -> CrystalFrame:

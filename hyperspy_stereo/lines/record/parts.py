@@ -93,7 +93,8 @@ def _rescale_match(match: Match, change: Rescaling, network: DislocationNetwork)
 
 
 def _rescale_series(series: Series, change: Rescaling, network: DislocationNetwork) -> Series:
-    return replace(series, steps=series.steps * change.lateral_nm)
+    matches = tuple(_rescale_match(match, change, network) for match in series.matches)
+    return replace(series, steps=series.steps * change.lateral_nm, matches=matches)
 
 
 def _rescale_fit(
@@ -137,7 +138,7 @@ def _complete_series(
     if not _have_same("Series.fingerprints", stored, present):
         return stored.series
     if stored.series is not None:
-        return replace(stored.series, images=series.images)
+        return replace(stored.series, images=series.images, matches=series.matches)
     if stored.match is not None:  # they were fitted to one of the scans since
         return None
     # Files of corrections before format 4 lack the series.

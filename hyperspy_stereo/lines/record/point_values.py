@@ -62,6 +62,7 @@ def take_series(series: Series, change: PointChange) -> Series:
         positions=positions,
         visibility=_take_rows(series.visibility, unmoved, np.nan),
         junctions=_take_rows(series.junctions, unmoved, 0.0),
+        is_open=None if series.is_open is None else _take_rows(series.is_open, unmoved, False),
         g_dot_b=_take_rows(series.g_dot_b, change.sources, np.nan),
         probability=_take_rows(series.probability, change.sources, 0.0),
     )

@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.image.fingerprint import is_same_image
+from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions")
+PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions", "is_open")
+LATER = ("images", "is_open", "matches")  # which files may lack
 PREFIX = "series_"
 
 
@@ -37,13 +39,18 @@ class Series:
     g_dot_b : (N, S) ndarray
         As the contrast of that scan alone gives it; NaN where it is unsure.
     candidates : (K, 3) ndarray
-        The perfect Burgers vectors [uvw], with both signs.
+        The perfect Burgers vectors [uvw] and those of Hirth locks, with both signs.
     probability : (N, K) ndarray
         Of each of them; they add up to less than 1 if the line or its depth is doubtful.
     junctions : (N,) ndarray
         At the ends of lines that meet in a junction, its probability; else 0.
     images : tuple of ndarray
         The refocused image of each scan; of files, only ``.npz`` keeps them.
+    is_open : (N,) bool ndarray or None
+        Which points are ends at which b is not conserved. Results of version 0.4 lack it.
+    matches : tuple of Match
+        For each scan, its measured images next to those of the whole network, without values for
+        single points. Only ``.npz`` keeps the images, and results of version 0.4 have no matches.
     """
 
     reflections: np.ndarray
@@ -58,6 +65,8 @@ class Series:
     probability: np.ndarray
     junctions: np.ndarray
     images: tuple[np.ndarray, ...] = ()
+    is_open: np.ndarray | None = None
+    matches: tuple[Match, ...] = ()
 
     @property
     def is_shared(self) -> np.ndarray:
@@ -66,11 +75,17 @@ class Series:
 
     def of_points(self, chosen: np.ndarray) -> Series:
         """Return the series for some of its points."""
-        return replace(self, **{name: getattr(self, name)[chosen] for name in PER_POINT})
+        known = [name for name in PER_POINT if getattr(self, name) is not None]
+        return replace(self, **{name: getattr(self, name)[chosen] for name in known})
 
     def arrays(self, with_images: bool) -> dict[str, np.ndarray]:
         """Return flat arrays for a file."""
-        arrays = {name: value for name, value in vars(self).items() if name != "images"}
+        arrays = {name: value for name, value in vars(self).items() if name not in LATER}
+        if self.is_open is not None:
+            arrays["is_open"] = self.is_open.astype(np.uint8)
+        for number, match in enumerate(self.matches):
+            of_match = match_arrays(match, with_images)
+            arrays |= {f"scan{number}_{name}": values for name, values in of_match.items()}
         if with_images:
             arrays |= {f"image{number}": image for number, image in enumerate(self.images)}
         return {PREFIX + name: np.ravel(values) for name, values in arrays.items()}
@@ -78,12 +93,16 @@ class Series:
     @classmethod
     def of_arrays(cls, arrays: dict[str, np.ndarray]) -> Series:
         """Undo `arrays`."""
-        flat = {each.name: arrays[PREFIX + each.name] for each in fields(cls)[:-1]}
+        flat = {
+            each.name: arrays[PREFIX + each.name] for each in fields(cls) if each.name not in LATER
+        }
         n_points, n_scans = len(flat["junctions"]), len(flat["steps"])
         shapes = flat["shapes"].reshape(-1, 2).astype(int)
         candidates = flat["candidates"].reshape(-1, 3)
         names = [f"{PREFIX}image{number}" for number in range(n_scans)]
         stored = zip(names, shapes, strict=True) if names[0] in arrays else ()
+        is_open = arrays.get(f"{PREFIX}is_open")
+        by_scan = [_with_prefix(arrays, f"{PREFIX}scan{number}_") for number in range(n_scans)]
         return cls(
             reflections=flat["reflections"].reshape(-1, 3).astype(int),
             azimuths=flat["azimuths"],
@@ -97,10 +116,16 @@ class Series:
             probability=flat["probability"].reshape(n_points, len(candidates)),
             junctions=flat["junctions"],
             images=tuple(arrays[name].reshape(shape) for name, shape in stored),
+            is_open=None if is_open is None else is_open.astype(bool),
+            matches=tuple(match_from_arrays(each) for each in by_scan if each),
         )
 
     def __repr__(self) -> str:
         return f"<Series of {len(self.steps)} scans>"
+
+
+def _with_prefix(arrays: dict[str, np.ndarray], prefix: str) -> dict[str, np.ndarray]:
+    return {name.removeprefix(prefix): arrays[name] for name in arrays if name.startswith(prefix)}
 
 
 def series_of(network: DislocationNetwork, method: str) -> Series:

@@ -321,6 +321,28 @@ def _series(stereo: dict[str, Any]) -> list[str]:
         f"scan; of their contrast, the fits explained: {explained}.",
         "Scan rotation and flip were fitted to all scans together, and their orientations were "
         "given one indexing.",
+        *(_joint_fit(series) if "split_width_nm" in series else _merged_scans(series)),
+    ]
+
+
+def _joint_fit(series: dict[str, Any]) -> list[str]:
+    width = series["split_width_nm"]
+    cores = f"partials {width:g} nm apart" if width else "undissociated cores"
+    faces = "with" if series["relaxed_faces"] else "without"
+    return [
+        "The lines of the scans were registered, triangulated and merged. One network, one foil "
+        "and the pose of each scan were then fitted to the contrast of all scans, including those "
+        f"with g·b = 0, with {cores} and {faces} image dislocations at the faces; missing lines "
+        "were sought in the residual.",
+        "Signed Burgers vectors (FS/RH) and junctions were chosen together by integer programming, "
+        "under conservation of b. A vector is given if its probability, calibrated on simulated "
+        f"series, is {series['min_probability']:.0%} or more.",
+    ]
+
+
+def _merged_scans(series: dict[str, Any]) -> list[str]:
+    """Return the method of results that version 0.4 has saved."""
+    return [
         "The lines of the scans were registered, triangulated where several showed them, merged, "
         "and cut at junctions; stretches that the U-Net hardly saw in any scan were discarded.",
         "Signed Burgers vectors (FS/RH) were assigned from the fitted contrast, from where the "

@@ -101,12 +101,19 @@ def _line_tables(network: Any) -> str:
 def _series_tables(network: Any) -> dict[str, str]:
     """Return the sections that only the lines of a series have."""
     slip = network.slip_table()
-    slip["density"] = [f"{value:.2g} {network.density_units}" for value in slip.density]
-    return {
+    densities = zip(slip.density, slip.pop("density_error"), strict=True)
+    unit = network.density_units
+    slip["density"] = [f"{value:.2g} ± {error:.1g} {unit}" for value, error in densities]
+    junctions = network.junction_table()
+    junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
+    sections = {
         "Contrast under each reflection": _table(network.contrast_table(), network.units),
         "Slip systems": _table(slip, network.units),
-        "Junctions": _table(network.junction_table(), network.units),
+        "Junctions": _table(junctions, network.units),
     }
+    if network.series.is_open is not None:
+        sections["Open places"] = _table(network.open_places(), network.units)
+    return sections
 
 
 def _scan_section(result: Any, record: dict[str, Any]) -> str:

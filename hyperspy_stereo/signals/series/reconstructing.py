@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Sequence
+from numbers import Real
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +15,7 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.series.closed_network import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series import calibrating, joining
@@ -28,6 +30,8 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
 
+JOINT_STAGE = "Fitting all scans"
+
 
 def reconstruct_series(
     scans: Sequence[Diffraction4DStereo],
@@ -37,15 +41,17 @@ def reconstruct_series(
     *,
     g: Sequence[Sequence[int] | None] | None = None,
     zone_axis: Sequence[Sequence[float] | None] | None = None,
+    min_probability: float = MIN_VECTOR_PROBABILITY,
     show_progressbar: bool | None = None,
     device: str | None = None,
     weights: str | os.PathLike | None = None,
 ) -> DislocationNetwork:
     """Find all dislocations of an area, with their Burgers vectors, from several reflections.
 
-    The scans are calibrated together, and each is reconstructed and refined. Their lines are then
-    registered, triangulated, merged and cut at junctions. Calibrations stay in the metadata of the
-    scans, as after ``reconstruct()``; a series that fails leaves its scans as they were.
+    The scans are calibrated together, and each is reconstructed and refined. One network in one
+    foil is then fitted to the contrast of all scans, with Burgers vectors that are conserved at its
+    junctions. Calibrations stay in the metadata of the scans, as after ``reconstruct()``; a series
+    that fails leaves its scans as they were.
 
     Parameters
     ----------
@@ -63,6 +69,8 @@ def reconstruct_series(
     g, zone_axis : sequence of indices, optional
         The hints of ``calibrate_crystal``, one or None for each scan; signs do not matter. Those of
         the first scan choose the indices of the result.
+    min_probability : float
+        Probability from which a line is given its Burgers vector, from 0 to 1.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``.
@@ -71,8 +79,8 @@ def reconstruct_series(
     -------
     DislocationNetwork
         In the frame of ``scans[0].reconstruct()``, with signed ``burgers`` vectors where they are
-        probable. See its ``contrast_table()``, ``slip_table()``, ``junction_table()`` and
-        ``plot_scans()``.
+        probable. See its ``contrast_table()``, ``slip_table()``, ``junction_table()``,
+        ``open_places()`` and ``plot_scans()``.
 
     Raises
     ------
@@ -90,6 +98,10 @@ def reconstruct_series(
     >>> network = reconstruct_series([a, b, c], "Ni", 45, defocus_sign=1)  # doctest: +SKIP
     """
     scans = _checked_scans(scans, convergence_angle, defocus_sign)
+    if not (isinstance(min_probability, Real) and 0 <= min_probability <= 1):
+        raise ValueError(
+            f"min_probability must be a number from 0 to 1, such as 0.8; got {min_probability!r}."
+        )
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
     given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
     hints = [checked_hints(material, *each) for each in given]
@@ -100,12 +112,12 @@ def reconstruct_series(
     try:
         with (
             restore_on_failure(*scans),
-            stages([*names, "Joining"], "Reconstructed", checks.wanted(show_progressbar)) as job,
+            stages([*names, JOINT_STAGE], "Reconstructed", checks.wanted(show_progressbar)) as job,
         ):
             members = _calibrated(
                 scans, material, hints, convergence_angle, defocus_sign, job, remarks
             )
-            network = _join(members, Tracer(defocus_sign, options, job), remarks)
+            network = _join(members, Tracer(defocus_sign, options, job), remarks, min_probability)
             if network.series is not None:
                 # They name the lines of single scans, which are now merged and numbered anew.
                 remarks.withdraw(refining.REFUTED_LINES)
@@ -195,11 +207,11 @@ def _calibrated(
 
 
 def _join(
-    members: list[calibrating.Member], tracer: Tracer, remarks: Remarks
+    members: list[calibrating.Member], tracer: Tracer, remarks: Remarks, min_probability: float
 ) -> DislocationNetwork:
     """Return the network of the scans that can be registered, or the lines of the only one."""
     refined, setup = tracer.trace(members, remarks)
-    tracer.job.begin("Joining")
+    tracer.job.begin(JOINT_STAGE)
     with remarks.of():
         reflections = joining.place_members(list(refined.values()))
     placed = [list(refined)[reflection.number] for reflection in reflections]
@@ -207,8 +219,10 @@ def _join(
         if not any(member.scan is members[index].scan for index in placed):
             member.alone.restore()
     if len(placed) > 1:
-        with remarks.of():
-            return joining.joined_network([refined[index] for index in placed], reflections)
+        used = [refined[index] for index in placed]
+        fit = joining.fit_jointly(used, reflections)
+        calibration = used[0].fit.cores.cores.calibration
+        return joining.as_network(fit, used, reflections, calibration, min_probability)
 
     (index,) = placed
     remarks.add(

@@ -10,7 +10,8 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.progress import Stages
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.series.camera import Setup, guess_setup
 from hyperspy_stereo.series.camera_check import TracedScan, check_setup
 from hyperspy_stereo.series.registration import Curves, Pose
@@ -21,7 +22,7 @@ from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.crystal.orienting import FLIP_UNKNOWN
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.warning_classes import warnings_of
+from hyperspy_stereo.warning_classes import WarningLog, warnings_of
 
 
 @dataclass(frozen=True)
@@ -84,16 +85,28 @@ class Tracer:
                 try:
                     if lines.n_lines == 0:
                         raise ValueError("It shows no lines, by which it could be registered.")
-                    lines = scan.refine(lines, foil, False)
+                    lines, fit = _refine(member, lines, foil)
                 except ValueError as refusal:
                     refusals.append((member.number, member.name, str(refusal)))
                     continue
-                cores = ScanReading.of(scan, lines, False).cores(refining.step_nm(scan))
             for text in warnings_of(lines):
                 remarks.add(text, None, member.name)
-            refined[index] = RefinedMember(member.name, lines, foil, cores)
+            refined[index] = RefinedMember(member.name, lines, foil, fit)
         remarks.leave_out(refusals, len(refined))
         return refined
+
+
+def _refine(
+    member: Member, lines: DislocationNetwork, foil: FoilOrientation
+) -> tuple[DislocationNetwork, refining.ScanFit]:
+    """Refine lines that have just been traced, and keep the model that ``refine()`` drops."""
+    log = WarningLog()
+    refining.check_inputs(member.scan, lines)
+    with stages(refining.STAGES, "Refined", False) as job:
+        reading = ScanReading.of(member.scan, lines, False)
+        refined, fit = refining.refined_network(reading, lines, foil, job)
+    assert fit is not None
+    return log.added_to(refined, "refine"), fit
 
 
 def _in_scan_frame(member: RefinedMember) -> TracedScan:

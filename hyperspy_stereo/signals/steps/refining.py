@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
@@ -22,6 +22,7 @@ from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.lines import Line
+from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.result import (
     MIN_VECTOR_PROBABILITY,
     POOR_MATCH,
@@ -57,13 +58,25 @@ SAME_EDGES_MRAD = 0.1  # lines that were traced after a correction of the band r
 REFUTED_LINES = "The scan refutes line"  # begins a warning
 
 
+class ScanFit(NamedTuple):
+    """What a refinement has read and fitted, for a series to go on with; lengths are in nm."""
+
+    model: Model
+    orientation: FoilOrientation  # aligned with the band
+    cores: ScanCores  # with the depths of the model
+    zero_depth: float  # of the model, in the frame of the lines
+
+
 def refined_network(
     reading: ScanReading,
     lines: DislocationNetwork,
     foil: FoilOrientation | None,
     job: Stages,
-) -> DislocationNetwork:
-    """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`."""
+) -> tuple[DislocationNetwork, ScanFit | None]:
+    """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`.
+
+    There is no fit if the lines were refined against this scan already.
+    """
     scan = reading.scan
     warn_if_denoised(scan, "the probabilities of the Burgers vectors do not hold")
     step, energy = step_nm(scan), scan_state.beam_energy(scan)
@@ -101,7 +114,7 @@ def refined_network(
         inputs.append(given_thickness)
     is_whole = lines.match is not None and lines.match.measured.size > 0
     if is_whole and last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points]):
-        return lines.replaced()
+        return lines.replaced(), None
     job.begin("Fitting the contrast")
     result = refine_lines(views, start, joins, cores, foil, row, given_thickness)
     _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
@@ -144,7 +157,7 @@ def refined_network(
             "min_probability": MIN_VECTOR_PROBABILITY,
         }
     )
-    return network
+    return network, ScanFit(result.state.model, foil, cores, defocus + offset)
 
 
 def _slab_thickness(given_nm: float, cores: ScanCores) -> float | None:

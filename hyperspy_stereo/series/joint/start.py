@@ -1,0 +1,58 @@
+"""The state from which the joint fit begins: the merged lines of the scans, in their mean foil."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import numpy as np
+from scipy.optimize import least_squares
+
+from hyperspy_stereo.series.joint.arms import Arm, resample
+from hyperspy_stereo.series.joint.evidence import traced_log_odds
+from hyperspy_stereo.series.joint.faces import Faces
+from hyperspy_stereo.series.joint.placed_scan import PlacedScan
+from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.joint.vector_set import VectorSet
+from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.merging import merge_lines
+
+TRACED_SIGMA_NM = 5.0  # of a traced point beyond a face, and of each term of that face's plane
+
+
+def start_state(
+    scans: Sequence[PlacedScan], vectors: VectorSet, copies: Sequence[Copies]
+) -> JointState:
+    """Return the state of the lines of all scans, each with the vector that the U-Nets suggest."""
+    arms = []
+    if copies:
+        merged = merge_lines(copies, keeps_order=False)
+        lines = [merged.points[line] for line in merged.indices]
+        arms = [Arm(resample(points), 0) for points in lines if np.ptp(points, axis=0).any()]
+    faces = _enclose(Faces.through(np.hstack([_own_faces(scan) for scan in scans])), arms)
+    energies = np.square(vectors.vectors).sum(axis=1)
+    for number, arm in enumerate(arms):
+        log_odds = np.sum([traced_log_odds(scan, arm) for scan in scans], axis=(0, 2))
+        best = np.argmax((log_odds - energies / energies.min())[vectors.gliding])
+        arms[number] = replace(arm, vector=int(vectors.gliding[best]))
+    return JointState(scans, faces, vectors, arms).with_faces(faces)
+
+
+def _own_faces(scan: PlacedScan) -> np.ndarray:
+    """Return points (2, n, 3) of the faces that a scan has found by itself."""
+    depths = scan.model.foil.faces(scan.grid)
+    return scan.pose.forward(scan.grid + depths[..., None] * (0, 0, 1))
+
+
+def _enclose(faces: Faces, arms: Sequence[Arm]) -> Faces:
+    """Return the faces, moved outwards where lines were traced beyond them."""
+    points = np.vstack([np.zeros((0, 3)), *(arm.points for arm in arms)])
+
+    def moved(planes: np.ndarray) -> Faces:
+        return faces.moved(planes.reshape(2, 3) @ np.eye(3, faces.terms.shape[1]))
+
+    def residuals(planes: np.ndarray) -> np.ndarray:
+        return np.append(planes, np.minimum(moved(planes).clearance(points), 0))
+
+    wider = moved(least_squares(residuals, np.zeros(6), loss="soft_l1", f_scale=TRACED_SIGMA_NM).x)
+    return replace(wider, expected=wider.terms)

@@ -1,0 +1,1 @@
+"""The ways in which the joint fit changes lines, faces and poses."""

@@ -1,0 +1,65 @@
+"""Searches all nearby planes for a face.
+
+Contrast repeats with the distance of a line from either face, so small steps cannot find one. But
+each position depends on its own thickness alone: a few parallel faces tell how every plane fits.
+"""
+
+from __future__ import annotations
+
+from itertools import product
+
+import numpy as np
+from scipy.interpolate import CubicSpline
+
+from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS
+from hyperspy_stereo.refinement.views import scan_positions
+from hyperspy_stereo.series.joint.state import JointState
+
+OFFSETS_NM = np.linspace(-36, 36, 13)  # of the faces that are simulated
+FINE_OFFSETS_NM = np.linspace(-36, 36, 73)
+TRIAL_TERMS_NM = np.linspace(-30, 30, 21)  # of a plane: in the middle, and at the borders
+N_CELLS = 12  # along each side of the area, within which a plane has one offset
+
+
+def search_face(state: JointState, side: int) -> JointState:
+    """Shift and tilt the entrance (0) or the exit face (1), if that lowers the objective."""
+    numbers = range(len(state.scans))
+    gains = np.sum(state.side_by_side(lambda _, n: _gains_by_cell(state, n, side), numbers), axis=0)
+    gains = CubicSpline(OFFSETS_NM, gains)(FINE_OFFSETS_NM)
+
+    centres = (2 * np.arange(N_CELLS) + 1) / N_CELLS - 1
+    basis = np.array([(1, x, y) for x in centres for y in centres])
+    planes = np.array(list(product(TRIAL_TERMS_NM, repeat=3)))
+    levels = np.rint(np.interp(planes @ basis.T, FINE_OFFSETS_NM[[0, -1]], (0, len(gains) - 1)))
+    totals = gains[levels.astype(int), np.arange(len(basis))].sum(axis=1)
+    departures = state.faces.departures[side, :3] + planes
+    totals -= departures**2 @ state.faces.precision[side, :3] / 2
+
+    change = np.zeros_like(state.faces.terms)
+    change[side, :3] = planes[totals.argmax()]
+    if not change.any():
+        return state
+    proposal = state.with_faces(state.faces.moved(change))
+    return proposal if proposal.objective < state.objective else state
+
+
+def _gains_by_cell(state: JointState, number: int, side: int) -> np.ndarray:
+    """Return by how much each of the offsets lowers the misfit of one scan, (offsets, cells)."""
+    scan, faces, fit = state.scans[number], state.faces, state.simulations[number].fit
+    views, measurement = scan.model.views, scan.measurement
+    xy = scan_positions(views.shape, views.step)
+    on_face = scan.pose.forward(np.column_stack([xy, scan.model.foil.faces(xy)[side]]))
+    indices = (N_CELLS * (on_face[:, :2] - faces.corner) / faces.size).astype(int)
+    cells = np.ravel_multi_index(tuple(indices.T), (N_CELLS, N_CELLS), mode="clip")
+
+    unit_shift = np.zeros_like(faces.terms)
+    unit_shift[side, 0] = 1
+    models = [scan.with_faces(faces.moved(offset * unit_shift)).model for offset in OFFSETS_NM]
+    thickest = models[-1] if side else models[0]
+    phases = measurement.phases(thickest, [scan.curve(arm) for arm in state.arms])
+    gains = []
+    for model in models:
+        simulated = fit.gain * measurement.comparable(measurement.image(model, phases)) @ fit.mixing
+        misfits = np.square(fit.whitened(measurement.data - simulated)).sum(axis=1) / 2
+        gains.append(-np.bincount(cells, misfits, N_CELLS**2) / CORRELATED_POSITIONS)
+    return np.array(gains)

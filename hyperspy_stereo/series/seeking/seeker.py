@@ -1,0 +1,177 @@
+"""One round of seeking: lines are suggested by the templates, simulated, and put to competition."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+import numpy as np
+from scipy import linalg
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.series.joint.arms import SPACING_NM, Arm, resample
+from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.joint.windows import choose_split
+from hyperspy_stereo.series.moves.ends import settle_ends
+from hyperspy_stereo.series.moves.geometry import POINT_STEP_NM, limit_moves
+from hyperspy_stereo.series.seeking.competition import Competition, Contender
+from hyperspy_stereo.series.seeking.following import Follower, Paths
+from hyperspy_stereo.series.seeking.redrawing import DoubtedArm
+from hyperspy_stereo.series.seeking.seeds import OpenPlace, Spot, find_open_places, find_spots
+from hyperspy_stereo.series.seeking.templates import TemplateLibrary
+from hyperspy_stereo.threads import in_threads
+
+LINE_PER_SPOT_NM = 200.0  # length of the present lines for each spot that a round tries
+MIN_SPOTS = 6
+SAME_PLACE_NM = 12.0  # within which a seed has been tried before
+MIN_SCORE = 5.0  # by the templates, of a line that is simulated
+SAME_LINE_NM, MIN_NEW_POINTS = 4.5, 3  # a line with fewer points this far from a known one is that
+N_POLISHING_STEPS = 2
+MAX_BRIDGE_NM = 90.0  # of a straight arm between two open places
+MAX_STRAIGHT_NM = 140.0  # of one from an open place to a face or a border
+# In the units of the objective: the bonus of a line for each open place at which it begins, and the
+# cost of one that only a spot has suggested. Most of those with a lower gain are false.
+CLOSING_BONUS, SPOT_COST = 8.0, 8.0
+TRIED_FACTOR = 0.65  # on the power of a spot for each earlier trial: the search is a random one
+POLISHING_FACTOR = 1.3  # on a step of Gauss and Newton, which falls short
+
+Seed = OpenPlace | Spot | DoubtedArm
+BONUSES = {OpenPlace: CLOSING_BONUS, Spot: -SPOT_COST, DoubtedArm: 0.0}
+
+
+class Trial(NamedTuple):
+    """A suggested arm, the numbers of those that it may replace, and its bonus."""
+
+    arm: Arm
+    opened: tuple[int, ...]
+    bonus: float
+
+
+class Seeker:
+    """Seeks lines round by round, and remembers where it has looked."""
+
+    def __init__(self, state: JointState) -> None:
+        self._libraries = [TemplateLibrary(scan.model) for scan in state.scans]
+        self._tried_spots: list[Spot] = []
+        self._n_rounds = 0
+
+    def seek(self, state: JointState) -> list[Arm]:
+        """Return the arms of a state with those that were found, and without those they replace."""
+        competition, places = Competition(state), list(find_open_places(state))
+        trials = [Trial(arm, (), 2 * CLOSING_BONUS) for arm in _find_bridges(state, places)]
+        trials += self._suggest(state, competition, [*places, *self._choose_spots(state)])
+        trials += [Trial(arm, (), CLOSING_BONUS) for arm in _continue_straight(state, places)]
+        return _compete(state, competition, trials)
+
+    def redraw(self, state: JointState) -> list[Arm]:
+        """Return the arms of a state, at other depths wherever those fit better."""
+        competition = Competition(state)
+        seeds = list(_find_doubted_arms(state, competition))
+        return _compete(state, competition, self._suggest(state, competition, seeds))
+
+    def _suggest(
+        self, state: JointState, competition: Competition, seeds: Sequence[Seed]
+    ) -> list[Trial]:
+        """Return the new lines that the templates find at some seeds, the best first."""
+        self._n_rounds += 1
+        templates = in_threads(
+            lambda n: self._libraries[n].prepare(state.scans[n], state.simulations[n].fit),
+            range(len(state.scans)),
+        )
+
+        def find_line(number: int) -> Paths:
+            by_scan = zip(competition.residuals(seeds[number].opened), templates, strict=True)
+            residuals = [residual @ each.components for residual, each in by_scan]
+            rng = np.random.default_rng([self._n_rounds, number])
+            return seeds[number].find_line(Follower(state, templates, residuals, rng))
+
+        found = zip(seeds, in_threads(find_line, range(len(seeds))), strict=True)
+        known, trials = list(state.arms), []
+        for seed, line in sorted(found, key=lambda each: -each[1].scores[0]):
+            bonus = BONUSES[type(seed)]
+            for arm in settle_ends(state, [Arm(line.points[0], int(line.vectors[0]))]):
+                if line.scores[0] + max(bonus, 0) > MIN_SCORE and _is_new(state, arm, known):
+                    known.append(arm)
+                    trials.append(Trial(arm, seed.opened, bonus))
+        return trials
+
+    def _choose_spots(self, state: JointState) -> list[Spot]:
+        """Return the strongest spots; the arm at a spot is opened at every other trial."""
+        spots = []
+        for number in range(len(state.scans)):
+            earlier = [each.xy for each in self._tried_spots if each.scan == number]
+            tried = cKDTree(np.reshape(earlier, (-1, 2)))
+            for spot in find_spots(state, number):
+                n_trials = len(tried.query_ball_point(spot.xy, SAME_PLACE_NM))
+                opened = () if n_trials % 2 else spot.opened
+                spots.append(Spot(number, spot.xy, spot.power * TRIED_FACTOR**n_trials, opened))
+        n_wanted = max(int(sum(arm.length for arm in state.arms) / LINE_PER_SPOT_NM), MIN_SPOTS)
+        chosen = sorted(spots, key=lambda spot: -spot.power)[:n_wanted]
+        self._tried_spots += chosen
+        return chosen
+
+
+def _compete(state: JointState, competition: Competition, trials: Sequence[Trial]) -> list[Arm]:
+    for trial, contender in zip(trials, state.side_by_side(_polish, trials), strict=True):
+        competition.challenge(contender, trial.bonus)
+    return competition.arms
+
+
+def _find_doubted_arms(state: JointState, competition: Competition) -> Iterator[DoubtedArm]:
+    """Yield every arm that any scan shows, with the scan that shows it best."""
+    limits = np.cumsum([len(scan.measurement.data) for scan in state.scans])
+    for number, line in enumerate(competition.present):
+        if len(line.pixels):
+            scans = np.searchsorted(limits, line.pixels, side="right")
+            power = np.bincount(scans, np.square(line.contrast).sum(axis=1))
+            yield DoubtedArm(int(power.argmax()), (number,))
+
+
+def _find_bridges(state: JointState, places: Sequence[OpenPlace]) -> Iterator[Arm]:
+    """Yield the straight arms that would close two open places at once."""
+    tree = cKDTree(np.reshape([place.point for place in places], (-1, 3)))
+    for first, second in sorted(tree.query_pairs(MAX_BRIDGE_NM) - tree.query_pairs(SAME_PLACE_NM)):
+        one, other = places[first], places[second]
+        if one.vector == state.vectors.opposite[other.vector]:
+            yield Arm(resample(np.array([one.point, other.point])), one.vector)
+
+
+def _continue_straight(state: JointState, places: Sequence[OpenPlace]) -> Iterator[Arm]:
+    """Yield lines that run straight on until they leave: the templates miss faint lines."""
+    distances = np.arange(0, MAX_STRAIGHT_NM, SPACING_NM)
+    for place in places:
+        points = place.point + np.outer(distances, place.heading)
+        first_outside = state.contains(points).argmin()
+        if first_outside > 1:
+            yield from settle_ends(state, [Arm(points[: first_outside + 1], place.vector)])
+
+
+def _is_new(state: JointState, arm: Arm, known: Sequence[Arm]) -> bool:
+    either_sign = arm.vector, state.vectors.opposite[arm.vector]
+    alike = [
+        resample(each.points, SAME_LINE_NM / 2) for each in known if each.vector in either_sign
+    ]
+    distances, _ = cKDTree(np.vstack([np.zeros((0, 3)), *alike])).query(arm.points)
+    return bool(np.sum(distances > SAME_LINE_NM) >= MIN_NEW_POINTS)
+
+
+def _polish(state: JointState, trial: Trial) -> Contender:
+    """Fit a suggested arm to the full simulation, in place of the arms with some numbers."""
+    arm, opened, _ = trial
+    windows = state.windows(arm.points, opened)
+    arm, contrasts = choose_split(arm, windows, state.split_width)
+    for _ in range(N_POLISHING_STEPS):
+        to_points = np.hstack([linalg.block_diag(*normals[:, :, None]) for normals in arm.normals])
+        prior = state.prior_of(arm).precision
+        damping = np.diag(np.tile(POINT_STEP_NM**-2, len(arm.points)))
+        matrix = to_points.T @ (prior + damping) @ to_points
+        force = -to_points.T @ prior @ arm.points.ravel()
+        for each, contrast in zip(windows, contrasts, strict=True):
+            of_scan = each.normal_equations(each.responses(arm, contrast), contrast)
+            matrix += of_scan[0]
+            force += of_scan[1]
+        moves = POLISHING_FACTOR * (to_points @ np.linalg.solve(matrix, force)).reshape(-1, 3)
+        arm = replace(arm, points=arm.points + limit_moves(moves))
+        contrasts = [each.contrasts([arm])[0] for each in windows]
+    return Contender.of(state, arm, windows, contrasts)

@@ -1,0 +1,1 @@
+"""Cuts, links, junctions and Burgers vectors, which are chosen together."""

@@ -1,0 +1,270 @@
+"""The joint fit on a junction under three reflections, whose views the model itself has made."""
+
+from dataclasses import replace
+from functools import cache
+
+import numpy as np
+import pytest
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo import threads
+from hyperspy_stereo.crystal import FoilOrientation
+from hyperspy_stereo.light_field.calibration import calibration_from_text
+from hyperspy_stereo.light_field.cores import CoreVolume
+from hyperspy_stereo.light_field.scan_cores import ScanCores
+from hyperspy_stereo.refinement.beams import Row
+from hyperspy_stereo.refinement.foil import Foil
+from hyperspy_stereo.refinement.misfit import Measurement
+from hyperspy_stereo.refinement.model import Model
+from hyperspy_stereo.refinement.views import BandViews
+from hyperspy_stereo.series.closed_network import list_segments
+from hyperspy_stereo.series.joint.arms import LEAVING, LOOSE, Arm, ends_by_node, resample
+from hyperspy_stereo.series.joint.faces import Faces
+from hyperspy_stereo.series.joint.placed_scan import PlacedScan
+from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.joint.vector_set import VectorSet
+from hyperspy_stereo.series.joint_search import EXIT, JointSearch
+from hyperspy_stereo.series.moves.ends import choose_relaxation, settle_ends
+from hyperspy_stereo.series.moves.face_search import search_face
+from hyperspy_stereo.series.moves.geometry import fit_geometry
+from hyperspy_stereo.series.moves.shift_search import search_shifts
+from hyperspy_stereo.series.moves.splitting import choose_split_width
+from hyperspy_stereo.series.registration import Pose
+from hyperspy_stereo.series.topology.meetings import MAX_GROUPS, Ends
+from hyperspy_stereo.series.topology.pieces import Piece
+from hyperspy_stereo.series.topology.zipping import zip_arms
+
+SIDE, STEP, N_ROWS, NOISE = 36, 3.5, 7, 0.02
+REFLECTIONS = np.array([(2, 0, 0), (1, 1, -1), (2, -2, 0)])
+FOILS = [
+    FoilOrientation("Ni", zone_axis, tuple(g), azimuth=90)
+    for zone_axis, g in zip([(0, 2, 3), (1, 3, 4), (1, 1, 2)], REFLECTIONS.tolist(), strict=True)
+]
+VECTORS = VectorSet(FOILS[0])
+MIDDLE, NODE = np.array([61.0, 61.0, 0.0]), np.array([60.0, 58.0, 12.0])
+ARMS = {(1, 1, 0): (-130, -60, 30), (-1, 0, 1): (130, -50, -25), (0, -1, -1): (10, 90, 70)}
+
+
+def number_of(doubled_uvw):
+    return int(np.abs(2 * VECTORS.uvw - doubled_uvw).sum(axis=1).argmin())
+
+
+def blank_scan(orientation):
+    """Return a scan without contrast, whose U-Net has seen nothing."""
+    shape = SIDE * SIDE, N_ROWS
+    views = BandViews(
+        contrast=np.zeros(shape, np.float32),
+        noise=np.full(N_ROWS, NOISE),
+        coverage=np.ones(shape, np.float32),
+        shape=(SIDE, SIDE),
+        step=STEP,
+        normal=np.array([0.0, 1.0]),
+        slope=np.zeros(2),
+        across=4e-3 * (np.arange(N_ROWS) - N_ROWS // 2),
+        resolution=2.5e-3,
+        defocus=150.0,
+        aperture=0.05,
+    )
+    volume = CoreVolume(
+        probability=np.full((8, SIDE, SIDE), 0.02, np.float32),
+        halves=np.zeros((2, 2, SIDE, SIDE), np.float32),
+        orientation=np.zeros((7, 2, SIDE, SIDE), np.float32),
+        first_depth=-1.0,
+        binning=1,
+        electrons=1e4,
+        plane_spacing=1.0,
+        faces=np.multiply.outer([-0.7, 0.7], np.ones((SIDE, SIDE))),
+    )
+    model = Model(views, Row.of_foil(orientation, 200), Foil(views.size, *np.zeros((3, 6))), 0.3)
+    rotation = FOILS[0].matrix @ orientation.matrix.T
+    pose = Pose(rotation, MIDDLE - rotation @ MIDDLE)
+    cores = ScanCores.of(volume, np.eye(2, 3), STEP, 50.0)
+    return PlacedScan(Measurement(views), model, VectorSet(orientation), cores, pose, rotation)
+
+
+def record(arms, is_relaxed=False):
+    """Return the true state of some arms in a foil of 100 nm, with their noisy views."""
+    terms = np.outer([-50.0, 50.0], np.eye(6)[0])
+    faces = Faces(np.full(2, -60.0), np.full(2, 240.0), terms, terms)
+    state = JointState(list(map(blank_scan, FOILS)), faces, VECTORS, [], 0.0, is_relaxed)
+    state = state.with_faces(faces)
+    arms, scans, rng = settle_ends(state, arms), [], np.random.default_rng(0)
+    for scan in state.scans:
+        phases = scan.measurement.phases(scan.model, [scan.curve(arm) for arm in arms])
+        image = scan.measurement.image(scan.model, phases)
+        contrast = 0.5 * (image / image.mean(axis=0) - 1) + rng.normal(0, NOISE, image.shape)
+        views = replace(scan.model.views, contrast=contrast.astype(np.float32))
+        scans.append(replace(scan, measurement=Measurement(views)))
+    return replace(state, scans=scans, arms=arms)
+
+
+@cache
+def junction(split=0.0, is_relaxed=False):
+    arms = [
+        Arm(np.array([NODE, NODE + chord]), number_of(uvw), (0, LOOSE), split)
+        for uvw, chord in ARMS.items()
+    ]
+    return record(arms, is_relaxed)
+
+
+def distance_from_truth(state, truth):
+    """Return the median distance of the worst true arm from the fitted ones, nm."""
+    tree = cKDTree(np.vstack([resample(arm.points, 0.5) for arm in state.arms]))
+    return max(np.median(tree.query(arm.points)[0]) for arm in truth.arms)
+
+
+def lowered(arms, nm):
+    return [replace(arm, points=arm.points + np.array([0, 0, nm])) for arm in arms]
+
+
+def shifted(state, x, y):
+    *others, last = state.scans
+    pose = last.pose.after(Pose(np.eye(3), np.array([x, y, 0])))
+    return replace(state, scans=[*others, replace(last, pose=pose)]).with_faces(state.faces)
+
+
+def segments_of(state, min_probability=0.0):
+    evidence = JointSearch(state).weigh_arms()
+    return list_segments(state, evidence, REFLECTIONS, calibration_from_text(""), min_probability)
+
+
+def assert_is_the_junction(state):
+    (ends,) = ends_by_node(state.arms).values()
+    outwards = [VECTORS.outwards(state.arms[number].vector, side) for number, side in ends]
+    assert sorted(outwards) == sorted(map(number_of, ARMS))
+    assert len(state.arms) == 3 and all(LEAVING in arm.ends for arm in state.arms)
+    assert distance_from_truth(state, junction()) < 2
+
+
+@pytest.mark.parametrize(("name", "n_perfect", "n_locks"), [("Ni", 12, 6), ("Fe", 14, 0)])
+def test_only_face_centred_crystals_gain_the_vectors_of_hirth_locks(name, n_perfect, n_locks):
+    vectors = VectorSet(FoilOrientation(name, (0, 0, 1), (2, 0, 0)))
+    assert (len(vectors.gliding), len(vectors)) == (n_perfect, n_perfect + n_locks)
+
+
+def test_lines_and_pose_return_together_and_the_node_stays_shared():
+    truth = junction()
+    state = shifted(truth.with_arms(lowered(truth.arms, 4)), 1.0, -1.0)
+    for _ in range(5):
+        state = fit_geometry(state)
+    # Only depths below the faces are measured, and not the depth of the whole foil.
+    heights = [each.faces.clearance(each.arms[0].points[0]) for each in (state, truth)]
+    assert heights[0] == pytest.approx(heights[1], abs=2)
+    in_last_scan = state.scans[2].pose.backward(state.arms[0].points[0])
+    np.testing.assert_allclose(in_last_scan[:2], truth.scans[2].pose.backward(NODE)[:2], atol=1)
+    assert len({tuple(arm.points[0]) for arm in state.arms}) == 1
+
+
+def test_one_scan_is_a_series_too():
+    state = replace(junction(), scans=junction().scans[:1], arms=lowered(junction().arms, 3))
+    assert fit_geometry(state, with_imaging=True).objective < state.objective - 10
+
+
+def test_an_exit_face_on_another_fringe_is_found():
+    truth = junction()
+    wrong = truth.faces.moved(np.outer([0, 1], [-21, 12, 0, 0, 0, 0]))
+    found = search_face(truth.with_faces(replace(wrong, expected=wrong.terms)), EXIT)
+    np.testing.assert_allclose(found.faces.terms, truth.faces.terms, atol=3)
+
+
+def test_a_scan_that_has_slid_is_put_back():
+    found = search_shifts(shifted(junction(), 3 * STEP, -STEP))
+    np.testing.assert_allclose(found.scans[2].pose.shift, junction().scans[2].pose.shift, atol=1e-6)
+
+
+@pytest.mark.parametrize("width", [0.0, 4.5])
+def test_the_distance_of_the_partials_is_measured(width):
+    whole = junction(width).with_arms(junction().arms)
+    assert choose_split_width(whole).split_width == width
+
+
+@pytest.mark.parametrize("is_relaxed", [False, True])
+def test_relaxed_faces_are_recognised(is_relaxed):
+    assert choose_relaxation(junction(0.0, is_relaxed)).is_relaxed == is_relaxed
+
+
+def test_a_line_through_a_junction_is_cut_and_a_false_one_is_dropped():
+    first, second, third = junction().arms
+    through = Arm(np.vstack([first.points[:0:-1], second.points]), second.vector)
+    false = Arm(resample(np.array([(15.0, 85, 20), (35, 110, 25)])), first.vector)
+    search = JointSearch(junction().with_arms([through, Arm(third.points[1:], 0), false]))
+    for _ in range(2):
+        search.choose_topology()
+    assert_is_the_junction(search.state)
+
+
+def test_a_missing_arm_is_found_with_any_number_of_threads(monkeypatch):
+    results = []
+    for count in (1, 3):
+        monkeypatch.setattr(threads, "thread_count", lambda count=count: count)
+        search = JointSearch(junction().with_arms(junction().arms[:2]))
+        search.seek_lines()
+        search.choose_topology()
+        results.append(np.vstack([arm.points for arm in search.state.arms]))
+    assert_is_the_junction(search.state)
+    np.testing.assert_array_equal(*results)
+
+
+def test_a_line_on_a_wrong_fringe_is_redrawn():
+    first, *others = junction().arms
+    wrong = lowered([replace(first, ends=(LOOSE, LEAVING))], -32)
+    search = JointSearch(junction().with_arms([*wrong, *others]))
+    search.redraw_lines()
+    search.choose_topology()
+    assert_is_the_junction(search.state)
+
+
+def test_a_place_that_no_contrast_closes_stays_open():
+    search = JointSearch(record(junction().arms[:1]))
+    for stage in (search.choose_topology, search.seek_lines, search.choose_topology):
+        stage()
+    (segment,) = segments_of(search.state)
+    (end,) = segment.points[[0, -1]][segment.is_open]
+    assert np.linalg.norm(end - NODE) < 10
+
+
+def test_a_search_that_is_left_without_lines_ends_without_any():
+    search = JointSearch(record([]))
+    for stage in search.stages:
+        stage()
+    assert segments_of(search.state) == []
+
+
+def test_each_scan_measures_its_g_dot_b_also_where_that_is_zero():
+    segments = segments_of(junction())
+    measured = np.array([segment.g_dot_b for segment in segments])
+    np.testing.assert_array_equal(measured, [REFLECTIONS @ each.burgers for each in segments])
+    assert (measured == 0).any() and not any(each.is_open.any() for each in segments)
+    assert all(np.isnan(each.burgers).all() for each in segments_of(junction(), 1.0))
+
+
+@pytest.mark.parametrize(("gap_nm", "n_segments"), [(1.0, 4), (25.0, 2)])
+def test_lines_that_touch_share_a_node_and_keep_their_vectors(gap_nm, n_segments):
+    one, other = (
+        Arm(np.array([NODE - chord, NODE + chord]), number_of(uvw))
+        for uvw, chord in list(ARMS.items())[:2]
+    )
+    segments = segments_of(record([one, *lowered([other], -gap_nm)]))
+    nodes = [tuple(end) for each in segments for end in each.points[[0, -1]][each.junctions > 0]]
+    assert len(segments) == n_segments and len(set(nodes)) == (n_segments == 4)
+    assert len({tuple(each.burgers) for each in segments}) == 2
+
+
+def test_a_stretch_that_two_lines_share_is_kept_once():
+    long = Arm(resample(np.array([(-90.0, 0, 0), (90, 0, 0)])), 0)
+    bent = Arm(resample(np.array([(-30.0, 40, 0), (-20, 1, 0), (20, 1, 0), (30, 40, 0)])), 1)
+    lengths = [arm.length for arm in zip_arms([bent, long])]
+    assert lengths == pytest.approx([40, 40, 180], abs=4)
+
+
+def test_the_meetings_in_a_knot_grow_no_faster_than_its_ends():
+    chords = np.random.default_rng(0).normal(0, 6, (20, 2, 3))
+    even = np.zeros(len(VECTORS))
+    ends = Ends([Piece(chord, even, even) for chord in chords], VECTORS)
+    groups = {meeting.ends for meeting in ends.list_meetings(np.ones(40))}
+    assert 40 < len(groups) <= 40 * (1 + 3 * MAX_GROUPS)
+
+
+def test_the_calibration_of_weights_from_version_0_4_is_read():
+    calibration = calibration_from_text('{"trust_fit": [1, 2], "sigma_scale": 0.5}')
+    assert calibration == replace(calibration_from_text(""), sigma_scale=0.5)
