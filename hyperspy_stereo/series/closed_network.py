@@ -22,7 +22,7 @@ from hyperspy_stereo.series.probabilities import (
 )
 from hyperspy_stereo.series.topology.touching import find_contacts, join_at
 
-MIN_VECTOR_PROBABILITY = 0.6  # of those that are given on the development half, 0.87 are right
+MIN_VECTOR_PROBABILITY = 0.6  # from which a vector is given; chosen on the development half
 MIN_TOUCH_PROBABILITY = 0.7  # from which lines that keep their vectors are cut at a common node
 FADING_NM = 15.0  # from a face, within which a line may just have faded
 
