@@ -9,7 +9,7 @@ from __future__ import annotations
 import numpy as np
 
 from hyperspy_stereo.compiled import compiled, compiled_part
-from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED
+from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED, extremes
 
 # The field of a segment fades out between these distances in the image. Further away it only bends
 # the foil, and the faces screen it; without a limit the work would grow faster than the area.
@@ -85,7 +85,11 @@ def _add_to_tiles(phase, x, y, first_depth, height, segments, g, buffers):
 @compiled_part(_nrt=False, **VECTORISED)
 def _add_segments(segments, x, y, first_depth, height, g, weight, potential, changes):
     n_slices = len(changes) - 1
+    left, right = extremes(x)
     for segment in segments:
+        gap = max(min(segment[0], segment[3]) - right, left - max(segment[0], segment[3]))
+        if gap >= FIELD_RADIUS_NM:
+            continue
         lateral = _fade(segment, x, y, weight)
         if lateral >= FIELD_RADIUS_NM:
             continue

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
+from itertools import pairwise
 
 import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.refinement.curves import Curve
-from hyperspy_stereo.refinement.model import TILES_PER_CALL, Model, Slices, Sources
+from hyperspy_stereo.refinement.model import TILES_PER_CALL, Model, Slices
 from hyperspy_stereo.refinement.rays import Rays
 from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE
 from hyperspy_stereo.threads import in_threads
 
+RAYS_PER_PART = TILES_PER_CALL * TILE // 2
 BACKGROUND_NM = 40.0  # slower changes of brightness are left to bending, thickness and dirt
 MIN_GAIN = 0.1  # less is a model that fits nowhere, whose lines must still be told apart
 # Where the residual is stronger than usual, the model errs, and alike in all rows and some px. Such
@@ -68,11 +70,10 @@ class Measurement:
         self.background = Background(views)
         self.data = self.background.removed(views.contrast)
         self.rays = Rays.through(np.argwhere(np.ones(views.shape, bool)), views)
-        size = TILES_PER_CALL * TILE // 2
         row_column = self.rays.row_column
         self.parts = [
-            Rays.through(row_column[first : first + size], views)
-            for first in range(0, len(row_column), size)
+            Rays.through(row_column[first : first + RAYS_PER_PART], views)
+            for first in range(0, len(row_column), RAYS_PER_PART)
         ]
 
     def phases(self, model: Model, curves: Sequence[Curve]) -> list[tuple[Slices, np.ndarray]]:
@@ -87,18 +88,25 @@ class Measurement:
 
     def image(self, model: Model, phases: list[tuple[Slices, np.ndarray]]) -> np.ndarray:
         """Return the intensities (N, R) of the whole scan."""
+        return self.add_up(model, self.propagate(model, phases))
+
+    def propagate(self, model: Model, phases: list[tuple[Slices, np.ndarray]]) -> np.ndarray:
+        """Return `Model.propagate` for all `rays`."""
 
         def propagate(number: int) -> np.ndarray:
             slices, phase = phases[number]
             return model.propagate(phase[None], model.columns(self.parts[number], slices))
 
-        intensities = np.concatenate(in_threads(propagate, range(len(phases))), axis=1)
+        return np.concatenate(in_threads(propagate, range(len(phases))), axis=1)
+
+    def add_up(self, model: Model, intensities: np.ndarray) -> np.ndarray:
+        """Return the `image` for what `propagate` has returned."""
         image = np.empty_like(self.data)
 
-        def add_up(part: Rays) -> None:
+        def add_part(part: Rays) -> None:
             image[part.pixels] = model.images(self.rays, intensities, part)[0]
 
-        in_threads(add_up, self.parts)
+        in_threads(add_part, self.parts)
         return image
 
     def comparable(self, image: np.ndarray) -> np.ndarray:
@@ -150,7 +158,8 @@ class Fit:
     ) -> None:
         self.measurement, self.model = measurement, model
         self.phases = measurement.phases(model, curves)
-        image = measurement.image(model, self.phases)
+        self._intensities = measurement.propagate(model, self.phases)
+        image = measurement.add_up(model, self._intensities)
         simulated, data, views = measurement.comparable(image), measurement.data, model.views
 
         self.whitening = np.diag(1 / views.noise).astype(np.float32)
@@ -158,6 +167,7 @@ class Fit:
         self.weights = np.ones((len(data), 1), np.float32)
         #: (R, R): from the simulated rows to the measured ones, after the gain.
         self.mixing = np.eye(data.shape[1], dtype=np.float32)
+        n_fitted = views.is_fitted.sum()  # vacuum and wedges have no residual
         for _ in range(4):  # gain, covariance and weights each need the others
             whitened = self.whitened(simulated)
             overlap = np.sum(whitened * self.whitened(data), dtype=float)
@@ -166,7 +176,7 @@ class Fit:
                 self.mixing = self._fit_mixing(self.gain * simulated)
             residual = data - self.gain * simulated @ self.mixing
             weighted = (self.weights * residual).astype(float)
-            covariance = weighted.T @ weighted / len(data) + MIN_SIGNAL * np.diag(views.noise**2)
+            covariance = weighted.T @ weighted / n_fitted + MIN_SIGNAL * np.diag(views.noise**2)
             self.whitening = np.linalg.inv(np.linalg.cholesky(covariance)).T.astype(np.float32)
             power = np.square(residual @ self.whitening).mean(axis=1).reshape(views.shape)
             power = ndimage.gaussian_filter(power, EXCESS_SIGMA_PX, output=float).reshape(-1, 1)
@@ -175,7 +185,7 @@ class Fit:
         by_position = np.minimum(power, 1) + np.log(variance) / EXCESS_FACTOR
         log_determinant = np.linalg.slogdet(covariance)[1]
         #: Minus the logarithm of the likelihood, if positions were independent.
-        self.misfit = float(np.sum(log_determinant + data.shape[1] * by_position) / 2)
+        self.misfit = float(n_fitted * log_determinant + data.shape[1] * by_position.sum()) / 2
         self.simulated = self.gain * simulated @ self.mixing
         #: (N, R), `whitened` like all that is compared with it.
         self.residual = self.whitened(residual)
@@ -197,28 +207,58 @@ class Fit:
         simulated = self.measurement.comparable(self.measurement.image(model, self.phases))
         return self.whitened(self.gain * simulated @ self.mixing - self.simulated)
 
+    def look_up(self, rays: Rays, slices: Slices) -> tuple[np.ndarray, np.ndarray]:
+        """Return the phase and the `Model.images` of all curves at some rays."""
+        numbers = self.measurement.rays.index[tuple(rays.row_column.T)]
+        parts, in_part = np.divmod(numbers, RAYS_PER_PART)
+        tiles, lanes = np.divmod(in_part, TILE)
+        phase = np.zeros((rays.xy[0].size, slices.number), np.float32)
+        # All rays are ordered alike, so that those of a part follow each other.
+        starts = np.flatnonzero(np.diff(parts, prepend=-1, append=-1)).tolist()
+        for start, stop in pairwise(starts):
+            own_slices, own_phase = self.phases[parts[start]]
+            offset = own_slices.first - slices.first
+            first, last = max(offset, 0), min(offset + own_slices.number, slices.number)
+            common = own_phase[:, first - offset : last - offset]
+            phase[start:stop, first:last] = common[tiles[start:stop], :, lanes[start:stop]]
+        by_tile = phase.reshape(-1, TILE, slices.number).swapaxes(1, 2).copy()
+        return by_tile, self.model.images(rays, self._intensities[:, numbers])
+
     def whitened(self, images: np.ndarray) -> np.ndarray:
         """Return images (N, R) in the units of `residual`."""
         return self.weights * images @ self.whitening
 
 
 class Window:
-    """A part of the scan in which other curves can be tried in place of the `present` ones."""
+    """A part of the scan in which other curves can be tried in place of some of those of a fit."""
 
-    def __init__(self, fit: Fit, rays: Rays, others: Sources, present: Sequence[Curve]) -> None:
+    def __init__(self, fit: Fit, rays: Rays, opened: Sequence[Curve]) -> None:
         self.fit, self.rays = fit, rays
         model = fit.model
         self.slices = model.slices(rays)
         self._columns = model.columns(rays, self.slices)
-        self._phase = model.phase_from(rays, others, self.slices)
-        self._image = model.images(rays, model.propagate(self._phase[None], self._columns))
+        self._phase, self._fitted_image = fit.look_up(rays, self.slices)
+        self._is_opened = len(opened) > 0
+        if self._is_opened:
+            self._phase -= model.phase(rays, opened, self.slices)
         self._scale = fit.scale * model.views.coverage[rays.pixels]
         self._weights = fit.weights[rays.pixels]
         self._background = fit.measurement.background.within(rays)
-        #: (n, R): what the present curves add to the views, in the units of `Fit.residual`.
-        self.present = self.contrast_of(present)
-        #: (n, R): what they, or others in their place, have to explain.
-        self.residual = fit.residual[rays.pixels] + self.present
+        self._present: np.ndarray | None = None
+
+    @property
+    def present(self) -> np.ndarray:
+        """What the opened curves add to the views (n, R), in the units of `Fit.residual`."""
+        # Before Python 3.12, a cached_property would make the threads wait for each other.
+        if self._present is None:
+            no_phase = np.zeros_like(self._phase[None])
+            self._present = -self.changes(no_phase)[0] if self._is_opened else 0 * self._scale
+        return self._present
+
+    @property
+    def residual(self) -> np.ndarray:
+        """What those curves, or others in their place, have to explain (n, R)."""
+        return self.fit.residual[self.rays.pixels] + self.present
 
     def contrast_of(self, curves: Sequence[Curve]) -> np.ndarray:
         """Return what some curves add to the views (n, R)."""
@@ -226,9 +266,14 @@ class Window:
 
     def contrasts(self, phases: np.ndarray) -> np.ndarray:
         """Return what B alternatives add (B, n, R), given their phases (B, tiles, slices, TILE)."""
+        return self.changes(phases) + self.present
+
+    def changes(self, phases: np.ndarray) -> np.ndarray:
+        """Return how their `contrasts` differ from the `present` one."""
         model = self.fit.model
         images = model.images(self.rays, model.propagate(phases + self._phase, self._columns))
-        change = ((images - self._image) * self._scale) @ (self.fit.mixing @ self.fit.whitening)
+        change = (images - self._fitted_image) * self._scale
+        change = change @ (self.fit.mixing @ self.fit.whitening)
         hats, to_knots = self._background
         return (change - hats @ (to_knots @ change)) * self._weights
 

@@ -93,7 +93,7 @@ class Model:
         segments, faults = sources
         starts, ends = segments[:, 0:2], segments[:, 3:5]
         segments = segments[
-            is_within_field(np.minimum(starts, ends), np.maximum(starts, ends), rays)
+            _is_within_field(np.minimum(starts, ends), np.maximum(starts, ends), rays)
         ]
         height = self.row.slice_height
         x, y = rays.xy
@@ -101,7 +101,7 @@ class Model:
         add_line_phases(*bundle, segments, self.row.g.astype(np.float32))
         if len(faults):
             corners = faults[:, :9].reshape(-1, 3, 3)[..., :2]
-            faults = faults[is_within_field(corners.min(axis=1), corners.max(axis=1), rays)]
+            faults = faults[_is_within_field(corners.min(axis=1), corners.max(axis=1), rays)]
             add_fault_phases(*bundle, faults)
         return phase
 
@@ -187,7 +187,7 @@ class Model:
         return np.minimum(chord(self._beams.incidence) / (of_row + 1e-9), 1)
 
 
-def is_within_field(low: np.ndarray, high: np.ndarray, rays: Rays) -> np.ndarray:
+def _is_within_field(low: np.ndarray, high: np.ndarray, rays: Rays) -> np.ndarray:
     """Return which rectangles, by their corners (n, 2) in nm, can strain the foil of some rays."""
     first, last = rays.xy.min(axis=(1, 2)), rays.xy.max(axis=(1, 2))
     return ((low - FIELD_RADIUS_NM < last) & (high + FIELD_RADIUS_NM > first)).all(axis=1)

@@ -118,7 +118,5 @@ class State:
         """Return the window around a track, and the matrix (positions, nodes) that pools it."""
         track = self.tracks[number]
         rays, nearest = track.rays_around(self.model.views, radius)
-        others = [each for each in self.tracks if each is not track and track.is_near(each)]
-        sources = self.model.sources(self.curves_of(*others))
-        window = Window(self.fit, rays, sources, self.curves_of(track))
+        window = Window(self.fit, rays, self.curves_of(track))
         return window, np.eye(len(track.depths), dtype=np.float32)[nearest]

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
-from scipy.spatial import cKDTree
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.refinement.foil import legendre_basis
 from hyperspy_stereo.refinement.views import BandViews
-from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED
+from hyperspy_stereo.simulation.contrast.lanes import LANES, add_scaled_lanes
+from hyperspy_stereo.simulation.contrast.row_propagation import TILE, VECTORISED, aligned_zeros
 
 TILE_ROWS = 4  # of the scan in a tile; a compact one is far from most segments as a whole
 MIN_RADIUS_PX = 3.5  # of the rays around a line
@@ -49,11 +49,10 @@ class Rays:
         radius_px = max(radius / views.step, MIN_RADIUS_PX)
         first = np.maximum(np.floor(image.min(axis=0) - radius_px), 0).astype(int)
         last = np.minimum(image.max(axis=0) + radius_px + 1, views.shape[::-1]).astype(int)
-        xy = np.mgrid[first[0] : last[0], first[1] : last[1]].reshape(2, -1).T
-        tree = cKDTree(image)
-        is_near = np.isfinite(tree.query(xy, distance_upper_bound=radius_px)[0])
-        rays = cls.through(xy[is_near, ::-1], views)
-        return rays, tree.query(rays.row_column[:, ::-1])[1]
+        nearest = np.full((last - first)[::-1], -1)
+        _mark_nearest(image - first, radius_px, np.full(nearest.shape, radius_px**2), nearest)
+        rays = cls.through(np.argwhere(nearest >= 0) + first[::-1], views)
+        return rays, nearest[tuple((rays.row_column - first[::-1]).T)]
 
     def shifted_sum(
         self,
@@ -74,27 +73,51 @@ class Rays:
         moment = blur + mean**2
         taps = np.stack([(moment - mean) / 2, 1 - moment, (moment + mean) / 2], axis=2)
         frame = part.row_column, self.corner, self.index, scan_shape
-        sums = np.zeros((len(images), len(part.row_column), images.shape[3]), np.float32)
-        _add_shifted(images, whole, taps.astype(np.float32), *frame, sums)
-        return sums
+        n_rows = images.shape[3]
+        sums = aligned_zeros(len(images) * len(part.pixels), n_rows + -n_rows % LANES)
+        sums = sums.reshape(len(images), len(part.pixels), -1)
+        _add_shifted(images.ravel(), images.shape, whole, taps.astype(np.float32), *frame, sums)
+        return sums[..., :n_rows]
+
+
+@compiled(nogil=True, _nrt=False)
+def _mark_nearest(points, radius, squared_distances, nearest):
+    """Write the number of the nearest of some points (m, 2) into the pixels within a radius."""
+    height, width = nearest.shape
+    for number in range(len(points)):
+        x, y = points[number, 0], points[number, 1]
+        for row in range(max(int(y - radius), 0), min(int(y + radius) + 1, height)):
+            for column in range(max(int(x - radius), 0), min(int(x + radius) + 1, width)):
+                squared = (column - x) ** 2 + (row - y) ** 2
+                if squared < squared_distances[row, column]:
+                    squared_distances[row, column] = squared
+                    nearest[row, column] = number
 
 
 @compiled(nogil=True, _nrt=False, **VECTORISED)
-def _add_shifted(images, whole, taps, row_column, corner, index, scan_shape, sums):
-    n_shifts = images.shape[2]
-    for ray in range(len(row_column)):
+def _add_shifted(images, shape, whole, taps, row_column, corner, index, scan_shape, sums):
+    n_images, n_rays, n_shifts, n_rows = shape
+    top, left = corner[0], corner[1]
+    for image in range(n_images):
         for k in range(n_shifts):
-            for j in range(3):
-                row = min(max(row_column[ray, 0] + whole[k, 0] + j - 1, 0), scan_shape[0] - 1)
-                for i in range(3):
-                    column = row_column[ray, 1] + whole[k, 1] + i - 1
-                    y, x = row - corner[0], min(max(column, 0), scan_shape[1] - 1) - corner[1]
+            for tap in range(9):
+                j, i = divmod(tap, 3)
+                weight = taps[k, 0, j] * taps[k, 1, i]
+                down, right = whole[k, 0] + j - 1, whole[k, 1] + i - 1
+                for ray in range(len(row_column)):
+                    y = min(max(row_column[ray, 0] + down, 0), scan_shape[0] - 1) - top
+                    x = min(max(row_column[ray, 1] + right, 0), scan_shape[1] - 1) - left
                     if 0 <= y < index.shape[0] and 0 <= x < index.shape[1] and index[y, x] >= 0:
-                        _add_ray(images, index[y, x], k, taps[k, 0, j] * taps[k, 1, i], sums, ray)
+                        start = ((image * n_rays + index[y, x]) * n_shifts + k) * n_rows
+                        _add_ray(images, start, weight, sums[image, ray])
 
 
 @compiled(inline="always", **VECTORISED)
-def _add_ray(images, source, k, weight, sums, target):
-    for image in range(len(sums)):
-        for view in range(sums.shape[2]):
-            sums[image, target, view] += weight * images[image, source, k, view]
+def _add_ray(images, start, weight, sums):
+    """Add whole vectors, as the rows are too few for a fast loop; the surplus is cut off later."""
+    if start + len(sums) <= len(images):
+        for first in range(0, len(sums), LANES):
+            add_scaled_lanes(sums, first, images, start + first, weight)
+    else:
+        for row in range(len(images) - start):
+            sums[row] += weight * images[start + row]

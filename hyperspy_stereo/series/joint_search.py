@@ -58,13 +58,16 @@ class JointSearch:
 
     def fit_imaging(self) -> None:
         """Fit bending and settings of each scan together with the geometry."""
+        if self.state.split_width:  # lines that were fitted with whole cores hide some of it
+            self.state = choose_split_width(self.state)
         self.state = fit_geometry(self.state, with_imaging=True)
         self._weighed = []
 
     def settle_foil(self) -> None:
         """Find what only good lines show: the distance of the partials, and the entrance face."""
-        self.state = search_face(choose_split_width(self.state), ENTRANCE)
-        self.fit_imaging()
+        state = search_face(choose_split_width(self.state), ENTRANCE)
+        self.state = fit_geometry(state, with_imaging=True)
+        self._weighed = []
 
     def redraw_lines(self) -> None:
         """Try all lines at other depths."""

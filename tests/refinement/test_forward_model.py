@@ -8,7 +8,7 @@ import pytest
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.refinement.beams import Row, strong_beams
 from hyperspy_stereo.refinement.displacement import add_line_phases, segment_table
-from hyperspy_stereo.refinement.misfit import Fit, Window
+from hyperspy_stereo.refinement.misfit import Fit, Measurement, Window
 from hyperspy_stereo.refinement.rays import Rays
 from hyperspy_stereo.simulation.contrast.row_propagation import TILE, propagate_beams, slice_tables
 from hyperspy_stereo.simulation.contrast.segment_field import phase_steps, segments_of
@@ -64,11 +64,19 @@ def test_the_true_line_explains_all_at_the_true_gain(scene):
     assert Fit(scene.measurement, scene.model, [opposite]).explained < 0.5
 
 
+def test_vacuum_does_not_count_as_a_part_without_noise(scene):
+    views = scene.model.views
+    is_foil = np.arange(len(views.contrast))[:, None] < len(views.contrast) // 2
+    views = replace(views, contrast=is_foil * views.contrast, coverage=is_foil * views.coverage)
+    fit = Fit(Measurement(views), replace(scene.model, views=views), [scene.curve])
+    assert np.median(fit.weights[is_foil]) > 0.95
+
+
 def test_a_window_predicts_the_change_of_the_whole_misfit(scene):
     fit = Fit(scene.measurement, scene.model, [scene.curve])
     moved = replace(scene.curve, path=scene.curve.path + np.array([0, 1.0, 3.0]))
     rays, _ = scene.search(scene.points).state.tracks[0].rays_around(scene.model.views, 25)
-    window = Window(fit, rays, fit.model.sources([]), [scene.curve])
+    window = Window(fit, rays, [scene.curve])
     before, after = window.misfits(np.array([window.present, window.contrast_of([moved])]))
 
     measurement = scene.measurement

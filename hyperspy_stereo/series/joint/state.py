@@ -17,7 +17,6 @@ from typing import TypeVar
 import numpy as np
 
 from hyperspy_stereo.refinement.misfit import Fit, Window
-from hyperspy_stereo.refinement.model import Sources, is_within_field
 from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS, imaging_cost
 from hyperspy_stereo.refinement.rays import Rays
 from hyperspy_stereo.series.joint.arms import FINE_STEP_NM, Arm, even_stations, interpolate
@@ -35,22 +34,15 @@ WINDOW_NM = 16.0  # around a line, within which it has most of its contrast
 
 
 class Simulation:
-    """The `fit` of some arms to one scan, and the strain of each."""
+    """The `fit` of some arms to one scan."""
 
     def __init__(self, scan: PlacedScan, arms: Sequence[Arm]) -> None:
         self._curves = [scan.curve(arm) for arm in arms]
         self.fit = Fit(scan.measurement, scan.model, self._curves, mixes_rows=True)
-        self._sources = [scan.model.sources([curve]) for curve in self._curves]
-        paths = [curve.path[:, :2] for curve in self._curves]
-        self._low = np.reshape([path.min(axis=0) for path in paths], (-1, 2))
-        self._high = np.reshape([path.max(axis=0) for path in paths], (-1, 2))
 
     def window(self, rays: Rays, opened: Sequence[int]) -> Window:
         """Return the window of some rays, in which the arms with some numbers can be replaced."""
-        numbers = np.flatnonzero(is_within_field(self._low, self._high, rays))
-        near = [self._sources[number] for number in numbers if number not in opened]
-        others = Sources(*map(np.concatenate, zip(self.fit.model.sources([]), *near, strict=True)))
-        return Window(self.fit, rays, others, [self._curves[number] for number in opened])
+        return Window(self.fit, rays, [self._curves[number] for number in opened])
 
 
 @dataclass(frozen=True, eq=False)
@@ -71,6 +63,11 @@ class JointState:
     def with_faces(self, faces: Faces) -> JointState:
         """Return the state with other faces, which each scan sees under its pose."""
         return replace(self, faces=faces, scans=[scan.with_faces(faces) for scan in self.scans])
+
+    @property
+    def reflections(self) -> np.ndarray:
+        """Indices (S, 3) of the g of each scan."""
+        return np.array([scan.vectors.orientation.g for scan in self.scans])
 
     @cached_property
     def simulations(self) -> list[Simulation]:

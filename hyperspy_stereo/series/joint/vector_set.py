@@ -20,6 +20,7 @@ class VectorSet:
     """The K vectors in the frame of an orientation; the second half is opposite to the first."""
 
     def __init__(self, orientation: FoilOrientation) -> None:
+        self.orientation = orientation
         perfect = candidates_of([orientation], None)
         self.candidates = [*perfect, *_find_locks(perfect, orientation)]
         #: The numbers of the vectors that are no locks, and so make up nearly all length.

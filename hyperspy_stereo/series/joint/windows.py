@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -30,28 +30,31 @@ class ScanWindow:
     pooling: np.ndarray
 
     def contrasts(self, trials: Sequence[Arm]) -> np.ndarray:
-        """Return what each of some arms would add to the views (B, n, R)."""
-        window, batches = self.window, []
-        for first in range(0, len(trials), TRIALS_PER_CALL):
-            curves = map(self.scan.curve, trials[first : first + TRIALS_PER_CALL])
-            phases = [self.scan.model.phase(window.rays, [each], window.slices) for each in curves]
-            batches.append(window.contrasts(np.array(phases)))
-        return np.concatenate(batches)
+        """Return what each of a few arms would add to the views (B, n, R)."""
+        return self.window.contrasts(self._phases(map(self.scan.curve, trials)))
 
     def contrasts_by_vector(self, arm: Arm) -> np.ndarray:
         """Return those (K, n, R) of an arm with a whole core and each vector in turn."""
-        scan, window = self.scan, self.window
-        path = scan.pose.backward(arm.path)
+        path, window = self.scan.pose.backward(arm.path), self.window
         # The phase is linear in the Burgers vector.
-        basis = [scan.model.phase(window.rays, [Curve(path, b)], window.slices) for b in np.eye(3)]
-        vectors = scan.vectors.vectors.astype(np.float32)
+        basis = self._phases(Curve(path, burgers) for burgers in np.eye(3))
+        vectors = self.scan.vectors.vectors.astype(np.float32)
         batches = np.split(vectors, range(TRIALS_PER_CALL, len(vectors), TRIALS_PER_CALL))
         return np.concatenate([window.contrasts(np.tensordot(each, basis, 1)) for each in batches])
 
-    def responses(self, arm: Arm, contrast: np.ndarray) -> np.ndarray:
-        """Return how the `contrast` of an arm changes per nm along its two normals (2, n, R)."""
+    def responses(self, arm: Arm, contrast: np.ndarray | None = None) -> np.ndarray:
+        """Return how the `contrast` of an arm changes per nm along its two normals (2, n, R).
+
+        The contrast is not needed for the arm that is opened.
+        """
         probes = [replace(arm, points=arm.points + PROBE_NM * normal) for normal in arm.normals]
+        if contrast is None:
+            return self.window.changes(self._phases(map(self.scan.curve, probes))) / PROBE_NM
         return (self.contrasts(probes) - contrast) / PROBE_NM
+
+    def _phases(self, curves: Iterable[Curve]) -> np.ndarray:
+        rays, slices = self.window.rays, self.window.slices
+        return np.array([self.scan.model.phase(rays, [curve], slices) for curve in curves])
 
     def scores(self, contrasts: np.ndarray) -> np.ndarray:
         """Return overlap and energy (2, ..., m) of contrasts (..., n, R) at each point.

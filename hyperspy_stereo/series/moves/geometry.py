@@ -37,7 +37,18 @@ def fit_geometry(state: JointState, with_imaging: bool = False) -> JointState:
     if not state.arms:
         return state
     problem = _LinearProblem(state, with_imaging)
-    step = problem.solve()
+    return _take_step(state, problem, problem.solve())
+
+
+def fit_courses(state: JointState) -> JointState:
+    """Take such a step for the lines alone."""
+    if not state.arms:
+        return state
+    problem = _LinearProblem(state, with_imaging=False)
+    return _take_step(state, problem, problem.solve(only_lines=True))
+
+
+def _take_step(state: JointState, problem: _LinearProblem, step: np.ndarray) -> JointState:
     for factor in STEP_FACTORS:
         proposal = problem.apply(factor * step)
         if proposal.objective < state.objective:
@@ -62,7 +73,8 @@ class _LinearProblem:
         self._responses = state.side_by_side(_measure_responses, range(len(state.arms)))
 
         sharing = _sharing_matrix(state.arms, self._starts)
-        sizes = [sharing.shape[1], state.faces.terms.size]
+        self._n_coordinates = sharing.shape[1]
+        sizes = [self._n_coordinates, state.faces.terms.size]
         for imaging in self._imaging:
             sizes += [N_POSE, sum(len(sigmas) for _, sigmas in imaging.values()) + 1]
         # Matrices that pick each block out of all unknowns.
@@ -73,14 +85,18 @@ class _LinearProblem:
         self._to_poses = blocks[2::2]
         self._to_imaging = blocks[3::2]
 
-    def solve(self) -> np.ndarray:
+    def solve(self, only_lines: bool = False) -> np.ndarray:
         """Return the step to the minimum."""
         terms = [*in_threads(self._misfit_term, range(len(self._state.scans))), *self._priors()]
         matrix = sum(chain.T @ sparse.csr_array(normal) @ chain for chain, normal, _ in terms)
-        force = sum(chain.T @ force for chain, _, force in terms)
+        force = np.sum([chain.T @ force for chain, _, force in terms], axis=0)
         # The matrix is positive definite. Pivoting would fill it from the dense rows of the poses.
         options = {"SymmetricMode": True, "DiagPivotThresh": 0.0}
-        return splu(sparse.csc_matrix(matrix), "MMD_AT_PLUS_A", options=options).solve(force)
+        free = slice(self._n_coordinates if only_lines else None)
+        step = np.zeros(len(force))
+        factors = splu(sparse.csc_matrix(matrix)[free, free], "MMD_AT_PLUS_A", options=options)
+        step[free] = factors.solve(force[free])
+        return step
 
     def apply(self, step: np.ndarray) -> JointState:
         """Return the state after a step."""
@@ -199,7 +215,7 @@ def _measure_responses(state: JointState, number: int) -> dict[int, tuple]:
     arm = state.arms[number]
 
     def measure(each: ScanWindow) -> tuple:
-        responses = each.responses(arm, each.window.present)
+        responses = each.responses(arm)
         return each.window.rays.pixels, responses, sparse.coo_array(each.pooling)
 
     return {each.number: measure(each) for each in state.windows(arm.points, [number])}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect
 from dataclasses import replace
 
 import numpy as np
@@ -14,12 +15,14 @@ USUAL_WIDTH_NM = 4.5
 
 
 def choose_split_width(state: JointState) -> JointState:
-    """Split whole cores more and more, for as long as that lowers the objective."""
+    """Split the cores more and more, for as long as that lowers the objective."""
     if not state.vectors.can_split:
         return state
-    signs = state.side_by_side(_choose_order, range(len(state.arms)))
+    signs = [np.sign(arm.split) for arm in state.arms]
+    if not state.split_width:
+        signs = state.side_by_side(_choose_order, range(len(state.arms)))
     best = state
-    for width in WIDTHS_NM:
+    for width in WIDTHS_NM[bisect(WIDTHS_NM, state.split_width) :]:
         arms = [
             replace(arm, split=sign * width) for arm, sign in zip(state.arms, signs, strict=True)
         ]

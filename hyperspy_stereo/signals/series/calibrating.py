@@ -163,6 +163,9 @@ def _share_crystal(
                 "all scans with one."
             )
 
+    # All scans show one grain: if its lattice holds in the worst pattern, it holds in all.
+    worst = min(members, key=lambda member: member.solution.explained)
+    is_right_lattice = indexing.find_better_lattice(worst.scan, worst.solution) is None
     foils: list[FoilOrientation] = []
     naming = np.eye(3)
     for member, rotation, chosen, own in zip(members, rotations, indexings, fits, strict=True):
@@ -171,7 +174,7 @@ def _share_crystal(
         best, _ = judged.pop(chosen.choice)
         solution = replace(member.solution, best=best, others=judged)
         with remarks.of(member.name):
-            indexing.accept_solution(member.scan, member.hints, solution)
+            indexing.accept_solution(member.scan, member.hints, solution, is_right_lattice)
         foil = orienting.calibrated_foil(member.scan, rotation, flip)
         to_scan = orienting.detector_to_scan(rotation, flip)
         matrix = orienting.lattice_in_scan(best.matrix @ chosen.symmetry, to_scan)

@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from llvmlite import ir
+from numba import types
+from numba.extending import intrinsic
 
 LANES = 16
 _VECTOR = ir.VectorType(ir.FloatType(), LANES)
@@ -43,26 +45,42 @@ class FloatArray:
         self._builder = builder
         self._data = context.make_array(array_type)(context, builder, array).data
 
-    def lanes(self, start: int) -> Lanes:
+    def lanes(self, start: int | ir.Value) -> Lanes:
         """Load the values from `start` on."""
         return Lanes(self._builder, self._builder.load(self._address(start), align=_FLOAT_BYTES))
 
     def repeated(self, index: int) -> Lanes:
         """Load one value into all lanes."""
         builder = self._builder
-        value = builder.load(builder.gep(self._data, [_INDEX(index)]))
-        first = builder.insert_element(_VECTOR(None), value, _INDEX(0))
-        from_first_lane = ir.VectorType(_INDEX, LANES)(None)
-        return Lanes(builder, builder.shuffle_vector(first, first, from_first_lane))
+        return _broadcast(builder, builder.load(builder.gep(self._data, [_INDEX(index)])))
 
     def zeros(self) -> Lanes:
         """Return lanes to begin a sum with; negative zeros, whose addition the compiler drops."""
         return Lanes(self._builder, _VECTOR([-0.0] * LANES))
 
-    def store(self, start: int, lanes: Lanes) -> None:
+    def store(self, start: int | ir.Value, lanes: Lanes) -> None:
         """Write values from `start` on."""
         self._builder.store(lanes.value, self._address(start), align=_FLOAT_BYTES)
 
-    def _address(self, start: int) -> ir.Value:
-        first = self._builder.gep(self._data, [_INDEX(start)])
+    def _address(self, start: int | ir.Value) -> ir.Value:
+        first = self._builder.gep(self._data, [_INDEX(start) if isinstance(start, int) else start])
         return self._builder.bitcast(first, _VECTOR.as_pointer())
+
+
+def _broadcast(builder: ir.IRBuilder, value: ir.Value) -> Lanes:
+    first = builder.insert_element(_VECTOR(None), value, _INDEX(0))
+    from_first_lane = ir.VectorType(_INDEX, LANES)(None)
+    return Lanes(builder, builder.shuffle_vector(first, first, from_first_lane))
+
+
+@intrinsic
+def add_scaled_lanes(typing_context, target, target_start, source, source_start, factor):
+    """Add `LANES` values of a source, times a factor, to those of a target."""
+
+    def generate(context, builder, signature, arguments):
+        sums = FloatArray(context, builder, target, arguments[0])
+        values = FloatArray(context, builder, source, arguments[2])
+        scaled = values.lanes(arguments[3]) * _broadcast(builder, arguments[4])
+        sums.store(arguments[1], sums.lanes(arguments[1]) + scaled)
+
+    return types.void(target, types.intp, source, types.intp, types.float32), generate

@@ -109,9 +109,9 @@ def _propagate(beams, phase, entries, exits, entering, matrices, buffers, images
         for begin in range(0, exits.shape[1], TILE):
             tile_entries = entries[row, begin : begin + TILE]
             tile_exits = exits[row, begin : begin + TILE]
-            earliest, latest = _extremes(tile_entries)
+            earliest, latest = extremes(tile_entries)
             first_entry, last_entry = max(int(np.ceil(earliest)), 0), max(int(np.ceil(latest)), 0)
-            earliest, latest = _extremes(tile_exits)
+            earliest, latest = extremes(tile_exits)
             first_exit, last_exit = int(earliest), min(int(latest) + 1, n_levels)
             for level in range(first_entry, last_exit + 1):
                 if level <= last_entry:
@@ -138,7 +138,8 @@ def _propagate(beams, phase, entries, exits, entering, matrices, buffers, images
 
 
 @compiled_part(_nrt=False, **VECTORISED)
-def _extremes(values):
+def extremes(values):
+    """Return the lowest and the highest of some values."""
     lowest = highest = values[0]
     for i in range(len(values)):
         lowest, highest = min(lowest, values[i]), max(highest, values[i])

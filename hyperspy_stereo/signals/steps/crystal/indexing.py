@@ -68,10 +68,12 @@ def calibrate_crystal(scan: Signal2D, material: Crystal, hints: Hints) -> None:
     accept_solution(scan, hints, solve_pattern(scan, material, hints))
 
 
-def accept_solution(scan: Signal2D, hints: Hints, solution: Solution) -> None:
+def accept_solution(
+    scan: Signal2D, hints: Hints, solution: Solution, is_right_lattice: bool = False
+) -> None:
     """Record an indexing of the mean pattern, and warn of what is doubtful in it."""
     log, material = WarningLog(), solution.reflectors.crystal
-    is_doubted = doubt_lattice(scan, solution)
+    is_doubted = not is_right_lattice and doubt_lattice(scan, solution)
     if not is_doubted:  # else the hints, the rivals and the angle are those of a wrong lattice
         _warn_of_doubts(scan, material, hints, solution)
     _write_solution(scan, hints, solution, is_doubted)
@@ -192,13 +194,18 @@ def _write_solution(scan: Signal2D, hints: Hints, solution: Solution, is_doubted
     )
 
 
-def doubt_lattice(scan: Signal2D, solution: Solution) -> bool:
-    """Warn if the atoms of the crystal explain the pattern better in another packing; return so."""
+def find_better_lattice(scan: Signal2D, solution: Solution) -> tuple[Reflectors, Fit] | None:
+    """Return another packing of the crystal's atoms that explains the pattern better, if any."""
     material, energy = solution.reflectors.crystal, scan_state.beam_energy(scan)
     lattices = (reflectors_of(other, energy) for other in other_packings(material))
     if solution.best not in _better_lattices:
         _better_lattices[solution.best] = better_lattice(solution, lattices)
-    better = _better_lattices[solution.best]
+    return _better_lattices[solution.best]
+
+
+def doubt_lattice(scan: Signal2D, solution: Solution) -> bool:
+    """Warn if there is a better lattice than that of a solution; return whether there is."""
+    material, better = solution.reflectors.crystal, find_better_lattice(scan, solution)
     if better is None:
         return False
     reflectors, fit = better
