@@ -17,11 +17,7 @@ import numpy as np
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.simulation import Counter, Microscope, ScanNoise
-from hyperspy_stereo.simulation.imaging.detectors import disc_motion
-from hyperspy_stereo.simulation.imaging.lattice_fringes import lattice_fringes
-from hyperspy_stereo.simulation.imaging.many_beams import Camera, many_beam_planes
-from hyperspy_stereo.simulation.imaging.microscope import scan_path
-from hyperspy_stereo.simulation.imaging.scan_stack import counted_patterns
+from hyperspy_stereo.simulation.imaging.recording import record_foil
 from hyperspy_stereo.simulation.specimens.deformed import (
     deformed_foil,
     log_uniform,
@@ -33,8 +29,7 @@ from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 from hyperspy_stereo.simulation.truth import to_scan_frame
 
 FOLDER = Path("training_data/proving_ground")
-SCAN_SHAPE, DETECTOR_SHAPE = (72, 96), (40, 40)
-SLICE_THICKNESS_NM = 3.0
+SCAN_SHAPE = (72, 96)
 Range = tuple[float, float]
 
 
@@ -246,22 +241,11 @@ def recorded_scan(
     to_scan: tuple[float, bool],
 ) -> tuple[np.ndarray, dict]:
     """Return the counts of a foil and its truth; `to_scan` are rotation and flip of the camera."""
-    cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
-    g, radius = orientation.g_vector(), rng.uniform(13, 16)
-    centre, descan = disc_motion(shape, DETECTOR_SHAPE, None, None, rng)
-    camera = Camera(DETECTOR_SHAPE, centre, radius, 0.6, to_scan_frame(*to_scan), cone)
-    astigmatism = rng.uniform(*kind.astigmatism), rng.uniform(0, 180)
-    aberrations = {"C12": astigmatism, "C50": 1e6 * min(0.06 / cone, 1) ** 5}
+    g, step = orientation.g_vector(), microscope.pixel_size
     # With few incidences, the fringes of the rocking curve would show as stripes in a bent foil.
-    sampling = SLICE_THICKNESS_NM, 5 if "bent" in kind.features else 2
-    planes = many_beam_planes(foil, microscope, camera, shape, *sampling, aberrations)
-    pixels = np.arange(len(planes)).reshape(DETECTOR_SHAPE)
-    path = scan_path(microscope.scan, shape, step, rng)
-    fringes = None
-    if kind.is_coherent:
-        fringes = lattice_fringes(foil, microscope, camera, path, aberrations)
-    recording = path, (1, 1), descan, 0.002, microscope, rng
-    counts, _ = counted_patterns(planes, pixels, camera.aperture, radius, *recording, fringes)
+    imaging = kind.astigmatism, 5 if "bent" in kind.features else 2, kind.is_coherent
+    camera = to_scan_frame(*to_scan)
+    counts, path, astigmatism = record_foil(rng, foil, microscope, shape, camera, *imaging)
     thickness = foil.specimen.thickness_at(*np.meshgrid(*np.linspace(0, foil.specimen.size, 9).T))
     return counts, {
         "setup": {

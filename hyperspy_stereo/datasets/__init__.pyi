@@ -8,3 +8,4 @@ from .simulated import simulate_4dstem as simulate_4dstem
 from .simulated import simulate_segments as simulate_segments
 from .simulated import simulate_stereo_pair as simulate_stereo_pair
 from .simulated import simulate_tilt_series as simulate_tilt_series
+from .trial import simulate_trial as simulate_trial

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 import numpy as np
 from numpy.typing import ArrayLike
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.simulation.scoring import Score, TrueFoil
 from hyperspy_stereo.simulation.specimen import Specimen
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
 
 
 @dataclass(frozen=True, eq=False)
@@ -146,6 +151,12 @@ class ScanTruth(DetectorFrame, Truth):
     g: np.ndarray
     # nm; the diffracted disc lies at wavelength * g from the other.
     wavelength: float
+
+    def score(self, network: DislocationNetwork) -> Score:
+        """Compare the lines that were found in the scan with the true ones that it shows."""
+        is_visible = np.array([each.any(axis=0).mean() > 0.5 for each in self.visible], bool)
+        frame = self.pixel_size, self.clean.shape[1:], self.scan_rotation
+        return TrueFoil(self.lines, self.thickness, *frame, is_visible).score(network)
 
     def deviation(self, x: ArrayLike, y: ArrayLike) -> np.ndarray:
         """Excitation error s = s0 - theta . g at detector pixels, 1/nm."""
