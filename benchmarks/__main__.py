@@ -23,6 +23,7 @@ SUBJECTS = {
         "bent-fields",
         "refinement",
         "series",
+        "junctions",
         "calibrate",
         "inspector",
         "speed",

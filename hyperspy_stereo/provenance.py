@@ -134,6 +134,8 @@ def note_rescaling(result: WithProvenance, change: Rescaling) -> None:
     record, before, after = result.provenance, change.before, change.after
     factors = dict.fromkeys(LATERAL_LENGTHS, change.lateral) | dict.fromkeys(DEPTHS, change.axial)
     factors["Stereo.Refinement.thickness_nm"] = change.axial / change.given
+    for fit in ("Refinement", "Series"):
+        factors[f"Stereo.{fit}.foil_slope"] = change.axial / change.lateral
     changes = []
     if (before.pixel_size, before.units) != (after.pixel_size, after.units):
         changes.append(

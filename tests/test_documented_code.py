@@ -111,7 +111,7 @@ def tilted_images():
 @pytest.fixture
 def small(monkeypatch):
     """Few lines, coarse volumes, no training: the pages' own would take minutes."""
-    from hyperspy_stereo import simulation, topology
+    from hyperspy_stereo import datasets, simulation, topology
     from hyperspy_stereo.columns import wave_fit
     from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
     from hyperspy_stereo.training.detector import adapting
@@ -129,6 +129,8 @@ def small(monkeypatch):
     monkeypatch.setattr(simulation, "random_specimen", lambda *a, **k: full(*a, **{**k, **size}))
     scan = partial(simulation.simulate_4dstem, scan_shape=(32, 32), detector_shape=(16, 16))
     monkeypatch.setattr(simulation, "simulate_4dstem", scan)
+    trial = partial(datasets.simulate_trial, scan_shape=(40, 40))
+    monkeypatch.setattr(datasets, "simulate_trial", trial)
     around = topology.volume_around
     monkeypatch.setattr(
         topology, "volume_around", lambda lines, voxel_size: around(lines, 3 * voxel_size)

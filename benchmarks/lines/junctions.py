@@ -37,6 +37,7 @@ def labelled_junctions(network, lines):
     return [
         [*features, (np.linalg.norm(nodes - xy[node], axis=1) < JUNCTION_NM).any()]
         for node, features in find_skeleton(network, 0.0).features.items()
+        if len(features) == len(WEIGHTS)  # light fields have `scans junctions`
     ]
 
 

@@ -103,22 +103,23 @@ def line_scores(network: DislocationNetwork | None, truth: dict) -> dict[str, fl
     }
 
 
+def is_at_node(points: np.ndarray, truth: dict) -> np.ndarray:
+    """Return which of some aligned points (n, 3) are where three or more true lines end."""
+    true = TrueLines.of(truth)
+    ends = np.vstack([true.points[k][[0, -1]] for k in np.flatnonzero(~true.is_loop)])
+    n_arms = cKDTree(ends).query_ball_point(ends, JUNCTION_NM, return_length=True)
+    scale = np.array([JUNCTION_RADIUS_NM] * 2 + [WHOLE_TOLERANCE * true.thickness])
+    distances, _ = cKDTree(ends[n_arms >= 3] / scale).query(points / scale)
+    return distances < 1
+
+
 def junction_counts(network: DislocationNetwork, truth: dict) -> dict[str, float]:
     """Return how many junctions a result reports, how many are true, and how many it expects."""
     stated = find_skeleton(network).probability
     if not stated:
         return {"junctions": 0, "true": 0, "expected": 0.0}
-    true = TrueLines.of(truth)
-    ends = np.vstack([true.points[k][[0, -1]] for k in np.flatnonzero(~true.is_loop)])
-    n_arms = cKDTree(ends).query_ball_point(ends, JUNCTION_NM, return_length=True)
-    scale = np.array([JUNCTION_RADIUS_NM] * 2 + [WHOLE_TOLERANCE * true.thickness])
-    points = aligned_points(network, truth)[0][list(stated)]
-    distances, _ = cKDTree(ends[n_arms >= 3] / scale).query(points / scale)
-    return {
-        "junctions": len(stated),
-        "true": int((distances < 1).sum()),
-        "expected": sum(stated.values()),
-    }
+    is_true = is_at_node(aligned_points(network, truth)[0][list(stated)], truth)
+    return {"junctions": len(stated), "true": int(is_true.sum()), "expected": sum(stated.values())}
 
 
 def _stray_and_loops(reported: list[np.ndarray], true: TrueLines) -> dict[str, float]:

@@ -4,9 +4,10 @@
 
 frozen  For each area of a half of `series_ground`, the figures of `series_scores`; then their means
         for each route and for all areas, how often vectors and junctions of a stated
-        probability are right, and how often the interval of the density contains the truth.
-speed   Three lazy scans of 256 x 256 positions: the time against that of their single
-        reconstructions and refinements, how often each is read, and the peak memory.
+        probability are right, the figures of `series_check`, and how often the interval of the
+        density contains the truth.
+speed   Three lazy scans of 256 x 256 positions: how often each is read, the peak memory, the time
+        against a tenth of the area and against the checkout --against, and that of Refine.
 
 Without --hints, nothing is told of g and the zone axes. With --results FOLDER, each network is
 kept there as AREA.npz, and one that is there already is only scored. So a run can be resumed, and
@@ -17,35 +18,36 @@ from __future__ import annotations
 
 import argparse
 import json
-import time
+import os
+import subprocess
+import sys
 import warnings
 from collections import defaultdict
-from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
-from multiprocessing import get_context
 from pathlib import Path
 
 import hyperspy.api as hs
 import numpy as np
-import pandas as pd
 
+from benchmarks.scans import series_timing
 from benchmarks.scans.proving_ground import FOLDER, load_scan
 from benchmarks.scans.refinement import crystal_name
+from benchmarks.scans.series_check import print_checks
 from benchmarks.scans.series_ground import ROUTES, series_paths, simulated_series
 from benchmarks.scans.series_scores import (
+    describe_verdicts,
     junction_verdicts,
     score_row,
     series_scores,
     true_density,
     vector_verdicts,
 )
-from benchmarks.scans.speed import bytes_read
-from benchmarks.sizes import peak_gigabytes
-from hyperspy_stereo import DislocationNetwork, load, reconstruct_series
+from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.simulation.files import write_mib
 
-PROBABILITY_BINS = (0.0, 0.25, 0.5, 0.75, 0.9, 1.0)
 SPEED_SEED, SPEED_SIDE = 84_300, 256
+TENTH_SIDE = 81
+ROOT = Path(__file__).parents[2]
 
 
 def reconstructed(paths: list[Path], with_hints: bool) -> tuple[DislocationNetwork, list, list]:
@@ -70,7 +72,7 @@ def result_of(paths: list[Path], with_hints: bool, results: Path | None) -> Disl
 
 def accuracy(areas: list[list[Path]], with_hints: bool, results: Path | None) -> None:
     """Print a row for each area, their means, and how the stated probabilities hold."""
-    by_route, vectors, junctions, is_covered = defaultdict(list), [], [], []
+    by_route, vectors, junctions, is_covered, checks = defaultdict(list), [], [], [], []
     for paths in areas:
         name = paths[0].stem.removesuffix("_a")
         truths = [json.loads(path.read_text(encoding="utf-8")) for path in paths]
@@ -88,49 +90,29 @@ def accuracy(areas: list[list[Path]], with_hints: bool, results: Path | None) ->
             junctions += list(junction_verdicts(network, truths))
             _, low, high = network.density_of_all_lines
             is_covered.append(low <= true_density(truths) <= high)
+            if network.series.agreement is not None and n_used == len(truths):
+                checks.append((network.series.agreement, truths))
     for route, rows in by_route.items():
         if len(rows) > 1:
             print(score_row(f"{route} of {len(rows)}", rows))
     joined = [row for rows in by_route.values() for row in rows]
     print(score_row(f"series of {len(joined)}", joined))
-    for name, verdicts in (("b", vectors), ("junctions", junctions)):
-        table = pd.DataFrame(verdicts, columns=["stated", "right"])
-        groups = table.groupby(pd.cut(table.stated, PROBABILITY_BINS), observed=True)
-        cells = [f"{x.stated.mean():.2f}: {x.right.mean():.2f} of {len(x)}" for _, x in groups]
-        print(f"{name} stated: right  {'  '.join(cells)}")
+    print(describe_verdicts("b", vectors))
+    print(describe_verdicts("junctions", junctions))
+    if checks:
+        print_checks(checks)
     print(f"the 90 % interval of the density holds for {sum(is_covered)} of {len(is_covered)}")
 
 
-def _timed(paths: list[Path], small: list[Path], as_series: bool) -> tuple[float, float, float]:
-    """Return seconds, how often the files were read, and GB; run in a process of its own."""
-    _be_quiet()
-    reconstructed(small, False)  # compiles the code
-    truth, scans = json.loads(paths[0].read_text(encoding="utf-8")), []
-    files = [path.with_suffix(".mib") for path in paths]
-    for file in files:
-        scan = load(file, lazy=True, navigation_shape=(SPEED_SIDE, SPEED_SIDE))
-        for axis in scan.axes_manager.navigation_axes:
-            axis.scale, axis.units = truth["step_nm"], "nm"
-        scan.metadata.set_item("Acquisition_instrument.TEM.beam_energy", truth["setup"]["kv"])
-        scans.append(scan)
-    before = bytes_read()
-    known, start = (truth["alpha_mrad"], truth["defocus_sign"]), time.perf_counter()
-    if as_series:
-        reconstruct_series(scans, crystal_name(truth), *known, show_progressbar=False)
-    else:
-        for scan in scans:
-            lines = scan.reconstruct(*known, show_progressbar=False)
-            scan.calibrate_crystal(crystal_name(truth)).refine(lines, show_progressbar=False)
-    seconds = time.perf_counter() - start
-    return (
-        seconds,
-        (bytes_read() - before) / sum(file.stat().st_size for file in files),
-        peak_gigabytes(),
-    )
+def _timed(folder: Path, side: int, checkout: Path = ROOT) -> dict[str, float]:
+    """Return the figures of `series_timing` for the package of some checkout."""
+    command = [sys.executable, "-P", series_timing.__file__, str(folder), str(side)]
+    environment = os.environ | {"PYTHONPATH": str(checkout)}
+    return json.loads(subprocess.check_output(command, env=environment).splitlines()[-1])
 
 
-def speed(folder: Path) -> None:
-    """Print the cost of a large series, against that of its scans alone."""
+def speed(folder: Path, earlier: Path | None) -> None:
+    """Print the cost of a large series, against a tenth of it and against an `earlier` checkout."""
     kind, route = ROUTES["two_zones"]
     kind = replace(kind, crystals=("Ni",), density=(1e-4, 1e-4))
     paths = [folder / "large-series" / f"area_{letter}.json" for letter in "abc"]
@@ -145,16 +127,18 @@ def speed(folder: Path) -> None:
                 counts.shape[:2],
                 counter_depth=12,
             )
-    small, results = series_paths("development", folder, 5)[-1], []
-    for as_series in (False, True):
-        with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-            results.append(pool.submit(_timed, paths, small, as_series).result())
-    (alone, _, alone_gigabytes), (seconds, n_reads, gigabytes) = results
+    small, large = (_timed(paths[0].parent, side) for side in (TENTH_SIDE, SPEED_SIDE))
     print(
-        f"three lazy scans of {SPEED_SIDE} x {SPEED_SIDE}: {seconds / alone:.2f} times the time of "
-        f"their single refinements, each read {n_reads:.2f} times, {gigabytes:.1f} GB "
-        f"against {alone_gigabytes:.1f}"
+        f"three lazy scans of {SPEED_SIDE} x {SPEED_SIDE}: each read {large['reads']:.2f} times, "
+        f"{large['gigabytes']:.1f} GB, {large['cpu_seconds'] / large['seconds']:.1f} cores busy, "
+        f"{large['seconds'] / small['seconds']:.1f} times the time of a tenth of the area"
     )
+    for side, figures in ((TENTH_SIDE, small), (SPEED_SIDE, large)):
+        fraction = figures["refining_seconds"] / figures["seconds"]
+        print(f"refine after one edit, {side} x {side}: {fraction:.2f} of the time of the series")
+    if earlier is not None:
+        ratio = large["seconds"] / _timed(paths[0].parent, SPEED_SIDE, earlier)["seconds"]
+        print(f"{ratio:.2f} times the time of the earlier version")
 
 
 def _be_quiet() -> None:
@@ -169,11 +153,12 @@ def main() -> None:
     parser.add_argument("--hints", action="store_true", help="tell g and the zone axes")
     parser.add_argument("--results", type=Path, help="folder in which the networks are kept")
     parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
+    parser.add_argument("--against", type=Path, help="checkout of a version to time as well")
     options = parser.parse_args()
     _be_quiet()
     for subject in options.subjects:
         if subject == "speed":
-            speed(options.folder)
+            speed(options.folder, options.against)
         else:
             areas = series_paths(subject, options.folder, options.areas)
             accuracy(areas, options.hints, options.results)

@@ -23,8 +23,8 @@ from benchmarks.scans.series_scores import (
     true_candidates,
 )
 from hyperspy_stereo.light_field.calibration import Calibration
-from hyperspy_stereo.series import probabilities
 from hyperspy_stereo.series.joint.arms import resample, with_fine_steps
+from hyperspy_stereo.series.result import probabilities
 from hyperspy_stereo.series.topology.touching import find_contacts
 from hyperspy_stereo.signals.series import joining
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 from itertools import combinations
 
 import numpy as np
+import pandas as pd
 from scipy.cluster.hierarchy import fclusterdata
 from scipy.optimize import linear_sum_assignment
 from scipy.spatial.distance import cdist
@@ -39,6 +40,7 @@ COUNTS = (
     *("junctions", "found", "reported", "false"),
     *("ends", "dangling"),
 )
+PROBABILITY_BINS = (0.0, 0.25, 0.5, 0.75, 0.9, 1.0)
 TOUCH_NM = 3.0  # one scan step
 FACE_FRACTION, BORDER_PX = 0.12, 3.0
 MIN_STRETCH_POINTS = 3
@@ -128,6 +130,14 @@ def junction_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.nda
     points = aligned_points(network, shared_truth(truths))[0][list(stated)]
     is_true = is_true_junction(points, truths).any(axis=1)
     return np.column_stack([list(stated.values()), is_true])[is_shared(points, truths)]
+
+
+def describe_verdicts(name: str, verdicts: list) -> str:
+    """Return how often things were right, for pairs of a stated probability and the outcome."""
+    table = pd.DataFrame(verdicts, columns=["stated", "right"])
+    groups = table.groupby(pd.cut(table.stated, PROBABILITY_BINS), observed=True)
+    cells = [f"{x.stated.mean():.2f}: {x.right.mean():.2f} of {len(x)}" for _, x in groups]
+    return f"{name} stated: right  {'  '.join(cells)}"
 
 
 def true_junctions(truth: dict) -> np.ndarray:

@@ -32,13 +32,16 @@ RESULT_FILES = (*NETWORK_FILES, "report.html")
 OVERLAY, LINE_TABLE = "overlay.png", "lines.csv"
 SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png")
 SCANS_FIGURE, SERIES_TABLES = "scans.png", ("contrast.csv", "slip_systems.csv", "junctions.csv")
-SERIES_FILES = (SCANS_FIGURE, *SERIES_TABLES)
+AGREEMENT_FIGURE = "agreement.png"
+SERIES_FILES = (SCANS_FIGURE, AGREEMENT_FIGURE, *SERIES_TABLES)
 PAGE = "network.html"
 RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
 DEMO_FILES = ("network.png", "views.hspy", "anaglyph.png", "detection.png", "comparison.png")
 JOB_FILES = (RECEIPT, PAGE, *RESULT_FILES, OVERLAY, LINE_TABLE, *SCAN_FILES)
 KINDS = {
-    **dict.fromkeys((*SCAN_FILES, *DEMO_FILES, SCANS_FIGURE, OVERLAY), kinds.DRAWING),
+    **dict.fromkeys(
+        (*SCAN_FILES, *DEMO_FILES, SCANS_FIGURE, AGREEMENT_FIGURE, OVERLAY), kinds.DRAWING
+    ),
     **dict.fromkeys((LINE_TABLE, *SERIES_TABLES), kinds.RESULT_TABLE),
     **dict.fromkeys(NETWORK_FILES, kinds.LINES),
     **dict.fromkeys(("refocused.hspy", "views.hspy"), kinds.VIEWS),

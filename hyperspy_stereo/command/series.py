@@ -56,6 +56,7 @@ def run_series(jobs: Sequence[Job], out: Path) -> None:
         (out / name).unlink(missing_ok=True)
     if network.series is not None:
         outputs.save_figure(network.plot_scans(), out / outputs.SCANS_FIGURE)
+        outputs.save_figure(network.plot_agreement().figure, out / outputs.AGREEMENT_FIGURE)
         tables = network.contrast_table(), network.slip_table(), network.junction_table()
         for name, table in zip(outputs.SERIES_TABLES, tables, strict=True):
             outputs.write_table(table, out / name)

@@ -37,7 +37,7 @@ class Calibration:
     order_fit, vector_fit : tuple of float
         Logistic regressions for a right g.b and a right vector; see `refinement.calibration`.
     joint_vector_fit, joint_junction_fit : tuple of float
-        Logistic regressions for a right vector and a true junction; see `series.probabilities`.
+        Logistic regressions for a right vector and a true junction in a series.
     joint_sigma_factors : tuple of float
         On the terms of the error of a depth in a series, which add in quadrature.
     edge_thickness_error : float

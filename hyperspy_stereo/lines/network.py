@@ -29,9 +29,10 @@ from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geo
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.record.labels import set_labels
+from hyperspy_stereo.lines.series.agreement import CHECK, warn_if_failed
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.provenance import WithProvenance, note_rescaling
-from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
+from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog, warnings_of
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -49,7 +50,9 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.series.record import Series
     from hyperspy_stereo.scan.cleaning.overview import ScanOverview
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack
+    from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
     from hyperspy_stereo.widgets.line_editor import LineEditor
 
 SIMULATION_SUFFIXES = (".ca", ".data")  # formats of other programs, in units of the crystal
@@ -293,6 +296,11 @@ class DislocationNetwork(Calibrated, WithProvenance):
         )
         hand_on_rescaled(self, network, change)
         note_rescaling(network, change)
+        if network.series is not None and change.changes_angle:
+            log = WarningLog()
+            warn_if_failed(network.series.agreement)
+            others = [text for text in warnings_of(network) if not text.startswith(CHECK)]
+            network.note(warnings=[*others, *log.messages])
         return network
 
     # Lines -----------------------------------------------------------------------------------
@@ -394,6 +402,36 @@ class DislocationNetwork(Calibrated, WithProvenance):
             )
         own, other = variable_name(self, "lines"), variable_name(pair, "pair")
         return line_editor(self, pair, f"{own}.edit({other})", path)
+
+    def inspect(
+        self,
+        scans: Sequence[Diffraction4DStereo],
+        path: str | Path | None = None,
+        show_progressbar: bool | None = None,
+    ) -> SeriesInspector:
+        """Correct the lines of a series on all of its scans, and decide their Burgers vectors.
+
+        Parameters
+        ----------
+        scans : list of Diffraction4DStereo
+            The scans that ``reconstruct_series`` got, in any order. They may be loaded anew.
+        path : str or Path, optional
+            A ``.json`` file that receives each correction; those in it are repeated first.
+        show_progressbar : bool, optional
+
+        Returns
+        -------
+        SeriesInspector
+            Shown at the end of a cell. Its `lines` are the result, and its `code` repeats it.
+
+        Raises
+        ------
+        ValueError
+            If the lines are not those of a series, or one of its scans is missing.
+        """
+        from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
+
+        return SeriesInspector(scans, self, path, show_progressbar)
 
     # Density ---------------------------------------------------------------------------------
 
@@ -528,7 +566,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         0), "invisible" or "not in view". `measured` is the g·b that the contrast of that scan alone
         gives, and `g·b` is that of the line's vector; either is NaN if it is unsure. `probability`
         is that of the likeliest vector, which is named in `burgers` if it is probable enough and
-        contradicts no junction; else `candidates` lists the likeliest.
+        contradicts no junction; else `candidates` lists the likeliest. Once a vector was set by
+        hand, `chosen_by` says "hand", "conservation" (it follows from that) or "fit".
         """
         from hyperspy_stereo.crystallography import contrast_table
 
@@ -561,8 +600,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         No dislocation ends within a crystal, so a line is missing or wrong at each of them. `x`,
         `y`, `z` and `lines` are those of the figures. `missing` is the vector of a line that would
-        close the place, leading away from it, or "?". These are the places that the fit has left
-        open: an end that you make by hand is not added.
+        close the place, leading away from it, or "?". The table follows the corrections that are
+        made in :meth:`inspect`.
         """
         from hyperspy_stereo.crystallography import open_places
 
@@ -888,6 +927,26 @@ class DislocationNetwork(Calibrated, WithProvenance):
         from hyperspy_stereo.plotting.annotated import plot_scans
 
         return plot_scans(self, lines, figsize)
+
+    def plot_agreement(self, ax: Axes | None = None) -> Axes:
+        """Draw the check by tilting: the depths of each single scan against those by the tilt.
+
+        The two measurements are independent, so that the figure tests the depths without a truth.
+        Its numbers are in ``series.agreement``.
+
+        Parameters
+        ----------
+        ax : matplotlib.axes.Axes, optional
+            Axes to draw into; by default those of a new figure.
+
+        Raises
+        ------
+        ValueError
+            If the lines are not those of ``reconstruct_series``, or were saved by version 0.4.
+        """
+        from hyperspy_stereo.plotting.report.agreement import plot_agreement
+
+        return plot_agreement(self, ax)
 
     def __len__(self) -> int:
         return self.n_lines

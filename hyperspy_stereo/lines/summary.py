@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -15,6 +16,9 @@ from hyperspy_stereo.lines.density import (
     visible_fraction_of,
 )
 from hyperspy_stereo.lines.loops import describe_loops
+from hyperspy_stereo.lines.series.agreement import describe_agreement
+from hyperspy_stereo.lines.series.nodes import find_nodes, find_open_nodes
+from hyperspy_stereo.lines.series.record import Choice, choices_of
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.summaries import (
     format_explained,
@@ -30,6 +34,7 @@ if TYPE_CHECKING:
 # Rows of `DislocationNetwork.rejected` for what became lines; the second is of light fields only.
 CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
 TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
+SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
 FINDINGS = {
     "vacuum": "vacuum ({:.0%})",
     "other_grain": "a second grain ({:.0%})",
@@ -121,20 +126,26 @@ def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
 
 
 def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
-    assert network.series is not None and network.burgers is not None
+    series = network.series
+    assert series is not None and network.burgers is not None
     record = network.provenance["Stereo"]["Series"]
     scans = zip(record["g"], record["explained"], strict=True)
     n_named = len(np.unique(network.line_index[np.isfinite(network.burgers[:, 0])]))
-    ends = network.points[network.series.junctions > 0]
-    nodes, n_arms = np.unique(ends, axis=0, return_counts=True)
-    return [
+    n_by_hand = len(np.unique(network.line_index[choices_of(series) == Choice.HAND]))
+    junctions = [node for node in find_nodes(network) if series.junctions[node.points].any()]
+    figures = [
         (
             "reflections (contrast explained)",
             ", ".join(f"{g} ({format_explained(part)})" for g, part in scans),
         ),
-        ("lines with a Burgers vector", f"{n_named}"),
-        ("junctions", f"{len(nodes[n_arms > 2])}"),
+        ("lines with a Burgers vector", f"{n_named}" + f" ({n_by_hand} by hand)" * (n_by_hand > 0)),
+        ("junctions", f"{sum(node.n_branches > 2 for node in junctions)}"),
     ]
+    if series.is_open is not None:
+        figures.append(("open places", f"{len(find_open_nodes(network))}"))
+    if series.agreement is not None:
+        figures.insert(1, ("check by tilting", describe_agreement(series.agreement)))
+    return figures
 
 
 def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
@@ -149,9 +160,14 @@ def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
 
 
 def summary_text(network: DislocationNetwork) -> str:
-    """One line of text for ``repr``."""
-    body = ", ".join(f"{name}: {value}" for name, value in summary_figures(network))
-    return f"<DislocationNetwork, {body}>"
+    """The figures for ``repr``; short ones share a line."""
+    rows: list[str] = []
+    for name, value in summary_figures(network):
+        if rows and len(joined := f"{rows[-1]}, {name}: {value}") <= SHARED_ROW_CHARACTERS:
+            rows[-1] = joined
+        else:
+            rows += textwrap.wrap(f"{name}: {value}", MAX_ROW_CHARACTERS, subsequent_indent="    ")
+    return "\n  ".join(["<DislocationNetwork", *rows]) + ">"
 
 
 def summary_html(network: DislocationNetwork) -> str:

@@ -12,7 +12,12 @@ from matplotlib import rcParams
 from numpy.typing import ArrayLike
 from skimage.transform import resize, resize_local_mean
 
-from hyperspy_stereo.geometry.affine import apply_affine, identity_affine, invert_affine
+from hyperspy_stereo.geometry.affine import (
+    affine_scale,
+    apply_affine,
+    identity_affine,
+    invert_affine,
+)
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
@@ -222,7 +227,7 @@ def network_scene(
         Of the tubes, in the unit of the network; it is not the width of a dislocation. By default
         0.42 % of the width of the foil, less for more than 50 lines, so that they do not merge.
     axes : (str, str, str)
-        Names of the axes; a, b, c if a crystal is given.
+        Names of the axes; their indices if a crystal is given.
     axis_vectors : numpy.ndarray, optional
         (3, 3), the named axes as rows in specimen coordinates; by default x, y, z or the crystal's.
     camera : Camera, optional
@@ -269,18 +274,20 @@ def network_scene(
     if network.burgers is not None and network.crystal_frame is not None:
         scalars["burgers"] = known_burgers(network.burgers, network.crystal_frame)
         if axis_vectors is None and axes == ("x", "y", "z"):
-            axes, axis_vectors = ("a", "b", "c"), network.crystal_frame.cell
+            axes = _crystal_axes(network.crystal_frame.hexagonal)
+            axis_vectors = network.crystal_frame.cell
     elif crystal is not None:
         from hyperspy_stereo.crystallography.lines import CrystalLines
 
         known = crystal if isinstance(crystal, CrystalLines) else network.in_crystal(crystal)
         scalars["burgers"] = _burgers(known, network)
         if axis_vectors is None:
-            axes = ("a", "b", "c") if axes == ("x", "y", "z") else axes
+            axes = _crystal_axes(known.foil.crystal.hexagonal) if axes == ("x", "y", "z") else axes
             axis_vectors = known.foil.crystal.direct @ known.foil.matrix.T
     elif network.crystal_frame is not None and colour != "burgers":
         if axis_vectors is None and axes == ("x", "y", "z"):
-            axes, axis_vectors = ("a", "b", "c"), network.crystal_frame.cell
+            axes = _crystal_axes(network.crystal_frame.hexagonal)
+            axis_vectors = network.crystal_frame.cell
     elif colour == "burgers":
         raise ValueError(
             'Colours can show "burgers" only if the crystal is known: '
@@ -343,11 +350,25 @@ def network_foil(network: DislocationNetwork) -> Foil:
         corners = rectangle(*(low - pad)[:2], *(high + pad)[:2])
     else:
         corners = rectangle(0, 0, 1, 1)
-    top, bottom = float(low[2]), float(high[2])
+    slope = _foil_slope(network)
+    depths = points[:, 2] - (points[:, :2] - corners.mean(axis=0)) @ slope
+    top, bottom = (float(depths.min()), float(depths.max())) if len(depths) else (0.0, 0.0)
     if network.foil_thickness_error is not None:
         middle, half = (top + bottom) / 2, network.foil_thickness / 2
         top, bottom = min(top, middle - half), max(bottom, middle + half)
-    return slab(corners, top, bottom)
+    return replace(slab(corners, top, bottom), tilt=(corners - corners.mean(axis=0)) @ slope)
+
+
+def _foil_slope(network: DislocationNetwork) -> np.ndarray:
+    """Return the depth of the foil per x and y of a network, if a fit has recorded it."""
+    stereo = network.provenance.get("Stereo", {})
+    in_scan = stereo.get("Series", stereo.get("Refinement", {})).get("foil_slope", (0.0, 0.0))
+    return in_scan @ network.to_scan[:, :2] / affine_scale(network.to_scan)
+
+
+def _crystal_axes(is_hexagonal: bool) -> tuple[str, str, str]:
+    """Return names for the axes of a cell; "b" would be read as a Burgers vector."""
+    return ("a₁", "a₂", "c") if is_hexagonal else ("[100]", "[010]", "[001]")
 
 
 def _refocused_pictures(
@@ -359,7 +380,7 @@ def _refocused_pictures(
     grey, opacity = (resize(layer, shape, order=3, mode="edge") for layer in layers)
     xy = apply_affine(invert_affine(network.to_scan), pixels_of(image.shape)) * network.pixel_size
     return tuple(
-        Picture("refocused", side, grey, opacity, np.column_stack([xy, np.full(4, depth)]))
+        Picture("refocused", side, grey, opacity, np.column_stack([xy, depth + foil.tilt]))
         for side, depth in (("low", foil.low), ("high", foil.high))
     )
 

@@ -15,6 +15,7 @@ from scipy.spatial import ConvexHull
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.plotting.annotated.labels import place_numbers
 from hyperspy_stereo.plotting.style import OKABE_ITO
 from hyperspy_stereo.tomography.volume import Volume
 
@@ -302,11 +303,13 @@ class Picture:
 
 @dataclass(frozen=True)
 class Foil:
-    """The imaged slab: four corners (4, 2) in order, and two depths."""
+    """The imaged slab: four corners (4, 2) in order, and two depths in its middle."""
 
     corners: np.ndarray
     low: float
     high: float
+    # (4,): by how much each corner of a tilted foil is deeper than its middle.
+    tilt: np.ndarray = field(default_factory=lambda: np.zeros(4))
 
     # Vertex indices: the two surfaces first, then the sides.
     faces = np.array(
@@ -323,7 +326,19 @@ class Foil:
     @property
     def vertices(self) -> np.ndarray:
         """(8, 3): the corners at the low depth, then at the high one."""
-        return np.column_stack([np.tile(self.corners, (2, 1)), np.repeat([self.low, self.high], 4)])
+        depths = np.add.outer([self.low, self.high], self.tilt)
+        return np.column_stack([np.tile(self.corners, (2, 1)), depths.ravel()])
+
+    @property
+    def floor(self) -> np.ndarray:
+        """(3,): the depth of the lower surface per x, per y, and at the origin."""
+        design = np.column_stack([self.corners, np.ones(4)])
+        return np.linalg.lstsq(design, self.tilt, rcond=None)[0] + (0, 0, self.high)
+
+    def shadows_of(self, points: np.ndarray) -> np.ndarray:
+        """Return the points (..., 3) of the lower surface below some others."""
+        depths = points[..., :2] @ self.floor[:2] + self.floor[2]
+        return np.concatenate([points[..., :2], depths[..., None]], axis=-1)
 
     @property
     def size(self) -> float:
@@ -396,22 +411,32 @@ class Scene:
 
     @property
     def numbers(self) -> list[Label]:
-        """The numbers of the lines, each just above the highest point of its line."""
+        """The numbers of the lines, each beside its line where the first view has room."""
         lines = self.lines
         if lines is None or not lines.is_numbered or len(lines.points) == 0:
             return []
         paths = np.split(lines.points, np.flatnonzero(np.diff(lines.line_index)) + 1)
         labels = lines.line_labels or range(len(paths))
-        lift = np.array([0, 0, -NUMBER_LIFT * self.foil.size])
-        return [
-            Label(path[path[:, 2].argmin()] + lift, str(label))
-            for label, path in zip(labels[:MAX_NUMBERS], paths, strict=False)
-        ]
+        target, distance = self.camera.fit(self.extent, 1.0)
+        positions = place_numbers(
+            paths[:MAX_NUMBERS],
+            NUMBER_LIFT * self.foil.size,
+            lambda points: self.camera.project(points, target, distance, (1, 1))[..., :2],
+        )
+        return [Label(at, str(label)) for at, label in zip(positions, labels, strict=False)]
+
+    @property
+    def depth_range(self) -> tuple[float, float]:
+        """The least and the greatest depth of the foil and its lines."""
+        depths = np.append(self.foil.vertices[:, 2], self.lines.points[:, 2] if self.lines else [])
+        return float(depths.min()), float(depths.max())
 
     @property
     def extent(self) -> np.ndarray:
         """(N, 3): points that a picture should hold."""
         ends = [end for bar in self.bars for end in (bar.start, bar.end)]
+        if self.lines is not None and len(points := self.lines.points):  # a series has more fields
+            ends += [*points[points.argmin(axis=0)], *points[points.argmax(axis=0)]]
         return np.vstack([self.foil.vertices, *ends, *(label.position for label in self.labels)])
 
     def with_cmap(self, cmap: Any) -> Scene:
@@ -453,17 +478,21 @@ def axes_and_scale_bar(
     # The foil may be rotated: find its leftmost and its nearest corner in the first view.
     left, near = foil.corners[np.argmin(x - 0.45 * y)], foil.corners[np.argmax(y + 0.45 * x)]
     # Far enough to the left that no axis crosses the box in the first view; z runs downwards.
-    origin = np.array([left[0] - 0.23 * size, left[1] - 0.4 * arm, foil.high - arm])
+    has_long_names = max(map(len, names)) > 2
+    origin = np.array(
+        [left[0] - (0.3 if has_long_names else 0.23) * size, left[1] - 0.4 * arm, foil.high - arm]
+    )
     rows = np.eye(3) if vectors is None else np.asarray(vectors, dtype=np.float64)
     bars, labels = [], []
     for row, name, colour in zip(rows, names, AXIS_COLOURS, strict=True):
         step = arm * row / np.linalg.norm(row)
         bars.append(Segment(origin, origin + step, colour, 4.0))
-        labels.append(Label(origin + 1.3 * step, name, colour))
+        labels.append(Label(origin + (1.6 if has_long_names else 1.3) * step, name, colour))
     length = nice_length(0.28 * float(np.ptp(x)))
     # In front of the near edge, where the box leaves room below it.
     end = np.array([near[0] - 0.08 * size, y.max() + 0.07 * size, foil.high])
     start = end - (length, 0, 0)
+    start[2] = end[2] = foil.shadows_of(np.array([start, end]))[:, 2].max()
     bars.append(Segment(start, end, "#111111", 5.0))
     below = (start + end) / 2 + (0, 0.09 * size, 0)
     labels.append(Label(below, f"{length:g} {units}", "#111111"))

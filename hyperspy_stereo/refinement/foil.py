@@ -64,6 +64,11 @@ class Foil:
         """Mean thickness along the beam, nm."""
         return float(self.bottom[0] - self.top[0])
 
+    @property
+    def slope(self) -> np.ndarray:
+        """Mean depth of both faces per x and per y."""
+        return (self.top[1:3] + self.bottom[1:3]) / self.size
+
     def basis(self, points: np.ndarray) -> np.ndarray:
         """Return Legendre polynomials (..., K) at points (..., 2 or 3): 1, x, y, and so on."""
         return legendre_basis(self.size, points)

@@ -396,6 +396,13 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         """
         from hyperspy_stereo.signals.steps.crystal import orienting
 
+        foil = self._calibrated_orientation()
+        orienting.warn_of_unknown_flip(self)
+        return foil
+
+    def _calibrated_orientation(self) -> FoilOrientation:
+        from hyperspy_stereo.signals.steps.crystal import orienting
+
         if self.metadata.has_item(scan_state.CRYSTAL):
             renewing.renew_crystal(self)
         if not self.metadata.has_item(scan_state.CRYSTAL):
@@ -405,7 +412,6 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             )
         if not self.metadata.has_item("Stereo.scan_rotation"):
             self.calibrate_rotation()
-        orienting.warn_of_unknown_flip(self)
         return orienting.calibrated_foil(self, *projecting.scan_rotation(self, None))
 
     def plot_calibration(self) -> Figure:
@@ -677,7 +683,13 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             return log.added_to(refined, "refine")
 
     def next_reflections(
-        self, lines: DislocationNetwork | None = None, max_tilt: float = 30.0
+        self,
+        lines: DislocationNetwork | None = None,
+        max_tilt: float = 30.0,
+        *,
+        defocus_sign: int | None = None,
+        holder_axis: float | tuple[float, float] | None = None,
+        holder_angles: tuple[float, float] | None = None,
     ) -> pd.DataFrame:
         """Name the reflections to record next, for ``reconstruct_series``, the best first.
 
@@ -691,6 +703,15 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             vectors are taken as equally frequent.
         max_tilt : float
             Largest tilt from this orientation, in degrees.
+        defocus_sign : {-1, 1}, optional
+            As in :meth:`reconstruct`, unless it was given before. It decides the direction of every
+            tilt, and is not guessed: without it, `tilt_x` and `tilt_y` are NaN.
+        holder_axis : float or (float, float), optional
+            Direction in this scan, in degrees from x (right) towards y (down), about which a
+            growing α turns right-handed. The axis of β is 90° further on; if your holder counts β
+            the other way, give the directions of both axes, such as ``(30, -60)``.
+        holder_angles : (float, float), optional
+            α and β of the holder during this scan, in degrees.
 
         Returns
         -------
@@ -698,26 +719,25 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             `g`; the least `tilt` to its Kikuchi band in degrees, which is `tilt_x` and `tilt_y`
             right-handed about x (right) and y (down) of this scan; the fraction of all lines, seen
             or not, that would be `decided` if each g·b were read without error; the best reflection
-            to record `then`, and the fraction that is `decided_by_both`.
+            to record `then`, and the fraction that is `decided_by_both`. With a holder, `alpha` and
+            `beta` are the angles to set.
 
         Raises
         ------
         ValueError
-            If the crystal is not calibrated, or no strong reflection is within reach.
+            If the crystal is not calibrated, no strong reflection is within reach, or the angles of
+            a holder are asked for and the side of the focus is not known.
 
         Examples
         --------
-        >>> s.calibrate_crystal("Ni").next_reflections().head(3)  # doctest: +SKIP
+        >>> s.calibrate_crystal("Ni").next_reflections(defocus_sign=1)  # doctest: +SKIP
         """
-        from hyperspy_stereo.series.planning import plan_reflections
+        from hyperspy_stereo.series.holder import Holder
+        from hyperspy_stereo.signals.series.planning import next_reflections
 
         limit = checks.real_number(max_tilt, "max_tilt", "degrees")
-        if lines is not None and getattr(lines, "match", None) is None:
-            raise ValueError(
-                "These lines say nothing of their vectors yet: give what s.refine(lines) returns, "
-                "or no lines."
-            )
-        return plan_reflections(lines, self.foil_orientation, scan_state.beam_energy(self), limit)
+        holder = Holder.checked(holder_axis, holder_angles)
+        return next_reflections(self, lines, limit, defocus_sign, holder)
 
     def inspect(
         self,
@@ -731,8 +751,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Parameters
         ----------
         lines : DislocationNetwork, optional
-            Lines of this scan, traced or refined, or of a series that it is part of; those stay in
-            the frame of its first scan. By default the lines of :meth:`reconstruct`.
+            Lines of this scan, traced or refined; by default those of :meth:`reconstruct`. Those of
+            a series are shown too, but only their own ``inspect(scans)`` can refine them.
         path : str or Path, optional
             A ``.json`` file that receives each correction; those in it are repeated first.
         foil : FoilOrientation, optional

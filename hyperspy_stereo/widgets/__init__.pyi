@@ -2,6 +2,7 @@ from .contrast_explorer import ContrastCase as ContrastCase
 from .contrast_explorer import ContrastExplorer as ContrastExplorer
 from .detector_pair import DetectorPair as DetectorPair
 from .inspector.inspector import Inspector as Inspector
+from .inspector.series_inspector import SeriesInspector as SeriesInspector
 from .line_editor import LineEditor as LineEditor
 from .reconstruction_panel import ReconstructionPanel as ReconstructionPanel
 from .reconstruction_pictures import matched_figure as matched_figure

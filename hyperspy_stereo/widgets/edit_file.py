@@ -22,7 +22,7 @@ from hyperspy_stereo.lines.series.record import find_scan
 from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
-VERSION = 4  # 3 had neither the series of its lines nor the scan of each edit
+VERSION = 5  # 3 had neither the series of its lines nor the scan of each edit, and 4 no vectors
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 
@@ -32,18 +32,22 @@ class Edit:
 
     Positions on a pair are x and y in px of its left view. Those in a scan are x, y and maybe z in
     the unit of its lines, and a refinement is a step without any. For the lines of a series, `scan`
-    is the index of the scan that the positions are in.
+    is the index of the scan that the positions are in, and `vector` the label of one that is set.
     """
 
     tool: str
     positions: tuple[tuple[float, ...], ...]
     scan: int = 0
+    vector: str = ""
 
     @property
     def code(self) -> str:
         """The call as Python."""
         positions = (", ".join(f"{value:g}" for value in position) for position in self.positions)
-        return f"editor.{self.tool}({', '.join(f'({position})' for position in positions)})"
+        arguments = [f"({position})" for position in positions]
+        if self.vector:
+            arguments.append(f'"{self.vector}"')
+        return f"editor.{self.tool}({', '.join(arguments)})"
 
     def scaled(self, factors: tuple[float, float, float]) -> Edit:
         """Return the same call for lines whose x, y and z were multiplied by some factors."""
@@ -212,7 +216,8 @@ def _edit_of(entry: dict[str, Any], source: str, default_scan: int) -> Edit:
     allowed = {2} if source == "pair" else {2, 3}
     if not set(map(len, positions)) <= allowed:
         raise ValueError(f"{list(positions)} are no positions")
-    return Edit(str(entry["tool"]), positions, int(entry.get("scan", default_scan)))
+    scan = int(entry.get("scan", default_scan))
+    return Edit(str(entry["tool"]), positions, scan, str(entry.get("vector", "")))
 
 
 def _text_of(lines: DislocationNetwork) -> str:

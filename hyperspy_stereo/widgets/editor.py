@@ -6,6 +6,7 @@ import base64
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from html import escape
+from threading import RLock
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
 import ipywidgets as widgets
@@ -14,7 +15,7 @@ from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.summaries import describe_explained
+from hyperspy_stereo.summaries import describe_explained, format_explained
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
     CalibrationWarning,
@@ -77,6 +78,7 @@ class Editor(LastingPanel):
         self._file: EditFile | None = None
         self._copies: list[DisplayHandle] = []
         self._later = Latest()
+        self._in_use = RLock()  # JupyterLab may deliver a click while another is at work
 
     def _take_up(self, file: EditFile, saved: Corrections, given: DislocationNetwork) -> None:
         """Go on with the corrections of a file, which may not be of the `given` lines."""
@@ -109,7 +111,7 @@ class Editor(LastingPanel):
         refusals = []
         for number, edit in enumerate(edits):
             try:
-                getattr(self, edit.tool)(*edit.positions)
+                self._carry_out(edit)
             except ValueError as refusal:
                 refusals.append(str(refusal))
                 if not edit.positions:  # all later positions mean the lines that it would give
@@ -118,9 +120,18 @@ class Editor(LastingPanel):
                 self._unused.append(edit)
         return refusals
 
+    def _carry_out(self, edit: Edit) -> None:
+        vector = [edit.vector] if edit.tool == "set_vector" else []
+        getattr(self, edit.tool)(*edit.positions, *vector)
+
+    @property
+    def _scan_indices(self) -> Sequence[int]:
+        """The scans of a series on which this editor can make corrections."""
+        return [self._scan_index]
+
     def _restore(self, edits: Sequence[Edit], corrected: DislocationNetwork) -> None:
         """Arrive at the `corrected` lines, if possible by their steps, which can then be undone."""
-        if any(edit.scan != self._scan_index for edit in edits):
+        if any(edit.scan not in self._scan_indices for edit in edits):
             refusals = ["Some were made on another scan of the series."]
         else:
             refusals = self._repeat(edits)
@@ -159,11 +170,15 @@ class Editor(LastingPanel):
         return self
 
     def _changed(
-        self: AnyEditor, tool: str, lines: DislocationNetwork, *positions: ArrayLike
+        self: AnyEditor,
+        tool: str,
+        lines: DislocationNetwork,
+        *positions: ArrayLike,
+        vector: str = "",
     ) -> AnyEditor:
         """Go on with the `lines` that a tool has made."""
         plain_positions = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
-        edit = Edit(tool, plain_positions, self._scan_index)
+        edit = Edit(tool, plain_positions, self._scan_index, vector)
         if positions:  # a step without any is not made by hand, and has a record of its own
             lines.note_edit(f"{edit.code} on scan {edit.scan + 1}" if edit.scan else edit.code)
         elif edit in self._unused:
@@ -189,7 +204,8 @@ class Editor(LastingPanel):
 
     def _uses_of(self, tool: str) -> list[tuple[DislocationNetwork, np.ndarray]]:
         """Return for each use of a tool the lines before it, and its first position."""
-        uses = (step for step in self._made if step.edit.tool == tool)
+        on_this_scan = (step for step in self._made if step.edit.scan == self._scan_index)
+        uses = (step for step in on_this_scan if step.edit.tool == tool)
         return [(step.before, np.array(step.edit.positions[0])) for step in uses]
 
     @property
@@ -204,7 +220,11 @@ class Editor(LastingPanel):
             call = self._maker.removesuffix(")")
             separator = "" if call.endswith("(") else ", "
             return f"editor = {call}{separator}path={str(self._file.path)!r})"
-        return "\n".join([f"editor = {self._maker}", *self.history])
+        return "\n".join([f"editor = {self._maker}", *self._script()])
+
+    def _script(self) -> list[str]:
+        """Return the calls that lead from the given lines to the present ones."""
+        return self.history
 
     def _refresh(self) -> None:
         """Draw the lines as they are now."""
@@ -213,7 +233,7 @@ class Editor(LastingPanel):
     def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
         """Apply a correction; errors go to the status line, where the user sees them."""
         try:
-            with warnings.catch_warnings(record=True) as caught:
+            with self._in_use, warnings.catch_warnings(record=True) as caught:
                 for category in SHOWN_WARNINGS:
                     warnings.simplefilter("always", category)
                 correct(*positions)
@@ -226,6 +246,8 @@ class Editor(LastingPanel):
             state = f"{self.lines.n_lines} lines; {last}"
             if self.lines.match is not None:
                 state += f"; the last fit {describe_explained(self.lines.match.explained)}"
+            elif explained := self.lines.metadata.get_item("Stereo.Series.explained"):
+                state += f"; the last fit explained {', '.join(map(format_explained, explained))}"
             self._status.value = "<br>".join([state, *dict.fromkeys(doubts)])
 
     def _history_buttons(self, width: int) -> list[widgets.Button]:

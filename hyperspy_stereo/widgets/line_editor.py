@@ -138,9 +138,11 @@ class LineEditor(Editor):
         others = self.lines.keep(self.lines.line_index != number)
         return self._changed("boundary", others, at)
 
-    def _changed(self, tool: str, lines: DislocationNetwork, *positions: ArrayLike) -> LineEditor:
+    def _changed(
+        self, tool: str, lines: DislocationNetwork, *positions: ArrayLike, vector: str = ""
+    ) -> LineEditor:
         lines.provenance = self.lines.provenance
-        return super()._changed(tool, lines, *positions)
+        return super()._changed(tool, lines, *positions, vector=vector)
 
     # Results ---------------------------------------------------------------------------------
 

@@ -300,7 +300,7 @@ class View3D(LastingPanel):
             top.append(colour)
 
         margin = 0.02 * (scene.foil.high - scene.foil.low)
-        low, high = scene.foil.low - margin, scene.foil.high + margin
+        low, high = scene.depth_range[0] - margin, scene.depth_range[1] + margin
         section = widgets.FloatRangeSlider(
             value=(low, high),
             min=low,

@@ -2,9 +2,21 @@
 
 import numpy as np
 from headless_chromium import difference, first_coloured, settled
+from inspector_page import (
+    IMAGE,
+    LAPTOP,
+    NOTEBOOK,
+    SCENE,
+    SECTION,
+    TABLE,
+    WHOLE,
+    on_screen,
+    places_of_panes,
+    press,
+    wait_for_text,
+)
 from served_lab import CELL, printed, run
 
-LAPTOP = (1280, 800)
 # The traced lines of the demo scan, spoilt in two ways: two lines that cross at different depths
 # have exchanged their halves, and a third one has lost its last quarter.
 START = """
@@ -69,35 +81,6 @@ print(json.dumps({
 }))
 """
 CELLS = [START, PLACES, STATE]
-IMAGE, SECTION = (
-    f"document.querySelectorAll('.jupyter-matplotlib-canvas-div')[{n}]" for n in (0, 1)
-)
-SCENE = "window.last_figure?.renderer?.domElement"
-TEXTS = "[...document.querySelectorAll('.widget-html-content')]"
-TABLE = "document.querySelector('.stereo-line-list select')"
-NOTEBOOK = "document.querySelector('.jp-WindowedPanel-outer')"
-WHOLE = f"{TABLE}.closest('.jp-OutputArea-output')"
-
-
-def places_of_panes(page):
-    """Return the boxes of the whole inspector and its panes, from its upper left corner."""
-    panes = f"[{WHOLE}, {IMAGE}, {SECTION}, {SCENE}, {TABLE}].map(e => e.getBoundingClientRect())"
-    boxes = np.array(page.ask(f"{panes}.map(r => [r.left, r.top, r.width, r.height])"))
-    return np.rint(boxes - [*boxes[0, :2], 0, 0]).tolist()
-
-
-def on_screen(page, element, fractions=(0.5, 0.5)):
-    box = np.array(page.box(element))
-    return tuple(box[:2] + np.array(fractions) * box[2:])
-
-
-def press(page, name):
-    buttons = "[...document.querySelectorAll('.jupyter-widgets button')]"
-    page.click(on_screen(page, f"{buttons}.find(b => b.textContent.trim() === {name!r})"))
-
-
-def wait_for_text(page, text, seconds=60):
-    page.until(f"{TEXTS}.some(e => e.textContent.includes({text!r}))", seconds)
 
 
 def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser, pictures):

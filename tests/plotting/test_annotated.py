@@ -7,16 +7,19 @@ import numpy as np
 import pandas as pd
 import pytest
 from hyperspy.utils.markers import Points
+from scipy.spatial.distance import pdist
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.plotting import style
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_rimmed_lines
 from hyperspy_stereo.plotting.annotated.labels import place_labels
 from hyperspy_stereo.plotting.annotated.left_out import without_wedge
+from hyperspy_stereo.plotting.renderers.ipyvolume_view import ATLAS_CELLS
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.signals.steps import first_look
 
@@ -132,6 +135,28 @@ def test_the_3d_view_has_the_same_numbers_and_a_check():
     assert [label.text for label in view.scene.numbers] == list("01234")
     assert view._checks["refocused"]()[:4] == b"\x89PNG"
     assert network(5).plot(show=False, numbers=False).scene.numbers == []
+
+
+def test_the_texture_of_the_3d_view_shows_the_labels_and_not_the_indices():
+    lines = network(3)
+    set_labels(lines, [0, 7, 2])
+    mesh = lines.plot(show=False)._draw()._numbers
+    assert (ATLAS_CELLS * mesh.u[::4]).astype(int).tolist() == [0, 7, 2]
+
+
+def test_numbers_keep_apart_where_lines_meet_at_their_top():
+    ends = [(90, 0, 40), (0, 90, 50), (-70, -60, 30)]
+    arms = np.vstack([np.linspace((0, 0, 0), end, 30) for end in ends])
+    scene = DislocationNetwork(arms, np.repeat([0, 1, 2], 30)).plot(show=False, numbers=True).scene
+    assert pdist([label.position for label in scene.numbers]).min() > 20
+
+
+def test_the_box_follows_a_fitted_foil():
+    lines = DislocationNetwork([[0, 0, 0], [90, 50, 55]], [0, 0], scan_shape=(60, 100))
+    lines.note(Refinement={"foil_slope": [0.5, 0.0]})
+    foil = lines.plot(show=False).scene.foil
+    assert foil.high - foil.low == pytest.approx(10)
+    np.testing.assert_allclose(foil.shadows_of(lines.points)[:, 2], [10, 55])
 
 
 def test_the_table_is_shown_with_units_and_stays_a_plain_one():

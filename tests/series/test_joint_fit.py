@@ -1,7 +1,6 @@
 """The joint fit on a junction under three reflections, whose views the model itself has made."""
 
 from dataclasses import replace
-from functools import cache
 
 import numpy as np
 import pytest
@@ -10,21 +9,10 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import threads
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.light_field.calibration import calibration_from_text
-from hyperspy_stereo.light_field.cores import CoreVolume
-from hyperspy_stereo.light_field.scan_cores import ScanCores
-from hyperspy_stereo.refinement.beams import Row
-from hyperspy_stereo.refinement.foil import Foil
-from hyperspy_stereo.refinement.misfit import Measurement
-from hyperspy_stereo.refinement.model import Model
-from hyperspy_stereo.refinement.views import BandViews
-from hyperspy_stereo.series.closed_network import list_segments
 from hyperspy_stereo.series.joint.arms import LEAVING, LOOSE, Arm, ends_by_node, resample
-from hyperspy_stereo.series.joint.faces import Faces
-from hyperspy_stereo.series.joint.placed_scan import PlacedScan
-from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.joint_search import EXIT, JointSearch
-from hyperspy_stereo.series.moves.ends import choose_relaxation, settle_ends
+from hyperspy_stereo.series.moves.ends import choose_relaxation
 from hyperspy_stereo.series.moves.face_search import search_face
 from hyperspy_stereo.series.moves.geometry import fit_geometry
 from hyperspy_stereo.series.moves.shift_search import search_shifts
@@ -33,78 +21,18 @@ from hyperspy_stereo.series.registration import Pose
 from hyperspy_stereo.series.topology.meetings import MAX_GROUPS, Ends
 from hyperspy_stereo.series.topology.pieces import Piece
 from hyperspy_stereo.series.topology.zipping import zip_arms
-
-SIDE, STEP, N_ROWS, NOISE = 36, 3.5, 7, 0.02
-REFLECTIONS = np.array([(2, 0, 0), (1, 1, -1), (2, -2, 0)])
-FOILS = [
-    FoilOrientation("Ni", zone_axis, tuple(g), azimuth=90)
-    for zone_axis, g in zip([(0, 2, 3), (1, 3, 4), (1, 1, 2)], REFLECTIONS.tolist(), strict=True)
-]
-VECTORS = VectorSet(FOILS[0])
-MIDDLE, NODE = np.array([61.0, 61.0, 0.0]), np.array([60.0, 58.0, 12.0])
-ARMS = {(1, 1, 0): (-130, -60, 30), (-1, 0, 1): (130, -50, -25), (0, -1, -1): (10, 90, 70)}
-
-
-def number_of(doubled_uvw):
-    return int(np.abs(2 * VECTORS.uvw - doubled_uvw).sum(axis=1).argmin())
-
-
-def blank_scan(orientation):
-    """Return a scan without contrast, whose U-Net has seen nothing."""
-    shape = SIDE * SIDE, N_ROWS
-    views = BandViews(
-        contrast=np.zeros(shape, np.float32),
-        noise=np.full(N_ROWS, NOISE),
-        coverage=np.ones(shape, np.float32),
-        shape=(SIDE, SIDE),
-        step=STEP,
-        normal=np.array([0.0, 1.0]),
-        slope=np.zeros(2),
-        across=4e-3 * (np.arange(N_ROWS) - N_ROWS // 2),
-        resolution=2.5e-3,
-        defocus=150.0,
-        aperture=0.05,
-    )
-    volume = CoreVolume(
-        probability=np.full((8, SIDE, SIDE), 0.02, np.float32),
-        halves=np.zeros((2, 2, SIDE, SIDE), np.float32),
-        orientation=np.zeros((7, 2, SIDE, SIDE), np.float32),
-        first_depth=-1.0,
-        binning=1,
-        electrons=1e4,
-        plane_spacing=1.0,
-        faces=np.multiply.outer([-0.7, 0.7], np.ones((SIDE, SIDE))),
-    )
-    model = Model(views, Row.of_foil(orientation, 200), Foil(views.size, *np.zeros((3, 6))), 0.3)
-    rotation = FOILS[0].matrix @ orientation.matrix.T
-    pose = Pose(rotation, MIDDLE - rotation @ MIDDLE)
-    cores = ScanCores.of(volume, np.eye(2, 3), STEP, 50.0)
-    return PlacedScan(Measurement(views), model, VectorSet(orientation), cores, pose, rotation)
-
-
-def record(arms, is_relaxed=False):
-    """Return the true state of some arms in a foil of 100 nm, with their noisy views."""
-    terms = np.outer([-50.0, 50.0], np.eye(6)[0])
-    faces = Faces(np.full(2, -60.0), np.full(2, 240.0), terms, terms)
-    state = JointState(list(map(blank_scan, FOILS)), faces, VECTORS, [], 0.0, is_relaxed)
-    state = state.with_faces(faces)
-    arms, scans, rng = settle_ends(state, arms), [], np.random.default_rng(0)
-    for scan in state.scans:
-        phases = scan.measurement.phases(scan.model, [scan.curve(arm) for arm in arms])
-        image = scan.measurement.image(scan.model, phases)
-        contrast = 0.5 * (image / image.mean(axis=0) - 1) + rng.normal(0, NOISE, image.shape)
-        views = replace(scan.model.views, contrast=contrast.astype(np.float32))
-        scans.append(replace(scan, measurement=Measurement(views)))
-    return replace(state, scans=scans, arms=arms)
-
-
-@cache
-def junction(split=0.0, is_relaxed=False):
-    arms = [
-        Arm(np.array([NODE, NODE + chord]), number_of(uvw), (0, LOOSE), split)
-        for uvw, chord in ARMS.items()
-    ]
-    return record(arms, is_relaxed)
+from tests.series.modelled_series import (
+    ARMS,
+    NODE,
+    REFLECTIONS,
+    STEP,
+    VECTORS,
+    junction,
+    network_of,
+    number_of,
+    record,
+    segments_of,
+)
 
 
 def distance_from_truth(state, truth):
@@ -121,11 +49,6 @@ def shifted(state, x, y):
     *others, last = state.scans
     pose = last.pose.after(Pose(np.eye(3), np.array([x, y, 0])))
     return replace(state, scans=[*others, replace(last, pose=pose)]).with_faces(state.faces)
-
-
-def segments_of(state, min_probability=0.0):
-    evidence = JointSearch(state).weigh_arms()
-    return list_segments(state, evidence, REFLECTIONS, calibration_from_text(""), min_probability)
 
 
 def assert_is_the_junction(state):
@@ -218,8 +141,7 @@ def test_a_place_that_no_contrast_closes_stays_open():
     search = JointSearch(record(junction().arms[:1]))
     for stage in (search.choose_topology, search.seek_lines, search.choose_topology):
         stage()
-    (segment,) = segments_of(search.state)
-    (end,) = segment.points[[0, -1]][segment.is_open]
+    (end,) = network_of(search.state).open_places()[["x", "y", "z"]].to_numpy()
     assert np.linalg.norm(end - NODE) < 10
 
 
@@ -234,7 +156,7 @@ def test_each_scan_measures_its_g_dot_b_also_where_that_is_zero():
     segments = segments_of(junction())
     measured = np.array([segment.g_dot_b for segment in segments])
     np.testing.assert_array_equal(measured, [REFLECTIONS @ each.burgers for each in segments])
-    assert (measured == 0).any() and not any(each.is_open.any() for each in segments)
+    assert (measured == 0).any() and network_of(junction()).open_places().empty
     assert all(np.isnan(each.burgers).all() for each in segments_of(junction(), 1.0))
 
 

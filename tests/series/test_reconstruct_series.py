@@ -32,6 +32,7 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore::hyperspy_stereo.warning_classes.RecordedWarning"),
 ]
 SEED, SHAPE = 84_903, (56, 64)
+TWO_TILTS_SEED = 97_103  # which puts them on either side of the zone axis
 
 
 @cache
@@ -148,7 +149,7 @@ def test_junctions_are_those_of_the_graph_and_balanced_where_known():
 
 
 @pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
-def test_files_of_format_12_keep_what_the_scans_show(suffix, tmp_path):
+def test_files_of_format_13_keep_what_the_scans_show(suffix, tmp_path):
     network = reconstructed()[0]
     again = load(network.save(tmp_path / f"network{suffix}"))
     pd.testing.assert_frame_equal(again.contrast_table(), network.contrast_table())
@@ -158,6 +159,7 @@ def test_files_of_format_12_keep_what_the_scans_show(suffix, tmp_path):
         assert match.explained == pytest.approx(saved.explained)
         assert np.array_equal(match.simulated, saved.simulated) == (suffix == ".npz")
     assert again.density == pytest.approx(network.density)
+    assert repr(again.series.agreement) == repr(network.series.agreement)
     assert len(again.series.images) == (3 if suffix == ".npz" else 0)
     if suffix != ".npz":
         with pytest.raises(ValueError, match="keep no images"):
@@ -179,7 +181,9 @@ def test_figure_report_and_methods_tell_of_all_scans(tmp_path):
     assert numbers == [[str(line) for line in range(network.n_lines)]] * 3
     page = network.report(tmp_path / "report.html").read_text(encoding="utf-8")
     assert all(title in page for title in ("Contrast under each", "Slip systems", "Junctions"))
+    assert page.index("Check by tilting") < page.index("Match with each") < page.index("Summary")
     paragraph = methods_of(network, "Dislocations")[0]
+    assert f"slope of {network.series.agreement.slope:.2f}" in paragraph
     assert "in 3 scans" in paragraph and "triangulated" in paragraph
     assert paragraph.count("Signed Burgers vectors") == 1
     assert "measured from the contrast" in network.save(tmp_path / "network.data").read_text()
@@ -250,6 +254,16 @@ def test_the_same_band_twice_leaves_one_scan_with_a_warning():
     assert any("has the Kikuchi band of scans[0]" in text for text in warnings_of(lines))
 
 
+def test_two_tilts_under_one_reflection_check_the_depths():
+    kind, _ = ROUTES["one_zone"]
+    kind = replace(kind, crystals=("Ni",), density=(1.8e-4, 1.8e-4), dirt=(0.008, 0.008))
+    recordings = simulated_series(TWO_TILTS_SEED, kind, 2 * [((0, 1, 1), (1, 1, -1))], False, SHAPE)
+    given = [as_signal(*each) for each in recordings]
+    network = reconstruct_series(given, "Ni", recordings[0][1]["alpha_mrad"], 1)
+    assert network.series.agreement.passed
+    assert network.contrast_table().columns.is_unique
+
+
 def test_bad_input_is_refused_before_any_scan_is_read():
     a, b, _ = scans()
     with pytest.raises(TypeError, match="give a list"):
@@ -290,6 +304,17 @@ def test_a_scan_names_its_next_reflections_for_its_refined_lines():
         first.next_reflections(max_tilt=0.01)
 
 
+def test_the_side_of_the_focus_is_not_guessed_for_a_tilt():
+    scan = scans()[0].calibrate_disc(recorded()[1][0]["alpha_mrad"]).calibrate_crystal("Ni")
+    holder = {"holder_axis": 30, "holder_angles": (0, 0)}
+    with pytest.warns(UserWarning, match="would reverse every tilt"):
+        assert scan.next_reflections().tilt_x.isna().all()
+    with pytest.raises(ValueError, match="defocus_sign"):
+        scan.next_reflections(**holder)
+    over, under = (scan.next_reflections(defocus_sign=sign, **holder) for sign in (1, -1))
+    np.testing.assert_allclose(over[["alpha", "beta"]], -under[["alpha", "beta"]], atol=0.5)
+
+
 @pytest.mark.parametrize("is_loaded_anew", [False, True])
 def test_its_lines_are_corrected_on_another_scan(is_loaded_anew):
     network, given, _ = reconstructed()
@@ -326,7 +351,7 @@ def assert_same_series(found, expected):
     assert len(found.series.images) == 3 and found.field_map is not None
 
 
-def test_one_file_of_format_4_takes_corrections_on_several_scans(tmp_path):
+def test_one_file_takes_corrections_on_several_scans(tmp_path):
     network, (first, _, third), _ = reconstructed()
     path = tmp_path / "edits.json"
     editor = third.inspect(network, path)
@@ -337,6 +362,28 @@ def test_one_file_of_format_4_takes_corrections_on_several_scans(tmp_path):
     assert_same_series(again.lines, corrected)
     with pytest.raises(ValueError, match="made on another scan"):
         again.undo()
+
+
+def test_the_inspector_of_a_series_repeats_corrections_on_all_scans(tmp_path):
+    network, given, _ = reconstructed()
+    path = tmp_path / "edits.json"
+    editor = network.inspect(given[::-1], path).show_scan(2)
+    editor.delete(middle_of_line(editor, 2)).show_scan(1)
+    editor.set_vector(middle_of_line(editor, 0), (1, -1, 0))
+    content = json.loads(path.read_text())
+    assert (content["version"], content["edits"][1]["vector"]) == (5, "1/2[1-10]")
+    again = network.inspect(given, path)
+    assert_same_series(again.lines, editor.lines)
+    assert again.undo().undo().lines is network
+    names = {"network": network, "scans": given}
+    exec(editor.code, names)
+    assert_same_series(names["editor"].lines, editor.lines)
+    with pytest.raises(ValueError, match="has 3 scans"):
+        editor.show_scan(3)
+    with pytest.raises(ValueError, match=r"under g = \(200\)"):
+        network.inspect(given[1:])
+    with pytest.raises(TypeError, match="list of the loaded scans"):
+        network.inspect(given[0])
 
 
 def test_corrections_of_format_3_regain_their_series(tmp_path):

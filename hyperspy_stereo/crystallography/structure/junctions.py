@@ -13,8 +13,9 @@ DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
 # After a logistic regression, `python -m benchmarks lines junctions --fit`, on foils that were
 # richer in junctions than most; the first weight is lowered for that.
 WEIGHTS = np.array([-2.2, 0.9, 4.9])
-# Added where the tracing of a light field has closed the junction: it saw the lines touch in 3D.
-TRACED_LOG_ODDS = 1.0
+# The same for the lines of a scan, by `python -m benchmarks scans junctions --fit`. The last is
+# added where the tracing has closed the junction: it saw the lines touch in 3D.
+SCAN_WEIGHTS = np.array([-0.78, 0.27, 3.02, -0.07])
 
 
 def junction_features(
@@ -55,6 +56,6 @@ def junction_features(
     return np.array([1.0, at_best - misfit, min(bend / FULL_BEND_DEG, 1.0)])
 
 
-def junction_probability(features: np.ndarray, is_closed_by_tracing: bool = False) -> float:
+def junction_probability(features: np.ndarray, weights: np.ndarray = WEIGHTS) -> float:
     """Return the probability of a junction with these `junction_features`."""
-    return float(expit(features @ WEIGHTS + is_closed_by_tracing * TRACED_LOG_ODDS))
+    return float(expit(features @ weights))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -11,6 +11,7 @@ from scipy.cluster.hierarchy import DisjointSet
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystallography.structure.junctions import (
+    SCAN_WEIGHTS,
     junction_features,
     junction_probability,
 )
@@ -18,6 +19,7 @@ from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter, runs, t
 from hyperspy_stereo.light_field.by_hand.junctions import attached_ends
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
+from hyperspy_stereo.lines.series.nodes import find_nodes
 from hyperspy_stereo.provenance import is_from_light_field
 
 if TYPE_CHECKING:
@@ -76,6 +78,8 @@ def find_skeleton(
     arc = np.concatenate([arc_length(points[line, :2]) for line in lines])
     exact = list(dict.fromkeys([*_coincident_ends(points, lines), *attached_ends(network)]))
     if network.series is not None:  # all its scans have decided where lines meet
+        for members, senses in find_nodes(network):
+            exact += product(members[senses != 0].tolist(), members[senses == 0].tolist())
         return _decided_skeleton(
             network.series.junctions, min_probability, exact, points, lines, arc
         )
@@ -97,10 +101,12 @@ def find_skeleton(
             paths = [segments[number].points[::sense] for number, sense in arms]
             gap = np.ptp(points[[path[0] for path in paths]], axis=0).max()
             geometry = junction_features(points, sigma, paths, thickness)
-            if gap > COINCIDENT_PX:
+            is_closed = gap <= COINCIDENT_PX
+            if is_traced and not (is_closed and node in certain):
+                features[node] = np.append(geometry, is_closed)
+                probability[node] = junction_probability(features[node], SCAN_WEIGHTS)
+            elif not is_closed:
                 features[node], probability[node] = geometry, junction_probability(geometry)
-            elif is_traced and node not in certain:
-                probability[node] = junction_probability(geometry, is_closed_by_tracing=True)
             else:
                 probability[node] = 1.0
     unlikely = {node for node in probability if probability[node] < min_probability}

@@ -19,7 +19,8 @@ from hyperspy_stereo.crystallography.structure.shapes import (
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.density import counted_points, network_density
 from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
-from hyperspy_stereo.lines.series.record import series_of
+from hyperspy_stereo.lines.series.nodes import find_open_nodes
+from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -35,8 +36,8 @@ UNKNOWN = "unknown"
 def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
     """See `DislocationNetwork.contrast_table`."""
     series, frame = series_of(network, "contrast_table"), _frame_of(network, "contrast_table")
-    labels = [plane_label(hkl.tolist(), frame.hexagonal) for hkl in series.reflections]
-    rows = []
+    labels = scan_names(network)
+    rows, choices = [], choices_of(series)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         uvw, probability = path_vector(network, path), series.probability[path[0]]
         row: dict[str, Any] = {"line": number, "length": network.line_lengths[number]}
@@ -46,12 +47,19 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
             row[f"measured {label}"] = measured
             row[f"g·b {label}"] = round(uvw @ hkl, 3) + 0.0
         row |= {"burgers": frame.vector_label(uvw), "probability": float(probability.max())}
+        choice = Choice(choices[path[0]])
+        row["chosen_by"] = choice.name.lower() if row["burgers"] else ""
+        if choice != Choice.FIT:
+            row["probability"] = float(probability @ np.isclose(series.candidates, uvw).all(axis=1))
+        is_sure = row["burgers"] and choice == Choice.FIT
         row["candidates"] = (
-            "" if row["burgers"] else candidate_labels(series.candidates, probability, frame)
+            "" if is_sure else candidate_labels(series.candidates, probability, frame)
         )
         rows.append(row)
     by_scan = [*labels, *(f"{kind} {label}" for label in labels for kind in ("measured", "g·b"))]
     columns = ["line", "length", *by_scan, "burgers", "probability", "candidates"]
+    if choices.any():
+        columns.insert(-2, "chosen_by")
     table = pd.DataFrame(rows, columns=columns)
     add_label_column(table, network)
     return _with_units(table, network)
@@ -154,17 +162,14 @@ def open_places(network: DislocationNetwork) -> pd.DataFrame:
             "These lines were saved by version 0.4, which did not record where the network is "
             "open. Call reconstruct_series() again."
         )
-    inwards: dict[tuple, list[np.ndarray]] = defaultdict(list)
-    for line in network.split_by_line(np.arange(len(network.points))):
-        for path in (line, line[::-1]):
-            if series.is_open[path[-1]]:
-                inwards[tuple(network.points[path[-1]])].append(path)
+    assert network.burgers is not None
     rows, labels = [], labels_of(network)
-    for (*xy, z), paths in inwards.items():
-        lines = tuple(labels[network.line_index[path[0]]] for path in paths)
-        missing = np.sum([path_vector(network, path) for path in paths], axis=0)
-        x, y = network.view_geometry.upright(np.array(xy))
-        rows.append((x, y, z, lines, frame.vector_label(missing) or "?"))
+    for node in find_open_nodes(network):
+        position = network.view_geometry.upright(network.points[node.points[0]])
+        lines = tuple(labels[line] for line in network.line_index[node.points])
+        missing = 0.0 - node.excess(network.burgers)
+        label = frame.vector_label(missing) if missing.any() else ""
+        rows.append((*position, lines, label or "?"))
     return _with_units(pd.DataFrame(rows, columns=["x", "y", "z", "lines", "missing"]), network)
 
 

@@ -13,36 +13,38 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.light_field.by_hand.change import Change
 from hyperspy_stereo.light_field.by_hand.drawing import Trace, connection, continuation, drawn_trace
 from hyperspy_stereo.light_field.by_hand.junctions import DEPTH_WEIGHT, attached
+from hyperspy_stereo.light_field.by_hand.picking import (
+    RADIUS_PX,
+    SNAP_PX,
+    End,
+    clicked_end,
+    end_near,
+    is_in_node,
+    nothing_near,
+    passed_junction,
+    point_at,
+    point_of_other_line,
+    shared_points,
+)
 from hyperspy_stereo.light_field.linking import MEETING_PX, MIN_PIECE_POINTS
 from hyperspy_stereo.light_field.reconstruction import RIGHT_DEPTH
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, with_new_labels
+from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
-RADIUS_PX = 6.0  # from a line, within which a position means it
-SNAP_PX = 2.5  # from a line, within which an extension ends on it
 MIN_DRAWN_PX = 3.0
 # A dragged point takes its neighbours along: this far, or further if the line would get steeper.
 DRAG_RADIUS_PX, DRAG_SLOPE = 12.0, 0.7
 MIN_PROBABILITY = 0.5  # that there is a core, and that its depth is right: less warns
 MAX_JOINED_SLOPE = 3.0  # of the step between two ends, beyond their errors
 
-End = tuple[int, bool]  # the index of a line, and whether its last point is meant
-
 
 def traces_of(network: DislocationNetwork) -> list[Trace]:
     """Return the lines of a network as its scan has them."""
     per_point = network.view_geometry.upright(network.points), network.sigma, network.confidence
     return [Trace(*values) for values in zip(*map(network.split_by_line, per_point), strict=True)]
-
-
-def point_at(network: DislocationNetwork, position: np.ndarray) -> tuple[int, int]:
-    """Return the number of the line at a position (2,) or (3,), and that of its nearest point."""
-    points = network.view_geometry.upright(network.points)
-    if (point := _nearest(network, points, position, RADIUS_PX)) is None:
-        raise _nothing_near(network, "line", position)
-    return _in_its_line(network, point)
 
 
 def delete_line(network: DislocationNetwork, at: np.ndarray) -> Change:
@@ -52,9 +54,19 @@ def delete_line(network: DislocationNetwork, at: np.ndarray) -> Change:
 
 
 def cut_line(network: DislocationNetwork, at: np.ndarray) -> Change:
-    """Split a line, whose longer part keeps the number; or open a loop."""
+    """Split a line, whose longer part keeps the number; or open a loop.
+
+    Where another line ends on it, both parts stay in that junction.
+    """
+    traces = traces_of(network)
+    if (junction := passed_junction(network, at)) is not None:
+        number, point = junction
+        shorter, longer = sorted((traces[number][: point + 1], traces[number][point:]), key=len)
+        position = traces[number].points[point]
+        parts = {number: longer, network.n_lines: shorter}
+        return Change(parts, cut_at=position, attached_at=position)
     number, point = point_at(network, at)
-    trace = traces_of(network)[number]
+    trace = traces[number]
     before, after = trace[:point], trace[point + 1 :]
     if trace.is_loop:
         return Change({number: Trace.joined(after[:-1], before)}, cut_at=trace.points[point])
@@ -71,18 +83,32 @@ def join_lines(
 ) -> Change:
     """Join the ends at two positions; if only one has an end, put it on the line at the other."""
     traces = traces_of(network)
-    end = _end_near(network, traces, first)
-    if end is None:
-        end = _end_near(network, traces, second)
+    end = clicked_end(network, traces, first)
+    if end is None and (end := end_near(network, traces, second)) is not None:
         first, second = second, first
-    if end is None:
-        raise _nothing_near(network, "end of a line", second)
-    if (other_end := _end_near(network, traces, second, end)) is not None:
+    if (end := end or end_near(network, traces, first)) is None:
+        raise nothing_near(network, "end of a line", first)
+    if (other_end := clicked_end(network, traces, second, end)) is not None:
+        for free, (number, is_last) in ((end, other_end), (other_end, end)):
+            point = is_last * (len(traces[number]) - 1)
+            if is_in_node(network, (number, is_last)) and not is_in_node(network, free):
+                return _attach(network, cores, traces, free, (number, point))
         return _join_ends(network, cores, traces, [end, other_end])
-    host = _point_of_other_line(network, end[0], second, RADIUS_PX)
+    host = point_of_other_line(network, end[0], second, RADIUS_PX)
     if host is None:
-        raise _nothing_near(network, "other line", second)
+        raise nothing_near(network, "other line", second)
     return _attach(network, cores, traces, end, host)
+
+
+def _warn_of_other_vector(network: DislocationNetwork, ends: Sequence[End]) -> None:
+    """Warn if two lines that become one had different Burgers vectors."""
+    if network.burgers is None:
+        return
+    numbers, are_last = np.transpose(ends)
+    excess = (1 - 2 * are_last) @ network.burgers[np.searchsorted(network.line_index, numbers)]
+    if not np.allclose(np.nan_to_num(excess), 0):
+        label = labels_of(network)[numbers[1]]
+        _warn(network, numbers[0], f"Line {label}, which is joined to it, had another vector.")
 
 
 def _join_ends(
@@ -90,12 +116,17 @@ def _join_ends(
 ) -> Change:
     """Make one line of two, with the number and the sense of the longer."""
     (number, is_last), (other, other_is_last) = sorted(ends, key=lambda end: -len(traces[end[0]]))
+    _warn_of_other_vector(network, [(number, is_last), (other, other_is_last)])
     leading = traces[number] if is_last else traces[number][::-1]
     following = traces[other][::-1] if other_is_last else traces[other]
     if not _are_level(leading[-1:], following[:1]):
         distance = abs(leading.points[-1, 2] - following.points[0, 2])
         _warn(network, number, f"The two ends are {distance:.0f} {network.units} apart in depth.")
-    gap = connection(cores, leading, following, _other_points(traces, number, other))
+    gap_px = np.linalg.norm(leading.points[-1] - following.points[0]) / network.pixel_size
+    if gap_px < COINCIDENT_PX:
+        following, gap = following[1:], following[:0]
+    else:
+        gap = connection(cores, leading, following, _other_points(traces, number, other))
     joined = Trace.joined(leading, gap, following[:1] if other == number else following)
     traces_after = {other: None} | {number: joined if is_last else joined[::-1]}
     return Change(traces_after, joined_at=joined.points[len(leading) + len(gap) // 2])
@@ -125,12 +156,12 @@ def extend_line(
 ) -> Change:
     """Continue a line from an end to a position; onto another line there, if that has its depth."""
     traces = traces_of(network)
-    if (end := _end_near(network, traces, at)) is None:
-        raise _nothing_near(network, "end of a line", at)
+    if (end := end_near(network, traces, at)) is None:
+        raise nothing_near(network, "end of a line", at)
     number, is_last = end
     line = traces[number] if is_last else traces[number][::-1]
     tip = line.points[-1]
-    host = _point_of_other_line(network, number, to[:2], SNAP_PX, tip[2])
+    host = point_of_other_line(network, number, to[:2], SNAP_PX, tip[2])
     is_short = np.hypot(*(to[:2] - tip[:2])) < MIN_DRAWN_PX * network.view_geometry.scan_step
     if host is not None and is_short:
         return _attach(network, cores, traces, end, host)
@@ -162,15 +193,23 @@ def draw_line(
     return Change({network.n_lines: drawn})
 
 
-def dragged_depths(trace: Trace, point: int, depth: float, step: float) -> np.ndarray:
-    """Return the depths of a line after one of its points is moved to a `depth`."""
+def dragged_depths(
+    trace: Trace, point: int, depth: float, step: float, held: np.ndarray
+) -> np.ndarray:
+    """Return the depths of a line after one of its points is moved to a `depth`.
+
+    The `held` points stay in their junctions, unless the line is grabbed right there.
+    """
     along, move = arc_length(trace.points[:, :2]), depth - trace.points[point, 2]
     distance = np.abs(along - along[point])
     if trace.is_loop:
         distance = np.minimum(distance, along[-1] - distance)
         distance[-1] = distance[0]  # in spite of rounding
     radius = max(DRAG_RADIUS_PX * step, abs(move) / DRAG_SLOPE)
-    return trace.points[:, 2] + move * np.cos(np.pi / 2 * np.minimum(distance / radius, 1)) ** 2
+    fractions = distance / radius
+    for junction in held[held != point]:
+        fractions = np.maximum(fractions, (np.arange(len(trace)) - point) / (junction - point))
+    return trace.points[:, 2] + move * np.cos(np.pi / 2 * np.minimum(fractions, 1)) ** 2
 
 
 def drag_point(
@@ -181,68 +220,12 @@ def drag_point(
         raise ValueError("A point is dragged in depth: give x, y and z of where it shall be.")
     number, point = point_at(network, at)
     trace = traces_of(network)[number]
-    depths = dragged_depths(trace, point, to[2], network.view_geometry.scan_step)
+    held = shared_points(network, number)
+    depths = dragged_depths(trace, point, to[2], network.view_geometry.scan_step, held)
     # Where the volume disagrees with the new depth, sigma says so.
     points = np.column_stack([trace.points[:, :2], depths])
     sigma = np.where(np.isclose(depths, trace.points[:, 2]), trace.sigma, cores.sigma_along(points))
     return Change({number: replace(trace, points=points, sigma=sigma)})
-
-
-def _nearest(
-    network: DislocationNetwork, points: np.ndarray, position: np.ndarray, radius_px: float
-) -> int | None:
-    """Return which of some points (n, 3) a position means; those that are NaN it never does."""
-    offsets = (points[:, : len(position)] - position) * (1, 1, DEPTH_WEIGHT)[: len(position)]
-    distances = np.nan_to_num(np.linalg.norm(offsets, axis=1), nan=np.inf)
-    if distances.min(initial=np.inf) > radius_px * network.view_geometry.scan_step:
-        return None
-    return int(distances.argmin())
-
-
-def _nothing_near(network: DislocationNetwork, what: str, position: np.ndarray) -> ValueError:
-    radius = RADIUS_PX * network.view_geometry.scan_step
-    return ValueError(
-        f"No {what} lies within {radius:.3g} {network.units} of x = {position[0]:.4g}, "
-        f"y = {position[1]:.4g}."
-    )
-
-
-def _end_near(
-    network: DislocationNetwork,
-    traces: Sequence[Trace],
-    position: np.ndarray,
-    taken: End | None = None,
-) -> End | None:
-    """Return the end at a position, other than one that is `taken`."""
-    ends = np.reshape([trace.points[[0, -1]] for trace in traces], (-1, 2, 3))
-    ends[[trace.is_loop for trace in traces]] = np.nan
-    if taken is not None:  # after a cut, the other end lies right next to it
-        ends[taken[0], int(taken[1])] = np.nan
-    nearest = _nearest(network, ends.reshape(-1, 3), position, RADIUS_PX)
-    return None if nearest is None else (nearest // 2, bool(nearest % 2))
-
-
-def _point_of_other_line(
-    network: DislocationNetwork,
-    own: int,
-    position: np.ndarray,
-    radius_px: float,
-    depth: float | None = None,
-) -> tuple[int, int] | None:
-    """Return the line at a position but for one, and its point; a `depth` decides among several."""
-    points = network.view_geometry.upright(network.points)
-    points[network.line_index == own] = np.nan
-    point = _nearest(network, points, position, radius_px)
-    if point is not None and depth is not None:
-        distances = np.hypot(*(points[:, :2] - position).T) / network.view_geometry.scan_step
-        points[~(distances <= radius_px)] = np.nan
-        point = _nearest(network, points, np.append(position, depth), np.inf)
-    return None if point is None else _in_its_line(network, point)
-
-
-def _in_its_line(network: DislocationNetwork, point: int) -> tuple[int, int]:
-    number = int(network.line_index[point])
-    return number, point - int(np.searchsorted(network.line_index, number))
 
 
 def _are_level(first: Trace, second: Trace) -> bool:

@@ -20,6 +20,7 @@ from hyperspy_stereo.lines.record import encodings, point_values
 from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.point_values import PointChange
 from hyperspy_stereo.lines.record.source_images import SourceImages
+from hyperspy_stereo.lines.series.agreement import rescale_agreement
 from hyperspy_stereo.lines.series.record import Series
 
 if TYPE_CHECKING:
@@ -94,7 +95,12 @@ def _rescale_match(match: Match, change: Rescaling, network: DislocationNetwork)
 
 def _rescale_series(series: Series, change: Rescaling, network: DislocationNetwork) -> Series:
     matches = tuple(_rescale_match(match, change, network) for match in series.matches)
-    return replace(series, steps=series.steps * change.lateral_nm, matches=matches)
+    axial_nm = change.lateral_nm * change.axial / change.lateral
+    agreement = series.agreement and rescale_agreement(
+        series.agreement, change.lateral_nm, axial_nm
+    )
+    steps = series.steps * change.lateral_nm
+    return replace(series, steps=steps, matches=matches, agreement=agreement)
 
 
 def _rescale_fit(
@@ -138,7 +144,14 @@ def _complete_series(
     if not _have_same("Series.fingerprints", stored, present):
         return stored.series
     if stored.series is not None:
-        return replace(stored.series, images=series.images, matches=series.matches)
+        has_same_fit = _have_same("Series.explained", stored, present)
+        return replace(
+            stored.series,
+            images=series.images,
+            matches=series.matches if has_same_fit else stored.series.matches,
+            agreement=stored.series.agreement or series.agreement,
+            _fit_arrays=series._fit_arrays,
+        )
     if stored.match is not None:  # they were fitted to one of the scans since
         return None
     # Files of corrections before format 4 lack the series.

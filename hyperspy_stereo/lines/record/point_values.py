@@ -10,7 +10,7 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.lines.contrast_match import PER_POINT, Match
 from hyperspy_stereo.lines.series.poses import positions_in_scans
-from hyperspy_stereo.lines.series.record import Series
+from hyperspy_stereo.lines.series.record import Choice, Series
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -57,8 +57,10 @@ def take_series(series: Series, change: PointChange) -> Series:
     positions = _take_rows(series.positions, unmoved, np.nan)
     if (is_new := unmoved == UNKNOWN).any():
         positions[is_new] = positions_in_scans(change.before, change.after.points_in_scan[is_new])
+    chosen_by = series.chosen_by
     return replace(
         series,
+        chosen_by=None if chosen_by is None else _take_rows(chosen_by, change.sources, Choice.FIT),
         positions=positions,
         visibility=_take_rows(series.visibility, unmoved, np.nan),
         junctions=_take_rows(series.junctions, unmoved, 0.0),

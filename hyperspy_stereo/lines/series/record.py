@@ -2,20 +2,33 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
+from enum import IntEnum
 from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
+from hyperspy_stereo.lines.series.agreement import Agreement, arrays_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions", "is_open")
-LATER = ("images", "is_open", "matches")  # which files may lack
+PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions")
+LATER_PER_POINT = ("is_open", "chosen_by")
+LATER = (*LATER_PER_POINT, "images", "matches", "agreement", "_fit_arrays")  # which files may lack
 PREFIX = "series_"
+MIN_VISIBILITY = 0.35  # mean probability of a core along a line that a scan shows
+
+
+class Choice(IntEnum):
+    """What has given a line its vector; `CONSERVATION` follows from a choice by hand."""
+
+    FIT = 0
+    HAND = 1
+    CONSERVATION = 2
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -51,6 +64,11 @@ class Series:
     matches : tuple of Match
         For each scan, its measured images next to those of the whole network, without values for
         single points. Only ``.npz`` keeps the images, and results of version 0.4 have no matches.
+    agreement : Agreement or None
+        The check by tilting, which corrections do not change. Results of version 0.4 lack it.
+    chosen_by : (N,) int ndarray or None
+        1 where the vector was set by hand, 2 where it follows from that at a junction, and else 0.
+        None if no vector was set.
     """
 
     reflections: np.ndarray
@@ -67,6 +85,9 @@ class Series:
     images: tuple[np.ndarray, ...] = ()
     is_open: np.ndarray | None = None
     matches: tuple[Match, ...] = ()
+    agreement: Agreement | None = None
+    chosen_by: np.ndarray | None = None
+    _fit_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `series.result.StoredFit`
 
     @property
     def is_shared(self) -> np.ndarray:
@@ -75,20 +96,25 @@ class Series:
 
     def of_points(self, chosen: np.ndarray) -> Series:
         """Return the series for some of its points."""
-        known = [name for name in PER_POINT if getattr(self, name) is not None]
+        known = [name for name in PER_POINT + LATER_PER_POINT if getattr(self, name) is not None]
         return replace(self, **{name: getattr(self, name)[chosen] for name in known})
 
     def arrays(self, with_images: bool) -> dict[str, np.ndarray]:
-        """Return flat arrays for a file."""
+        """Return arrays for a file; they are flat but for those of the fit."""
         arrays = {name: value for name, value in vars(self).items() if name not in LATER}
-        if self.is_open is not None:
-            arrays["is_open"] = self.is_open.astype(np.uint8)
+        for name in LATER_PER_POINT:
+            if getattr(self, name) is not None:
+                arrays[name] = getattr(self, name).astype(np.uint8)
+        if self.agreement is not None:
+            arrays |= {f"check_{name}": each for name, each in arrays_of(self.agreement).items()}
         for number, match in enumerate(self.matches):
             of_match = match_arrays(match, with_images)
             arrays |= {f"scan{number}_{name}": values for name, values in of_match.items()}
+        arrays = {name: np.ravel(values) for name, values in arrays.items()}
         if with_images:
-            arrays |= {f"image{number}": image for number, image in enumerate(self.images)}
-        return {PREFIX + name: np.ravel(values) for name, values in arrays.items()}
+            arrays |= {f"image{number}": image.ravel() for number, image in enumerate(self.images)}
+            arrays |= {f"fit_{name}": values for name, values in self._fit_arrays.items()}
+        return {PREFIX + name: values for name, values in arrays.items()}
 
     @classmethod
     def of_arrays(cls, arrays: dict[str, np.ndarray]) -> Series:
@@ -103,6 +129,8 @@ class Series:
         stored = zip(names, shapes, strict=True) if names[0] in arrays else ()
         is_open = arrays.get(f"{PREFIX}is_open")
         by_scan = [_with_prefix(arrays, f"{PREFIX}scan{number}_") for number in range(n_scans)]
+        if check := _with_prefix(arrays, f"{PREFIX}check_"):
+            check["positions"] = check["positions"].reshape(-1, 2)
         return cls(
             reflections=flat["reflections"].reshape(-1, 3).astype(int),
             azimuths=flat["azimuths"],
@@ -118,6 +146,9 @@ class Series:
             images=tuple(arrays[name].reshape(shape) for name, shape in stored),
             is_open=None if is_open is None else is_open.astype(bool),
             matches=tuple(match_from_arrays(each) for each in by_scan if each),
+            agreement=Agreement(**check) if check else None,
+            chosen_by=arrays.get(f"{PREFIX}chosen_by"),
+            _fit_arrays=_with_prefix(arrays, f"{PREFIX}fit_"),
         )
 
     def __repr__(self) -> str:
@@ -136,6 +167,29 @@ def series_of(network: DislocationNetwork, method: str) -> Series:
             "crystal) returns them. For other lines, call line_table() and plot_overlay()."
         )
     return network.series
+
+
+def choices_of(series: Series) -> np.ndarray:
+    """Return the `Choice` (N,) at each point."""
+    if series.chosen_by is None:
+        return np.full(len(series.junctions), Choice.FIT, np.uint8)
+    return series.chosen_by
+
+
+def scan_names(network: DislocationNetwork) -> list[str]:
+    """Return the reflection of each scan, with the number of the scan if another has it too."""
+    assert network.series is not None and network.crystal_frame is not None
+    hexagonal = network.crystal_frame.hexagonal
+    labels = [plane_label(hkl, hexagonal) for hkl in network.series.reflections.tolist()]
+    return [g if labels.count(g) == 1 else f"{g} scan {n}" for n, g in enumerate(labels, 1)]
+
+
+def find_unseen_lines(network: DislocationNetwork, scan: int) -> np.ndarray:
+    """Return which lines a scan of their series contains but does not show; of other lines none."""
+    if network.series is None:
+        return np.zeros(network.n_lines, bool)
+    excess = np.nan_to_num(network.series.visibility[:, scan] - MIN_VISIBILITY)
+    return np.bincount(network.line_index, excess, network.n_lines) < 0
 
 
 def find_scan(network: DislocationNetwork, fingerprint: str) -> int | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -21,6 +21,8 @@ PADDING_PT = 2.0  # around a text
 COVERED_LINE_COST, COVERED_LABEL_COST = 30.0, 1e4
 CROWDED_COST, CROWDED_RADIUS_PT = 14.0, 9.0  # of pointing at a spot that another line passes
 OFF_CENTRE_COST = 6.0  # of the end of a line against its middle
+# In 3D, relative to the distance of a number from its line: more room than this gains nothing.
+NUMBER_CLEARANCE, LINE_CLEARANCE = 3.0, 0.9
 
 
 class LineLabels(Artist):
@@ -119,6 +121,30 @@ def place_labels(
             centres[number], anchors[number] = candidates[best], spots[best]
             boxes = np.concatenate([boxes, [[low[best], high[best]]]])
     return centres, anchors
+
+
+def place_numbers(
+    paths: Sequence[np.ndarray], distance: float, project: Callable[[np.ndarray], np.ndarray]
+) -> np.ndarray:
+    """Return a position (L, 3) at a `distance` from each of some paths in space.
+
+    In the view to which they are projected, the positions keep clear of lines and of each other.
+    """
+    dense = [evenly(path, distance / 2) if np.ptp(path, axis=0).any() else path for path in paths]
+    lines = cKDTree(project(np.vstack(dense)))
+    offsets = distance * np.array([(0, 0, -1), (1.3, 0, 0), (-1.3, 0, 0), (0, 0, 1)])
+    positions, taken = np.zeros((len(paths), 3)), np.full((len(paths), 2), np.inf)
+    for number in np.argsort([len(path) for path in dense], kind="stable"):
+        anchors = dense[number][np.rint(ANCHOR_FRACTIONS * (len(dense[number]) - 1)).astype(int)]
+        candidates = (anchors[:, None] + offsets).reshape(-1, 3)
+        on_screen = project(candidates)
+        room = np.linalg.norm(on_screen[0] - project(anchors[0])) + 1e-12
+        to_numbers = np.linalg.norm(on_screen[:, None] - taken, axis=2).min(axis=1) / room
+        to_lines = lines.query(on_screen)[0] / room
+        merits = to_numbers.clip(max=NUMBER_CLEARANCE) + to_lines.clip(max=LINE_CLEARANCE)
+        best = np.argmax(merits - np.abs(ANCHOR_FRACTIONS - 0.5).repeat(len(offsets)) / 2)
+        positions[number], taken[number] = candidates[best], on_screen[best]
+    return positions
 
 
 def _visible_points(path: np.ndarray, frame: np.ndarray) -> np.ndarray:

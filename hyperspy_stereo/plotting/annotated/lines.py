@@ -124,7 +124,7 @@ def g_arrow(ax: Axes, network: DislocationNetwork, size: float) -> list[Artist]:
     return [draw_g(ax, known["g"], known["azimuth"], size)]
 
 
-def draw_g(ax: Axes, indices: str, azimuth: float, size: float) -> Artist:
+def draw_g(ax: Axes, indices: str, azimuth: float, size: float) -> AnchoredOffsetbox:
     """Draw an arrow at `azimuth` degrees into a corner, with `indices` such as (1-11)."""
     x, y = G_ARROW_PT * np.cos(np.radians(azimuth)), -G_ARROW_PT * np.sin(np.radians(azimuth))
     shape: dict[str, Any] = {"width": 1.2, "head_width": 5.5, "length_includes_head": True}
@@ -137,7 +137,8 @@ def draw_g(ax: Axes, indices: str, azimuth: float, size: float) -> Artist:
     box = AnchoredOffsetbox("upper left", child=both, pad=0.3, borderpad=0.5)
     box.patch.set(alpha=0.75, linewidth=0, facecolor="white")
     box.set_zorder(6)
-    return ax.add_artist(box)
+    ax.add_artist(box)
+    return box
 
 
 def _arrow_point(path: np.ndarray) -> int:

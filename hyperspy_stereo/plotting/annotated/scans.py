@@ -10,10 +10,11 @@ from matplotlib import rcParams
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
+from matplotlib.transforms import Bbox
 
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.record import series_of
+from hyperspy_stereo.lines.series.record import find_unseen_lines, series_of
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_rimmed_lines,
@@ -23,12 +24,13 @@ from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, MANY_LINES, draw_g, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, scale_bar, show_grey, stretch
 from hyperspy_stereo.plotting.scene import UNNAMED
+from hyperspy_stereo.plotting.style import CellFigure
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-PANEL_INCH, LEGEND_INCH, MAX_COLUMNS = 3.7, 0.55, 3
-MIN_VISIBILITY = 0.35  # mean probability of a core, below which a line is dotted
+PANEL_INCH, HEADER_INCH, LEGEND_INCH = 3.7, 0.4, 0.55
+MAX_COLUMNS = 3
 LINE_PT = 1.2
 
 
@@ -50,8 +52,9 @@ def plot_scans(
     n_columns = 2 if n_scans == 4 else min(n_scans, MAX_COLUMNS)
     n_rows, aspect = -(-n_scans // n_columns), np.max(np.divide(*series.shapes.T))
     width = n_columns * PANEL_INCH if figure is None else figure.get_figwidth()
-    size = figsize or (width, n_rows * min(aspect, 2) * width / n_columns + LEGEND_INCH * lines)
-    figure = figure or plt.figure(layout="constrained")
+    row_height = min(aspect, 2) * width / n_columns + HEADER_INCH
+    size = figsize or (width, n_rows * row_height + LEGEND_INCH * lines)
+    figure = figure or plt.figure(FigureClass=CellFigure, layout="constrained")
     figure.set_size_inches(size)
 
     colouring = colouring_of(network, "burgers")
@@ -86,19 +89,22 @@ def _draw_scan(
     ax.set_autoscale_on(False)
     size = rcParams["font.size"]
     label = plane_label(series.reflections[number].tolist(), network.crystal_frame.hexagonal)
-    corners = [
-        scale_bar(ax, image.shape, series.steps[number], "nm"),
-        draw_g(ax, label, series.azimuths[number], size),
-    ]
+    # Above the image, where they cover no line.
+    for box, x, corner in (
+        (draw_g(ax, label, series.azimuths[number], size), 0, "lower left"),
+        (scale_bar(ax, image.shape, series.steps[number], "nm"), 1, "lower right"),
+    ):
+        box.set_bbox_to_anchor(Bbox.from_bounds(x, 1, 0, 0), ax.transAxes)
+        box.loc, box.borderpad = box.codes[corner], 0.1
+        box.set_clip_on(False)
     paths = network.split_by_line(series.positions[:, number].astype(float))
     if lines:
-        visibilities = network.split_by_line(series.visibility[:, number])
-        for path, visibility, colour in zip(paths, visibilities, colours, strict=True):
-            judged = visibility[np.isfinite(visibility)]
-            if len(judged) and judged.mean() < MIN_VISIBILITY:
-                ax.plot(*path.T, ":", color=colour[0], lw=LINE_PT)
+        unseen = find_unseen_lines(network, number)
+        for path, is_unseen, colour in zip(paths, unseen, colours, strict=True):
+            if is_unseen:
+                ax.plot(*path.T, ":", color=colour[0], lw=1.6 * LINE_PT)
             else:
                 draw_rimmed_lines(ax, [path], [colour], LINE_PT)
         sense_arrows(ax, paths, 0.7 * size).set_facecolor([colour[0] for colour in colours])
     texts = [str(label) for label in labels_of(network)]
-    LineLabels(ax, paths, texts, size * (0.65 if network.n_lines > MANY_LINES else 0.8), corners)
+    LineLabels(ax, paths, texts, size * (0.65 if network.n_lines > MANY_LINES else 0.8))

@@ -26,7 +26,9 @@ GAMMA = 0.5  # of the probabilities, so that a faint rival depth is visible
 FACE_MARGIN = 0.15  # of the thickness, shown above and below the foil
 
 
-def draw_section(ax: Axes, cores: ScanCores, lines: DislocationNetwork, number: int) -> Line2D:
+def draw_section(
+    ax: Axes, cores: ScanCores, lines: DislocationNetwork, number: int, marks_jumps: bool = True
+) -> Line2D:
     """Draw the section along the line of an index; return the curve of its depths."""
     traces, labels, units = traces_of(lines), labels_of(lines), lines.units
     trace, step = traces[number], cores.voxel_size
@@ -50,7 +52,7 @@ def draw_section(ax: Axes, cores: ScanCores, lines: DislocationNetwork, number: 
     ax.fill_between(along, *band, color=SELECTED, alpha=0.15, lw=0)
     (curve,) = ax.plot(along, depths, color=SELECTED, lw=1.4)
     _mark_crossings(ax, traces, labels, number, along, CROSSING_PX * step)
-    for length in depth_jumps(cores, trace):
+    for length in depth_jumps(cores, trace) if marks_jumps else ():
         ax.axvline(length, color=OKABE_ITO["vermilion"], lw=1.2, ls=":")
         ax.text(length, 0.98, " jump", transform=ax.get_xaxis_transform(), size=8, va="top")
 

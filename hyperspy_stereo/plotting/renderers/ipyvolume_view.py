@@ -248,14 +248,14 @@ class IpyvolumeFigure:
 
     def _show_numbers(self) -> None:
         """Show the numbers that the lines of the scene have now."""
-        labels = self.scene.numbers
+        labels = [label for label in self.scene.numbers if int(label.text) < MAX_NUMBERS]
         if self._numbers is not None:
             self._numbers.visible = bool(labels)
         if not labels:
             return
         vertices = np.repeat([label.position for label in labels], 4, axis=0)
         triangles = halves(np.arange(len(vertices)).reshape(-1, 4))
-        rows, columns = np.divmod(np.arange(len(labels)), ATLAS_CELLS)
+        rows, columns = np.divmod([int(label.text) for label in labels], ATLAS_CELLS)
         cells = np.column_stack([columns, ATLAS_CELLS - 1 - rows])  # textures start at the bottom
         corners = (cells[:, None] + rectangle(0.01, 0.01, 0.99, 0.99)) / ATLAS_CELLS
         mesh = self._numbers or _mesh(vertices, triangles, labels[0].colour, 0.3)
@@ -403,7 +403,7 @@ def _shadows(scene: Scene) -> tuple[np.ndarray, np.ndarray]:
     is_end = np.diff(index, prepend=-1) + np.diff(index, append=-1) != 0
     kept = np.flatnonzero(is_end | (np.arange(len(index)) % (len(index) // 4000 + 1) == 0))
     pairs = np.column_stack([kept[:-1], kept[1:]])[np.diff(index[kept]) == 0]
-    start, end = np.swapaxes(scene.lines.points[pairs] * (1, 1, 0) + (0, 0, scene.foil.high), 0, 1)
+    start, end = np.swapaxes(scene.foil.shadows_of(scene.lines.points[pairs]), 0, 1)
     side = np.cross(end - start, (0, 0, 1))
     side *= scene.lines.radius / np.maximum(np.linalg.norm(side, axis=1, keepdims=True), 1e-300)
     corners = np.stack([start - side, start + side, end + side, end - side], axis=1).reshape(-1, 3)

@@ -143,7 +143,7 @@ def draw_scene(scene: Scene, ax: Axes, shape: tuple[int, int]) -> None:
         if not shown:
             # The shadow on the lower surface shows where a line lies above it. Three widths on
             # top of each other make a soft edge.
-            floor = project(lines.points * (1, 1, 0) + (0, 0, foil.high))
+            floor = project(foil.shadows_of(lines.points))
             flat = np.split(floor[:, :2], np.flatnonzero(np.diff(lines.line_index)) + 1)
             width = 2 * lines.radius * float(floor[:, 3].mean()) * 72 / ax.figure.dpi
             for factor in (1.0, 2.0, 3.2):

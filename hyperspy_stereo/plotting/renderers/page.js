@@ -83,7 +83,7 @@ function lines(cam, paper) {
   const u = solid.u, none = [0, 0, 0, 0];
   gl.uniform1f(u.thick, state.thick); gl.uniform1f(u.grow, 0);
   gl.uniform2f(u.clip, state.low, state.high);
-  gl.uniform1f(u.grey, state.stereo ? 1 : 0); gl.uniform1f(u.floorY, -data.foil.high);
+  gl.uniform1f(u.grey, state.stereo ? 1 : 0); gl.uniform3fv(u.floorPlane, data.foil.floor);
   // A shadow on the lower surface, each pixel once; none on an image.
   const shadow = !pictures.some(isShown);
   gl.enable(gl.BLEND); gl.enable(gl.STENCIL_TEST); gl.depthMask(false);

@@ -86,8 +86,9 @@ def scene_data(scene: Scene) -> dict[str, Any]:
         "extent": listed(scene.extent),
         "foil": {
             "vertices": listed(foil.vertices),
-            "low": foil.low,
-            "high": foil.high,
+            "low": scene.depth_range[0],
+            "high": scene.depth_range[1],
+            "floor": foil.floor.tolist(),
             "faces": foil.faces.tolist(),
             "edges": foil.edges.tolist(),
         },

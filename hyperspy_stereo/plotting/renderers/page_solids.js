@@ -26,11 +26,11 @@ const ints = (text) => new Uint32Array(bytes(text).buffer);
 // Programs ----------------------------------------------------------------------------------
 const SOLID_VS = `#version 300 es
   in vec3 centre; in vec3 dir; in float radius; in vec3 colour;
-  uniform mat4 view, proj; uniform float thick, grow, floorY, flatten;
+  uniform mat4 view, proj; uniform float thick, grow, flatten; uniform vec3 floorPlane;
   out vec3 n, c, v; out float depth;
   void main() {
     vec3 p = centre + dir * (radius * thick + grow);
-    if (flatten > 0.5) p.y = floorY;
+    if (flatten > 0.5) p.y = -dot(floorPlane, vec3(p.xz, 1.0));
     vec4 q = view * vec4(p, 1.0);
     n = mat3(view) * dir; v = -q.xyz; c = colour; depth = -centre.y;
     gl_Position = proj * q;

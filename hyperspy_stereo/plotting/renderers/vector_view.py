@@ -98,7 +98,7 @@ def _draw_lines(scene: Scene, ax: Axes, project: Projection, width: float) -> No
     kept = np.flatnonzero(is_new_step | is_end)
     width *= min(1.0, (40 / (lines.line_index[-1] + 1)) ** 0.3)
     if not scene.pictures:
-        floor = project(lines.points[kept] * (1, 1, 0) + (0, 0, scene.foil.high))[:, :2]
+        floor = project(scene.foil.shadows_of(lines.points[kept]))[:, :2]
         shadows = np.split(floor, np.flatnonzero(np.diff(lines.line_index[kept])) + 1)
         ax.add_collection(LineCollection(shadows, color="0.5", alpha=0.22, lw=width, zorder=2.2))
     pairs = np.column_stack([kept[:-1], kept[1:]])[np.diff(lines.line_index[kept]) == 0]

@@ -50,7 +50,7 @@ def calibration_rows(calibration: dict[str, Any], units: str) -> list[tuple[str,
             rotation += " (flip assumed)"
     rows = [("disc", disc), ("Kikuchi line", band), ("scan rotation", rotation)]
     if (defocus := calibration["defocus"]) is not None:
-        rows.append(("defocus", f"{defocus:.0f} {units}"))
+        rows.append(("defocus", f"{defocus:.0f} {units}, at the depth of the strongest contrast"))
     if (crystal := calibration["crystal"]) is not None:
         orientation = f"{crystal['name']}, beam from {crystal['zone_axis']}, g = {crystal['g']}"
         orientation += f" at {crystal['azimuth']:.0f}°" + (

@@ -13,6 +13,7 @@ from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 from matplotlib.ticker import MaxNLocator
 
+from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.plotting.annotated.scans import plot_scans
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
@@ -20,8 +21,9 @@ from hyperspy_stereo.plotting.overlay import (
     show_image,
     show_refocused,
 )
+from hyperspy_stereo.plotting.report.agreement import plot_agreement
 from hyperspy_stereo.plotting.report.calibration_chart import draw_indexed_pattern, draw_overview
-from hyperspy_stereo.plotting.report.match import plot_match
+from hyperspy_stereo.plotting.report.match import draw_series_matches, plot_match
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
 from hyperspy_stereo.summaries import describe_explained
 
@@ -94,6 +96,37 @@ def match_html(match: Match | None) -> str:
         return f"<p>{escape(caption)}</p>"
     caption += " Each column is one incidence across the Kikuchi band."
     figure = plot_match(match, N_MATCH_ROWS, new_figure(WIDTH_INCH, 5, layout="constrained"))
+    return _captioned(figure, caption)
+
+
+@plain_style
+def agreement_html(network: Any) -> str:
+    """Return the figure of the check by tilting, as HTML that contains it."""
+    if network.series.agreement is None:
+        return ""
+    caption = (
+        f"Check by tilting, {describe_agreement(network.series.agreement)}. Each point is a depth "
+        "that one scan gives by itself, against the depth from the position of the same line in "
+        "the other scans. Both count from the middle of the compared lines."
+    )
+    figure = new_figure(WIDTH_INCH, 3.8, layout="constrained")
+    plot_agreement(network, figure.add_subplot())
+    return _captioned(figure, caption)
+
+
+@plain_style
+def series_matches_html(network: Any) -> str:
+    """Return the figure of a network's match with each of its scans, as HTML that contains it."""
+    matches = network.series.matches
+    if not matches or len(matches[0].angles) == 0:
+        return ""
+    caption = (
+        "Each scan at the incidence with the strongest contrast, and what the one fitted network "
+        "gives for it. The percentage is the contrast above the noise that is explained at all "
+        "incidences."
+    )
+    figure = new_figure(WIDTH_INCH, 5, layout="constrained")
+    draw_series_matches(figure, matches, network.metadata.Stereo.Series.g)
     return _captioned(figure, caption)
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy.ndimage import gaussian_filter
 
 from hyperspy_stereo.plotting.overlay import scale_bar
+from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import CellFigure, plain_style
 
 if TYPE_CHECKING:
@@ -15,6 +17,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.lines.contrast_match import Match
 
+STACKS = ("measured", "simulated", "difference")
 PANEL_INCH = 2.1
 SMOOTHING_PX = 0.6  # of all three alike, so that the eye sees past the noise
 GREY_RANGE = 3.5  # standard deviations of a measured image
@@ -34,30 +37,44 @@ def plot_match(match: Match, n_rows: int, figure: Figure | None = None) -> Figur
     margin = int(len(match.angles) >= n_rows + 2)
     rows = np.linspace(margin, len(match.angles) - 1 - margin, n_rows)
     rows = np.unique(np.rint(rows).astype(int))
-    height, width = match.measured.shape[1:]
     if figure is None:
         import matplotlib.pyplot as plt
 
         figure = plt.figure(FigureClass=CellFigure, layout="constrained")
-    panel_height = PANEL_INCH * np.clip(height / width, 0.4, 2.0)
-    figure.set_size_inches(PANEL_INCH * len(rows) + 0.3, 3 * panel_height + 0.7)
-    axes = figure.subplots(3, len(rows), squeeze=False)
-    stacks = {"measured": match.measured, "simulated": match.simulated}
-    stacks["difference"] = match.difference
-
-    for column, row in zip(axes.T, rows, strict=True):
-        images = [gaussian_filter(stack[row], SMOOTHING_PX) for stack in stacks.values()]
-        limit = GREY_RANGE * images[0].std()
-        for ax, image in zip(column, images, strict=True):
-            ax.imshow(image, cmap="gray", vmin=-limit, vmax=limit, interpolation="bilinear")
-            ax.set(xticks=[], yticks=[])
-            ax.spines[:].set_visible(False)
-        column[0].set_title(f"{round(match.angles[row])} mrad".replace("-", "−"), fontsize=10)
-    for ax, name in zip(axes[:, 0], stacks, strict=True):
-        ax.set_ylabel(name, fontsize=12)
-    scale_bar(axes[-1, -1], (height, width), match.step, "nm")
+    axes = _draw_columns(figure, [(match, row) for row in rows])
+    for ax, row in zip(axes[0], rows, strict=True):
+        ax.set_title(f"{round(match.angles[row])} mrad".replace("-", "−"), fontsize=10)
+    scale_bar(axes[-1, -1], match.measured.shape[1:], match.step, "nm")
     title = f"The lines explain {match.explained:.0%} of the contrast above the noise"
     figure.suptitle(
         "Too little contrast to judge the lines" if np.isnan(match.explained) else title
     )
     return figure
+
+
+def draw_series_matches(figure: Figure, matches: Sequence[Match], g: Sequence[str]) -> None:
+    """Draw a column for each scan of a series, at the incidence with the strongest contrast."""
+    rows = [int(match.simulated.var(axis=(1, 2)).argmax()) for match in matches]
+    axes = _draw_columns(figure, list(zip(matches, rows, strict=True)))
+    for column, match, label in zip(axes.T, matches, g, strict=True):
+        explained = "" if np.isnan(match.explained) else f": {match.explained:.0%}"
+        column[0].set_title(f"$\\mathbf{{g}}$ = {plane_text(label)}{explained}", fontsize=11)
+        scale_bar(column[-1], match.measured.shape[1:], match.step, "nm")
+
+
+def _draw_columns(figure: Figure, columns: Sequence[tuple[Match, int]]) -> np.ndarray:
+    """Draw the three `STACKS` of some matches at one incidence each; return the axes."""
+    height, width = columns[0][0].measured.shape[1:]
+    panel_height = PANEL_INCH * np.clip(height / width, 0.4, 2.0)
+    figure.set_size_inches(PANEL_INCH * len(columns) + 0.3, 3 * panel_height + 0.7)
+    axes = figure.subplots(len(STACKS), len(columns), squeeze=False)
+    for column, (match, row) in zip(axes.T, columns, strict=True):
+        images = [gaussian_filter(getattr(match, name)[row], SMOOTHING_PX) for name in STACKS]
+        limit = GREY_RANGE * images[0].std()
+        for ax, image in zip(column, images, strict=True):
+            ax.imshow(image, cmap="gray", vmin=-limit, vmax=limit, interpolation="bilinear")
+            ax.set(xticks=[], yticks=[])
+            ax.spines[:].set_visible(False)
+    for ax, name in zip(axes[:, 0], STACKS, strict=True):
+        ax.set_ylabel(name, fontsize=12)
+    return axes

@@ -1,4 +1,4 @@
-"""The methods paragraph of a result, and the works that it cites.
+"""The methods of a result, and the works that they cite.
 
 It only words what the steps have recorded. No number comes from a default of this version: the
 result may have been made with other settings, or by another version.
@@ -11,8 +11,13 @@ from typing import Any
 
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
+from hyperspy_stereo.plotting.report.series_methods import (
+    describe_check,
+    describe_decisions,
+    describe_series,
+)
 from hyperspy_stereo.provenance import is_from_light_field
-from hyperspy_stereo.summaries import describe_explained, format_explained
+from hyperspy_stereo.summaries import describe_explained
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
@@ -42,31 +47,36 @@ CITATION = re.compile(rf"\[({'|'.join(WORKS)})\]")  # in a sentence, such as [un
 
 
 def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
-    """Return the paragraph and its references; `things` are "Dislocations" or "Particles"."""
+    """Return the paragraphs and their references; `things` are "Dislocations" or "Particles"."""
     stereo = result.provenance.get("Stereo", {})
     version, edits = stereo.get("version"), stereo.get("edits", [])
     n_before_fit = stereo.get("Refinement", {}).get("edits_before", 0)
-    sentences = [
+    of_data = [
         f"The data were analysed with hyperspy_stereo {version} [1], an extension of HyperSpy "
         "[hyperspy].",
         *([DEVELOPMENT] if ".dev" in str(version) else []),
         *_scan(stereo),
+    ]
+    of_lines = [
         *_views(result, stereo),
         *_detection(stereo, things),
         *_depths(result, stereo),
         *_selection(stereo, result.units),
-        *_before_last_fit(stereo, edits[:n_before_fit]),
-        *_refinement(stereo),
-        *_burgers_vectors(stereo),
-        *_series(stereo),
-        *_edits(edits[n_before_fit:]),
-        *(_density(result) if things == "Dislocations" else []),
     ]
-    paragraph = " ".join(sentences)
-    cited = list(dict.fromkeys(CITATION.findall(paragraph)))
-    paragraph = CITATION.sub(lambda key: f"[{cited.index(key[1]) + 2}]", paragraph)
+    paragraphs = [
+        of_data,
+        of_lines,
+        [*_before_last_fit(stereo, edits[:n_before_fit]), *_refinement(stereo)],
+        [*_burgers_vectors(stereo), *describe_series(stereo)],
+        describe_check(result),
+        [*_edits(edits[n_before_fit:]), *describe_decisions(result, stereo)],
+        _density(result) if things == "Dislocations" else [],
+    ]
+    text = "\n\n".join(" ".join(sentences) for sentences in paragraphs if sentences)
+    cited = list(dict.fromkeys(CITATION.findall(text)))
+    text = CITATION.sub(lambda key: f"[{cited.index(key[1]) + 2}]", text)
     package = f"The hyperspy_stereo developers, hyperspy_stereo, version {version}."
-    return paragraph, [package, *(WORKS[key] for key in cited)]
+    return text, [package, *(WORKS[key] for key in cited)]
 
 
 def _scan(stereo: dict[str, Any]) -> list[str]:
@@ -86,7 +96,7 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
         f"{used} (convergence semi-angle "
         f"{disc['radius'] * disc['mrad_per_px']:.3g} mrad). Its bright-field disc was fitted to "
         f"{fitted_to}.",
-        *(stereo.get("Cleaning", {}).get("notes") or []),
+        *_cleaning(stereo),
     ]
     if "gain" in stereo.get("Denoising", {}):
         sentences.append("Its patterns were denoised by averaging neighbouring and similar ones.")
@@ -106,6 +116,14 @@ def _scan(stereo: dict[str, Any]) -> list[str]:
             f"pattern, and explained {crystal['explained']:.0%} of their contrast."
         )
     return sentences
+
+
+def _cleaning(stereo: dict[str, Any]) -> list[str]:
+    """Return the notes of the cleaning, but for its rough figure of a vacuum that the U-Net saw."""
+    notes = stereo.get("Cleaning", {}).get("notes") or []
+    if "vacuum" in stereo.get("Reconstruction", {}).get("findings", {}):
+        return [note for note in notes if "of the scan is vacuum" not in note]
+    return notes
 
 
 def _assumptions(stereo: dict[str, Any]) -> list[str]:
@@ -174,6 +192,8 @@ def _detection(stereo: dict[str, Any], things: str) -> list[str]:
             details.append(f"threshold {detection['threshold']:.2g}")
         how = how.replace("U-Net", "U-Net [unet]")
         sentences.append(f"{things} were {how}" + (f" ({', '.join(details)})." if details else "."))
+        if detection["method"] == "light field":
+            sentences.append("The U-Net had been trained on simulated scans.")
     if "spherical_aberration" in detection:
         sentences.append("The spherical aberration was measured from the parallax, and corrected.")
     if (bending := stereo.get("Detector", {}).get("bending")) is not None:
@@ -275,7 +295,9 @@ def edits_and_fits(stereo: dict[str, Any]) -> list[str]:
     steps = list(stereo.get("edits", []))
     if steps and (last := stereo.get("Refinement")) is not None:
         fits = [*last.get("earlier_fits", []), (last.get("edits_before", 0), last["explained"])]
-        for n_edits, explained in reversed(fits):
+        for n_edits in reversed(stereo.get("Series", {}).get("refits", [])):
+            steps.insert(int(n_edits), "refine: fitted to all scans")
+        for n_edits, explained in reversed([] if "Series" in stereo else fits):
             steps.insert(int(n_edits), f"refine: {describe_explained(explained)}")
     return steps
 
@@ -307,48 +329,6 @@ def _refinement(stereo: dict[str, Any]) -> list[str]:
         f"face of the foil{slab}.",
         *([f"Lines were cut where their depth or g·b jumps: {n_cuts} times."] if n_cuts else []),
         *([] if "Series" in stereo else [assigned]),
-    ]
-
-
-def _series(stereo: dict[str, Any]) -> list[str]:
-    """Return sentences on how the lines of several scans became one network."""
-    if (series := stereo.get("Series")) is None:
-        return []
-    tilts = " and ".join(f"{tilt:.0f}°" for tilt in series["tilt"][1:])
-    explained = ", ".join(map(format_explained, series["explained"]))
-    return [
-        f"The reflections were g = {', '.join(series['g'])}, with tilts of {tilts} from the first "
-        f"scan; of their contrast, the fits explained: {explained}.",
-        "Scan rotation and flip were fitted to all scans together, and their orientations were "
-        "given one indexing.",
-        *(_joint_fit(series) if "split_width_nm" in series else _merged_scans(series)),
-    ]
-
-
-def _joint_fit(series: dict[str, Any]) -> list[str]:
-    width = series["split_width_nm"]
-    cores = f"partials {width:g} nm apart" if width else "undissociated cores"
-    faces = "with" if series["relaxed_faces"] else "without"
-    return [
-        "The lines of the scans were registered, triangulated and merged. One network, one foil "
-        "and the pose of each scan were then fitted to the contrast of all scans, including those "
-        f"with g·b = 0, with {cores} and {faces} image dislocations at the faces; missing lines "
-        "were sought in the residual.",
-        "Signed Burgers vectors (FS/RH) and junctions were chosen together by integer programming, "
-        "under conservation of b. A vector is given if its probability, calibrated on simulated "
-        f"series, is {series['min_probability']:.0%} or more.",
-    ]
-
-
-def _merged_scans(series: dict[str, Any]) -> list[str]:
-    """Return the method of results that version 0.4 has saved."""
-    return [
-        "The lines of the scans were registered, triangulated where several showed them, merged, "
-        "and cut at junctions; stretches that the U-Net hardly saw in any scan were discarded.",
-        "Signed Burgers vectors (FS/RH) were assigned from the fitted contrast, from where the "
-        "U-Net did and did not see a line, from glide planes and from their conservation at "
-        "junctions, where one had a probability, calibrated on simulated series, of "
-        f"{series['min_probability']:.0%} or more.",
     ]
 
 

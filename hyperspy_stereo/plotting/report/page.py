@@ -14,10 +14,12 @@ from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
 from hyperspy_stereo.plotting.report.figures import (
+    agreement_html,
     figures_html,
     indexed_pattern_html,
     match_html,
     overview_html,
+    series_matches_html,
 )
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.summaries import html_table
@@ -58,19 +60,22 @@ def write_report(result: Any, path: str | Path) -> Path:
     stereo = record.get("Stereo", {})
     is_network = hasattr(result, "line_index")
     things = "Dislocations" if is_network else "Particles"
-    paragraph, references = methods_of(result, things)
+    methods, references = methods_of(result, things)
     warnings = [f'<p class="warning">{escape(text)}</p>' for text in stereo.get("warnings", [])]
+    is_series = getattr(result, "series", None) is not None
     sections = {
+        "Check by tilting": agreement_html(result) if is_series else "",
+        "Match with each scan": series_matches_html(result) if is_series else "",
         "Match with the scan": match_html(result.match) if is_network else "",
         "Summary": html_table("", (summary_figures if is_network else cloud_figures)(result)),
         "Warnings": "".join(warnings) or "<p>None were recorded.</p>",
         "Calibration and cleaning of the scan": _scan_section(result, record),
         "Figures": figures_html(result),
-        "Methods": f"<p>{escape(paragraph)}</p>",
+        "Methods": "".join(f"<p>{escape(text)}</p>" for text in methods.split("\n\n")),
         "What to cite": _numbered(references),
         "Edits": _numbered(edits_and_fits(stereo)),
         things: _line_tables(result) if is_network else _table(result.to_dataframe(), result.units),
-        **(_series_tables(result) if getattr(result, "series", None) else {}),
+        **(_series_tables(result) if is_series else {}),
         "Detected length that was kept or left out": _rejected(result) if is_network else "",
         "All settings": f'<div class="wide">{html_table("", list(_flattened(record)))}</div>',
     }

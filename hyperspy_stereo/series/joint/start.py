@@ -30,12 +30,16 @@ def start_state(
         lines = [merged.points[line] for line in merged.indices]
         arms = [Arm(resample(points), 0) for points in lines if np.ptp(points, axis=0).any()]
     faces = _enclose(Faces.through(np.hstack([_own_faces(scan) for scan in scans])), arms)
-    energies = np.square(vectors.vectors).sum(axis=1)
-    for number, arm in enumerate(arms):
-        log_odds = np.sum([traced_log_odds(scan, arm) for scan in scans], axis=(0, 2))
-        best = np.argmax((log_odds - energies / energies.min())[vectors.gliding])
-        arms[number] = replace(arm, vector=int(vectors.gliding[best]))
-    return JointState(scans, faces, vectors, arms).with_faces(faces)
+    state = JointState(scans, faces, vectors, []).with_faces(faces)
+    return state.with_arms([replace(arm, vector=suggest_vector(state, arm)) for arm in arms])
+
+
+def suggest_vector(state: JointState, arm: Arm) -> int:
+    """Return the vector that the U-Nets suggest for an arm; of equal ones, the shortest."""
+    gliding = state.vectors.gliding
+    energies = np.square(state.vectors.vectors).sum(axis=1)
+    log_odds = np.sum([traced_log_odds(scan, arm) for scan in state.scans], axis=(0, 2))
+    return int(gliding[np.argmax((log_odds - energies / energies.min())[gliding])])
 
 
 def _own_faces(scan: PlacedScan) -> np.ndarray:

@@ -36,29 +36,35 @@ def choose_relaxation(state: JointState) -> JointState:
 
 
 def settle_ends(state: JointState, arms: Sequence[Arm]) -> list[Arm]:
-    """Cut or extend free ends to where they leave, if they do so nearby; lay all points evenly."""
-    settled = []
+    """Settle each arm, and drop those of which too little is left."""
+    kept = []
     for arm in arms:
         if arm.ends[0] == arm.ends[1] >= 0 and arm.length < MIN_LOOP_NM:
             continue
-        points, ends = resample(arm.points, FINE_STEP_NM), list(arm.ends)
-        tails: list[np.ndarray | None] = [None, None]
-        for side in range(2):
-            if ends[side] < 0:
-                points, tails[side] = _settle_start(state, points)
-                ends[side] = LOOSE if tails[side] is None else LEAVING
-            points = points[::-1]
-        if max(ends) >= 0 or FINE_STEP_NM * state.contains(points).sum() >= MIN_ARM_NM:
-            first, last = ends
-            settled.append(
-                Arm(resample(points), arm.vector, (first, last), arm.split, tuple(tails))
-            )
-    return settled
+        settled = settle_arm(state, arm, MAX_EXTENSION_NM)
+        n_within = state.contains(resample(settled.points, FINE_STEP_NM)).sum()
+        if max(arm.ends) >= 0 or FINE_STEP_NM * n_within >= MIN_ARM_NM:
+            kept.append(settled)
+    return kept
 
 
-def _settle_start(state: JointState, points: np.ndarray) -> tuple[np.ndarray, np.ndarray | None]:
+def settle_arm(state: JointState, arm: Arm, max_extension: float) -> Arm:
+    """Cut or extend free ends to where they leave, if they do so nearby; lay all points evenly."""
+    points, ends = resample(arm.points, FINE_STEP_NM), list(arm.ends)
+    tails: list[np.ndarray | None] = [None, None]
+    for side in range(2):
+        if ends[side] < 0:
+            points, tails[side] = _settle_start(state, points, max_extension)
+            ends[side] = LOOSE if tails[side] is None else LEAVING
+        points = points[::-1]
+    return Arm(resample(points), arm.vector, (ends[0], ends[1]), arm.split, tuple(tails))
+
+
+def _settle_start(
+    state: JointState, points: np.ndarray, max_extension: float
+) -> tuple[np.ndarray, np.ndarray | None]:
     """Return a polyline that begins where it enters, and its tail; None if it begins within."""
-    distances = np.arange(MAX_EXTENSION_NM, 0, -FINE_STEP_NM)
+    distances = np.arange(max_extension, 0, -FINE_STEP_NM)
     extended = np.vstack([points[0] + np.outer(distances, heading_of(points)), points])
     is_within = state.contains(extended)
     first_within = len(distances) + is_within[len(distances) :].argmax()

@@ -70,6 +70,11 @@ def cut_into_pieces(
     return pieces
 
 
+def arm_log_odds(arm: Arm, evidence: Evidence, vectors: VectorSet) -> np.ndarray:
+    """Return the logarithm of the odds of each vector (K,) for a whole arm."""
+    return evidence.log_odds(np.ones(len(arm.points))) + prior_log_odds(arm.points, vectors)
+
+
 def prior_log_odds(points: np.ndarray, vectors: VectorSet) -> np.ndarray:
     """Return what the glide planes and the energy of a line say of each vector (K,)."""
     is_loop = np.array_equal(points[0], points[-1])

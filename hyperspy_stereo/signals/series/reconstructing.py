@@ -13,9 +13,10 @@ import numpy as np
 
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
+from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.series.closed_network import MIN_VECTOR_PROBABILITY
+from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series import calibrating, joining
@@ -56,10 +57,10 @@ def reconstruct_series(
     Parameters
     ----------
     scans : sequence of Diffraction4DStereo
-        Two or more, lazy or not, of one area in one grain, each under another reflection. Between
-        them the specimen may have been shifted, and tilted by some 30 degrees in a double-tilt
-        holder, and the scan may have been rotated. They need their step in a unit of length, and
-        the beam energy in their metadata. A rotation that was given to a scan is kept.
+        Two or more, lazy or not, of one area in one grain, each under another reflection or at
+        another tilt. Between them the specimen may have been shifted, and tilted by some 30 degrees
+        in a double-tilt holder, and the scan may have been rotated. They need their step in a unit
+        of length, and the beam energy in their metadata. A rotation that was given is kept.
     crystal : str, path or Crystal
         Name of a built-in crystal, such as "Ni", or a ``.cif`` file.
     convergence_angle : float, optional
@@ -80,7 +81,7 @@ def reconstruct_series(
     DislocationNetwork
         In the frame of ``scans[0].reconstruct()``, with signed ``burgers`` vectors where they are
         probable. See its ``contrast_table()``, ``slip_table()``, ``junction_table()``,
-        ``open_places()`` and ``plot_scans()``.
+        ``open_places()``, ``plot_scans()``, ``plot_agreement()`` and ``inspect()``.
 
     Raises
     ------
@@ -90,8 +91,8 @@ def reconstruct_series(
     Warns
     -----
     UserWarning
-        If a scan cannot be used and is left out, or the registration is uncertain. Those of the
-        single scans begin with their names.
+        If a scan cannot be used and is left out, the registration is uncertain, or the check by
+        tilting fails. Those of the single scans begin with their names.
 
     Examples
     --------
@@ -121,6 +122,8 @@ def reconstruct_series(
             if network.series is not None:
                 # They name the lines of single scans, which are now merged and numbered anew.
                 remarks.withdraw(refining.REFUTED_LINES)
+                with remarks.of():
+                    warn_if_failed(network.series.agreement)
     finally:
         for text, category in remarks.messages:
             if category is not None:

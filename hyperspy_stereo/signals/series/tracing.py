@@ -24,6 +24,8 @@ from hyperspy_stereo.signals.steps.crystal.orienting import FLIP_UNKNOWN
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.warning_classes import WarningLog, warnings_of
 
+MIN_TILT_DEG = 3.0  # between two scans under one reflection
+
 
 @dataclass(frozen=True)
 class Tracer:
@@ -71,9 +73,12 @@ class Tracer:
         refusals = []
         for index, (member, foil) in enumerate(zip(members, foils, strict=True)):
             self.job.begin(f"Reconstructing scan {member.number + 1}")
-            twins = [each for each in refined.values() if not np.cross(each.foil.g, foil.g).any()]
+            twins = [each for each in refined.values() if _is_same_view(each.foil, foil)]
             if twins:
-                reason = f"It has the Kikuchi band of {twins[0].name}, which shows the same lines."
+                reason = (
+                    f"It has the Kikuchi band of {twins[0].name}, and is tilted by less than "
+                    f"{MIN_TILT_DEG:g}° from it. Tilt by 10° to 20° along the band."
+                )
                 refusals.append((member.number, member.name, reason))
                 continue
             scan = member.scan
@@ -94,6 +99,11 @@ class Tracer:
             refined[index] = RefinedMember(member.name, lines, foil, fit)
         remarks.leave_out(refusals, len(refined))
         return refined
+
+
+def _is_same_view(one: FoilOrientation, other: FoilOrientation) -> bool:
+    is_untilted = one.matrix[2] @ other.matrix[2] > np.cos(np.radians(MIN_TILT_DEG))
+    return bool(is_untilted and not np.cross(one.g, other.g).any())
 
 
 def _refine(

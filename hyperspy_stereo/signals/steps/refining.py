@@ -39,7 +39,7 @@ from hyperspy_stereo.signals.steps.band_views import (
 )
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -150,6 +150,7 @@ def refined_network(
             "earlier_fits": _earlier_fits(last_fit),
             "digest": digest_of([*inputs, network.points]),
             "thickness_nm": thickness,
+            "foil_slope": result.state.model.foil.slope,
             "given_thickness_nm": given_thickness,
             "split_width_nm": result.state.split_width,
             "cut_from": result.origins,
@@ -186,10 +187,11 @@ def _orientation(
     scan: Signal2D, lines: DislocationNetwork, typed: FoilOrientation | None
 ) -> tuple[FoilOrientation, bool]:
     """Return the orientation in the scan, and whether its mean pattern confirms that."""
+    foil = scan._calibrated_orientation() if typed is None else in_scan(typed, lines)
+    if orienting.FLIP_UNKNOWN not in warnings_of(lines):  # else the user has been told
+        orienting.warn_of_unknown_flip(scan)
     if typed is None:
-        return scan.foil_orientation, True
-    foil = in_scan(typed, lines)
-    orienting.warn_of_unknown_flip(scan)
+        return foil, True
     if not scan.metadata.has_item("Stereo.scan_rotation"):
         return foil, False
     return orienting.checked_foil(scan, foil, *projecting.scan_rotation(scan, None))

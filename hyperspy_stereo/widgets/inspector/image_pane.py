@@ -20,6 +20,7 @@ WIDTH_PX = 380  # and the greatest height
 ARROW_SIZE_PT = 9.0
 MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
 LABEL_SIZE_PT = 8.0
+DOTTED = (0, (0.1, 2.2))
 
 
 class ImagePane(EditorCanvas):
@@ -31,8 +32,8 @@ class ImagePane(EditorCanvas):
         is_coarse = max(image.shape) <= MAX_BICUBIC_PX
         self.ax.images[0].set_interpolation("bicubic" if is_coarse else "bilinear")
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
-        self._lines.set_linewidth(1.1)
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
+        (self._rings,) = self.ax.plot([], [], "o", ms=13, mfc="none", mec=OKABE_ITO["sky"], mew=2)
         self._labels: LineLabels | None = None
         self._corner: list[Artist] = []
         self._notes = _Layer()
@@ -49,8 +50,15 @@ class ImagePane(EditorCanvas):
         self.ax.images[0].set_clim(black, max(white, black + 1e-3))
         self._redraw()
 
-    def show_lines(self, lines: DislocationNetwork) -> None:
-        """Show lines with their numbers and their sense."""
+    def show_lines(
+        self, lines: DislocationNetwork, is_dotted: np.ndarray, ringed: list[int]
+    ) -> None:
+        """Show lines with their numbers and their sense, and rings around some of their points."""
+        self._lines.set_linewidth(1.0)  # matplotlib repeats widths and styles to a common length
+        self._lines.set_linestyle([DOTTED if each else "-" for each in is_dotted] or "-")
+        self._lines.set_linewidth(np.where(is_dotted, 1.8, 1.1).tolist() or 1.1)
+        self._is_dotted = is_dotted
+        self._rings.set_data(*lines.points_in_scan[ringed, :2].T)
         paths = lines.split_by_line(lines.points_in_scan[:, :2])
         arrows = sense_arrows(self.ax, paths, ARROW_SIZE_PT)
         arrows.set_facecolor(OKABE_ITO["orange"])
@@ -65,12 +73,19 @@ class ImagePane(EditorCanvas):
         """Mark the selected line, and the clicks that wait for another."""
         path = np.zeros((0, 2)) if number is None else self._paths[number]
         self._selected.set(data=tuple(path.T), markevery=[0, len(path) - 1] if len(path) else None)
+        self._selected.set_linestyle(":" if number is not None and self._is_dotted[number] else "-")
         self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
         self._redraw()
 
+    def centre_on(self, position: np.ndarray) -> None:
+        """Mark a position, and bring it as near to the middle as the zoom allows."""
+        self._marks.set_data(*position[:, None])
+        limits = np.array([self.ax.get_xlim(), self.ax.get_ylim()])
+        self._set_limits(limits + (position - limits.mean(axis=1))[:, None])
+
     def set_lines_visible(self, is_visible: bool) -> None:
         """Show the lines, or the bare image."""
-        for artist in (self._lines, self._selected, self._notes, self.highlight):
+        for artist in (self._lines, self._selected, self._rings, self._notes, self.highlight):
             artist.set_visible(is_visible)
         self._redraw()
 

@@ -5,17 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.light_field.by_hand import corrections
 from hyperspy_stereo.light_field.by_hand.change import Change, changed_network
+from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
+from hyperspy_stereo.series.by_hand import vectors
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
@@ -39,8 +41,17 @@ TOOLS = {
     "draw": Tool("Click where a line begins and where it ends: it follows what the scan shows.", 2),
     "delete": Tool("Click a false line.", 1),
     "drag": Tool("Drag the line in the section.", 2),
-    "refine": Tool("Fit the contrast of the lines to the scan, as s.refine() does.", 0),
+    "set_vector": Tool("Click a candidate for the vector of the selected line.", 1),
+    "refine": Tool("Fit the contrast of the lines, and find their Burgers vectors.", 0),
 }
+
+
+class OpenScan(NamedTuple):
+    """A scan that has been read, with its pose if it is a later one of a series."""
+
+    reading: ScanReading
+    evidence: Evidence
+    other: OtherScan | None
 
 
 class Inspector(Editor):
@@ -87,7 +98,7 @@ class Inspector(Editor):
         if lines is None:
             lines = scan.reconstruct(show_progressbar=show_progressbar)
         check_type(lines)
-        other = self._other_scan = other_scan_of(lines, scan, show_progressbar)
+        other = other_scan_of(lines, scan, show_progressbar)
         check_frame(scan, lines if other is None else other.own_lines)
         reading = ScanReading.of(
             scan, lines if other is None else other.own_lines, show_progressbar
@@ -102,18 +113,27 @@ class Inspector(Editor):
             saved = file.corrections_for(lines, bright_field)
         start = saved.start
         if other is not None and start is not lines:  # their series may be registered otherwise
-            other = self._other_scan = OtherScan.of(start, other.index, other.own_lines)
+            other = OtherScan.of(start, other.index, other.own_lines)
         super().__init__(start, maker, 0 if other is None else other.index)
         if start is not lines:  # those of the file may come from other weights
             reading = reading.with_network_of(start)
         traced = start if other is None else other.own_lines
-        self._evidence = Evidence(reading, traced, show_progressbar)
+        evidence = Evidence(reading, traced, show_progressbar)
+        self._open_scans = {self._scan_index: OpenScan(reading, evidence, other)}
         origin.check_same_scan(traced, bright_field, self._evidence.cores)
         self._last_seen: tuple[DislocationNetwork, DislocationNetwork] | None = None
         self._panel: Panel | None = None
         self.selected = int(start.line_lengths.argmax()) if start.n_lines else None
         if file is not None:
             self._take_up(file, saved, lines)
+
+    @property
+    def _evidence(self) -> Evidence:
+        return self._open_scans[self._scan_index].evidence
+
+    @property
+    def _other_scan(self) -> OtherScan | None:
+        return self._open_scans[self._scan_index].other
 
     @property
     def _seen(self) -> DislocationNetwork:
@@ -131,8 +151,9 @@ class Inspector(Editor):
             raise ValueError(
                 f"There are {self.lines.n_lines} lines, numbered from 0; {line!r} was given."
             )
-        self.selected = None if line is None else int(line)
-        self._refresh()
+        with self._in_use:
+            self.selected = None if line is None else int(line)
+            self._refresh()
         return self
 
     def cut(self, at: ArrayLike) -> Inspector:
@@ -157,7 +178,7 @@ class Inspector(Editor):
         deleted = []
         for lines, at in self._uses_of("delete"):
             seen = self._in_this_scan(lines)
-            deleted.append(corrections.traces_of(seen)[corrections.point_at(seen, at)[0]])
+            deleted.append(corrections.traces_of(seen)[point_at(seen, at)[0]])
         draw = partial(corrections.draw_line, self._seen, self._evidence.cores)
         return self._corrected("draw", partial(draw, deleted=deleted), start, end)
 
@@ -170,17 +191,47 @@ class Inspector(Editor):
         drag = partial(corrections.drag_point, self._seen, self._evidence.cores)
         return self._corrected("drag", drag, at, to)
 
+    def set_vector(self, at: ArrayLike, uvw: ArrayLike | str) -> Inspector:
+        """Give the line of a series at a position a Burgers vector, which ``refine()`` keeps.
+
+        Where that leaves one line of a junction unknown, its vector follows from the conservation
+        of b. A contradiction at a junction, or with a measured g·b, gives a warning.
+
+        Parameters
+        ----------
+        at : (x, y) or (x, y, z)
+            Position on the line.
+        uvw : sequence of float, or str
+            The vector for the sense of the line's arrow (FS/RH), such as ``(0.5, -0.5, 0)`` or
+            ``"1/2[1-10]"``. Its direction is enough: ``(1, -1, 0)``.
+        """
+        vector = vectors.find_candidate(self.lines, uvw)
+        position = _checked_position(at)
+        self.selected, _ = point_at(self._seen, position)
+        lines = vectors.with_vector(self.lines, self.selected, vector)
+        vectors.apply_conservation(lines)
+        assert lines.crystal_frame is not None  # a series has one
+        label = lines.crystal_frame.vector_label(vector)
+        return self._changed("set_vector", lines, position, vector=label)
+
     def refine(self, show_progressbar: bool | None = None) -> Inspector:
-        """Fit the lines to the scan, as ``s.refine(lines)`` does."""
-        if self.lines.series is not None:
-            raise ValueError(
-                "These lines were fitted to all scans of their series. A fit to one scan would "
-                "lose what the others say of them: if you want that, call s.refine(editor.lines)."
-            )
+        """Fit the lines as ``s.refine(lines)`` does, or those of a series to all of its scans.
+
+        In a series, courses and vectors are fitted. No line is added, deleted or joined, and a
+        line is split only where another ends on it.
+        """
         if self._file is not None:
             self._file.check_unchanged()  # before the fit, which takes long
         show = self._show_progressbar if show_progressbar is None else show_progressbar
-        return self._changed("refine", self._scan.refine(self.lines, self._foil, show))
+        return self._changed("refine", self._fit(show))
+
+    def _fit(self, show_progressbar: bool | None) -> DislocationNetwork:
+        if self.lines.series is not None:
+            raise ValueError(
+                "These lines were fitted to all scans of their series, and this inspector has only "
+                "one. Open them with all: editor.lines.inspect([a, b, c])."
+            )
+        return self._scan.refine(self.lines, self._foil, show_progressbar)
 
     def _corrected(
         self, tool: str, correct: Callable[..., Change], *positions: ArrayLike
@@ -192,6 +243,8 @@ class Inspector(Editor):
         if self._other_scan is not None:
             change = self._other_scan.in_first_scan(change)
         lines = log.added_to(changed_network(self.lines, change), "edit")
+        if lines.series is not None and lines.burgers is not None:
+            vectors.apply_conservation(lines)
         self.selected = None if tool == "delete" else _first_changed(self.lines, lines)
         return self._changed(tool, lines, *checked)
 
@@ -219,7 +272,9 @@ class Inspector(Editor):
         else:
             path = traces[self.selected].points[:, :2] / lines.view_geometry.scan_step
             image.plot(*path.T, color=SELECTED, lw=2)
-            draw_section(section, self._evidence.cores, lines, self.selected)
+            draw_section(
+                section, self._evidence.cores, lines, self.selected, self.lines.series is None
+            )
             section.set_box_aspect(0.65)
         return png_of(figure, compress_level=3)
 

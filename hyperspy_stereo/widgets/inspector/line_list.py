@@ -36,13 +36,15 @@ class LineList:
         self.widget.add_class("stereo-line-list")
         self._on_select, self._is_updating = on_select, False
 
-    def show(self, lines: DislocationNetwork, has_jump: Sequence[bool]) -> None:
-        """List some lines in the order of their labels."""
+    def show(
+        self, lines: DislocationNetwork, has_jump: Sequence[bool], g_dot_b: np.ndarray | None
+    ) -> None:
+        """List some lines in the order of their labels; `g_dot_b` has a value for each point."""
         labels, lengths, frame = labels_of(lines), lines.line_lengths, lines.crystal_frame
         paths, options = lines.split_by_line(np.arange(len(lines.points))), []
         for number in np.argsort(labels).tolist():
             path = paths[number]
-            g_dot_b = np.nan if lines.match is None else lines.match.g_dot_b[path[0]]
+            order = np.nan if g_dot_b is None else g_dot_b[path[0]]
             verdict = "" if frame is None else frame.vector_label(path_vector(lines, path))
             if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
                 verdict = "refuted"
@@ -50,7 +52,7 @@ class LineList:
                 f"{'!' if has_jump[number] else ''}{labels[number]}",
                 _short(lengths[number]),
                 _short(lines.points[path, 2].mean()),
-                "" if np.isnan(g_dot_b) else f"{g_dot_b:+g}",
+                "" if np.isnan(order) else f"{order:+g}" if order else "0",
                 verdict,
             )
             options.append((_unbroken(text), number))

@@ -56,10 +56,10 @@ class OtherScan:
         return change.moved(inverse_pose(self.pose))
 
 
-def other_scan_of(
+def index_in_series(
     lines: DislocationNetwork, scan: Diffraction4DStereo, show_progressbar: bool | None
-) -> OtherScan | None:
-    """Return how a scan shows the lines of its series; None for the first, and for any other."""
+) -> int | None:
+    """Recognise a scan of a series, and give it the angle that it had there; None for any other."""
     record = lines.provenance.get("Stereo", {}).get("Series", {})
     if lines.series is None or "fingerprints" not in record:
         return None
@@ -68,11 +68,19 @@ def other_scan_of(
     if not scan.metadata.has_item(scan_state.DISC):
         scan.calibrate_disc(angle, show_progressbar=show_progressbar)
     index = find_scan(lines, image_fingerprint(bright_field_of(scan)))
-    if not index:
+    if index and own_angle is None and "convergence_angle" in record:
+        scan_state.write_convergence_angle(scan, record["convergence_angle"][index])
+    return index
+
+
+def other_scan_of(
+    lines: DislocationNetwork, scan: Diffraction4DStereo, show_progressbar: bool | None
+) -> OtherScan | None:
+    """Return how a scan shows the lines of its series; None for the first, and for any other."""
+    index = index_in_series(lines, scan, show_progressbar)
+    if not index or lines.series is None:
         return None
     pose = _pose_in_px(lines, index)
-    if own_angle is None and "convergence_angle" in record:
-        scan_state.write_convergence_angle(scan, record["convergence_angle"][index])
     sign = None
     if not scan.metadata.has_item("Stereo.scan_rotation"):
         _restore_camera(scan, lines, index)
@@ -84,7 +92,8 @@ def other_scan_of(
         own = scan.reconstruct(defocus_sign=sign, show_progressbar=show_progressbar, **settings)
     if own.units != lines.units:
         own = own.rescale(units=lines.units)
-    own.note(Crystal={"g": record["g"][index], "azimuth": lines.series.azimuths[index]})
+    g = lines.metadata.Stereo.Series.g[index]
+    own.note(Crystal={"g": g, "azimuth": lines.series.azimuths[index]})
     return OtherScan.of(lines, index, own)
 
 

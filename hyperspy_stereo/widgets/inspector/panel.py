@@ -4,30 +4,37 @@ from __future__ import annotations
 
 from dataclasses import replace
 from html import escape
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 import ipywidgets as widgets
 import numpy as np
 from matplotlib import colormaps
 
-from hyperspy_stereo.light_field.by_hand.corrections import RADIUS_PX, traces_of
+from hyperspy_stereo.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.nodes import Node, find_open_nodes
+from hyperspy_stereo.lines.series.record import find_unseen_lines
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.progress import watched_by
+from hyperspy_stereo.widgets.cell_output import fill_tooltips
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
 from hyperspy_stereo.widgets.inspector.line_list import LineList
+from hyperspy_stereo.widgets.inspector.section_pane import SIZE_INCH as SECTION_INCH
 from hyperspy_stereo.widgets.inspector.section_pane import SectionPane
+from hyperspy_stereo.widgets.inspector.series_bar import SeriesBar
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
+    from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
 CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete")
 SELECT_HINT = (
@@ -44,31 +51,39 @@ STYLE = """<style>
 </style>"""
 
 
+class _ScanPanes(NamedTuple):
+    """The panes that show one scan, and their widgets on either side of the panel."""
+
+    image: ImagePane
+    controls: ImageControls
+    section: SectionPane
+    left: list[Any]
+    right: list[Any]
+
+
 class Panel:
     """The panes and the controls of an inspector."""
 
     def __init__(self, inspector: Inspector) -> None:
-        self._inspector, self._evidence = inspector, inspector._evidence
-        lines = inspector._seen
-        self._step = lines.view_geometry.scan_step
+        self._inspector = inspector
         self._shown: DislocationNetwork | None = None
         self._clicks: list[np.ndarray] = []
-        self.image = ImagePane(self._evidence.image(None, None), lines)
-        self.controls = ImageControls(self.image, self._evidence, lines.units)
-        self.section = SectionPane(self._evidence.cores, self._step)
-        self.view = lines.plot(size=SCENE_SIZE_PX, show=False, numbers=True)
+        self._panes_by_scan: dict[int, _ScanPanes] = {}
+        self.view = inspector.lines.plot(size=SCENE_SIZE_PX, show=False, numbers=True)
         self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
         self.table = LineList(LIST_SIZE_PX, inspector.select)
         self.status = _text(SELECT_HINT, STATUS_HEIGHT_PX)
         self.proof = widgets.Image(format="png", layout={"margin": "0"})
         self._facts = _text("", PROOF_HEIGHT_PX)
 
-        image = _fixed([self.image.live(self._clicked_image)], IMAGE_PX, IMAGE_PX)
-        section = self.section.live(self._clicked, self._dragged)
-        section = _fixed([section], *self.section.figure.canvas.get_width_height())
+        self.series_bar = None
+        if inspector.lines.series is not None:
+            self.series_bar = SeriesBar(inspector, self._switch, self._go_to, self._set_vector)
+
+        self._section_box = _fixed([], *np.rint(100 * np.array(SECTION_INCH)).astype(int))
         scene = _fixed([self.view.figure], SCENE_SIZE_PX[0], LIST_SIZE_PX[1])
-        left = widgets.VBox([image, *self.controls.rows], layout=rigid(IMAGE_PX))
-        right = widgets.VBox([section, widgets.HBox([scene, self.table.widget])])
+        self._left = left = widgets.VBox(layout=rigid(IMAGE_PX))
+        right = widgets.VBox([self._section_box, widgets.HBox([scene, self.table.widget])])
         right.layout.margin = "0 0 6px 8px"
         panes = widgets.HBox([left, right], layout={"flex_flow": "row wrap"})  # on a narrow page
         self._below = _fixed([], WIDTH_PX, PROOF_HEIGHT_PX)
@@ -99,18 +114,52 @@ class Panel:
         """Show the inspector's lines and its selection in all panes."""
         lines, number = self._inspector._seen, self._inspector.selected
         if lines is not self._shown:
-            self._shown, self._traces = lines, traces_of(lines)
-            self.image.show_lines(lines)
-            jumps = [depth_jumps(self._evidence.cores, trace) for trace in self._traces]
-            self.table.show(lines, [len(each) > 0 for each in jumps])
-            scene = network_scene(lines, radius=self.view.scene.lines.radius, numbers=True)
-            self._tubes = upright(scene, lines.view_geometry).lines
+            self._show_scan(lines)
+            self._show_lines(lines)
         self._clicks = []
         self.table.mark(number)
         self.image.mark(number, [])
-        self.section.show(lines, number)
+        self.section.show(lines, number, number is not None and self._has_jump[number])
         self._show_tubes(number)
-        self._show_proof(lines, number)
+        if self.series_bar is None:
+            self._show_proof(lines, number)
+        else:
+            self.series_bar.refresh()
+            self._below.children = [self.series_bar.widget]
+
+    def _show_scan(self, lines: DislocationNetwork) -> None:
+        """Put in the panes of the inspector's scan; each scan keeps its zoom and its sliders."""
+        index, evidence = self._inspector._scan_index, self._inspector._evidence
+        self._step = lines.view_geometry.scan_step
+        if index not in self._panes_by_scan:
+            image = ImagePane(evidence.image(None, None), lines)
+            controls = ImageControls(image, evidence, lines.units)
+            section = SectionPane(evidence.cores, self._step)
+            left = [_fixed([image.live(self._clicked_image)], IMAGE_PX, IMAGE_PX), *controls.rows]
+            # A canvas stays in the page when it is replaced, unless its own box goes with it.
+            right = [widgets.Box([section.live(self._clicked, self._dragged)])]
+            right[0].layout.overflow = "clip"
+            for widget in (*left, *right):
+                fill_tooltips(widget)
+            self._panes_by_scan[index] = _ScanPanes(image, controls, section, left, right)
+        self.image, self.controls, self.section, left, right = self._panes_by_scan[index]
+        self._left.children, self._section_box.children = left, right
+
+    def _show_lines(self, lines: DislocationNetwork) -> None:
+        network, scan = self._inspector.lines, self._inspector._scan_index
+        self._shown, self._traces = lines, traces_of(lines)
+        open_points = [node.points[0] for node in find_open_nodes(network)]
+        self.image.show_lines(lines, find_unseen_lines(network, scan), open_points)
+        if network.series is None:
+            cores = self._inspector._evidence.cores
+            self._has_jump = [len(depth_jumps(cores, trace)) > 0 for trace in self._traces]
+            g_dot_b = None if lines.match is None else lines.match.g_dot_b
+        else:  # one scan cannot overrule the depths that all have given
+            self._has_jump = [False] * lines.n_lines
+            g_dot_b = network.series.g_dot_b[:, scan]
+        self.table.show(lines, self._has_jump, g_dot_b)
+        scene = network_scene(network, radius=self.view.scene.lines.radius, numbers=True)
+        self._tubes = upright(scene, network.view_geometry).lines
 
     def _show_tubes(self, number: int | None) -> None:
         assert self._tubes is not None  # the scene of a network has them
@@ -125,8 +174,7 @@ class Panel:
     def _show_proof(self, lines: DislocationNetwork, number: int | None) -> None:
         """Show the contrast of a line that was fitted, and else what is known of it."""
         if number is None or not _has_proof(lines, number):
-            is_series = self._inspector.lines.series is not None
-            self._facts.value = "" if number is None else _facts_of(lines, number, is_series)
+            self._facts.value = "" if number is None else _facts_of(lines, number)
             self._below.children = [self._facts]
             return
         figure = new_figure(WIDTH_PX / 100, PROOF_HEIGHT_PX / 100)
@@ -139,6 +187,25 @@ class Panel:
         self._clicks = []
         self.image.mark(self._inspector.selected, [])
         self.status.value = self._hints[self.tool.value]
+
+    def _switch(self, index: int) -> None:
+        inspector = cast("SeriesInspector", self._inspector)  # no other offers a second scan
+        if index != inspector._scan_index:
+            self.status.value = "Reading the scan …"
+            inspector._try(inspector.show_scan, index)
+
+    def _go_to(self, node: Node, text: str) -> None:
+        lines, point = self._inspector._seen, node.points[0]
+        self._inspector.select(lines.line_index[point])
+        self.image.centre_on(lines.points_in_scan[point, :2])
+        self.status.value = escape(text)
+
+    def _set_vector(self, label: str) -> None:
+        if (number := self._inspector.selected) is not None:
+            points = self._traces[number].points
+            self._inspector._try(
+                self._inspector.set_vector, _rounded(points[len(points) // 2]), label
+            )
 
     def _refine(self, button: widgets.Button) -> None:
         button.disabled, self.progress.layout.visibility = True, "visible"
@@ -224,7 +291,7 @@ def _has_proof(lines: DislocationNetwork, number: int) -> bool:
     return bool(np.isfinite(lines.match.support[lines.line_index == number]).any())
 
 
-def _facts_of(lines: DislocationNetwork, number: int, is_series: bool) -> str:
+def _facts_of(lines: DislocationNetwork, number: int) -> str:
     """Return HTML about a line."""
     own, units = lines.line_index == number, escape(lines.units)
     depths = lines.points[own, 2]
@@ -233,6 +300,4 @@ def _facts_of(lines: DislocationNetwork, number: int, is_series: bool) -> str:
         f"at depths of {depths.min():.3g} to {depths.max():.3g} {units}, σ "
         f"{np.median(lines.sigma[own]):.2g} {units}, confidence {lines.confidence[own].mean():.2f}."
     )
-    if is_series:
-        return f"{facts} If this scan does not show it, look at the others before you delete it."
     return f"{facts} <i>Refine</i> tests it against the scan, and finds its Burgers vector."

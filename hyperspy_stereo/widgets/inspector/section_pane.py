@@ -10,6 +10,7 @@ import numpy as np
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.light_field.by_hand.corrections import dragged_depths, traces_of
 from hyperspy_stereo.light_field.by_hand.drawing import Trace
+from hyperspy_stereo.light_field.by_hand.picking import shared_points
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.section import draw_section
@@ -49,7 +50,7 @@ class SectionPane:
         return canvas
 
     @plain_style
-    def show(self, lines: DislocationNetwork, number: int | None) -> None:
+    def show(self, lines: DislocationNetwork, number: int | None, marks_jumps: bool) -> None:
         """Show the section along the line of an index, or none."""
         self.ax.clear()
         self._trace = None if number is None else traces_of(lines)[number]
@@ -57,7 +58,8 @@ class SectionPane:
             self.ax.set_axis_off()
             self.ax.text(0.5, 0.5, "Select a line to see its section.", ha="center", color="0.4")
         else:
-            self._curve = draw_section(self.ax, self._cores, lines, number)
+            self._held = shared_points(lines, number)
+            self._curve = draw_section(self.ax, self._cores, lines, number, marks_jumps)
         self._redraw()
 
     def _redraw(self) -> None:
@@ -78,7 +80,9 @@ class SectionPane:
         if abs(press.y - on_screen) < GRAB_PX and abs(event.y - press.y) > DRAG_PX:
             self._is_dragging = True
         if self._is_dragging:
-            self._curve.set_ydata(dragged_depths(self._trace, point, event.ydata, self._step))
+            self._curve.set_ydata(
+                dragged_depths(self._trace, point, event.ydata, self._step, self._held)
+            )
             self._redraw()
 
     def _released(self, _: Any) -> None:

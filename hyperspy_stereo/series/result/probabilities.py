@@ -8,6 +8,7 @@ so for 70 % of its line, at the true depth.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import numpy as np
 from scipy import ndimage
@@ -17,7 +18,7 @@ from hyperspy_stereo.light_field.calibration import Calibration, predicted
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm, ends_by_node
 from hyperspy_stereo.series.joint.evidence import Evidence, best_gain, smooth_move_precision
 from hyperspy_stereo.series.joint.state import JointState
-from hyperspy_stereo.series.topology.pieces import prior_log_odds
+from hyperspy_stereo.series.topology.pieces import arm_log_odds
 from hyperspy_stereo.series.topology.touching import Contact
 
 STRETCH_POINTS = 5  # over which a part of a line may disagree with its vector
@@ -34,7 +35,7 @@ def vector_features(state: JointState, evidence: Sequence[Evidence]) -> np.ndarr
     """Return for each arm what tells whether it is there, and has its vector."""
     nodes, rows = ends_by_node(state.arms), []
     for arm, table in zip(state.arms, evidence, strict=True):
-        log_odds = _log_odds(state, arm, table)
+        log_odds = arm_log_odds(arm, table, state.vectors)
         margin = log_odds[arm.vector] - logsumexp(np.delete(log_odds, arm.vector))
         # A line that runs through an unseen junction is bent, and a stretch of it disagrees.
         of_all_scans = np.sum([table.overlap, table.energy], axis=1)
@@ -51,14 +52,25 @@ def vector_features(state: JointState, evidence: Sequence[Evidence]) -> np.ndarr
 
 
 def vector_probabilities(
-    state: JointState, evidence: Sequence[Evidence], calibration: Calibration
+    state: JointState,
+    evidence: Sequence[Evidence],
+    calibration: Calibration,
+    is_by_hand: np.ndarray | None = None,
 ) -> np.ndarray:
-    """Return those (arms, K) of all vectors; what they lack of 1 is that the line is wrong."""
+    """Return those (arms, K) of all vectors; what they lack of 1 is that the line is wrong.
+
+    Arms whose vectors were chosen by hand get the probabilities that the scans alone give.
+    """
+    arms = list(state.arms)
+    for number in np.flatnonzero([] if is_by_hand is None else is_by_hand).tolist():
+        likeliest = arm_log_odds(arms[number], evidence[number], state.vectors).argmax()
+        arms[number] = replace(arms[number], vector=int(likeliest))
+    state = state.with_arms(arms)
     probabilities = np.zeros((len(state.arms), len(state.vectors)))
     for number, features in enumerate(vector_features(state, evidence)):
         arm = state.arms[number]
         of_chosen = expit(predicted(calibration.joint_vector_fit, features))
-        log_odds = _log_odds(state, arm, evidence[number])
+        log_odds = arm_log_odds(arm, evidence[number], state.vectors)
         log_odds[arm.vector] = -np.inf
         rivals = RIVAL_FRACTION * (1 - of_chosen) * softmax(log_odds / RIVAL_TEMPERATURE)
         # The regression may doubt the chosen vector, but does not rank it below the others.
@@ -93,7 +105,3 @@ def sigma_terms(arm: Arm, evidence: Evidence, certainty: float) -> np.ndarray:
     dip_cosine = np.hypot(*arm.tangents[:, :2].T).clip(MIN_DIP_COSINE)
     of_posterior = np.sqrt(np.sum(downwards @ covariance * downwards, axis=1)) / dip_cosine**2
     return np.column_stack(np.broadcast_arrays(of_posterior, 1 - certainty, 1.0))
-
-
-def _log_odds(state: JointState, arm: Arm, evidence: Evidence) -> np.ndarray:
-    return evidence.log_odds(np.ones(len(arm.points))) + prior_log_odds(arm.points, state.vectors)

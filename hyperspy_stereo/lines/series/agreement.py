@@ -1,0 +1,168 @@
+"""The check by tilting: the depths of single scans against those from the tilt between them."""
+
+from __future__ import annotations
+
+import warnings
+from dataclasses import dataclass, fields, replace
+from functools import cached_property
+
+import numpy as np
+
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+CHECK = "The check by tilting"  # begins a warning
+MIN_LINES, MIN_POINTS = 2, 12  # that two scans share, for a check
+MIN_DEPTH_RANGE = 2.0  # standard deviation of the depths by tilt, in units of their error
+OUTLIER_SIGMAS = 2.4  # at which a point has half its weight in the slope
+N_REWEIGHTINGS = 20
+N_GROUPS = 24  # of lines at most, which the jackknife leaves out in turn
+SYSTEMATIC_ERROR = 0.03  # of the slope, by the angle of the tilt and the scan rotation
+MAX_CLEAR_ERROR = 0.12  # relative, of a slope that tells the cause of a failure
+# The check fails beyond these. One scan draws unsure depths towards the middle of the foil, so that
+# its slope against the truth is usually a little below 1.
+MIN_SLOPE, MAX_SLOPE, MIN_WITHIN_TWO_SIGMA = 0.8, 1.12, 0.75
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Agreement:
+    """Two measurements of the depths of N points, which need no truth; lengths are in nm.
+
+    Attributes
+    ----------
+    scan : (N,) int ndarray
+        Index of the scan that has traced the point.
+    line : (N,) int ndarray
+        A number that all copies of a fitted line share; -1 for a point that is on none.
+    positions : (N, 2) ndarray
+        x and y in that scan.
+    by_scan, by_scan_sigma : (N,) ndarray
+        Depth and its error from the parallax and the contrast of that scan alone.
+    by_tilt, by_tilt_sigma : (N,) ndarray
+        The same from the position of the line in the other scans, and the tilt that the Kikuchi
+        patterns give. NaN where no other scan shows the line clearly, and where the tilt moves the
+        line along itself.
+    """
+
+    scan: np.ndarray
+    line: np.ndarray
+    positions: np.ndarray
+    by_scan: np.ndarray
+    by_scan_sigma: np.ndarray
+    by_tilt: np.ndarray
+    by_tilt_sigma: np.ndarray
+
+    @cached_property
+    def slope(self) -> float:
+        """Of the depths by scan against those by tilt, ideally 1; NaN if they cannot tell."""
+        depths = self._compared
+        if len(depths.scan) < MIN_POINTS or self.n_lines < MIN_LINES:
+            return np.nan
+        if np.std(depths.by_tilt) < MIN_DEPTH_RANGE * np.median(depths.by_tilt_sigma):
+            return np.nan
+        return _fit_slope(depths)
+
+    @cached_property
+    def slope_error(self) -> float:
+        """One sigma of the `slope`, from leaving out whole lines and from the error of the tilt."""
+        if np.isnan(self.slope):
+            return np.nan
+        groups = np.unique(self._compared.line, return_inverse=True)[1] % N_GROUPS
+        slopes = [_fit_slope(self._compared._select(groups != each)) for each in np.unique(groups)]
+        return float(np.sqrt((len(slopes) - 1) * np.var(slopes) + SYSTEMATIC_ERROR**2))
+
+    @property
+    def within_two_sigma(self) -> float:
+        """Fraction of the compared depths that agree within twice their combined error."""
+        depths = self._compared
+        agrees = np.abs(depths.by_scan - depths.by_tilt) < 2 * depths._sigma
+        return float(agrees.mean()) if len(agrees) else np.nan
+
+    @property
+    def n_lines(self) -> int:
+        """Number of the lines that are compared."""
+        return len(np.unique(self._compared.line))
+
+    @property
+    def passed(self) -> bool | None:
+        """Whether the tilt confirms the depths; None if there is no `slope` to judge by."""
+        if np.isnan(self.slope):
+            return None
+        has_right_scale = MIN_SLOPE <= self.slope <= MAX_SLOPE
+        return has_right_scale and self.within_two_sigma >= MIN_WITHIN_TWO_SIGMA
+
+    @cached_property
+    def _compared(self) -> Agreement:
+        """The points with both depths, which count from the middle of those of their scan."""
+        depths = self._select(np.isfinite(self.by_tilt))
+        for is_of_scan in depths.scan == np.unique(depths.scan)[:, None]:
+            depths.by_tilt[is_of_scan] -= depths.by_tilt[is_of_scan].mean()
+            depths.by_scan[is_of_scan] -= np.median((depths.by_scan - depths.by_tilt)[is_of_scan])
+        return depths
+
+    @property
+    def _sigma(self) -> np.ndarray:
+        return np.hypot(self.by_scan_sigma, self.by_tilt_sigma)
+
+    def _select(self, is_chosen: np.ndarray) -> Agreement:
+        return Agreement(**{name: values[is_chosen] for name, values in arrays_of(self).items()})
+
+    def __repr__(self) -> str:
+        return f"<Check by tilting, {describe_agreement(self)}>"
+
+
+def _fit_slope(depths: Agreement) -> float:
+    """Return the slope of a straight line with one offset for each scan; outliers count little."""
+    offsets = depths.scan[:, None] == np.unique(depths.scan)
+    design = np.column_stack([depths.by_tilt, offsets]) / depths._sigma[:, None]
+    observed = depths.by_scan / depths._sigma
+    weights = np.ones(len(observed))
+    for _ in range(N_REWEIGHTINGS):
+        terms = np.linalg.lstsq(weights[:, None] * design, weights * observed, rcond=None)[0]
+        weights = 1 / np.hypot(1, (observed - design @ terms) / OUTLIER_SIGMAS)
+    return float(terms[0])
+
+
+def arrays_of(agreement: Agreement) -> dict[str, np.ndarray]:
+    """Return the attributes of an agreement by their names."""
+    return {each.name: getattr(agreement, each.name) for each in fields(agreement)}
+
+
+def rescale_agreement(agreement: Agreement, lateral: float, axial: float) -> Agreement:
+    """Return an agreement after a new calibration; depths by tilt follow only the scan step."""
+    return replace(
+        agreement,
+        positions=lateral * agreement.positions,
+        by_scan=axial * agreement.by_scan,
+        by_scan_sigma=axial * agreement.by_scan_sigma,
+        by_tilt=lateral * agreement.by_tilt,
+        by_tilt_sigma=lateral * agreement.by_tilt_sigma,
+    )
+
+
+def describe_agreement(agreement: Agreement) -> str:
+    """Return the verdict with its numbers."""
+    if agreement.passed is None:
+        return "not possible: the scans share too few lines at different depths"
+    return (
+        f"{'passed' if agreement.passed else 'FAILED'}: slope {agreement.slope:.2f} ± "
+        f"{agreement.slope_error:.2f}, {agreement.within_two_sigma:.0%} within two sigma"
+    )
+
+
+def warn_if_failed(agreement: Agreement | None) -> None:
+    """Warn of a check that has failed, with its likeliest cause."""
+    if agreement is None or agreement.passed is not False:
+        return
+    is_on_a_line = agreement.slope_error < MAX_CLEAR_ERROR * abs(agreement.slope)
+    if is_on_a_line and agreement.slope < 0:
+        cause = "Depth runs the wrong way: check defocus_sign and the scan rotation"
+    elif is_on_a_line and not MIN_SLOPE <= agreement.slope <= MAX_SLOPE:
+        cause = "The depths have a wrong scale: check the convergence angle"
+    else:
+        cause = "Lines are at wrong depths in single scans, have moved, or are tilted too little"
+    warnings.warn(
+        f"{CHECK} {describe_agreement(agreement)}. {cause}. Look at plot_agreement() "
+        "before you use the result.",
+        CalibrationWarning,
+        stacklevel=3,
+    )

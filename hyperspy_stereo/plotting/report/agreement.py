@@ -1,0 +1,70 @@
+"""The figure of the check by tilting: the depths of each scan against those by the tilt."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import matplotlib.pyplot as plt
+import numpy as np
+from matplotlib.axes import Axes
+
+from hyperspy_stereo.lines.series.agreement import Agreement
+from hyperspy_stereo.lines.series.record import series_of
+from hyperspy_stereo.plotting.report.miller import plane_text
+from hyperspy_stereo.plotting.scene import LINE_COLOURS
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+FIGURE_INCH = (4.6, 4.6)
+MARKERS = "os^Dv"
+MIN_LIMIT_NM, MARGIN = 20.0, 1.12  # of the axes
+MANY_POINTS = 600  # from which the markers shrink
+
+
+def plot_agreement(network: DislocationNetwork, ax: Axes | None = None) -> Axes:
+    """See `DislocationNetwork.plot_agreement`."""
+    agreement = series_of(network, "plot_agreement").agreement
+    if agreement is None:
+        raise ValueError(
+            "These lines were saved by version 0.4, which did not keep the depths of the single "
+            "scans. Call reconstruct_series() again."
+        )
+    if ax is None:
+        ax = plt.figure(figsize=FIGURE_INCH, layout="constrained").add_subplot()
+    depths = agreement._compared
+    limits = MARGIN * np.abs([depths.by_scan, depths.by_tilt]).max(initial=MIN_LIMIT_NM)
+    limits = np.array([-limits, limits])
+    shrinking = (MANY_POINTS / max(len(depths.scan), MANY_POINTS)) ** 0.4
+    for number, g in enumerate(network.metadata.Stereo.Series.g):
+        is_of_scan = depths.scan == number
+        ax.plot(
+            depths.by_tilt[is_of_scan],
+            depths.by_scan[is_of_scan],
+            MARKERS[number % len(MARKERS)],
+            color=LINE_COLOURS[number % len(LINE_COLOURS)],
+            markersize=0.32 * plt.rcParams["font.size"] * shrinking,
+            markeredgewidth=0,
+            alpha=0.7,
+            label=f"scan {number + 1}, $\\mathbf{{g}}$ = {plane_text(g)}",
+        )
+    ax.plot(limits, limits, color="0.45", lw=0.8, zorder=1)
+    if len(depths.scan):
+        width, label = 2 * np.median(depths._sigma), "equal, ± 2 σ (median)"
+        ax.fill_between(limits, limits - width, limits + width, fc="0.5", alpha=0.15, label=label)
+    ax.set(xlim=tuple(limits), ylim=tuple(limits), aspect="equal")
+    ax.set(xlabel="depth by tilting (nm)", ylabel="depth from one scan (nm)")
+    ax.spines[["top", "right"]].set_visible(False)
+    ax.text(0.03, 0.98, _describe(agreement), transform=ax.transAxes, va="top", linespacing=1.4)
+    ax.legend(loc="lower right", frameon=False, fontsize="small", markerscale=1.6 / shrinking)
+    return ax
+
+
+def _describe(agreement: Agreement) -> str:
+    if agreement.passed is None:
+        return "too few common lines\nat different depths"
+    return (
+        f"slope {agreement.slope:.2f} ± {agreement.slope_error:.2f}\n"
+        f"{agreement.within_two_sigma:.0%} within 2 σ\n"
+        f"{agreement.n_lines} lines{'' if agreement.passed else ': failed'}"
+    )

@@ -1,0 +1,92 @@
+"""The sentences of the methods that only the network of a series has."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+
+from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.record import Choice, choices_of
+from hyperspy_stereo.summaries import format_explained
+
+
+def describe_series(stereo: dict[str, Any]) -> list[str]:
+    """Return sentences on how the lines of several scans became one network."""
+    if (series := stereo.get("Series")) is None:
+        return []
+    tilts = " and ".join(f"{tilt:.0f}°" for tilt in series["tilt"][1:])
+    explained = ", ".join(map(format_explained, series["explained"]))
+    return [
+        f"The reflections were g = {', '.join(series['g'])}, with tilts of {tilts} from the first "
+        f"scan; of their contrast, the fits explained: {explained}.",
+        "Scan rotation and flip were fitted to all scans together, and their orientations were "
+        "given one indexing.",
+        *(_joint_fit(series) if "split_width_nm" in series else _merged_scans(series)),
+    ]
+
+
+def _joint_fit(series: dict[str, Any]) -> list[str]:
+    width = series["split_width_nm"]
+    cores = f"partials {width:g} nm apart" if width else "undissociated cores"
+    faces = "with" if series["relaxed_faces"] else "without"
+    return [
+        "The lines of the scans were registered, triangulated and merged. One network, one foil "
+        "and the pose of each scan were then fitted to the contrast of all scans, including those "
+        f"with g·b = 0, with {cores} and {faces} image dislocations at the faces; missing lines "
+        "were sought in the residual.",
+        "Signed Burgers vectors (FS/RH) and junctions were chosen together by integer programming, "
+        "under conservation of b. A vector is given if its probability, calibrated on simulated "
+        f"series, is {series['min_probability']:.0%} or more.",
+    ]
+
+
+def _merged_scans(series: dict[str, Any]) -> list[str]:
+    """Return the method of results that version 0.4 has saved."""
+    return [
+        "The lines of the scans were registered, triangulated where several showed them, merged, "
+        "and cut at junctions; stretches that the U-Net hardly saw in any scan were discarded.",
+        "Signed Burgers vectors (FS/RH) were assigned from the fitted contrast, from where the "
+        "U-Net did and did not see a line, from glide planes and from their conservation at "
+        "junctions, where one had a probability, calibrated on simulated series, of "
+        f"{series['min_probability']:.0%} or more.",
+    ]
+
+
+def describe_check(result: Any) -> list[str]:
+    """Return sentences on the check by tilting."""
+    series = getattr(result, "series", None)
+    if series is None or (agreement := series.agreement) is None:
+        return []
+    if agreement.passed is None:
+        return ["The scans shared too few lines at different depths for a check by tilting."]
+    return [
+        "As a check, the depths that each scan gave by itself, before the joint fit, were compared "
+        "with depths triangulated from the positions of the same lines in the other scans, for the "
+        "tilts that the Kikuchi patterns gave.",
+        f"On {agreement.n_lines} lines, a robust regression had a slope of {agreement.slope:.2f} ± "
+        f"{agreement.slope_error:.2f}, and {agreement.within_two_sigma:.0%} of the depths agreed "
+        f"within two standard deviations{'' if agreement.passed else ': the check failed'}.",
+    ]
+
+
+def describe_decisions(result: Any, stereo: dict[str, Any]) -> list[str]:
+    """Return sentences on the vectors that were set by hand, and on the fit after corrections."""
+    if getattr(result, "series", None) is None:
+        return []
+    sentences, labels = [], np.array(labels_of(result), int)[result.line_index]
+    for choice, text in (
+        (Choice.HAND, "The Burgers vector was chosen by hand for {}."),
+        (Choice.CONSERVATION, "Conservation of b at junctions then gave the vector of {}."),
+    ):
+        if len(chosen := np.unique(labels[choices_of(result.series) == choice])):
+            listed = ", ".join(map(str, chosen))
+            sentences.append(text.format(f"line{'s' * (len(chosen) > 1)} {listed}"))
+    if refits := stereo.get("Series", {}).get("refits"):
+        is_last = refits[-1] == len(stereo.get("edits", []))
+        sentences.append(
+            f"{'Finally' if is_last else f'After {refits[-1]} of the edits'}, the lines were "
+            "fitted to all scans again. Their connections, the foil and any vectors that had been "
+            "chosen by hand were held fixed."
+        )
+    return sentences

@@ -1,0 +1,177 @@
+"""Fits corrected lines to all scans of their series again.
+
+The user has decided which lines there are and where they meet, so that only courses and vectors are
+fitted. The foil, the poses and the imaging stay as the series has found them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import pairwise
+from typing import NamedTuple
+
+import numpy as np
+
+from hyperspy_stereo.geometry.polyline import loop_diameter
+from hyperspy_stereo.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
+from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
+from hyperspy_stereo.lines.series.poses import scan_poses
+from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
+from hyperspy_stereo.progress import counted
+from hyperspy_stereo.series.by_hand.vectors import apply_conservation
+from hyperspy_stereo.series.joint.arms import LOOSE, Arm, resample
+from hyperspy_stereo.series.joint.evidence import Evidence
+from hyperspy_stereo.series.joint.start import suggest_vector
+from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.joint_search import JointSearch
+from hyperspy_stereo.series.moves.ends import settle_arm
+from hyperspy_stereo.series.moves.geometry import fit_courses
+from hyperspy_stereo.series.result.assembly import assemble_network
+from hyperspy_stereo.series.result.probabilities import vector_probabilities
+from hyperspy_stereo.series.result.segments import Segment, find_given
+from hyperspy_stereo.series.result.stored_fit import StoredFit
+from hyperspy_stereo.series.topology.fixed_nodes import choose_vectors
+from hyperspy_stereo.threads import one_blas_thread
+
+STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors
+MAX_EXTENSION_NM = 6.0  # of an end towards a face; more would restore what the user has cut off
+
+
+class _Stretch(NamedTuple):
+    """The indices of the `points` of a line between two nodes, and the numbers of those."""
+
+    points: np.ndarray
+    ends: tuple[int, int]
+
+
+def stored_fit_of(network: DislocationNetwork) -> StoredFit:
+    """Return what the network of a series keeps of its fit, or say why it cannot be refined."""
+    arrays = series_of(network, "refine")._fit_arrays
+    if not arrays:
+        raise ValueError(
+            "These lines do not keep the fit of their series: they were read from .csv or .vtp, or "
+            'saved by version 0.4. Call reconstruct_series() again, and save its result as ".npz".'
+        )
+    if scan_poses(network) is None:
+        raise ValueError(
+            "The depths of these lines were rescaled, so that they no longer fit their scans. "
+            "Call reconstruct_series() with the right angle."
+        )
+    if network.n_lines == 0:
+        raise ValueError("There are no lines to refine: draw one, or call undo().")
+    return StoredFit(arrays)
+
+
+@one_blas_thread()
+def refit_network(network: DislocationNetwork, cores: Sequence[ScanCores]) -> DislocationNetwork:
+    """Return the lines after a fit, with their numbers, their junctions and the vectors by hand.
+
+    A line on which another ends is split there. `cores` are the volumes of all scans, in nm.
+    """
+    series, stored = series_of(network, "refine"), stored_fit_of(network)
+    points, stretches = stored.points_of(network), _split_at_nodes(network)
+    max_diameter = MAX_DIAMETER_PX * stored.views[0].step
+    is_loop = [loop_diameter(points[each.points]) < max_diameter for each in stretches]
+    fitted = [each for each, is_small in zip(stretches, is_loop, strict=True) if not is_small]
+
+    search = JointSearch(_with_arms(stored.restore_state(cores), network, points, fitted))
+    is_by_hand = choices_of(series) == Choice.HAND
+    is_fixed = is_by_hand[[each.points[0] for each in fitted]]
+    for n_steps in counted(STEPS_PER_ROUND, "Fitting", show=False):
+        search.state = choose_vectors(search.state, search.weigh_arms(), is_fixed)
+        for _ in range(n_steps):
+            search.state = fit_courses(search.state)
+
+    segments = _describe_arms(search.state, search.weigh_arms(), network, fitted, is_fixed)
+    for number in np.flatnonzero(is_loop).tolist():
+        own = stretches[number].points
+        sigma = network.sigma[own] / stored.units_per_nm(network)
+        loop = Segment.of_loop(search.state, points[own], sigma, network.confidence[own])
+        segments.insert(number, replace(loop, burgers=np.asarray(network.burgers)[own[0]]))
+
+    result = assemble_network(
+        network, search.state, stored, segments, series.images, series.agreement
+    )
+    choices = Choice.HAND * is_by_hand[[each.points[0] for each in stretches]]
+    result.series = replace(
+        series_of(result, "refine"),
+        steps=series.steps,
+        chosen_by=choices[result.line_index].astype(np.uint8),
+    )
+    set_labels(result, with_new_labels(labels_of(network), result.n_lines))
+    record = result.provenance["Stereo"]
+    refits = [*record["Series"].get("refits", []), len(record.get("edits", []))]
+    result.note(Series=record["Series"] | {"refits": refits})
+    apply_conservation(result)
+    return result
+
+
+def _split_at_nodes(network: DislocationNetwork) -> list[_Stretch]:
+    """Return the longest stretch of each line in their order, and then all others."""
+    node_at = np.full(len(network.points), LOOSE)
+    for number, node in enumerate(find_nodes(network)):
+        if node.n_branches > 1:
+            node_at[node.points] = number
+    longest, others = [], []
+    for line in network.split_by_line(np.arange(len(network.points))):
+        stops = np.union1d(line[[0, -1]], line[node_at[line] != LOOSE])
+        stretches = [
+            _Stretch(np.arange(first, last + 1), (int(node_at[first]), int(node_at[last])))
+            for first, last in pairwise(stops)
+        ]
+        stretches.sort(key=lambda stretch: -len(stretch.points))
+        longest += stretches[:1]
+        others += stretches[1:]
+    return [*longest, *others]
+
+
+def _with_arms(
+    state: JointState,
+    network: DislocationNetwork,
+    points: np.ndarray,
+    stretches: Sequence[_Stretch],
+) -> JointState:
+    """Return a state with an arm for each stretch, which begins with its earlier vector if any."""
+    arms, earlier = [], likeliest_vectors(network)
+    for stretch in stretches:
+        arm = Arm(resample(points[stretch.points]), 0, stretch.ends, state.split_width)
+        is_earlier = np.isclose(state.vectors.uvw, earlier[stretch.points[0]]).all(axis=1)
+        vector = int(is_earlier.argmax()) if is_earlier.any() else suggest_vector(state, arm)
+        arms.append(settle_arm(state, replace(arm, vector=vector), MAX_EXTENSION_NM))
+    return state.with_arms(arms)
+
+
+def _describe_arms(
+    state: JointState,
+    evidence: Sequence[Evidence],
+    before: DislocationNetwork,
+    stretches: Sequence[_Stretch],
+    is_fixed: np.ndarray,
+) -> list[Segment]:
+    """Return the segment of each arm, which was one of some `stretches` of the network before."""
+    series = series_of(before, "refine")
+    min_probability = before.metadata.Stereo.Series.min_probability
+    calibration = state.scans[0].cores.cores.calibration
+    probability = vector_probabilities(state, evidence, calibration, is_fixed)
+    for number, arm in enumerate(state.arms):
+        # The series has judged lines that only touch others as a whole, and here they are cut.
+        earlier = series.probability[stretches[number].points[0]]
+        if earlier[arm.vector] >= min_probability and earlier.argmax() == arm.vector:
+            probability[number] = earlier
+    certainty = np.where(is_fixed, 1.0, probability.max(axis=1))
+    is_given = is_fixed | find_given(state.arms, state.vectors.uvw, certainty, min_probability)
+
+    junctions = np.zeros(len(before.points))
+    for node in find_nodes(before):
+        if node.n_branches > 1:  # two lines stay connected where a third was deleted
+            junctions[node.points] = series.junctions[node.points].max() or node.n_branches > 2
+    segments = []
+    for number, (arm, stretch) in enumerate(zip(state.arms, stretches, strict=True)):
+        whole = Segment.of_arm(state, arm, evidence[number], probability[number], calibration)
+        at_ends = junctions[stretch.points[[0, -1]]]
+        segments.append(whole.along(state, arm, is_given[number], at_ends))
+    return segments

@@ -1,0 +1,1 @@
+"""From the state of the joint fit to the network that a user gets, and back."""

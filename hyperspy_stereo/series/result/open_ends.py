@@ -1,0 +1,42 @@
+"""Where the network of a series does not conserve b, within the crystal that all its scans show."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import numpy as np
+
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
+from hyperspy_stereo.lines.series.poses import scan_poses
+from hyperspy_stereo.series.result.stored_fit import StoredFit
+
+FADING_NM = 15.0  # from a face, within which a line may just have faded
+MAX_EXCESS = 1e-4  # of the indices of vectors that add up
+
+
+def mark_open_ends(network: DislocationNetwork) -> None:
+    """Set ``series.is_open`` anew, if the network still knows its foil."""
+    series = network.series
+    if series is None or not series._fit_arrays or scan_poses(network) is None:
+        return
+    assert network.burgers is not None
+    stored = StoredFit(series._fit_arrays)
+    is_interior = stored.faces.clearance(stored.points_of(network)) > FADING_NM
+    for positions, views in zip(series.positions.swapaxes(0, 1), stored.views, strict=True):
+        is_interior &= ((positions > 0) & (positions < views.size / views.step)).all(axis=1)
+        x, y = np.rint(positions).astype(int).T
+        is_interior &= views.is_fitted[np.ravel_multi_index((y, x), views.shape, mode="clip")]
+
+    likeliest, is_open = likeliest_vectors(network), np.zeros(len(network.points), bool)
+    for node in find_nodes(network):
+        lacks_arm = node.n_branches == 1 or is_unbalanced(node.excess(likeliest))
+        is_contradiction = node.n_branches > 2 and is_unbalanced(node.excess(network.burgers))
+        ends = node.points[node.senses != 0]
+        is_open[ends] = is_contradiction or (lacks_arm and is_interior[ends[0]])
+    network.series = replace(series, is_open=is_open)
+
+
+def is_unbalanced(excess: np.ndarray) -> bool:
+    """Return whether the sum of some vectors is known, and is not zero."""
+    return bool((np.abs(excess) > MAX_EXCESS).any())

@@ -1,0 +1,116 @@
+"""By mouse, a line of a series is dragged and a vector set; then a fit, and a new kernel."""
+
+import warnings
+from dataclasses import replace
+
+import numpy as np
+from headless_chromium import first_coloured, settled
+from inspector_page import (
+    LAPTOP,
+    NOTEBOOK,
+    SCENE,
+    SECTION,
+    TABLE,
+    WHOLE,
+    on_screen,
+    places_of_panes,
+    press,
+    wait_for_text,
+)
+from served_lab import CELL, printed, run
+
+from benchmarks.scans.proving_ground import as_signal
+from benchmarks.scans.series_ground import ROUTES, simulated_series
+from hyperspy_stereo import reconstruct_series
+
+START = """
+import json, warnings
+from hyperspy_stereo import load
+warnings.simplefilter("ignore")
+scans = [load(f"series_{number}.hspy", lazy=True) for number in range(2)]
+network = load("series.npz")
+editor = network.inspect(scans, "series_edits.json", show_progressbar=False)
+editor
+"""
+STATE = """
+section, table = editor._panel.section, editor.lines.contrast_table()
+middle = section._curve.get_xydata()[len(section._curve.get_xdata()) // 2]
+x, y = section.ax.transData.transform(middle) / section.figure.bbox.size
+print(json.dumps({
+    "on_curve": (x, 1 - y),
+    "candidate": editor._panel.series_bar.candidates[0].description,
+    "code": editor.code,
+    "burgers": list(table.burgers),
+    "chosen_by": list(table.get("chosen_by", [])),
+    "points": editor.lines.points.tolist(),
+}))
+"""
+REPORT = 'editor.lines.report("series_report.html");'  # it has all tables and figures
+CELLS = [START, STATE, REPORT]
+
+
+def save_series(folder):
+    """Write two uncalibrated scans, and return their network."""
+    kind, route = ROUTES["one_zone"]
+    kind = replace(kind, crystals=("Ni",), density=(1.8e-4, 1.8e-4), dirt=(0.008, 0.008))
+    recordings = simulated_series(84_903, kind, route[:2], True, (56, 64))
+    scans = [as_signal(*each) for each in recordings]
+    for number, scan in enumerate(scans):
+        scan.save(folder / f"series_{number}.hspy")
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")
+        network = reconstruct_series(scans, "Ni", recordings[0][1]["alpha_mrad"], 1)
+    network.save(folder / "series.npz")
+    return network
+
+
+def select(page, line):
+    page.click(on_screen(page, f"{TABLE}.options[{line}]"))
+    wait_for_text(page, f"Line {line}:")
+    return printed(page, CELLS.index(STATE))
+
+
+def test_a_dragged_line_regains_its_vector_also_after_a_restart(lab, browser, pictures):
+    table = save_series(lab.folder).contrast_table()
+    dragged, decided = table.head(4).sort_values("probability").line.tolist()[:1:-1]
+    page = browser.page(LAPTOP)
+    lab.open(page, CELLS, "series.ipynb")
+    run(page, 0, 400)
+    page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}")
+    first_coloured(page, page.box(SCENE))
+    panes = places_of_panes(page)
+    assert panes[0][3] < page.ask(f"{NOTEBOOK}.clientHeight")
+
+    x, y = on_screen(page, SECTION, select(page, dragged)["on_curve"])
+    page.drag((x, y), (x, y + 6))
+    wait_for_text(page, "not fitted since it was changed")
+    press(page, f"g = {table.columns[3]}")
+    state = select(page, decided)
+    assert state["burgers"][dragged] == "" != table.burgers[dragged]
+    press(page, state["candidate"])
+    wait_for_text(page, "set by hand")
+    press(page, "Refine")
+    wait_for_text(page, "editor.refine()", 400)
+    state = select(page, dragged)
+    assert state["burgers"][dragged] == table.burgers[dragged]
+    assert state["chosen_by"][decided] == "hand" and "editor.show_scan(1)" in state["code"]
+    assert places_of_panes(page) == panes
+    assert page.ask("document.querySelectorAll('.jupyter-matplotlib-canvas-div').length") == 2
+    settled(page, page.box(SCENE))
+    page.box(WHOLE)
+    page.picture(None, pictures / "inspector_of_a_series.png")
+
+    page.ask("book.context.save().then(() => book.sessionContext.shutdown()).then(() => 0)")
+    page.close()
+    page = browser.page(LAPTOP)
+    lab.reopen(page, "series.ipynb")
+    page.ask(f"{CELL}[0].model.clearExecution()")
+    run(page, 0, 600)
+    again = printed(page, CELLS.index(STATE))
+    np.testing.assert_allclose(again["points"], state["points"], atol=1e-3)
+    assert all(again[name] == state[name] for name in ("burgers", "chosen_by", "code"))
+    run(page, CELLS.index(REPORT), 200)
+    report = (lab.folder / "series_report.html").read_text("utf-8")
+    assert f"chosen by hand for line {decided}." in report and "Match with each scan" in report
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    page.close()
