@@ -35,6 +35,7 @@ MAX_STRAIGHT_NM = 140.0  # of one from an open place to a face or a border
 CLOSING_BONUS, SPOT_COST = 8.0, 8.0
 TRIED_FACTOR = 0.65  # on the power of a spot for each earlier trial: the search is a random one
 POLISHING_FACTOR = 1.3  # on a step of Gauss and Newton, which falls short
+RANDOM_SEED = 0
 
 Seed = OpenPlace | Spot | DoubtedArm
 BONUSES = {OpenPlace: CLOSING_BONUS, Spot: -SPOT_COST, DoubtedArm: 0.0}
@@ -83,7 +84,7 @@ class Seeker:
         def find_line(number: int) -> Paths:
             by_scan = zip(competition.residuals(seeds[number].opened), templates, strict=True)
             residuals = [residual @ each.components for residual, each in by_scan]
-            rng = np.random.default_rng([self._n_rounds, number])
+            rng = np.random.default_rng([self._n_rounds, number, RANDOM_SEED])
             return seeds[number].find_line(Follower(state, templates, residuals, rng))
 
         found = zip(seeds, in_threads(find_line, range(len(seeds))), strict=True)
