@@ -60,9 +60,8 @@ def test_a_row_of_spots_is_counted_and_not_chained():
     tiny = [(x, 10.0, 3.0, 1.2) for x in (10.0, 15.0, 20.0, 25.0)]
     network, _ = lines_from_cores(volume_with_loops(*tiny, (30.0, 30.0, 4.0, 5.0)), GEOMETRY, ANGLE)
     assert network.n_lines == 1
-    assert "loops among them: 1, median diameter 14.9 nm, spots too small to tell: 4" in repr(
-        network
-    )
+    assert "loops among them: 1, median diameter 14.9 nm" in repr(network)
+    assert "spots too small to tell: 4" in repr(network)
 
 
 def test_a_likelier_precipitate_is_no_loop():
