@@ -209,3 +209,14 @@ def _size(value: Any) -> float:
     if isinstance(value, np.ndarray):
         return value.size
     return len(value) if isinstance(value, list | tuple) else 1
+
+
+def variable_name(value: Any, default: str) -> str:
+    """The name of a value in the notebook, for code that repeats its steps."""
+    from IPython import get_ipython  # slow to import
+
+    names = getattr(get_ipython(), "user_ns", {})
+    if names.get(default) is value:
+        return default
+    known = (name for name, other in names.items() if other is value and name[0] != "_")
+    return next(known, default)

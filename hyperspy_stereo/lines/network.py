@@ -31,7 +31,7 @@ from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.series.agreement import CHECK, warn_if_failed
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
-from hyperspy_stereo.provenance import WithProvenance, note_rescaling
+from hyperspy_stereo.provenance import WithProvenance, note_rescaling, variable_name
 from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog, warnings_of
 
 if TYPE_CHECKING:
@@ -385,7 +385,6 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         For the lines of a scan, use ``s.inspect(lines)``.
         """
-        from hyperspy_stereo.widgets.cell_output import variable_name
         from hyperspy_stereo.widgets.line_editor import line_editor
 
         if pair is None or hasattr(pair, "inspect"):

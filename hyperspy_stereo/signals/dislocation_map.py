@@ -14,7 +14,7 @@ from hyperspy_stereo.image.burnt_in import data_strips
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.image.margins import blank_margins
 from hyperspy_stereo.image.ridge_detector import STRICT
-from hyperspy_stereo.provenance import record_of
+from hyperspy_stereo.provenance import record_of, variable_name
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
 from hyperspy_stereo.signals.steps.overview import describe_scan
@@ -396,7 +396,6 @@ class DislocationMap(ViewStack):
         >>> editor.delete((120, 170)).code.splitlines()
         ['editor = maps.edit()', 'editor.delete((120, 170))']
         """
-        from hyperspy_stereo.widgets.cell_output import variable_name
         from hyperspy_stereo.widgets.line_editor import line_editor
 
         maps = in_memory(self) if self._lazy else self

@@ -31,15 +31,6 @@ def running_cell() -> int | None:
     return None if getattr(shell, "kernel", None) is None else shell.execution_count
 
 
-def variable_name(value: Any, default: str) -> str:
-    """The name of a value in the notebook, for code that repeats its steps."""
-    names = getattr(IPython.get_ipython(), "user_ns", {})
-    if names.get(default) is value:
-        return default
-    known = (name for name, other in names.items() if other is value and name[0] != "_")
-    return next(known, default)
-
-
 def in_red(problem: object) -> str:
     """A message as red HTML."""
     return f'<span style="color:{OKABE_ITO["vermilion"]}">{escape(str(problem))}</span>'

@@ -125,6 +125,6 @@ def test_the_density_says_what_one_reflection_hides(first_day):
     estimate, low, high = refined.density_of_all_lines
     assert estimate == pytest.approx(1.5 * refined.density)  # 002 shows four vectors of six
     assert low < estimate < high and low * high == pytest.approx(estimate**2)
-    assert "if 67% of them show" in repr(refined)
+    assert "if 67% of them show" in " ".join(repr(refined).split())
     exact = refined.replaced().set_foil_thickness(refined.foil_thickness * 1.001)
     assert exact.density_of_all_lines[2] < high

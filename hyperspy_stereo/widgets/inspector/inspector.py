@@ -17,12 +17,12 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
+from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand import vectors
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
 from hyperspy_stereo.warning_classes import WarningLog
-from hyperspy_stereo.widgets.cell_output import variable_name
 from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.inspector import origin

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import scan_names, series_of
 from hyperspy_stereo.progress import stages
+from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand.refit import refit_network, stored_fit_of
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
-from hyperspy_stereo.widgets.cell_output import variable_name
 from hyperspy_stereo.widgets.edit_file import Edit, EditFile
 from hyperspy_stereo.widgets.inspector.evidence import Evidence
 from hyperspy_stereo.widgets.inspector.inspector import Inspector, OpenScan
