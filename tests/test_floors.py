@@ -2,6 +2,8 @@
 
 import ast
 import importlib
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -31,3 +33,9 @@ def test_no_folder_has_more_than_twenty_files():
 def test_every_name_of_a_stub_can_be_imported(name):
     package = importlib.import_module(name)
     assert [each for each in package.__all__ if not hasattr(package, each)] == []
+
+
+def test_the_light_field_can_be_imported_before_the_scan():
+    command = [sys.executable, "-c", "import hyperspy_stereo.signals.light_field"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr

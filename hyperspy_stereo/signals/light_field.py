@@ -6,7 +6,6 @@ from typing import Any
 
 from hyperspy.signals import LazySignal2D
 
-from hyperspy_stereo.signals.steps import light_field
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.view_stack import ViewStack
@@ -34,6 +33,8 @@ class LightField(StereoPair):
 
     def has_all_views(self) -> bool:
         """Return whether no view of the grid was taken out, as refocusing needs."""
+        from hyperspy_stereo.signals.steps import light_field
+
         return len(self.metadata.get_item(light_field.GRID, default=())) == self.n_views
 
     def _detect_lines(
@@ -41,6 +42,9 @@ class LightField(StereoPair):
     ) -> ViewStack:
         if method != DEFAULT_METHOD or not self.has_all_views():
             return super()._detect_lines(method, settings, show_progressbar)
+        # The steps make light fields, so they import this module.
+        from hyperspy_stereo.signals.steps import light_field
+
         return light_field.detected_map(self, settings, show_progressbar)
 
     def _particle_method(self, method: str) -> str:
