@@ -1,0 +1,1 @@
+"""What only a series of bright-field images needs: its notes, orientations and registration."""

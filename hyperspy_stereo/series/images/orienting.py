@@ -1,0 +1,213 @@
+"""From an operator's notes to the orientation of the crystal in each image."""
+
+from __future__ import annotations
+
+import warnings
+from itertools import combinations
+from typing import NamedTuple
+
+import numpy as np
+
+from hyperspy_stereo.crystal.extinction import electron_wavelength
+from hyperspy_stereo.crystal.indices import plane_label
+from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.series.images import mistakes
+from hyperspy_stereo.series.images.indexings import Indexing, angle_between, find_indexings
+from hyperspy_stereo.series.images.notes import Notes
+from hyperspy_stereo.series.images.settings import (
+    SAME_DIRECTION_DEG,
+    Setting,
+    all_settings,
+    fits_as_noted,
+    settings_of,
+)
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+MIN_STEREO_ANGLE_DEG = 3.0
+RIVAL_MARGIN_CHI2 = 12.0  # within which another indexing fits as well as the best
+SAME_ORIENTATION_DEG = 5.0
+MIN_IMAGES_TO_TRUST_SIGNS = 4
+
+
+class Orientations(NamedTuple):
+    """The crystal in each image, in one indexing.
+
+    Attributes
+    ----------
+    foils : list of FoilOrientation
+        One for each image. Its g is the signed reflection along the arrow.
+    normal : (3,) ndarray
+        Normal of the foil in the first image, with z > 0, if the foil lies flat in the cradle.
+    is_holder_checked : bool
+        Whether the signed indices fit as they were noted, and would not with the holder's sense
+        reversed. That takes two zones, and signs that were read from the Kikuchi pattern.
+    is_indexing_unique : bool
+        False if an orientation that is no equivalent of this one fits the angles as well.
+    reindexed : list of int
+        Images whose indices had to be changed, if only by a sign.
+    chi2 : float
+        Misfit of the notes, in units of their errors.
+    rivals : list of list of FoilOrientation
+        The `foils` of each other orientation that fits as well. Within one zone, that is the
+        crystal rotated by 180 degrees about the zone axis, unless this is one of its symmetries.
+    """
+
+    foils: list[FoilOrientation]
+    normal: np.ndarray
+    is_holder_checked: bool
+    is_indexing_unique: bool
+    reindexed: list[int]
+    chi2: float
+    rivals: list[list[FoilOrientation]]
+
+
+def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orientations:
+    """Find the one indexing that fits the holder angles and the arrows; the energy is in keV.
+
+    The indices of each image stand for all their equivalents of either sign. Where several
+    indexings fit, the one that keeps most of the noted indices is taken.
+
+    Raises
+    ------
+    ValueError
+        If the notes do not fit one crystal, or the images have no parallax. The message names the
+        image or the sense of the holder that is to blame.
+    """
+    _refuse_without_parallax(notes)
+    wavelength = electron_wavelength(beam_energy)
+    indexings = find_indexings(notes, crystal, wavelength)
+    if not indexings:
+        raise ValueError(mistakes.explain_misfit(notes, crystal, wavelength))
+    is_holder_checked = _check_holder(indexings, notes, crystal, wavelength)
+
+    rivals = [each for each in indexings if each.chi2 < indexings[0].chi2 + RIVAL_MARGIN_CHI2]
+    settings = all_settings(rivals, notes, crystal)
+    best = min(settings, key=lambda each: (each.changes, each.indexing.chi2)).indexing
+    _check_arrows(best, settings, notes, crystal)
+    _warn_of_close_pairs(best, notes)
+
+    foils, reindexed = _foils(best, notes, crystal)
+    others = _inequivalent(best, rivals, crystal)
+    has_one_reflection = np.linalg.matrix_rank(best.g, tol=1e-3) == 1
+    return Orientations(
+        foils,
+        best.cradles[0][:, 2],
+        is_holder_checked,
+        not (others or has_one_reflection),
+        reindexed,
+        best.chi2,
+        [_foils(other, notes, crystal)[0] for other in others],
+    )
+
+
+def _foils(
+    indexing: Indexing, notes: Notes, crystal: Crystal
+) -> tuple[list[FoilOrientation], list[int]]:
+    """Return the orientations in the setting of the first image, and the images it reindexes."""
+    setting = min(settings_of(indexing, notes, crystal), key=_changes_of_first_image)
+    foils = []
+    for zone_axis, g, matrix in zip(setting.zone_axis, setting.g, setting.matrices, strict=True):
+        upright = FoilOrientation(crystal, zone_axis.tolist(), g.tolist())
+        foils.append(rotated_foil(upright, matrix @ upright.matrix.T))
+    return foils, np.flatnonzero(setting.is_changed).tolist()
+
+
+def _changes_of_first_image(setting: Setting) -> tuple:
+    """Order settings by how much they keep of the first image's indices, and then of the others."""
+    return setting.is_zone_changed[0], setting.is_g_changed[0], setting.changes
+
+
+def _stereo_angles(notes: Notes) -> np.ndarray:
+    """Return the angles (S, S) in degrees between the beams of the images."""
+    beams = notes.cradles()[:, 2]
+    return angle_between(beams[:, None], beams)
+
+
+def _refuse_without_parallax(notes: Notes) -> None:
+    largest = _stereo_angles(notes).max()
+    if largest < MIN_STEREO_ANGLE_DEG:
+        raise ValueError(
+            f"By their holder angles, {', '.join(notes.names)} are at most {largest:.1f}° apart, "
+            f"and depths need {MIN_STEREO_ANGLE_DEG:.0f}° or more. Give holder_angles in degrees, "
+            "and record each reflection at two tilts, about 15° apart along its Kikuchi band."
+        )
+
+
+def _warn_of_close_pairs(indexing: Indexing, notes: Notes) -> None:
+    angles = _stereo_angles(notes)
+    for first, second in combinations(range(len(notes)), 2):
+        is_same_g = angle_between(indexing.g[first], indexing.g[second]) < SAME_DIRECTION_DEG
+        if is_same_g and angles[first, second] < MIN_STEREO_ANGLE_DEG:
+            warnings.warn(
+                f"{notes.names[first]} and {notes.names[second]} have the same reflection and are "
+                f"only {angles[first, second]:.1f}° apart, so that the second adds no depth. Check "
+                "their holder angles; about 15° along the Kikuchi band is best.",
+                CalibrationWarning,
+                stacklevel=3,
+            )
+
+
+def _check_holder(
+    indexings: list[Indexing], notes: Notes, crystal: Crystal, wavelength: float
+) -> bool:
+    """Return whether the signed indices confirm the holder's sense; refuse if they contradict it.
+
+    The angles alone cannot tell: the reversed holder fits the same crystal with every g reversed.
+    """
+    mirrored = mistakes.with_senses(notes, -1, -1)
+    fits_reversed = fits_as_noted(find_indexings(mirrored, crystal, wavelength), mirrored, crystal)
+    if fits_as_noted(indexings, notes, crystal):
+        has_two_zones = np.linalg.matrix_rank(notes.zone_axis, tol=1e-3) > 1
+        return bool(has_two_zones and not fits_reversed)
+    if fits_reversed:
+        raise ValueError(
+            "The indices, with their signs as noted, fit only if the holder's sense is reversed, "
+            "which mirrors the network. If you read the signs from the Kikuchi pattern, give "
+            f"{mistakes.holder_argument(notes, -1, -1)}. If you are sure of the holder and not of "
+            f"the signs, reverse the sign of every g. {mistakes.CONVENTIONS}"
+        )
+    return False
+
+
+def _check_arrows(best: Indexing, settings: list[Setting], notes: Notes, crystal: Crystal) -> None:
+    """Refuse or warn if two images have the same noted g, but opposite arrows.
+
+    They may show g and -g under one name. That is unlikely if all other signs are right.
+    """
+    for first, second in combinations(range(len(notes)), 2):
+        is_same_note = (notes.g[first] == notes.g[second]).all()
+        is_opposite = angle_between(best.g[first], -best.g[second]) < SAME_DIRECTION_DEG
+        if not (is_same_note and is_opposite):
+            continue
+        fact = (
+            f"{notes.names[first]} and {notes.names[second]} both have g = "
+            f"{plane_label(notes.g[first], crystal.hexagonal)}, but opposite arrows "
+            f"({notes.g_azimuth[first]:g}° and {notes.g_azimuth[second]:g}°)."
+        )
+        only_changes = [np.flatnonzero(each.is_changed).tolist() for each in settings]
+        suspects = [index for index in (first, second) if [index] in only_changes]
+        if suspects and len(notes) >= MIN_IMAGES_TO_TRUST_SIGNS:
+            names = " or ".join(notes.names[index] for index in suspects)
+            raise ValueError(
+                f"The arrow of {names} seems to be reversed: {fact} Add 180° to its g_azimuth, or "
+                "reverse the sign of its g if the opposite reflection was excited."
+            )
+        warnings.warn(
+            f"{fact} They are taken for g and -g. If the same reflection was excited in both, add "
+            "180° to one g_azimuth: the signs of the Burgers vectors depend on it.",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+
+
+def _inequivalent(best: Indexing, rivals: list[Indexing], crystal: Crystal) -> list[Indexing]:
+    """Return the rivals that are no equivalents of the best indexing, or of each other."""
+    distinct = [best]
+    for rival in rivals:
+        first = rival.matrices[0]
+        angles = [nearest_setting(crystal, first, each.matrices[0])[1] for each in distinct]
+        if min(angles) > SAME_ORIENTATION_DEG:
+            distinct.append(rival)
+    return distinct[1:]
