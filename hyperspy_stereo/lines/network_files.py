@@ -37,8 +37,9 @@ FORMAT = "hyperspy_stereo dislocation network"
 # and the .vtp of a scan stood as its views do, 8 nothing of a series, 9 no refuted lines,
 # 10 the map of the field in .npz only, no saved points in .csv, no vectors at the points of .vtp,
 # and no probability of g.b, 11 neither the open places nor the matches of a series,
-# 12 neither its check by tilting, its vectors by hand, nor what it takes to fit it again.
-VERSION = 13
+# 12 neither its check by tilting, its vectors by hand, nor what it takes to fit it again,
+# 13 no series of images with its check by prediction.
+VERSION = 14
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 ROW_ARRAYS = ("points", "sigma", "confidence", "line")
 SAVED = "saved_"  # before the name of such an array as a .csv had it, before any editing

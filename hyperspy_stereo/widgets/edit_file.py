@@ -22,7 +22,9 @@ from hyperspy_stereo.lines.series.record import find_scan
 from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
-VERSION = 5  # 3 had neither the series of its lines nor the scan of each edit, and 4 no vectors
+# 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, and 5 no series of
+# images.
+VERSION = 6
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 

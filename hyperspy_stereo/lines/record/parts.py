@@ -21,6 +21,7 @@ from hyperspy_stereo.lines.record.field_map import FieldMap
 from hyperspy_stereo.lines.record.point_values import PointChange
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.agreement import rescale_agreement
+from hyperspy_stereo.lines.series.prediction import rescale_prediction
 from hyperspy_stereo.lines.series.record import Series
 
 if TYPE_CHECKING:
@@ -99,8 +100,9 @@ def _rescale_series(series: Series, change: Rescaling, network: DislocationNetwo
     agreement = series.agreement and rescale_agreement(
         series.agreement, change.lateral_nm, axial_nm
     )
+    prediction = series.prediction and rescale_prediction(series.prediction, change.lateral_nm)
     steps = series.steps * change.lateral_nm
-    return replace(series, steps=steps, matches=matches, agreement=agreement)
+    return replace(series, steps=steps, matches=matches, agreement=agreement, prediction=prediction)
 
 
 def _rescale_fit(
@@ -150,6 +152,7 @@ def _complete_series(
             images=series.images,
             matches=series.matches if has_same_fit else stored.series.matches,
             agreement=stored.series.agreement or series.agreement,
+            prediction=stored.series.prediction or series.prediction,
             _fit_arrays=series._fit_arrays,
         )
     if stored.match is not None:  # they were fitted to one of the scans since

@@ -12,13 +12,19 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
 from hyperspy_stereo.lines.series.agreement import Agreement, arrays_of
+from hyperspy_stereo.lines.series.prediction import (
+    Prediction,
+    prediction_arrays,
+    prediction_from_arrays,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions")
 LATER_PER_POINT = ("is_open", "chosen_by")
-LATER = (*LATER_PER_POINT, "images", "matches", "agreement", "_fit_arrays")  # which files may lack
+# Files may lack these.
+LATER = (*LATER_PER_POINT, "images", "matches", "agreement", "prediction", "_fit_arrays")
 PREFIX = "series_"
 MIN_VISIBILITY = 0.35  # mean probability of a core along a line that a scan shows
 
@@ -33,7 +39,9 @@ class Choice(IntEnum):
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Series:
-    """The S scans of ``reconstruct_series``, for the N points of its lines and K vectors.
+    """The S scans or images of ``reconstruct_series``, for the N points of its lines and K vectors.
+
+    Images are described as they were fitted: binned, and cropped to the region of interest.
 
     Attributes
     ----------
@@ -69,6 +77,8 @@ class Series:
     chosen_by : (N,) int ndarray or None
         1 where the vector was set by hand, 2 where it follows from that at a junction, and else 0.
         None if no vector was set.
+    prediction : Prediction or None
+        The check of a series of images, which corrections do not change. Scans lack it.
     """
 
     reflections: np.ndarray
@@ -87,6 +97,7 @@ class Series:
     matches: tuple[Match, ...] = ()
     agreement: Agreement | None = None
     chosen_by: np.ndarray | None = None
+    prediction: Prediction | None = None
     _fit_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `series.result.StoredFit`
 
     @property
@@ -107,6 +118,9 @@ class Series:
                 arrays[name] = getattr(self, name).astype(np.uint8)
         if self.agreement is not None:
             arrays |= {f"check_{name}": each for name, each in arrays_of(self.agreement).items()}
+        if self.prediction is not None:
+            of_prediction = prediction_arrays(self.prediction)
+            arrays |= {f"prediction_{name}": each for name, each in of_prediction.items()}
         for number, match in enumerate(self.matches):
             of_match = match_arrays(match, with_images)
             arrays |= {f"scan{number}_{name}": values for name, values in of_match.items()}
@@ -131,6 +145,7 @@ class Series:
         by_scan = [_with_prefix(arrays, f"{PREFIX}scan{number}_") for number in range(n_scans)]
         if check := _with_prefix(arrays, f"{PREFIX}check_"):
             check["positions"] = check["positions"].reshape(-1, 2)
+        prediction = _with_prefix(arrays, f"{PREFIX}prediction_")
         return cls(
             reflections=flat["reflections"].reshape(-1, 3).astype(int),
             azimuths=flat["azimuths"],
@@ -148,6 +163,7 @@ class Series:
             matches=tuple(match_from_arrays(each) for each in by_scan if each),
             agreement=Agreement(**check) if check else None,
             chosen_by=arrays.get(f"{PREFIX}chosen_by"),
+            prediction=prediction_from_arrays(prediction) if prediction else None,
             _fit_arrays=_with_prefix(arrays, f"{PREFIX}fit_"),
         )
 
@@ -167,6 +183,11 @@ def series_of(network: DislocationNetwork, method: str) -> Series:
             "crystal) returns them. For other lines, call line_table() and plot_overlay()."
         )
     return network.series
+
+
+def is_of_images(network: DislocationNetwork) -> bool:
+    """Return whether a network was fitted to a series of images, and not of scans."""
+    return network.provenance.get("Stereo", {}).get("Series", {}).get("kind") == "images"
 
 
 def choices_of(series: Series) -> np.ndarray:
