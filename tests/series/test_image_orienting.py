@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from noted_routes import ROUTES, careless, misorientation, route
 
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.series.images.notes import Notes
 from hyperspy_stereo.series.images.orienting import orient_images
 from hyperspy_stereo.warning_classes import CalibrationWarning
+from tests.series.noted_routes import ROUTES, careless, misorientation, route
 
 PAIR = {
     "g": [(2, 0, 0)] * 2,

@@ -1,0 +1,179 @@
+"""Energy, angles and imaging mode of a series: from the files, or as they were typed."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Sequence
+from numbers import Real
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from hyperspy_stereo.series.images.notes import one_per_image
+from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+STAGE = "Acquisition_instrument.TEM.Stage"  # RosettaSciIO gives its tilts in degrees
+MODE = "Acquisition_instrument.TEM.acquisition_mode"
+GATAN_TAGS = "ImageList.TagGroup0.ImageTags"
+ENERGY_TOLERANCE = 0.01  # relative
+CONVERGENCE_TOLERANCE = 0.05  # relative
+TILT_TOLERANCE_DEG = 0.5  # a typed angle may be rounded
+MIN_CONVERGENCE_MRAD = 2.0
+MAX_ANGLE_MRAD = 200.0
+DARK_FIELD = re.compile(r"(?<![a-z])((ha|ma|la)?adf|(wb)?df|dark[ _-]?field)(?![a-z])", re.I)
+BRIGHT_FIELD = re.compile(r"(?<![a-z])(bf|bright[ _-]?field)(?![a-z])", re.I)
+IF_BRIGHT_FIELD = 'If it is a bright-field image, say so: s.metadata.General.title = "BF".'
+
+
+def common_energy(signals: Sequence[Signal2D], names: Sequence[str]) -> float:
+    """Return the one energy in keV of all images that state any."""
+    energies = {}
+    for signal, name in zip(signals, names, strict=True):
+        if signal.metadata.has_item(scan_state.BEAM_ENERGY):
+            energies[name] = _energy(signal, name)
+    if not energies:
+        return _energy(signals[0], names[0])
+    if max(energies.values()) > (1 + ENERGY_TOLERANCE) * min(energies.values()):
+        raise ValueError(
+            f"The images have different beam energies: {_listed(energies, 'keV')}. A series needs "
+            f'one. Correct a wrong one: s.metadata.set_item("{scan_state.BEAM_ENERGY}", ...).'
+        )
+    return next(iter(energies.values()))
+
+
+def common_convergence_angle(
+    signals: Sequence[Signal2D], names: Sequence[str], typed: float | None
+) -> float:
+    """Return the semi-angle in mrad: the typed one, or else the one of the files."""
+    stated = {}
+    for signal, name in zip(signals, names, strict=True):
+        if angle := _number(signal, scan_state.CONVERGENCE_ANGLE):  # 0 stands for "unknown"
+            stated[name] = angle
+    if typed is None and not stated:
+        raise ValueError(
+            "The files do not state the convergence semi-angle of the probe: give "
+            "convergence_angle, in mrad."
+        )
+    angle = next(iter(stated.values())) if typed is None else typed
+    angle = checks.real_number(angle, "convergence_angle", "mrad")
+    others = {
+        name: own for name, own in stated.items() if abs(own - angle) > CONVERGENCE_TOLERANCE * own
+    }
+    if others and typed is None:
+        raise ValueError(
+            f"The files state different convergence angles: {_listed(stated, 'mrad')}. A series "
+            "needs one probe. If the files are wrong, give convergence_angle."
+        )
+    if not MIN_CONVERGENCE_MRAD <= angle <= MAX_ANGLE_MRAD:
+        raise ValueError(
+            f"The convergence semi-angle is {angle:g} mrad. Below {MIN_CONVERGENCE_MRAD:g} mrad, "
+            "images are parallel-beam images, which cannot be fitted: record bright-field STEM "
+            "images with 8 to 21 mrad, and give convergence_angle in mrad."
+        )
+    if others:
+        warnings.warn(
+            f"convergence_angle={angle:g} mrad is used, but the files state "
+            f"{_listed(others, 'mrad')}.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+    return angle
+
+
+def checked_collection_angle(typed: float | None, convergence_angle: float) -> float:
+    """Return the semi-angle of the detector in mrad; by default that of the probe."""
+    if typed is None:
+        return convergence_angle
+    angle = checks.real_number(typed, "collection_angle", "mrad")
+    if not 1 <= angle <= MAX_ANGLE_MRAD:
+        raise ValueError(
+            f"collection_angle={typed!r} was given. Give the outer semi-angle of the bright-field "
+            "detector in mrad, such as 18."
+        )
+    return angle
+
+
+def completed_holder_angles(
+    signals: Sequence[Signal2D], names: Sequence[str], typed: Any
+) -> tuple[list[Any], list[str]]:
+    """Return the holder angles of each image, and whether they are "given" or from the "file"."""
+    entries, origins, contradictions = [], [], []
+    given = one_per_image(typed, "holder_angles", len(signals))
+    for signal, name, entry in zip(signals, names, given, strict=True):
+        stated = [_number(signal, f"{STAGE}.tilt_{angle}") for angle in ("alpha", "beta")]
+        own = np.array(entry, object).ravel().tolist()
+        if len(own) not in (1, 2) or not all(
+            each is None or isinstance(each, Real) for each in own
+        ):
+            entries.append(entry)  # the notes refuse it
+            origins.append("given")
+            continue
+        own = [*own, None][:2]
+        pairs = list(zip(own, stated, strict=True))
+        alpha, beta = (of_file if angle is None else angle for angle, of_file in pairs)
+        entries.append(None if alpha is None else (alpha, beta or 0.0))
+        is_read = any(angle is None and of_file is not None for angle, of_file in pairs)
+        origins.append("file" if is_read else "given")
+        for label, (angle, of_file) in zip("αβ", pairs, strict=True):
+            if None not in (angle, of_file) and abs(angle - of_file) > TILT_TOLERANCE_DEG:
+                contradictions.append(f"{label} of {name} is {of_file:g}°, not {angle:g}°")
+    if contradictions:
+        warnings.warn(
+            f"The given holder_angles are used, but in the files {'; '.join(contradictions)}. "
+            "Check the order of the images.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
+    return entries, origins
+
+
+def is_called_bright_field(image: Signal2D) -> bool:
+    """Return whether the title of an image says that it is a bright-field image."""
+    return bool(BRIGHT_FIELD.search(_title(image)))
+
+
+def refuse_other_modes(image: Signal2D) -> None:
+    """Refuse an image whose metadata say that it is a dark-field or a parallel-beam image."""
+    if DARK_FIELD.search(_title(image)) and not is_called_bright_field(image):
+        raise ValueError(
+            f"It is a dark-field image by its title, {_title(image)!r}, and only bright-field STEM "
+            f"images can be fitted. {IF_BRIGHT_FIELD}"
+        )
+    # Gatan's files of some microscopes call the illumination "TEM" while the beam is scanned.
+    tags = image.original_metadata
+    operation = str(tags.get_item(f"{GATAN_TAGS}.Microscope Info.Operation Mode"))
+    is_scanned = operation.upper() == "SCANNING" or tags.has_item(f"{GATAN_TAGS}.DigiScan")
+    if str(image.metadata.get_item(MODE)).upper() == "TEM" and not is_scanned:
+        raise ValueError(
+            "It is a parallel-beam TEM image by its metadata, and only bright-field STEM images "
+            f'can be fitted. If it was scanned, say so: s.metadata.set_item("{MODE}", "STEM").'
+        )
+
+
+def _title(image: Signal2D) -> str:
+    return str(image.metadata.get_item("General.title", ""))
+
+
+def _energy(signal: Signal2D, name: str) -> float:
+    try:
+        return scan_state.beam_energy(signal)
+    except ValueError as refusal:
+        raise ValueError(f"{name}: {refusal}") from None
+
+
+def _number(signal: Signal2D, path: str) -> float | None:
+    """Return an entry of the metadata if it is a finite number."""
+    try:
+        value = float(signal.metadata.get_item(path))
+    except (TypeError, ValueError):
+        return None
+    return value if np.isfinite(value) else None
+
+
+def _listed(values: dict[str, float], unit: str) -> str:
+    return ", ".join(f"{value:g} {unit} in {name}" for name, value in values.items())

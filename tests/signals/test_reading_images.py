@@ -1,0 +1,204 @@
+"""Images and scans as a series takes them: binned, masked, and completed from their files."""
+
+import json
+
+import hyperspy.api as hs
+import numpy as np
+import pytest
+from PIL import Image, ImageDraw
+from scipy import ndimage as ndi
+
+from hyperspy_stereo import Diffraction4DStereo
+from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.image.fingerprint import is_same_image
+from hyperspy_stereo.series.images.preparing import binning_for, find_holes
+from hyperspy_stereo.signals.series.images.reading import fingerprint_of, is_image, read_images
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+TEM = "Acquisition_instrument.TEM"
+ARGUMENTS = {
+    "convergence_angle": 10.5,
+    "collection_angle": None,
+    "g": [(2, 0, 0)] * 2,
+    "zone_axis": [(0, 1, 1)] * 2,
+    "g_azimuth": [30, 30],
+    "holder_angles": [(-7, 1), (7, 1)],
+    "holder_axis": 30,
+    "roi": None,
+}
+
+
+def foil(seed, side=72, noise=0.01):
+    """Dark wavy lines on a background of 1."""
+    rng = np.random.default_rng(seed)
+    field = ndi.gaussian_filter(rng.normal(size=(side, side)), side / 8, mode="wrap")
+    distance = np.abs(field - np.median(field)) / np.hypot(*np.gradient(field))
+    lines = np.exp(-((distance / (side / 60)) ** 2))
+    return 1 - 0.4 * lines + rng.normal(0, noise, field.shape)
+
+
+def as_signal(data, scale=3.5, units="nm"):
+    signal = hs.signals.Signal2D(data)
+    signal.axes_manager.signal_axes.set(scale=scale, units=units)
+    signal.metadata.set_item(f"{TEM}.beam_energy", 200)
+    return signal
+
+
+def pair(side=72, **calibration):
+    return [as_signal(foil(seed, side), **calibration) for seed in (0, 1)]
+
+
+def read(signals, **changes):
+    return read_images(signals, crystal("Ni"), **ARGUMENTS | changes)
+
+
+def test_small_images_are_taken_as_they_are():
+    signals = [pair()[0] * 50 - 80, pair()[1].as_lazy()]
+    found = read(signals)
+    assert all(map(is_image, signals))
+    np.testing.assert_allclose(found.images[0].intensity, signals[0].data, rtol=1e-6)
+    assert all(image.is_valid.all() and image.step == 3.5 for image in found.images)
+    assert found.region.all()
+    assert (found.beam_energy, found.collection_angle) == (200, 10.5)
+    assert json.loads(json.dumps(found.record))["binning"] == [1, 1]
+
+
+def test_large_images_are_binned_and_recognised_again():
+    signals = pair(302, scale=0.0011, units="µm")
+    first, second = read(signals).images
+    assert (first.binning, first.intensity.shape, first.original_shape) == (4, (75, 75), (302, 302))
+    assert first.step == pytest.approx(4.4)
+    assert first.intensity[2, 3] == pytest.approx(signals[0].data[8:12, 12:16].mean())
+    assert is_same_image(first.fingerprint, fingerprint_of(signals[0] * 3))
+    assert not is_same_image(second.fingerprint, fingerprint_of(signals[0]))
+    assert [binning_for((256, 300), size) for size in (0.1, 1.5, 6)] == [4, 3, 1]
+
+
+def test_a_scale_bar_a_data_strip_and_a_hole_are_masked():
+    signals = []
+    for seed in (0, 1):
+        grey = 110 * foil(seed, 256, noise=0.03)
+        grey[:70, :80] = np.random.default_rng(seed).normal(200, 3, (70, 80))
+        picture = Image.fromarray(np.pad(grey, ((0, 32), (0, 0))).astype(np.uint8))
+        draw = ImageDraw.Draw(picture)
+        draw.rectangle((170, 230, 240, 235), fill=255)
+        draw.text((10, 264), "200 kV  x 80000  STEM 12:45", fill=255, font_size=14)
+        signals.append(as_signal(np.asarray(picture), scale=2))
+    image = read(signals).images[0]
+    assert not image.is_valid[:35, :40].any()
+    assert not image.is_valid[115:118, 85:120].any()
+    assert not image.is_valid[128:].any()
+    assert image.is_valid[45:105].all()
+    assert 50 < image.intensity.min() < image.intensity.max() < 130
+
+
+@pytest.mark.parametrize("noise", [0, 0.01])
+@pytest.mark.parametrize("width", [6, 12, 30])
+def test_bend_contours_and_fringes_are_no_holes(width, noise):
+    x = np.arange(72)
+    contour = 1 - 0.6 * np.exp(-(((x - 25) / width) ** 2))
+    fringes = 1 + 0.4 * np.cos(x / width * 2) * np.exp(-x / 60)
+    for background in (1, contour, fringes):
+        assert not find_holes(background * foil(0, noise=noise)).any()
+
+
+def test_a_coloured_arrow_on_a_grey_image_is_masked():
+    signals = pair()
+    channels = np.repeat((200 * signals[0].data).astype(np.uint8)[..., None], 3, axis=-1)
+    channels[10:12, 10:30] = (255, 0, 0)
+    signals[0] = as_signal(channels.view([(name, "u1") for name in "RGB"])[..., 0])
+    image = read(signals).images[0]
+    assert not image.is_valid[10:12, 10:30].any()
+    assert image.is_valid[14:].all()
+
+
+def test_the_files_complete_the_notes_and_typed_values_win():
+    signals = pair()
+    for signal, alpha in zip(signals, (-6, 9), strict=True):
+        signal.metadata.set_item(f"{TEM}.Stage", {"tilt_alpha": alpha, "tilt_beta": 2.5})
+        signal.metadata.set_item(f"{TEM}.convergence_angle", 12)
+    found = read(signals, convergence_angle=None, holder_angles=None)
+    assert found.notes.holder_angles.tolist() == [[-6, 2.5], [9, 2.5]]
+    assert (found.convergence_angle, found.record["holder_angles_source"]) == (12, ["file"] * 2)
+    with pytest.warns(CalibrationWarning, match=r"α of images\[1\] is 9°, not 7°"):
+        found = read(signals, convergence_angle=12, holder_angles=[None, 7])
+    assert found.notes.holder_angles.tolist() == [[-6, 2.5], [7, 2.5]]
+    with pytest.warns(CalibrationWarning, match="10.5 mrad is used"):
+        assert read(signals, holder_angles=None).convergence_angle == 10.5
+
+
+@pytest.mark.parametrize(
+    ("path", "value", "words"),
+    [
+        ("General.title", "HAADF", r"images\[1\]: It is a dark-field image"),
+        ("General.title", "area2_DF4", "dark-field"),
+        (f"{TEM}.acquisition_mode", "TEM", r"images\[1\]: It is a parallel-beam"),
+        (f"{TEM}.beam_energy", 300, r"300 keV in images\[1\]"),
+    ],
+)
+def test_other_recordings_are_refused_by_their_metadata(path, value, words):
+    signals = pair()
+    signals[1].metadata.set_item(path, value)
+    with pytest.raises(ValueError, match=words):
+        read(signals)
+
+
+def test_bright_lines_are_refused_unless_the_image_is_called_bright_field():
+    signals = [pair()[0], 1.1 - pair()[1].data]
+    signals[1] = as_signal(signals[1])
+    with pytest.raises(ValueError, match=r"images\[1\]: It shows bright lines"):
+        read(signals)
+    signals[1].metadata.General.title = "BF"
+    assert len(read(signals).images) == 2
+
+
+def test_what_cannot_be_fitted_is_refused_with_a_remedy():
+    first, second = pair()
+    with pytest.raises(ValueError, match="parallel-beam"):
+        read([first, second], convergence_angle=0.5)
+    with pytest.raises(ValueError, match="are the same image"):
+        read([first, first])
+    with pytest.raises(ValueError, match=r"images\[1\]: Its pixel size is unknown.*signal_axes"):
+        read([first, hs.signals.Signal2D(second.data)])
+    with pytest.raises(TypeError, match=r"images\[1\] is a ndarray"):
+        read([first, second.data])
+    second.axes_manager[0].scale = 4
+    with pytest.raises(ValueError, match="square"):
+        read([first, second])
+
+
+@pytest.mark.parametrize(
+    ("roi", "area"),
+    [
+        (hs.roi.RectangularROI(left=110, top=20, right=210, bottom=140), 100 * 120),
+        (hs.roi.CircleROI(cx=160, cy=80, r=55), np.pi * 55**2),
+        (hs.roi.PolygonROI([(110, 20), (250, 20), (110, 180)]), 140 * 160 / 2),
+    ],
+)
+def test_a_region_is_in_the_units_of_the_first_image(roi, area):
+    signals = pair(200, scale=1)
+    signals[0].axes_manager[0].offset = 100
+    region = read(signals, roi=roi).region
+    assert 9 * region.sum() == pytest.approx(area, rel=0.04)
+    assert region[27, 20]
+    assert not region[60, 60]
+    with pytest.raises(ValueError, match="x runs from 101"):
+        read(signals, roi=hs.roi.CircleROI(0.1, 0.1, 0.05))
+
+
+@pytest.mark.parametrize("radius", [3, 4.5, 6])
+def test_a_scan_is_summed_over_its_narrow_disc(radius):
+    y, x = np.indices((32, 32))
+    direct, diffracted = (
+        np.clip(radius + 0.5 - np.hypot(x - centre, y - 16.2), 0, 1)
+        for centre in (13.4, 13.4 + 2.4 * radius)
+    )
+    bright = foil(0, 24)[..., None, None]
+    scan = Diffraction4DStereo(100 * (bright * direct + (1.3 - bright) * diffracted)).as_lazy()
+    scan.axes_manager.navigation_axes.set(scale=3, units="nm")
+    before = scan.metadata.as_dictionary()
+    image = read([scan, pair()[1]]).images[0]
+    expected = 100 * bright[..., 0, 0] * (direct**2).sum()
+    np.testing.assert_allclose(image.intensity, expected, rtol=0.05)
+    assert image.fingerprint == fingerprint_of(scan)
+    assert scan.metadata.as_dictionary() == before
