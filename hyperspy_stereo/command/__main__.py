@@ -1,4 +1,4 @@
-"""Reconstruct dislocations in 3D from 4D-STEM scans, a tilted pair, or a table of many."""
+"""Reconstruct dislocations in 3D from 4D-STEM scans, images, a tilted pair, or a table of many."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from typing import Any
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.command.console import print_line, print_warning, spell_out_missing_characters
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
+from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
 from hyperspy_stereo.command.parsing import StrictParser
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
@@ -31,7 +32,10 @@ with --left, --right and --angle, it does what "scan" or "pair" does, and adds p
 With --series it simulates three scans of one area, saves them, and does what "series" does."""
 SERIES_HELP = """\
 It needs --crystal. --g, --zone-axis and --kikuchi are optional, and are given once for each scan.
---alpha, --pixel, --shape, --rotation and --vacuum are given once for all, or once for each."""
+--alpha, --pixel, --shape, --rotation and --vacuum are given once for all, or once for each.
+Bright-field images need --notes and --holder-axis. The table has a row for each file, with the
+columns file, g, zone axis, g azimuth, and the holder's alpha and beta in degrees; pixel size and
+energy are optional. Without FILE, all files of the table are taken, relative to it."""
 BATCH_HELP = """\
 The table has a row for each job, and may be saved by any spreadsheet. Its columns are the options
 of "pair" (left, right, angle, pixel, ...) or of "scan" (scan, alpha, defocus_sign, ...), and an
@@ -113,7 +117,12 @@ def _series(options: argparse.Namespace) -> int:
     texts = {name: given[name] for name in SHARED_OPTIONS if name in given}
     per_scan = {name: given[name] for name in PER_SCAN_OPTIONS if name in given}
     with _seldom_collecting_garbage():
-        run_series(series_jobs(options.scans, texts, per_scan), options.out)
+        noted = NotedSeries.of_options(given, options.scans)
+        if noted is None:
+            jobs = series_jobs(options.scans, texts, per_scan)
+        else:
+            jobs = noted.completed(series_jobs(noted.files, texts, per_scan))
+        run_series(jobs, options.out, noted)
     sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")
     return 0
 
@@ -146,7 +155,9 @@ def _parser() -> argparse.ArgumentParser:
     )
     scan = commands.add_parser("scan", help="reconstruct one 4D-STEM scan")
     series = commands.add_parser(
-        "series", help="join the scans of one area under several reflections", epilog=SERIES_HELP
+        "series",
+        help="join the scans or images of one area under several reflections",
+        epilog=SERIES_HELP,
     )
     pair = commands.add_parser("pair", help="reconstruct two images of a tilted specimen")
     batch = commands.add_parser("batch", help="run a table of jobs", epilog=BATCH_HELP)
@@ -166,7 +177,11 @@ def _parser() -> argparse.ArgumentParser:
                 command.add_argument(
                     f"--{field.name.replace('_', '-')}", help=field.metadata["help"]
                 )
-    series.add_argument("scans", nargs="+", metavar="SCAN", help="two or more 4D-STEM scans")
+    series.add_argument(
+        "scans", nargs="*", metavar="FILE", help="two or more 4D-STEM scans or bright-field images"
+    )
+    for name, description in NOTES_OPTIONS.items():
+        series.add_argument(f"--{name.replace('_', '-')}", help=description)
     for field in fields(Job):
         if field.name in (*SHARED_OPTIONS, *PER_SCAN_OPTIONS):
             action: dict[str, Any] = {"action": "append"} if field.name in PER_SCAN_OPTIONS else {}

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import math
 import re
-import unicodedata
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from hyperspy_stereo.command.cells import read_indices, read_number
 from hyperspy_stereo.command.outputs import Result
 
 if TYPE_CHECKING:
@@ -32,25 +32,16 @@ YES, NO = ("yes", "true", "1"), ("no", "false", "0")
 STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
 
 
-def _number(text: str) -> float:
-    """Read a number with a decimal point or comma."""
-    text = unicodedata.normalize("NFKC", text)
-    value = float(text.replace(",", ".").replace("−", "-").removesuffix("°"))
-    if not math.isfinite(value):
-        raise ValueError
-    return value
-
-
 def _sign(text: str) -> int:
-    if _number(text) not in (1, -1):
+    if read_number(text) not in (1, -1):
         raise ValueError
-    return int(_number(text))
+    return int(read_number(text))
 
 
 def _energy(text: str) -> float:
-    if not ENERGY_LIMITS_KEV[0] <= _number(text) <= ENERGY_LIMITS_KEV[1]:
+    if not ENERGY_LIMITS_KEV[0] <= read_number(text) <= ENERGY_LIMITS_KEV[1]:
         raise ValueError
-    return _number(text)
+    return read_number(text)
 
 
 def _method(text: str) -> str:
@@ -62,17 +53,6 @@ def _method(text: str) -> str:
 def _shape(text: str) -> tuple[int, int]:
     columns, rows = re.split(r"\s*[,;x×]\s*", text.lower())
     return int(columns), int(rows)
-
-
-def _indices(text: str) -> tuple[int, ...]:
-    """Read indices such as 1,-1,0 or [1 -1 0]; single digits need nothing between them: 1-10."""
-    text = unicodedata.normalize("NFKC", text).replace("−", "-").strip("()[]{}<> ")
-    parts = re.split(r"[\s,;]+", text)
-    if len(parts) == 1 and re.fullmatch(r"(-?\d)+", text):
-        parts = re.findall(r"-?\d", text)
-    if len(parts) not in (3, 4):
-        raise ValueError
-    return tuple(map(int, parts))
 
 
 def _yes_or_no(text: str) -> bool:
@@ -89,32 +69,36 @@ class Job:
 
     left: Path | None = _option(Path, "image of the left view (.dm4, .tif, .png, ...)")
     right: Path | None = _option(Path, "image of the right view")
-    angle: float | None = _option(_number, "angle between the two views, in degrees")
-    tilt_axis: float | None = _option(_number, "direction of the tilt axis, in degrees")
+    angle: float | None = _option(read_number, "angle between the two views, in degrees")
+    tilt_axis: float | None = _option(read_number, "direction of the tilt axis, in degrees")
     geometry: str | None = _option(str.lower, '"tilt" (default), or "tiltless" for one exposure')
     align: bool | None = _option(_yes_or_no, '"no" if the images are registered already')
     method: str | None = _option(_method, 'detector of lines: "unet" (default) or "ridge"')
     scan: Path | None = _option(Path, "4D-STEM scan (.mib, .dm4, .xml, _master.h5, .npz, ...)")
     vacuum: Path | None = _option(Path, "patterns without the specimen, at the same camera length")
-    alpha: float | None = _option(_number, "convergence semi-angle, in mrad")
+    alpha: float | None = _option(read_number, "convergence semi-angle, in mrad")
     defocus_sign: int | None = _option(_sign, "1 if the foil is beyond the focus, -1 if before it")
     shape: tuple[int, int] | None = _option(
         _shape, "columns,rows of the scan, if the file lacks it"
     )
     clean: bool | None = _option(_yes_or_no, '"no" to leave the faults of a scan uncorrected')
-    rotation: float | None = _option(_number, "scan rotation in degrees, if it is calibrated")
+    rotation: float | None = _option(read_number, "scan rotation in degrees, if it is calibrated")
     flip: bool | None = _option(_yes_or_no, '"yes" if the detector is mirrored against the scan')
-    kikuchi: float | None = _option(_number, "azimuth of the Kikuchi band, in degrees")
+    kikuchi: float | None = _option(read_number, "azimuth of the Kikuchi band, in degrees")
     crystal: str | Path | None = _option(str, '"Ni", ..., or a .cif file, to refine the lines')
-    zone_axis: tuple[int, ...] | None = _option(_indices, "hint: a zone axis nearby, such as 0,1,1")
-    g: tuple[int, ...] | None = _option(_indices, "hint: the band's reflection, such as 2,0,0")
-    azimuth: float | None = _option(_number, "of g in the scan in degrees; by default measured")
+    zone_axis: tuple[int, ...] | None = _option(
+        read_indices, "hint: a zone axis nearby, such as 0,1,1"
+    )
+    g: tuple[int, ...] | None = _option(read_indices, "hint: the band's reflection, such as 2,0,0")
+    azimuth: float | None = _option(read_number, "of g in the scan in degrees; by default measured")
     beam_energy: float | None = _option(_energy, "in keV, such as 200, if the file lacks it")
-    pixel: float | None = _option(_number, "pixel size or scan step in nm, if the file lacks it")
-    thickness: float | None = _option(_number, "measured foil thickness along the beam, in nm")
+    pixel: float | None = _option(
+        read_number, "pixel size or scan step in nm, if the file lacks it"
+    )
+    thickness: float | None = _option(read_number, "measured foil thickness along the beam, in nm")
     weights: Path | None = _option(Path, "your own .safetensors file for the U-Net")
-    min_confidence: float | None = _option(_number, "lowest confidence of a line, from 0 to 1")
-    min_length: float | None = _option(_number, "shortest line, in nm")
+    min_confidence: float | None = _option(read_number, "lowest confidence of a line, from 0 to 1")
+    min_length: float | None = _option(read_number, "shortest line, in nm")
     device: str | None = _option(str.lower, 'where the U-Net runs, such as "cpu" or "cuda:1"')
 
     @classmethod
@@ -132,7 +116,7 @@ class Job:
                 ) from None
             is_cif = option.name == "crystal" and text.lower().endswith(".cif")
             if option.metadata["read"] is Path or is_cif:
-                values[option.name] = _located(text, folder)
+                values[option.name] = locate(text, folder)
         job = cls(**values)
         job._check()
         return job
@@ -183,7 +167,7 @@ class Job:
             raise ValueError('Only lines of the U-Net are refined: leave out method "ridge".')
 
 
-def _located(name: str, folder: Path) -> Path:
+def locate(name: str, folder: Path) -> Path:
     """Return the absolute path of a file, whose name may have been written on Windows."""
     path = folder / Path(name).expanduser()
     return (
@@ -230,16 +214,21 @@ def _match_views(pair: StereoPair, job: Job) -> Result:
 def load_scan(path: Path, job: Job) -> Diffraction4DStereo:
     """Load a scan, and say in the words of a job what it lacks."""
     from hyperspy_stereo.signals.loading import load
+
+    return checked_scan(load(path, navigation_shape=job.shape), path, job)
+
+
+def checked_scan(scan: Any, path: Path, job: Job) -> Diffraction4DStereo:
+    """Return what was loaded from `path` with the job's step, if it is one scan."""
     from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 
-    scan = load(path, navigation_shape=job.shape)
     if not hasattr(scan, "axes_manager"):
         raise ValueError(f"{path.name} contains a result, and no scan: give the file of the scan.")
     shape = scan.axes_manager.navigation_shape
     if len(shape) == 0:
         raise ValueError(
             f"{path.name} contains one image and no scan. Two images of a tilted specimen are a "
-            "pair: give left, right and angle."
+            "pair: give left, right and angle. A series of images needs --notes."
         )
     if len(shape) == 1:
         raise ValueError(
@@ -251,18 +240,17 @@ def load_scan(path: Path, job: Job) -> Diffraction4DStereo:
     if job.alpha is None and not scan.metadata.has_item(CONVERGENCE_ANGLE):
         raise ValueError(f"{path.name} lacks the convergence semi-angle: give alpha, in mrad.")
     if job.pixel is not None:
-        _set_step(scan, job.pixel, path.name)
+        set_step(scan.axes_manager.navigation_axes, job.pixel, path.name)
     return scan
 
 
-def _set_step(scan: Diffraction4DStereo, step: float, file_name: str) -> None:
-    """Give both scan axes a step in nm, and name the steps of the file that it replaces."""
+def set_step(axes: Sequence[Any], step: float, file_name: str) -> None:
+    """Give the axes x and y a step in nm, and name the steps of the file that it replaces."""
     from hyperspy_stereo.geometry.pixel_size import METRES
     from hyperspy_stereo.warning_classes import CalibrationWarning
 
     if step <= 0:
         raise ValueError(f"pixel is {step:g}; the scan step must be above 0 nm.")
-    axes = scan.axes_manager.navigation_axes
     if all(axis.units in METRES for axis in axes):
         x, y = (abs(axis.scale) * METRES[axis.units] / METRES["nm"] for axis in axes)
         message = f"{file_name} has steps of {x:.4g} nm in x and {y:.4g} nm in y"

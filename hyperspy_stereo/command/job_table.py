@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import os
 import re
 import unicodedata
@@ -12,29 +10,30 @@ from pathlib import Path
 
 from hyperspy_stereo.command.console import print_warning
 from hyperspy_stereo.command.job import Job
-from hyperspy_stereo.files.text_table import decoded
+from hyperspy_stereo.command.spreadsheet import (
+    SEPARATORS,
+    check_quotes,
+    numbered_rows,
+    stripped,
+    table_text,
+)
 
 COLUMNS = ("name", *(field.name for field in fields(Job)))
-SEPARATORS = ",;\t|"
 FILE_SUFFIX = re.compile(r"\.[a-z]\w{1,4}$", re.IGNORECASE)
 SURPLUS = "surplus"  # key for the cells of a row that have no column
 
 
 def read_job_table(path: Path) -> list[dict[str, str]]:
     """Return the cells of each row by the name of their column."""
-    if path.suffix.lower() in (".xlsx", ".xls", ".ods"):
-        raise ValueError(
-            f"{path.name} is a workbook: save the sheet of jobs as .csv, and give that."
-        )
-    text = decoded(path.read_bytes()).replace("\0", "").rstrip("\x1a")
+    text = table_text(path, "jobs")
     for separator in SEPARATORS:
-        rows = _rows(text, separator)
+        rows = [cells for _, cells in numbered_rows(text, separator)]
         for number, row in enumerate(rows):
             if row[0].startswith("#") and row[0] != "#":  # "#" alone heads a column of numbers
                 continue
             names = [_column_name(cell) for cell in row]
             if "scan" in names or {"left", "right"} <= set(names):
-                _check_quotes(path, rows[number + 1 :], separator, len(names))
+                check_quotes(path, rows[number + 1 :], separator, len(names))
                 return _records(path, names, rows[number + 1 :])
     raise ValueError(
         f"{path.name} has no row with the names of the columns: it needs left, right and angle for "
@@ -42,31 +41,8 @@ def read_job_table(path: Path) -> list[dict[str, str]]:
     )
 
 
-def _rows(text: str, separator: str) -> list[list[str]]:
-    reader = csv.reader(io.StringIO(text, newline=None), delimiter=separator, skipinitialspace=True)
-    try:
-        return [row for row in reader if any(map(_stripped, row))]
-    except csv.Error:  # not this separator, or no text at all
-        return []
-
-
-def _stripped(cell: str) -> str:
-    return cell.strip().strip("\ufeff\u200b")
-
-
-def _check_quotes(path: Path, rows: list[list[str]], separator: str, n_columns: int) -> None:
-    """Refuse a table in which a stray quotation mark has made one cell of several rows."""
-    for cell in (cell for row in rows for cell in row):
-        hidden = cell.partition("\n")[2]
-        if hidden.strip() and cell.count(separator) >= n_columns - 1:
-            raise ValueError(
-                f"In {path.name} a quotation mark is not closed, and hides the row "
-                f"{hidden.splitlines()[0]!r}: remove the mark in the row above it."
-            )
-
-
 def _column_name(cell: str) -> str:
-    return re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", _stripped(cell)).strip().casefold())
+    return re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", stripped(cell)).strip().casefold())
 
 
 def _records(path: Path, names: list[str], rows: list[list[str]]) -> list[dict[str, str]]:
@@ -78,7 +54,7 @@ def _records(path: Path, names: list[str], rows: list[list[str]]) -> list[dict[s
         )
     records = []
     for cells in rows:
-        row = [_stripped(cell) for cell in cells]
+        row = [stripped(cell) for cell in cells]
         record = {name: cell for name, cell in zip(names, row, strict=False) if name in COLUMNS}
         if row[0].startswith("#") and not _names_a_file(record, path.parent):
             print_warning(f"this row is skipped as a comment: {', '.join(filter(None, row))}")

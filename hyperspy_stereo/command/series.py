@@ -1,4 +1,4 @@
-"""The command for a series: the scans of one area under several reflections."""
+"""The command for a series: the scans or images of one area under several reflections."""
 
 from __future__ import annotations
 
@@ -6,10 +6,11 @@ import warnings
 from collections.abc import Mapping, Sequence
 from itertools import cycle
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command import outputs
 from hyperspy_stereo.command.job import Job, enter_calibration, load_scan
+from hyperspy_stereo.command.noted_series import NotedSeries
 from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog, warnings_of
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ def series_jobs(
     if len(files) < 2 or "crystal" not in texts:
         raise ValueError(
             "A series needs two or more scans and their crystal, such as: series a.mib b.mib c.mib "
-            "--crystal Ni."
+            "--crystal Ni. Images need a table as well: series --notes notes.csv --crystal Ni."
         )
     settings = [{**texts, "scan": file} for file in files]
     for name, values in per_scan.items():
@@ -46,17 +47,19 @@ def series_jobs(
     return [Job.of_texts(of_scan, Path()) for of_scan in settings]
 
 
-def run_series(jobs: Sequence[Job], out: Path) -> None:
+def run_series(jobs: Sequence[Job], out: Path, noted: NotedSeries | None = None) -> None:
     """Reconstruct a series, write its files to the folder `out`, and print what was found."""
     inputs = [path for job in jobs for path in job.inputs]
+    if noted is not None:
+        inputs.append(noted.table)
     outputs.check_folder(out, inputs, (*outputs.JOB_FILES, *outputs.SERIES_FILES))
-    network = reconstruct_jobs(jobs)
+    network = reconstruct_jobs(jobs, noted)
     outputs.write_result(outputs.Result(network), out, interactive_page=True)
     outputs.print_result(outputs.Result(network))
 
 
-def reconstruct_jobs(jobs: Sequence[Job]) -> DislocationNetwork:
-    """Load the scan of each job, and return the network of all."""
+def reconstruct_jobs(jobs: Sequence[Job], noted: NotedSeries | None = None) -> DislocationNetwork:
+    """Load the scan or the image of each job, and return the network of all."""
     from hyperspy_stereo.geometry.pixel_size import METRES
     from hyperspy_stereo.signals.series.reconstructing import reconstruct_series
 
@@ -64,13 +67,20 @@ def reconstruct_jobs(jobs: Sequence[Job]) -> DislocationNetwork:
     # They stand in the result and its report. Others' notices mean nothing on a command line.
     warnings.filterwarnings("ignore", category=RecordedWarning)
     warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
-    for each in jobs:
-        assert each.scan is not None
-        scans.append(load_scan(each.scan, each))
-        each.check_for_refining(scans[-1])
+    of_notes: dict[str, Any] = {}
+    if noted is None:
+        for each in jobs:
+            assert each.scan is not None
+            scans.append(load_scan(each.scan, each))
+            each.check_for_refining(scans[-1])
+    else:
+        scans = noted.load(jobs)
+        of_notes = noted.arguments(scans[0])
     of_loading = list(log.messages)
     has_one_angle = len({each.alpha for each in jobs}) == 1
     for scan, each in zip(scans, jobs, strict=True):
+        if scan.axes_manager.navigation_dimension == 0:  # an image has no patterns to calibrate
+            continue
         try:
             enter_calibration(scan, each, needs_disc=not has_one_angle)
         except ValueError as refusal:
@@ -89,6 +99,7 @@ def reconstruct_jobs(jobs: Sequence[Job]) -> DislocationNetwork:
         show_progressbar=False,
         device=job.device,
         weights=job.weights,
+        **of_notes,
     )
     recorded = warnings_of(network)
     further = [text for text in of_loading if not any(each.endswith(text) for each in recorded)]

@@ -31,7 +31,6 @@ MIN_FOIL_FRACTION = 0.25
 
 BACKGROUND_PX = 15  # side of the median filter that removes lines
 TAIL_QUANTILE = 0.005
-MIN_BRIGHT_TO_DARK = 3.0  # ratio of the two tails around the background, in dark field
 MAX_JUDGED_SIDE_PX = 256
 
 
@@ -103,12 +102,8 @@ def find_holes(image: np.ndarray) -> np.ndarray:
     return is_hole
 
 
-def shows_bright_lines(image: np.ndarray, is_valid: np.ndarray) -> bool:
-    """Return whether a binned image clearly has bright lines on a dark background."""
-    return _bright_to_dark(image, is_valid) > MIN_BRIGHT_TO_DARK
-
-
-def _bright_to_dark(image: np.ndarray, is_valid: np.ndarray) -> float:
+def bright_to_dark(image: np.ndarray, is_valid: np.ndarray) -> float:
+    """Return how far the brightest details stand out of the background, over the darkest."""
     smooth = ndi.gaussian_filter(image, SMOOTHING_PX)
     stride = -(-max(image.shape) // MAX_JUDGED_SIDE_PX)
     sample = smooth[::stride, ::stride]

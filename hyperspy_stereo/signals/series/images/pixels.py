@@ -24,6 +24,9 @@ MAX_PIXEL_ASPECT = 1.01
 MIN_COLOUR = 0.05  # of the range, by which the channels of a coloured pixel differ
 MAX_COLOURED_FRACTION = 0.1  # of an image that is grey with coloured annotations
 SAMPLE_SIDE = 16  # positions, of the block in the middle of a scan that gives its disc
+NARROW_DISC_PX = 5.5  # radius, below which diffracted discs mislead the fit of the rim
+NARROW_WINDOW_PX = 32
+ENLARGEMENT = 3
 MIN_VISIBLE_DETECTOR = 0.9  # of its rim
 
 
@@ -131,4 +134,31 @@ def _disc_in_the_middle(scan: Signal2D) -> Disc:
     """Fit the disc to a few patterns, so that the whole scan is read only once."""
     top, left = np.maximum((np.array(scan.data.shape[:2]) - SAMPLE_SIDE) // 2, 0)
     pattern = mean_pattern(scan.data[top : top + SAMPLE_SIDE, left : left + SAMPLE_SIDE])
-    return fit_disc(pattern)
+    try:
+        disc = fit_disc(pattern)
+    except ValueError:
+        disc = None
+    if disc is None or disc.radius < NARROW_DISC_PX:
+        disc = _narrow_disc(pattern) or disc
+    if disc is None:
+        raise ValueError(
+            "No bright-field disc was found in its patterns. Find it in patterns without the "
+            "specimen: s.calibrate_disc(convergence_angle, vacuum=...)."
+        )
+    return disc
+
+
+def _narrow_disc(pattern: np.ndarray) -> Disc | None:
+    """Fit the disc in the enlarged surroundings of the brightest spot, where its rim is wider."""
+    if not np.isfinite(pattern).all():
+        return None
+    smooth = ndi.median_filter(pattern, 3)
+    brightest = np.array(np.unravel_index(smooth.argmax(), smooth.shape))
+    top, left = np.maximum(brightest - NARROW_WINDOW_PX // 2, 0)
+    window = pattern[top : top + NARROW_WINDOW_PX, left : left + NARROW_WINDOW_PX]
+    try:
+        disc = fit_disc(ndi.zoom(window, ENLARGEMENT, mode="nearest", grid_mode=True))
+    except ValueError:
+        return None
+    x, y = (np.array(disc.centre) + 0.5) / ENLARGEMENT - 0.5 + (left, top)
+    return Disc((x, y), disc.radius / ENLARGEMENT, disc.edge_width / ENLARGEMENT)

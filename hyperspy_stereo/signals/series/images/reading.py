@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
@@ -22,6 +23,7 @@ from hyperspy_stereo.signals.series.images.pixels import (
     pixel_size_of,
 )
 from hyperspy_stereo.signals.series.images.region import region_of
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -31,6 +33,9 @@ if TYPE_CHECKING:
 __all__ = ["fingerprint_of", "image_of", "is_image", "read_images"]
 
 MIN_SPECIMEN_FRACTION = 0.1  # of an image
+# Of bright to dark details; measured bright-field images have 0.3 to 1.6.
+DOUBTFUL_RATIO = 2.0
+DARK_FIELD_RATIO = 3.0
 
 
 def read_images(
@@ -132,6 +137,19 @@ def _partner(originals: list[np.ndarray], index: int, names: list[str]) -> np.nd
     return originals[alike[0]] if alike else None
 
 
+def _check_contrast(bright_to_dark: float, name: str) -> None:
+    """Refuse an image whose lines are clearly bright, and warn of one whose lines may be."""
+    consequence = (
+        "on a dark background, as a dark-field or an inverted image does, and only bright-field "
+        f"STEM images can be fitted. {conditions.IF_BRIGHT_FIELD}"
+    )
+    if bright_to_dark > DARK_FIELD_RATIO:
+        raise ValueError(f"It shows bright lines {consequence}")
+    if bright_to_dark > DOUBTFUL_RATIO:
+        message = f"{name} seems to show bright lines {consequence}"
+        warnings.warn(message, ImageQualityWarning, stacklevel=5)
+
+
 def _recorded(
     signal: Signal2D, name: str, original: np.ndarray, partner: np.ndarray | None, pixel_size: float
 ) -> RecordedImage:
@@ -145,12 +163,8 @@ def _recorded(
             f"Only {is_valid.mean():.0%} of it show the specimen, beside drawings and blank areas. "
             "Give the image as the microscope recorded it."
         )
-    may_be_dark_field = is_image(signal) and not conditions.is_called_bright_field(signal)
-    if may_be_dark_field and preparing.shows_bright_lines(intensity, is_valid):
-        raise ValueError(
-            "It shows bright lines on a dark background, as a dark-field or an inverted image "
-            f"does, and only bright-field STEM images can be fitted. {conditions.IF_BRIGHT_FIELD}"
-        )
+    if is_image(signal) and not conditions.is_called_bright_field(signal):
+        _check_contrast(preparing.bright_to_dark(intensity, is_valid), name)
     height, width = original.shape
     return RecordedImage(
         name,

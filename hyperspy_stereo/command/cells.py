@@ -1,0 +1,48 @@
+"""Numbers and Miller indices as people type them, in an option or in the cell of a table."""
+
+from __future__ import annotations
+
+import math
+import re
+import unicodedata
+
+DASHES = re.compile("[\u2010-\u2015\u2212]")
+INVISIBLE = re.compile("[\u200b-\u200f\u202a-\u202e\u2060\ufeff]")
+# A digit under a combining bar, after a macron or an overline, or in LaTeX.
+BARRED = re.compile(r"(\d)[\u0304\u0305]|[\u00af\u203e](\d)|\\(?:bar|overline)\s*\{?(\d)\}?")
+WHOLE_DECIMAL = re.compile(r"(-?\d+)[.,]00?")  # a spreadsheet writes 200 as 200.0
+
+
+def plain_text(text: str) -> str:
+    """Return a text with ASCII digits and signs, and without a spreadsheet's marks of text."""
+    text = text.replace("\N{MASCULINE ORDINAL INDICATOR}", "°").replace("\N{RING ABOVE}", "°")
+    text = DASHES.sub("-", INVISIBLE.sub("", unicodedata.normalize("NFKC", text))).strip()
+    return re.sub(r'^="(.*)"$', r"\1", text).lstrip("'").strip()
+
+
+def read_number(text: str) -> float:
+    """Read a number with a decimal point or comma."""
+    value = float(plain_text(text).replace(",", ".").removesuffix("°"))
+    if not math.isfinite(value):
+        raise ValueError
+    return value
+
+
+def read_indices(text: str) -> tuple[int, ...]:
+    """Read indices such as 1,-1,0 or [1 -1 0]; single digits need nothing between them: 1-10."""
+    text = BARRED.sub(lambda match: f"-{match[match.lastindex or 0]}", text)
+    text = plain_text(text).strip("()[]{}<>⟨⟩$ ")
+    parts = re.split(r"[\s,;]+", text)
+    if len(parts) == 1 and re.fullmatch(r"(-[1-9]|\d)+", text):  # -0 is part of a date
+        parts = re.findall(r"-?\d", text)
+    if len(parts) not in (3, 4):
+        raise ValueError
+    return tuple(map(int, parts))
+
+
+def read_index_cell(text: str) -> tuple[int, ...]:
+    """Read indices from a cell that a spreadsheet may have taken for a number: 11 is 011."""
+    number = plain_text(text)
+    if match := WHOLE_DECIMAL.fullmatch(number):
+        text = number = match[1]
+    return read_indices(number.zfill(3) if number.isdecimal() else text)
