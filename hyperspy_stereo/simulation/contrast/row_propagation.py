@@ -6,14 +6,18 @@ apart; at each level the beams take up the phase of the strain around it.
 
 from __future__ import annotations
 
-from functools import partial
-
 import numpy as np
-from numba import types
-from numba.extending import intrinsic
 
 from hyperspy_stereo.compiled import compiled, compiled_part
-from hyperspy_stereo.simulation.contrast.lanes import LANES, FloatArray
+from hyperspy_stereo.simulation.contrast.lanes import (
+    FUSED,
+    LANES,
+    Code,
+    ComplexLanes,
+    FloatArray,
+    Index,
+    generated,
+)
 from hyperspy_stereo.simulation.contrast.propagation import rotations
 
 TILE = 32  # columns that cross the foil together; a multiple of `LANES`
@@ -45,7 +49,7 @@ def slice_tables(half_slices: np.ndarray, direct: np.ndarray) -> tuple[np.ndarra
     behind_whole = slices[incidences, :, direct]
     linear = 4 * behind_half - 3 * incident - behind_whole
     quadratic = behind_whole - incident - linear
-    return _real_pairs(np.stack([incident, linear, quadratic], axis=1)), _real_pairs(slices)
+    return real_pairs(np.stack([incident, linear, quadratic], axis=1)), real_pairs(slices)
 
 
 def propagate_beams(
@@ -82,7 +86,7 @@ def propagate_beams(
     return images
 
 
-def _real_pairs(values: np.ndarray) -> np.ndarray:
+def real_pairs(values: np.ndarray) -> np.ndarray:
     """Return complex arrays (m, ...) as rows of real and imaginary parts in turn."""
     return values.astype(np.complex64).reshape(len(values), -1).view(np.float32)
 
@@ -180,35 +184,39 @@ def cross_slice(beams, matrices, factors, all_waves):
         _shift_and_scatter(beams, matrices[m], factors, all_waves[m])
 
 
-@intrinsic
-def _shift_and_scatter(typing_context, beams, matrix, factors, waves):
+@generated(FUSED)
+def _shift_and_scatter(
+    code: Code, beams: tuple[Index, ...], matrix: FloatArray, factors: FloatArray, waves: FloatArray
+) -> None:
     """Do that for one incidence, with all beams of some columns in the processor's registers.
 
     Written as loops, it takes twice as long: the compiler keeps the beams in memory.
     """
+    n_beams = len(beams)
+    zero = code.lanes(-0.0)  # the compiler drops the addition of a negative zero
+    for lane in range(0, TILE, LANES):
+        shifted = [load_beam(waves, 0, lane)]
+        for beam in range(1, n_beams):
+            shifted.append(load_beam(waves, beam, lane) * load_beam(factors, beam, lane))
+        for beam in range(n_beams):
+            scattered = ComplexLanes(zero, zero)
+            for source, wave in enumerate(shifted):
+                element = matrix.repeated_complex(n_beams * beam + source)
+                scattered = scattered.plus_product(wave, element)
+            store_beam(waves, beam, lane, scattered)
 
-    def generate(context, builder, signature, arguments):
-        matrix, factors, waves = map(
-            partial(FloatArray, context, builder), signature.args[1:], arguments[1:]
-        )
-        for lane in range(0, TILE, LANES):
-            starts = [part * TILE + lane for part in range(2 * len(beams))]
-            shifted = [(waves.lanes(starts[0]), waves.lanes(starts[1]))]
-            for real, imaginary in zip(starts[2::2], starts[3::2], strict=True):
-                a, b = waves.lanes(real), waves.lanes(imaginary)
-                c, s = factors.lanes(real), factors.lanes(imaginary)
-                shifted.append((a * c - b * s, a * s + b * c))
-            for beam in range(len(beams)):
-                real_part = imaginary_part = waves.zeros()
-                for source, (a, b) in enumerate(shifted):
-                    element = 2 * (len(beams) * beam + source)
-                    c, s = matrix.repeated(element), matrix.repeated(element + 1)
-                    real_part = real_part + a * c - b * s
-                    imaginary_part = imaginary_part + a * s + b * c
-                waves.store(starts[2 * beam], real_part)
-                waves.store(starts[2 * beam + 1], imaginary_part)
 
-    return types.void(beams, matrix, factors, waves), generate
+def load_beam(tile: FloatArray, beam: int, lane: int) -> ComplexLanes:
+    """Load the values of a beam in the columns of a tile from `lane` on."""
+    start = 2 * beam * TILE + lane
+    return ComplexLanes(tile.lanes(start), tile.lanes(start + TILE))
+
+
+def store_beam(tile: FloatArray, beam: int, lane: int, values: ComplexLanes) -> None:
+    """Write the values of a beam in the columns of a tile from `lane` on."""
+    start = 2 * beam * TILE + lane
+    tile.store(start, values.real)
+    tile.store(start + TILE, values.imag)
 
 
 @compiled_part(_nrt=False, **VECTORISED)
