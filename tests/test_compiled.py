@@ -31,6 +31,31 @@ SHOW = """
 from hyperspy_stereo.part.outer import twice
 print(twice(0), sum(twice.stats.cache_hits.values()))
 """
+INNER_OF_PARTS = """
+from hyperspy_stereo.below.generated import amount
+from hyperspy_stereo.below.settings import OFFSETS
+from hyperspy_stereo.compiled import compiled_part
+
+@compiled_part()
+def step(x):
+    return x + amount() + OFFSETS[0]
+"""
+INTRINSIC = """
+from numba import types
+from numba.extending import intrinsic
+
+@intrinsic
+def amount(typing_context):
+    return types.int64(), lambda context, *_: context.get_constant(types.int64, {amount})
+"""
+
+
+def run_kernel(folder: Path) -> list[int]:
+    """Return what `twice(0)` gives in a new process, and whether kept code was used."""
+    # -B: Python tells its own kept code by size and whole seconds, and would take the old file.
+    run = [sys.executable, "-B", "-c", SHOW]
+    done = subprocess.run(run, cwd=folder, capture_output=True, text=True, check=True)
+    return [int(number) for number in done.stdout.split()]
 
 
 def test_a_changed_function_in_another_file_is_noticed(tmp_path):
@@ -42,14 +67,31 @@ def test_a_changed_function_in_another_file_is_noticed(tmp_path):
 
     def result(step: int) -> list[int]:
         (package / "part" / "inner.py").write_text(INNER.format(step=step))
-        # -B: Python tells its own kept code by size and whole seconds, and would take the old file.
-        run = [sys.executable, "-B", "-c", SHOW]
-        done = subprocess.run(run, cwd=tmp_path, capture_output=True, text=True, check=True)
-        return [int(number) for number in done.stdout.split()]
+        return run_kernel(tmp_path)
 
     assert result(1) == [2, 0]
     assert result(1) == [2, 1]  # kept
     assert result(5) == [10, 0]
+
+
+def test_every_part_of_a_kernel_is_noticed_in_other_folders_and_nothing_else(tmp_path):
+    package = tmp_path / "hyperspy_stereo"
+    for folder in ("part", "below"):
+        (package / folder).mkdir(parents=True)
+    (package / "__init__.py").touch()
+    shutil.copy(Path(hyperspy_stereo.__file__).with_name("compiled.py"), package)
+    (package / "part" / "outer.py").write_text(OUTER)
+    (package / "part" / "inner.py").write_text(INNER_OF_PARTS)
+
+    def result(amount: int, offset: int, remark: str) -> list[int]:
+        (package / "below" / "generated.py").write_text(INTRINSIC.format(amount=amount))
+        (package / "below" / "settings.py").write_text(f"OFFSETS = {offset}, 0  # {remark}")
+        return run_kernel(tmp_path)
+
+    assert result(1, 0, "first") == [2, 0]
+    assert result(1, 0, "second") == [2, 1]  # kept
+    assert result(5, 0, "second") == [10, 0]
+    assert result(5, 1, "second") == [12, 0]
 
 
 def test_a_function_runs_where_no_cache_can_be_written(monkeypatch):
