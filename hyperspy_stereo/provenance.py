@@ -133,7 +133,8 @@ def note_rescaling(result: WithProvenance, change: Rescaling) -> None:
     """Convert the lengths and angles in the record of a result, and list the change as an edit."""
     record, before, after = result.provenance, change.before, change.after
     factors = dict.fromkeys(LATERAL_LENGTHS, change.lateral) | dict.fromkeys(DEPTHS, change.axial)
-    factors["Stereo.Refinement.thickness_nm"] = change.axial / change.given
+    for name in ("Refinement.thickness_nm", "Series.thickness_nm", "Series.thickness_error_nm"):
+        factors[f"Stereo.{name}"] = change.axial / change.given
     for fit in ("Refinement", "Series"):
         factors[f"Stereo.{fit}.foil_slope"] = change.axial / change.lateral
     changes = []

@@ -18,6 +18,7 @@ from hyperspy_stereo.crystallography.likelihood import (
 )
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.matches import is_ring
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -128,8 +129,8 @@ def _evidence(lines: CrystalLines, line: int, candidates: list[Candidate]) -> di
         "visibility": visibility_likelihood(candidates, [DETECTED], g, chord),
     }
     if not grown_along_c(lines.foil.crystal):
-        lateral = LATERAL_TOLERANCE_PX * network.pixel_size
-        is_loop = is_ring(points[:, :2] / network.pixel_size)
+        lateral = LATERAL_TOLERANCE_PX * fitted_pixel_size(network)
+        is_loop = is_ring(points[:, :2] / fitted_pixel_size(network))
         evidence["glide plane"] = glide_likelihood(
             candidates, evenly(points, lateral), network.sigma[is_own], lateral, is_loop
         )

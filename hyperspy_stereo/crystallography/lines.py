@@ -16,6 +16,7 @@ from hyperspy_stereo.crystal.indices import direction_label, is_positive, plane_
 from hyperspy_stereo.crystal.symmetry import dot
 from hyperspy_stereo.geometry.line_fit import LineFit, PlaneFit, fit_line, fit_plane
 from hyperspy_stereo.lines.orientation_frames import in_views
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -103,16 +104,17 @@ def crystal_lines(
             "azimuth) of hyperspy_stereo.crystal.orientation."
         )
     foil = in_views(foil, network)
-    lateral = LIMITS.lateral * network.pixel_size if lateral is None else float(lateral)
+    pixel_size = fitted_pixel_size(network)
+    lateral = LIMITS.lateral * pixel_size if lateral is None else float(lateral)
     shapes = []
     lengths = network.line_lengths
     for number, points in enumerate(network.lines):
         if len(points) < 4 or not lengths[number] > 0:
             continue
         of_line = network.line_index == number
-        sigma = np.maximum(network.sigma[of_line], LIMITS.floor * network.pixel_size)
+        sigma = np.maximum(network.sigma[of_line], LIMITS.floor * pixel_size)
         across = np.linalg.norm(np.diff(points[:, :2], axis=0), axis=1).sum()
-        independent = max(across / (LIMITS.shared * network.pixel_size), 2.0)
+        independent = max(across / (LIMITS.shared * pixel_size), 2.0)
         fit = fit_line(points, sigma, lateral, independent)
         plane = fit_plane(points, sigma, lateral, independent)
         known = _error(plane.covariance) < UNDETERMINED and plane.chi2 < TWISTED

@@ -14,7 +14,12 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
-from hyperspy_stereo.lines.series.record import is_in_fields
+from hyperspy_stereo.lines.series.record import (
+    fitted_pixel_size,
+    is_in_fields,
+    is_of_images,
+    series_record,
+)
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.scan.rectified import inside_scan
 
@@ -50,7 +55,8 @@ def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, flo
     visible = visible_fraction_of(network)
     if visible is None or not is_of_scans(network):
         return np.nan, np.nan, np.nan
-    length_error = network.provenance["Stereo"]["Reconstruction"]["length_error"]
+    step = "Series" if is_of_images(network) else "Reconstruction"
+    length_error = network.provenance["Stereo"][step]["length_error"]
     found, of_count, of_thickness = _density_with_errors(network)
     # Among the few lines of a field, the invisible ones are more or fewer by chance.
     of_invisible = of_count * np.sqrt(1 - visible)
@@ -59,7 +65,7 @@ def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, flo
 
 
 def is_of_scans(network: DislocationNetwork) -> bool:
-    """Return whether lines were traced in the light field of one scan, or in those of a series."""
+    """Return whether lines were traced in the light field of one scan, or fitted to a series."""
     is_combined = "Reflections" in network.provenance.get("Stereo", {})
     return thickness_by_network(network) is not None and not is_combined
 
@@ -103,7 +109,7 @@ def _density_with_errors(
     volume, of_thickness = searched_volume(network)
     if np.isnan(volume):
         return np.nan, np.nan, np.nan
-    whole = continued_lines(network.lines, network.pixel_size)
+    whole = continued_lines(network.lines, fitted_pixel_size(network))
     counted = point_lengths(network.points, network.line_index) * counted_points(network)
     if is_chosen is not None:
         counted *= is_chosen[network.line_index]
@@ -129,9 +135,28 @@ def counted_points(network: DislocationNetwork) -> np.ndarray:
 
 
 def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | None:
-    """Return the mean thickness that the U-Net has seen where it searched, and its 1-sigma."""
+    """Return the mean thickness that the U-Net has seen where it searched, and its 1-sigma.
+
+    For a series of images it is the thickness between the fitted faces.
+    """
+    if is_of_images(network):
+        return _thickness_of_images(network)
     record = network.provenance.get("Stereo", {}).get("Reconstruction", {})
     return (record["thickness"], record["thickness_error"]) if "thickness" in record else None
+
+
+def _thickness_of_images(network: DislocationNetwork) -> tuple[float, float] | None:
+    record = series_record(network)
+    if record.get("thickness_nm") is None:
+        return None
+    if network.units in METRES:
+        units_per_nm = METRES["nm"] / METRES[network.units]
+    elif network.series is not None:
+        units_per_nm = fitted_pixel_size(network) / float(network.series.steps[0])
+    else:
+        return None
+    error_nm = record.get("thickness_error_nm") or 0.0
+    return units_per_nm * record["thickness_nm"], units_per_nm * error_nm
 
 
 def has_fitted_thickness(network: DislocationNetwork) -> bool:

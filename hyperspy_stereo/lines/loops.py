@@ -12,6 +12,7 @@ from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.points import as_number
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import counted_points, network_density, searched_volume
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.provenance import is_from_light_field
 from hyperspy_stereo.summaries import format_length, format_with_error
 
@@ -125,7 +126,7 @@ def describe_loops(loops: SmallLoops) -> list[tuple[str, str]]:
 
 
 def _default_max_diameter(network: DislocationNetwork) -> float:
-    of_spots = MAX_DIAMETER_PX * network.pixel_size
+    of_spots = MAX_DIAMETER_PX * fitted_pixel_size(network)
     if network.units not in METRES:
         return of_spots
     return max(of_spots, MAX_DIAMETER_NM * METRES["nm"] / METRES[network.units])

@@ -31,6 +31,7 @@ from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.series.agreement import CHECK, warn_if_failed
+from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.provenance import WithProvenance, note_rescaling, variable_name
 from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog, warnings_of
@@ -277,7 +278,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         Notes
         -----
         A thickness that was set in a unit of length stays that length; one that ``s.refine()``
-        has fitted follows the depths. With another angle, ``fit`` is None.
+        has fitted follows the depths. With another angle, ``fit`` is None. A series of images has
+        no stereo angle to correct.
 
         Examples
         --------
@@ -287,6 +289,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.lines.record.parts import hand_on_rescaled
 
+        if stereo_angle is not None and is_of_images(self):
+            raise ValueError(
+                "The depths of a series of images follow from the tilts between all of them, and "
+                "not from one stereo_angle. Call reconstruct_series() again with corrected "
+                "holder_angles, or give only pixel_size or units."
+            )
         change = rescaling(self.view_geometry, pixel_size, stereo_angle, units)
         network = type(self).seen_by(
             change.after,
@@ -440,8 +448,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Thickness for :attr:`density`, in :attr:`units`.
 
         As set by :meth:`set_foil_thickness`; else, for a scan, the mean that the U-Net has seen
-        where it searched; else between the ends of the lines that thread the foil, if at least four
-        agree; else the extent in depth without outliers, often too small.
+        where it searched, and for a series of images that between the fitted faces; else between
+        the ends of the lines that thread the foil, if at least four agree; else the extent in depth
+        without outliers, often too small.
         """
         from hyperspy_stereo.lines.density import thickness_by_network
 
@@ -554,6 +563,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         names the reflection that would decide. Once lines were deleted in the inspector, `label` is
         the number that figures print, and `line` remains the index. A notebook shows the most
         important columns first, with their units.
+
+        For a series of images, a vector whose sign is open is given as "±1/2[110]".
         """
         from hyperspy_stereo.crystallography import line_table
 
@@ -568,6 +579,10 @@ class DislocationNetwork(Calibrated, WithProvenance):
         is that of the likeliest vector, which is named in `burgers` if it is probable enough and
         contradicts no junction; else `candidates` lists the likeliest. Once a vector was set by
         hand, `chosen_by` says "hand", "conservation" (it follows from that) or "fit".
+
+        Where scans or images share a g, their columns also have their number, counted from 1. For
+        a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
+        is that of both signs together, and its `g·b` is NaN unless it is 0.
         """
         from hyperspy_stereo.crystallography import contrast_table
 
@@ -589,7 +604,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         `x`, `y`, `z` and `lines` are those of the figures. The shortest arm is taken for the
         product, and "?" is an unknown vector. `balanced` says whether the vectors add up, and is
-        missing (``pandas.NA``) unless all are known.
+        missing (``pandas.NA``) unless all are known with their signs.
         """
         from hyperspy_stereo.crystallography import junction_table
 
@@ -628,7 +643,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             Nodes have a `position`, its `sigma` in depth, and a `kind`: "junction", "surface",
             "free", "edge" (of the images), or "loop" for one point of a closed line. Edges have
             `points`, `lines`, `length`, `direction`, `normal`, `plane`, `character`, `burgers` and
-            `burgers_uvw`, which holds for the sense away from the node `start`.
+            `burgers_uvw`, which holds for the sense away from the node `start` and is NaN for ±b.
             ``graph.graph["loops"]`` lists `centre`, `diameter`, `normal` and `plane` of each loop.
 
         Examples
@@ -882,8 +897,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
     ) -> Axes:
         """Draw the numbered lines on their image, with arrows for their sense and for g.
 
-        The image is the refocused one of a scan, or the left one of a pair. All else is vector
-        graphics in the style of ``rcParams``, when ``ax.figure`` is saved as PDF or SVG.
+        The image is the refocused one of a scan, the left one of a pair, or the first of a series
+        of images as it was fitted. All else is vector graphics in the style of ``rcParams``, when
+        ``ax.figure`` is saved as PDF or SVG.
 
         Parameters
         ----------
@@ -908,7 +924,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         return plot_overlay(self, ax, colour, vectors, figsize=figsize)
 
     def plot_scans(self, lines: bool = True, figsize: tuple[float, float] | None = None) -> Figure:
-        """Show the scans of a series side by side, with the same numbers for a line in each.
+        """Show the scans or images of a series side by side, with the same numbered lines.
 
         Parameters
         ----------
@@ -929,10 +945,13 @@ class DislocationNetwork(Calibrated, WithProvenance):
         return plot_scans(self, lines, figsize)
 
     def plot_agreement(self, ax: Axes | None = None) -> Axes:
-        """Draw the check by tilting: the depths of each single scan against those by the tilt.
+        """Draw the check of a series, which tests the depths without a truth.
 
-        The two measurements are independent, so that the figure tests the depths without a truth.
-        Its numbers are in ``series.agreement``.
+        For scans it is the check by tilting, ``series.agreement``: the depths of each single scan
+        against those by the tilt. For images it is the check by prediction, ``series.prediction``:
+        how far each left-out image shows the lines from where the others predict them, and from a
+        flat network. A new figure also shows the worst image with both; the axes of the distances
+        are returned.
 
         Parameters
         ----------

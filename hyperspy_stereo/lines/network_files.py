@@ -24,7 +24,9 @@ from hyperspy_stereo.geometry.views import ViewGeometry
 from hyperspy_stereo.lines.record import edited_table
 from hyperspy_stereo.lines.record.encodings import Contents
 from hyperspy_stereo.lines.record.parts import PARTS, parts_of
-from hyperspy_stereo.lines.record.signs import describe_signs
+from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
+from hyperspy_stereo.lines.series.open_signs import has_open_sign, vectors_up_to_sign
+from hyperspy_stereo.lines.series.record import is_of_images
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -165,10 +167,20 @@ def _to_vtp(network: DislocationNetwork) -> str:
     texts = {"metadata": json.dumps(meta), "units": network.units}
     if "burgers" in arrays:
         vectors = arrays.pop("burgers")
-        index, texts["burgers_legend"] = _number_vectors(vectors, network.crystal_frame)
-        texts["burgers_signs"] = f"{describe_signs(network)} The convention is FS/RH."
+        up_to_sign = np.nan_to_num(vectors_up_to_sign(network))
+        index, texts["burgers_legend"] = _number_vectors(up_to_sign, network.crystal_frame)
+        treatment = "They have their burgers_index and 1 in sign_is_open; their burgers is 0."
+        texts["burgers_signs"] = _describe_vectors(network, treatment)
         point_arrays = {"burgers_index": index, "burgers": vectors, **point_arrays}
+        if is_of_images(network):
+            point_arrays["sign_is_open"] = has_open_sign(network).astype(np.uint8)
     return write_vtp(points, point_arrays, arrays, texts)
+
+
+def _describe_vectors(network: DislocationNetwork, treatment: str) -> str:
+    """Return what a reader of a file must know of the signs; see `describe_open_signs`."""
+    open_signs = describe_open_signs(network, treatment)
+    return " ".join([describe_signs(network), "The convention is FS/RH.", *open_signs])
 
 
 def _number_vectors(vectors: np.ndarray, frame: CrystalFrame | None) -> tuple[np.ndarray, str]:
@@ -211,6 +223,12 @@ def _to_csv(network: DislocationNetwork) -> str:
     if network.view_geometry.is_rotated_scan:
         upright = network.view_geometry.upright(network.points)
         columns |= {"scan_x": upright[:, 0], "scan_y": upright[:, 1]}
+    if is_of_images(network):
+        vectors = np.nan_to_num(vectors_up_to_sign(network))
+        columns |= dict(zip(("b_u", "b_v", "b_w"), vectors.T, strict=True))
+        columns["sign_is_open"] = has_open_sign(network).astype(int)
+        treatment = "They have 1 in sign_is_open and the likelier sign in b_u b_v b_w."
+        meta["burgers_signs"] = _describe_vectors(network, treatment)
     blob = ""
     if arrays:  # the saved rows tell which of these values an edited row has
         arrays |= {SAVED + name: array for name, array in rows.items()}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import textwrap
+from itertools import groupby
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -16,9 +17,12 @@ from hyperspy_stereo.lines.density import (
     visible_fraction_of,
 )
 from hyperspy_stereo.lines.loops import describe_loops
+from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.nodes import find_nodes, find_open_nodes
-from hyperspy_stereo.lines.series.record import Choice, choices_of
+from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
+from hyperspy_stereo.lines.series.prediction import describe_prediction
+from hyperspy_stereo.lines.series.record import Choice, choices_of, is_of_images, series_record
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.summaries import (
     format_explained,
@@ -35,6 +39,7 @@ if TYPE_CHECKING:
 CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
 TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
 SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
+U_NET_FACES = "as the U-Net sees the faces"
 FINDINGS = {
     "vacuum": "vacuum ({:.0%})",
     "other_grain": "a second grain ({:.0%})",
@@ -79,7 +84,7 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         if network.foil_thickness_error is not None and not has_fitted_thickness(network):
             source = "set"
         elif has_fitted_thickness(network) or thickness_by_network(network):
-            source = "as the U-Net sees the faces"
+            source = "between the fitted faces" if is_of_images(network) else U_NET_FACES
         figures += [
             ("density of found lines", format_with_error(density, error, network.density_units)),
             *small_loops,
@@ -129,23 +134,40 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     series = network.series
     assert series is not None and network.burgers is not None
     record = network.provenance["Stereo"]["Series"]
-    scans = zip(record["g"], record["explained"], strict=True)
     n_named = len(np.unique(network.line_index[np.isfinite(network.burgers[:, 0])]))
     n_by_hand = len(np.unique(network.line_index[choices_of(series) == Choice.HAND]))
+    vectors = f"{n_named}" + f" ({n_by_hand} by hand)" * (n_by_hand > 0)
+    if n_open := len(lines_with_open_sign(network)):
+        vectors += f", and {n_open} as ±b"
     junctions = [node for node in find_nodes(network) if series.junctions[node.points].any()]
     figures = [
-        (
-            "reflections (contrast explained)",
-            ", ".join(f"{g} ({format_explained(part)})" for g, part in scans),
-        ),
-        ("lines with a Burgers vector", f"{n_named}" + f" ({n_by_hand} by hand)" * (n_by_hand > 0)),
+        ("reflections (contrast explained)", _describe_reflections(network)),
+        ("lines with a Burgers vector", vectors),
         ("junctions", f"{sum(node.n_branches > 2 for node in junctions)}"),
     ]
     if series.is_open is not None:
         figures.append(("open places", f"{len(find_open_nodes(network))}"))
     if series.agreement is not None:
         figures.insert(1, ("check by tilting", describe_agreement(series.agreement)))
+    if is_of_images(network):
+        figures.insert(1, ("signs of b and handedness", describe_handedness(network)))
+    if record.get("courses") == "parallax":
+        figures.insert(1, ("depths", "from the parallax of matched lines, not from the contrast"))
+    if series.prediction is not None:
+        figures.insert(1, ("check by prediction", describe_prediction(series.prediction)))
+    elif is_of_images(network):
+        figures.insert(1, ("check by prediction", "not made"))
     return figures
+
+
+def _describe_reflections(network: DislocationNetwork) -> str:
+    """Return each g with the contrast that is explained; consecutive images of one g share it."""
+    record = series_record(network)
+    parts = list(zip(record["g"], map(format_explained, record["explained"]), strict=True))
+    if is_of_images(network):
+        runs = groupby(parts, key=lambda part: part[0])
+        parts = [(g, ", ".join(explained for _, explained in run)) for g, run in runs]
+    return ", ".join(f"{g} ({explained})" for g, explained in parts)
 
 
 def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:

@@ -19,13 +19,18 @@ from hyperspy_stereo.geometry.affine import (
     invert_affine,
 )
 from hyperspy_stereo.geometry.views import projection_matrices
+from hyperspy_stereo.lines.density import thickness_by_network
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.poses import scan_poses
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_of_images
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.overlay import (
     REFOCUSED_PERCENTILES,
     reprojection_png,
     show_refocused,
+    show_series_image,
     shows_refocused,
     stretch,
     views_of,
@@ -128,7 +133,10 @@ def plot_network(
     'Figure'
     """
     checks = {}
-    if scene.get("images") is None and network.refocused_image is not None:
+    if is_of_images(network):
+        if network.series is not None and network.series.images:
+            checks["image 1"] = partial(_check_png, network, size[0], network.series.images[0])
+    elif scene.get("images") is None and network.refocused_image is not None:
         checks["refocused"] = partial(_check_png, network, size[0])
     elif _is_image_of_scan(network, scene.get("images")):
         checks["refocused"] = partial(_check_png, network, size[0], scene["images"].data)
@@ -165,7 +173,10 @@ def _check_png(network: DislocationNetwork, width: int, image: np.ndarray | None
     height = float(np.clip(0.5 * width * rows / columns, 80, width))
     figure = new_figure(width / 100, height / 100, layout="constrained")
     bare, drawn = figure.subplots(1, 2)
-    show_refocused(bare, network, image=image)
+    if network.series is not None and is_of_images(network):
+        show_series_image(bare, network.series, 0)
+    else:
+        show_refocused(bare, network, image=image)
     plot_overlay(network, drawn, OKABE_ITO["orange"], False, image)
     return png_of(figure)
 
@@ -236,7 +247,8 @@ def network_scene(
         Ends of the colour bar, in the unit of the network; the range of the points by default.
     images : StereoPair, DislocationMap or array of shape (V, H, W), optional
         Views to lay on the surfaces of the foil; see :func:`face_pictures`. A light field is shown
-        by its refocused image, or by the one given from ``s.refocus()``.
+        by its refocused image, or by the one given from ``s.refocus()``. For a series of images,
+        give the first one, or the list of all.
     crystal : CrystalLines or FoilOrientation, optional
         Orientation of the crystal: gives the axes and the Burgers vectors.
     volume : signal, optional
@@ -246,7 +258,8 @@ def network_scene(
     planes : bool
         Whether to draw the boundaries that ``network.planes()`` finds.
     numbers : bool, optional
-        Whether the lines show their numbers; by default for up to 60 lines of a light field.
+        Whether the lines show their numbers; by default for up to 60 lines of a light field or
+        of a series of images.
 
     Raises
     ------
@@ -272,7 +285,7 @@ def network_scene(
     if network.match is not None:
         scalars["support"] = Scalar(network.match.support, "support", "cividis", (0.0, 1.0))
     if network.burgers is not None and network.crystal_frame is not None:
-        scalars["burgers"] = known_burgers(network.burgers, network.crystal_frame)
+        scalars["burgers"] = known_burgers(vectors_up_to_sign(network), network.crystal_frame)
         if axis_vectors is None and axes == ("x", "y", "z"):
             axes = _crystal_axes(network.crystal_frame.hexagonal)
             axis_vectors = network.crystal_frame.cell
@@ -294,11 +307,13 @@ def network_scene(
             "lines.plot('burgers', crystal=FoilOrientation(name, zone_axis, g, azimuth))."
         )
     # A centre line is known to half a pixel in the image.
-    lateral = np.full(len(depth), 0.5 * network.pixel_size)
+    lateral = np.full(len(depth), 0.5 * fitted_pixel_size(network))
     errors = np.column_stack([lateral, lateral, sigma])
     bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors)
     if images is None:
         pictures: tuple[Picture, ...] = ()
+    elif is_of_images(network):
+        pictures = _first_image_pictures(network, foil, images)
     elif _is_image_of_scan(network, images):
         pictures = _refocused_pictures(network, foil, np.asarray(images.data))
     elif shows_refocused(network, images):
@@ -306,7 +321,8 @@ def network_scene(
     else:
         pictures = face_pictures(network, foil, *views_of(images))
     if numbers is None:
-        numbers = network.refocused_image is not None and network.n_lines <= MAX_NUMBERED_LINES
+        is_numbered_elsewhere = network.refocused_image is not None or is_of_images(network)
+        numbers = is_numbered_elsewhere and network.n_lines <= MAX_NUMBERED_LINES
     tubes = Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers))
     scene = Scene(
         foil=foil,
@@ -339,9 +355,7 @@ def network_foil(network: DislocationNetwork) -> Foil:
     """The slab of a network: the scanned area, as deep as the points or the set thickness."""
     points = network.points
     low, high = (points.min(axis=0), points.max(axis=0)) if len(points) else np.zeros((2, 3))
-    shape, back = network.scan_shape, invert_affine(network.to_scan)
-    if shape is None:
-        shape, back = network.image_shape, identity_affine()
+    shape, back = _searched_field(network)
     if shape is not None:
         corners = apply_affine(back, pixels_of(shape)) * network.pixel_size
     elif len(points):
@@ -353,10 +367,22 @@ def network_foil(network: DislocationNetwork) -> Foil:
     slope = _foil_slope(network)
     depths = points[:, 2] - (points[:, :2] - corners.mean(axis=0)) @ slope
     top, bottom = (float(depths.min()), float(depths.max())) if len(depths) else (0.0, 0.0)
-    if network.foil_thickness_error is not None:
+    has_fitted_faces = is_of_images(network) and thickness_by_network(network) is not None
+    if network.foil_thickness_error is not None or has_fitted_faces:
         middle, half = (top + bottom) / 2, network.foil_thickness / 2
         top, bottom = min(top, middle - half), max(bottom, middle + half)
     return replace(slab(corners, top, bottom), tilt=(corners - corners.mean(axis=0)) @ slope)
+
+
+def _searched_field(network: DislocationNetwork) -> tuple[tuple[int, int] | None, np.ndarray]:
+    """Return the shape of the searched field, and the affine map from its px to the network's."""
+    if is_of_images(network) and (poses := scan_poses(network)) is not None:
+        assert network.series is not None
+        rows, columns = network.series.shapes[0]
+        return (rows, columns), invert_affine(poses[0][:2, [0, 1, 3]])
+    if network.scan_shape is not None:
+        return network.scan_shape, invert_affine(network.to_scan)
+    return network.image_shape, identity_affine()
 
 
 def _foil_slope(network: DislocationNetwork) -> np.ndarray:
@@ -369,6 +395,25 @@ def _foil_slope(network: DislocationNetwork) -> np.ndarray:
 def _crystal_axes(is_hexagonal: bool) -> tuple[str, str, str]:
     """Return names for the axes of a cell; "b" would be read as a Burgers vector."""
     return ("a₁", "a₂", "c") if is_hexagonal else ("[100]", "[010]", "[001]")
+
+
+def _first_image_pictures(
+    network: DislocationNetwork, foil: Foil, images: Any
+) -> tuple[Picture, ...]:
+    """Lay the fitted part of the first image of a series on both surfaces."""
+    first = images[0] if isinstance(images, list | tuple) and len(images) else images
+    image = np.asarray(first.data if hasattr(first, "axes_manager") else first, float)
+    if image.shape != network.image_shape:
+        raise ValueError(
+            f"The first image of this series has the shape {network.image_shape}, and one of "
+            f"shape {image.shape} was given: give the images that reconstruct_series() got."
+        )
+    corners_px = foil.corners / network.pixel_size + 0.5
+    left, top = np.rint(corners_px.min(axis=0)).astype(int).clip(min=0)
+    right, bottom = np.rint(corners_px.max(axis=0)).astype(int)
+    pictures = _refocused_pictures(network, foil, image[top:bottom, left:right])
+    shift = network.pixel_size * np.array([left, top, 0])
+    return tuple(replace(each, name="image 1", corners=each.corners + shift) for each in pictures)
 
 
 def _refocused_pictures(

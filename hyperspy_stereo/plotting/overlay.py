@@ -37,6 +37,7 @@ from hyperspy_stereo.scan.rectified import inside_scan
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.lines.series.record import Series
 
 REFOCUSED_PERCENTILES = (0.05, 99.9)  # little is clipped: a few small particles keep their shape
 CIRCLE_GAP_PX = 1.2  # between a particle and the circle around it
@@ -474,6 +475,16 @@ def lines_by_depth(
 def depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
     """Draw the colour bar of the depths beside some axes."""
     ax.figure.colorbar(drawn, ax=ax, label=f"depth z ({literal(units)})", shrink=0.85, pad=0.02)
+
+
+def show_series_image(ax: Axes | None, series: Series, index: int, width: float = 6.0) -> Axes:
+    """Draw an image of a series in its own px, with a scale bar."""
+    image = series.images[index]
+    ax = image_axes(ax, image.shape, width)
+    grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
+    show_grey(ax, grey).set_interpolation("lanczos")
+    scale_bar(ax, image.shape, series.steps[index], "nm")
+    return ax
 
 
 def shows_refocused(network: DislocationNetwork, images: Any) -> bool:

@@ -14,7 +14,7 @@ from PIL import Image
 from scipy.spatial import ConvexHull
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.plotting.annotated.labels import place_numbers
 from hyperspy_stereo.plotting.style import OKABE_ITO
 from hyperspy_stereo.tomography.volume import Volume
@@ -195,9 +195,7 @@ class Scalar:
 def known_burgers(burgers: np.ndarray, frame: CrystalFrame) -> Scalar:
     """Return the index of each point's Burgers vector but for its sign; -1 where it is unknown."""
     vectors, inverse = np.unique(np.nan_to_num(burgers), axis=0, return_inverse=True)
-    labels = [
-        f"±{frame.vector_label(v if is_positive(v) else -v)}" if v.any() else "" for v in vectors
-    ]
+    labels = [unsigned_label(v, frame) if v.any() else "" for v in vectors]
     names = sorted(set(labels) - {""})
     numbers = np.array([names.index(label) if label else -1 for label in labels], float)
     rest = "undecided" if "" in labels else ""

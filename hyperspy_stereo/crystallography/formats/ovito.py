@@ -17,7 +17,8 @@ from hyperspy_stereo.crystallography.formats.lattice import (
     read_description,
 )
 from hyperspy_stereo.geometry.pixel_size import METRES
-from hyperspy_stereo.lines.record.signs import describe_signs
+from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
+from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -28,9 +29,12 @@ FAMILY_COLOURS = ("0 0.45 0.7", "0 0.62 0.45", "0.9 0.62 0", "0.8 0.47 0.65")
 
 
 def ca_text(network: DislocationNetwork) -> str:
-    """Return the text of a file. Lines of unknown vector get 0, which OVITO counts as "other"."""
+    """Return the text of a file. Lines of unknown vector get 0, which OVITO counts as "other".
+
+    A vector that is given as ±b gets its likelier sign, so that OVITO shows its family.
+    """
     points = network.points * nanometres_per_unit(network, ".ca") * ANGSTROM_PER_NM
-    vectors = np.zeros_like(points) if network.burgers is None else np.nan_to_num(network.burgers)
+    vectors = np.nan_to_num(vectors_up_to_sign(network))
     # Each piece has one vector; a line that passes a junction has several.
     pieces = []
     for line in network.split_by_line(np.arange(len(points))):
@@ -47,7 +51,11 @@ def ca_text(network: DislocationNetwork) -> str:
         f"METADATA In Angstrom. {describe_signs(network)}",
         "METADATA Vectors are in OVITO's convention: -b, opposite to those of the tables.",
     ]
-    rows += description_lines(network, "METADATA", lines=line_numbers)
+    entries = {"lines": line_numbers}
+    if sentences := describe_open_signs(network, "They are written with their likelier sign."):
+        rows.append(f"METADATA {' '.join(sentences)}")
+        entries["open_signs"] = lines_with_open_sign(network)
+    rows += description_lines(network, "METADATA", **entries)
     rows += _structure(frame, vectors)
     rows += [f"SIMULATION_CELL_ORIGIN {numbers(low)}", "SIMULATION_CELL_MATRIX"]
     rows += [*map(numbers, np.diag(high - low)), "PBC_FLAGS 0 0 0"]
@@ -99,6 +107,8 @@ def read_ca(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     lines: list[np.ndarray] = []
     line_numbers = description.get("lines", range(len(pieces)))
     for number, piece in enumerate(pieces):
+        if line_numbers[number] in description.get("open_signs", []):
+            piece[:, 3:] = 0  # a network holds only vectors whose sign was decided
         if number and line_numbers[number] == line_numbers[number - 1]:
             piece = np.vstack([lines.pop()[:-1], piece])
         lines.append(piece)

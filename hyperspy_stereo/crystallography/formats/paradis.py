@@ -26,7 +26,9 @@ from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import loop_diameter, periodic_parts
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
-from hyperspy_stereo.lines.record.signs import describe_signs
+from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
+from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.warning_classes import RecordedWarning
 
 if TYPE_CHECKING:
@@ -44,11 +46,17 @@ Arms = dict[int, dict[int, np.ndarray]]  # node, its neighbour, b from the first
 def data_text(network: DislocationNetwork) -> str:
     """Return the text of a file on the crystal's axes, with few nodes that lie in slip planes.
 
-    Lines of unknown vector are left out, with a warning.
+    Lines of unknown vector are left out, with a warning. So are those with ±b: the sign decides
+    which way a line glides.
     """
     nanometres = nanometres_per_unit(network, ".data")
     frame = network.crystal_frame
     if network.burgers is None or frame is None or np.isnan(network.burgers).all():
+        if lines_with_open_sign(network):
+            raise ValueError(
+                "A .data file needs signed Burgers vectors, and this network knows its vectors "
+                "only as ±b: write a .ca file, which gives them their likelier sign."
+            )
         raise ValueError(
             "A .data file needs Burgers vectors, and this network knows none: save the network of "
             "reconstruct_series() or combine_reflections(), or write a .ca file."
@@ -58,8 +66,9 @@ def data_text(network: DislocationNetwork) -> str:
     measured = _measured_arms(network, vectors)
     if not any(measured.values()):
         raise ValueError("No line of known Burgers vector has a length: write a .ca file instead.")
-    spacing = max(NODE_SPACING_PX * network.pixel_size, MIN_NODE_SPACING_B * magnitude / nanometres)
-    lateral = np.full(len(network.points), network.pixel_size)
+    pixel_size = fitted_pixel_size(network)
+    spacing = max(NODE_SPACING_PX * pixel_size, MIN_NODE_SPACING_B * magnitude / nanometres)
+    lateral = np.full(len(network.points), pixel_size)
     variance = np.column_stack([lateral, lateral, np.hypot(network.sigma, lateral)]) ** 2
 
     paths = []
@@ -73,7 +82,7 @@ def data_text(network: DislocationNetwork) -> str:
         for one, other in pairwise(paths[-1]):
             _connect(arms, one, other, vector / magnitude)
         # The errors of a small loop exceed its size: it would be flattened into one slip plane.
-        is_spot = loop_diameter(network.points[chain]) < MAX_DIAMETER_PX * network.pixel_size
+        is_spot = loop_diameter(network.points[chain]) < MAX_DIAMETER_PX * pixel_size
         if not is_spot and len(normals := frame.glide_normals(vector)):
             chosen = choose_planes(network.points[path], variance[path], normals)
             planes.update(zip(pairwise(paths[-1]), chosen, strict=True))
@@ -87,9 +96,10 @@ def data_text(network: DislocationNetwork) -> str:
     positions = points @ axes.T * nanometres / magnitude
     low, high = enclosing_box(positions[nodes])
     lines = [_as_ranges([tag[node] for node in path]) for path in paths]
+    signs = [describe_signs(network), *describe_open_signs(network, "They are left out.")]
     rows = [
         f"# burgMag = {magnitude * METRES['nm']:.12g}",
-        *(f"# {part}" for part in wrap(describe_signs(network), LINE_LENGTH)),
+        *(f"# {part}" for part in wrap(" ".join(signs), LINE_LENGTH)),
         "# The convention is FS/RH, for the sense from a node to its neighbour.",
         f"# {movement}",
     ]
@@ -141,7 +151,7 @@ def _report_movement(network: DislocationNetwork, distances: np.ndarray) -> str:
         f"Nodes were moved into slip planes by {np.median(distances):.3g} {network.units} in the "
         f"median, and by up to {distances.max():.3g} {network.units}."
     )
-    if distances.max() > network.pixel_size:
+    if distances.max() > fitted_pixel_size(network):
         message = f"{movement} A .ca or .vtp file keeps the lines as they were measured."
         warnings.warn(message, RecordedWarning, stacklevel=5)
     return movement
@@ -149,9 +159,10 @@ def _report_movement(network: DislocationNetwork, distances: np.ndarray) -> str:
 
 def _warn_of_unknown(network: DislocationNetwork, is_unknown: np.ndarray) -> None:
     if count := len(np.unique(network.line_index[is_unknown])):
+        unknown = "unknown or has an open sign" if lines_with_open_sign(network) else "unknown"
         warnings.warn(
             f"{count} of {network.n_lines} lines are left out, wholly or in part: their Burgers "
-            "vector is unknown, which a .data file cannot say. A .ca or .vtp file keeps them.",
+            f"vector is {unknown}, which a .data file cannot say. A .ca or .vtp file keeps them.",
             RecordedWarning,
             stacklevel=6,
         )

@@ -13,6 +13,7 @@ from hyperspy_stereo.crystallography.structure.shapes import describe_path
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 
 RIM_PX = 4.0  # within which a line ends at the edge of the images
@@ -66,7 +67,10 @@ def _faces(network: DislocationNetwork) -> tuple[float, float]:
 def _kind_of_end(network: DislocationNetwork, point: int, faces: tuple[float, float]) -> str:
     xy = network.points[point, :2] / network.pixel_size
     in_scan = apply_affine(network.to_scan, xy[None])[0]
-    for position, shape in ((xy, network.image_shape), (in_scan, network.scan_shape)):
+    fields = [(xy, network.image_shape), (in_scan, network.scan_shape)]
+    if network.series is not None and is_of_images(network):  # only a part may have been fitted
+        fields.append((network.series.positions[point, 0], tuple(network.series.shapes[0])))
+    for position, shape in fields:
         if shape is not None and min(*position, *(np.subtract(shape[::-1], 1) - position)) < RIM_PX:
             return "edge"
     low, high = faces

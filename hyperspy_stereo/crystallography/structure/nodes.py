@@ -20,6 +20,7 @@ from hyperspy_stereo.light_field.by_hand.junctions import attached_ends
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.nodes import find_nodes
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.provenance import is_from_light_field
 
 if TYPE_CHECKING:
@@ -72,8 +73,9 @@ def find_skeleton(
     """Split the lines of a network at probable junctions, and join those whose ends meet."""
     if network.n_lines == 0:
         return Skeleton([])
-    points = network.points / network.pixel_size
-    sigma = np.hypot(network.sigma / network.pixel_size, MIN_DEPTH_SIGMA_PX)
+    pixel_size = fitted_pixel_size(network)
+    points = network.points / pixel_size
+    sigma = np.hypot(network.sigma / pixel_size, MIN_DEPTH_SIGMA_PX)
     lines = runs(np.arange(len(points)), network.line_index)
     arc = np.concatenate([arc_length(points[line, :2]) for line in lines])
     exact = list(dict.fromkeys([*_coincident_ends(points, lines), *attached_ends(network)]))

@@ -20,6 +20,7 @@ from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.image.boundary_bands import BoundaryBand
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import LEVELS, SourceImages
+from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 COLUMNS = (
@@ -59,6 +60,13 @@ def plane_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.D
 
 def find_planes(network: DislocationNetwork) -> list[Plane]:
     """Return the planes of the straight boundaries in the images that a network keeps."""
+    if is_of_images(network):
+        raise ValueError(
+            "Boundaries are located in the two views of a pair or a scan, and a series of images "
+            "has none. Give two images of one reflection to StereoPair.from_images(), and call "
+            "planes() on its lines. The planes of the dislocations are in line_table() and "
+            "slip_table()."
+        )
     source = network.source_images
     if source is None:
         raise ValueError(

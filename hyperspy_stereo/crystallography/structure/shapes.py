@@ -13,6 +13,8 @@ from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import measure_diameters
 from hyperspy_stereo.lines.record.labels import add_label_column
+from hyperspy_stereo.lines.series.open_signs import unsigned_label, vectors_up_to_sign
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -57,9 +59,10 @@ def describe_path(
         "plane_error": np.nan,
     }
     if len(points) >= 4 and shape["length"] > 0:
-        sigma = np.maximum(network.sigma[path], MIN_SIGMA_PX * network.pixel_size)
-        projected = arc_length(points[:, :2])[-1] / network.pixel_size
-        errors = sigma, network.pixel_size, max(projected / CORRELATION_PX, 2.0)
+        pixel_size = fitted_pixel_size(network)
+        sigma = np.maximum(network.sigma[path], MIN_SIGMA_PX * pixel_size)
+        projected = arc_length(points[:, :2])[-1] / pixel_size
+        errors = sigma, pixel_size, max(projected / CORRELATION_PX, 2.0)
         line, plane = fit_line(points, *errors), fit_plane(points, *errors)
         shape.update(direction=line.direction, direction_error=_largest_error(line.covariance))
         plane_error = _largest_error(plane.covariance)
@@ -69,22 +72,42 @@ def describe_path(
     uvw = path_vector(network, path)
     shape.update(plane="", burgers="", burgers_uvw=uvw, character=np.nan)
     if frame is not None:
-        vector = uvw @ frame.cell
+        vector = path_vector_up_to_sign(network, path) @ frame.cell
         cosine = abs(vector @ shape["direction"]) / np.linalg.norm(vector)
         shape["character"] = float(np.degrees(np.arccos(np.minimum(cosine, 1))))
-        shape["burgers"] = frame.vector_label(uvw)
+        shape["burgers"] = path_label(network, path, frame)
         shape["plane"] = frame.nearest_plane(shape["normal"], shape["plane_error"])
     return shape
 
 
 def path_vector(network: DislocationNetwork, path: np.ndarray) -> np.ndarray:
     """Return the Burgers vector (uvw) of most of a path, for its sense; NaN if it has none."""
+    return UNKNOWN if network.burgers is None else _commonest_vector(network.burgers, path)
+
+
+def path_vector_up_to_sign(network: DislocationNetwork, path: np.ndarray) -> np.ndarray:
+    """Return the `path_vector`, or else one that is given as ±b."""
+    uvw = path_vector(network, path)
+    if network.series is None or np.isfinite(uvw).all():
+        return uvw
+    return _commonest_vector(vectors_up_to_sign(network), path)
+
+
+def path_label(
+    network: DislocationNetwork, path: np.ndarray, frame: CrystalFrame, sense: int = 1
+) -> str:
+    """Return the vector of a path as text, for its own `sense` or for -1; "" if it has none."""
+    signed = frame.vector_label(sense * path_vector(network, path) + 0.0)
+    return signed or unsigned_label(path_vector_up_to_sign(network, path), frame)
+
+
+def _commonest_vector(burgers: np.ndarray, path: np.ndarray) -> np.ndarray:
     steps = np.diff(path)
     is_along_line = np.abs(steps) == 1
-    if network.burgers is None or not is_along_line.any():
+    if not is_along_line.any():
         return UNKNOWN
     # A point's vector is that of the step to the next point of its line.
-    vectors = network.burgers[np.minimum(path[:-1], path[1:])] * steps[:, None]
+    vectors = burgers[np.minimum(path[:-1], path[1:])] * steps[:, None]
     values, counts = np.unique(np.nan_to_num(vectors[is_along_line]), axis=0, return_counts=True)
     commonest = values[counts.argmax()]
     return commonest + 0.0 if commonest.any() else UNKNOWN

@@ -14,13 +14,26 @@ from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.crystallography.structure.shapes import (
     CORRELATION_PX,
     candidate_labels,
+    path_label,
     path_vector,
+    path_vector_up_to_sign,
 )
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.density import counted_points, network_density
 from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
-from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
+from hyperspy_stereo.lines.series.open_signs import (
+    open_sign_vectors,
+    unsigned_label,
+    vectors_up_to_sign,
+)
+from hyperspy_stereo.lines.series.record import (
+    Choice,
+    choices_of,
+    fitted_pixel_size,
+    scan_names,
+    series_of,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -40,18 +53,26 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
     rows, choices = [], choices_of(series)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         uvw, probability = path_vector(network, path), series.probability[path[0]]
+        up_to_sign = path_vector_up_to_sign(network, path)
+        is_sign_open = np.isnan(uvw[0]) and np.isfinite(up_to_sign[0])
         row: dict[str, Any] = {"line": number, "length": network.line_lengths[number]}
         for scan, (label, hkl) in enumerate(zip(labels, series.reflections, strict=True)):
             measured = _prevailing(series.g_dot_b[path, scan])
             row[label] = _appearance(series.visibility[path, scan], measured)
             row[f"measured {label}"] = measured
-            row[f"g·b {label}"] = round(uvw @ hkl, 3) + 0.0
-        row |= {"burgers": frame.vector_label(uvw), "probability": float(probability.max())}
+            g_dot_b = round(up_to_sign @ hkl, 3) + 0.0
+            row[f"g·b {label}"] = np.nan if is_sign_open and g_dot_b != 0 else g_dot_b
+        row["burgers"] = path_label(network, path, frame)
+        row["probability"] = float(probability.max())
+        if is_sign_open:
+            is_likelier = np.isclose(series.candidates, up_to_sign).all(axis=1)
+            is_opposite = np.isclose(series.candidates, -up_to_sign).all(axis=1)
+            row["probability"] = float(probability @ (is_likelier | is_opposite))
         choice = Choice(choices[path[0]])
         row["chosen_by"] = choice.name.lower() if row["burgers"] else ""
         if choice != Choice.FIT:
             row["probability"] = float(probability @ np.isclose(series.candidates, uvw).all(axis=1))
-        is_sure = row["burgers"] and choice == Choice.FIT
+        is_sure = row["burgers"] and choice == Choice.FIT and not is_sign_open
         row["candidates"] = (
             "" if is_sure else candidate_labels(series.candidates, probability, frame)
         )
@@ -83,15 +104,15 @@ def _appearance(visibility: np.ndarray, g_dot_b: float) -> str:
 def slip_table(network: DislocationNetwork) -> pd.DataFrame:
     """See `DislocationNetwork.slip_table`."""
     frame = _frame_of(network, "slip_table")
-    assert network.burgers is not None
+    vectors = vectors_up_to_sign(network)
     lengths = point_lengths(network.points, network.line_index) * counted_points(network)
-    labels = np.column_stack([network.line_index, np.nan_to_num(network.burgers)])
+    labels = np.column_stack([network.line_index, np.nan_to_num(vectors)])
     cuts = np.flatnonzero(np.diff(labels, axis=0).any(axis=1)) + 1
     systems: dict[tuple[str, str], list[np.ndarray]] = defaultdict(list)
     for path in np.split(np.arange(len(lengths)), cuts):
         if lengths[path].sum() == 0:
             continue
-        uvw, system = network.burgers[path[0]], (UNKNOWN, "")
+        uvw, system = vectors[path[0]], (UNKNOWN, "")
         if np.isfinite(uvw).all():
             label = frame.vector_label(uvw if is_positive(uvw.tolist()) else 0.0 - uvw)
             system = label, _glide_plane(network, path, uvw, frame)
@@ -125,7 +146,7 @@ def _glide_plane(
     normals, points = frame.glide_normals(uvw @ frame.cell), network.points[path]
     if len(planes) == 0 or len(planes) != len(normals):
         return ""
-    size = network.pixel_size
+    size = fitted_pixel_size(network)
     variance = normals**2 @ np.square([size, size, max(np.median(network.sigma[path]), size)])
     chi2 = np.var(points @ normals.T, axis=0) / variance
     n_independent = max(arc_length(points)[-1] / size / CORRELATION_PX, 1.0)
@@ -144,10 +165,10 @@ def junction_table(network: DislocationNetwork) -> pd.DataFrame:
         # What two lines have zipped into is mostly the shortest arm.
         paths.sort(key=lambda path: -arc_length(network.points[path])[-1])
         outwards = np.array([path_vector(network, path) for path in paths])
-        terms = [frame.vector_label(0.0 - uvw) or "?" for uvw in outwards[:-1]]
+        terms = [path_label(network, path, frame, sense=-1) or "?" for path in paths[:-1]]
         position = *network.view_geometry.upright(network.points[node, :2]), network.points[node, 2]
         lines = tuple(labels[network.line_index[path[1]]] for path in paths)
-        reaction = f"{' + '.join(terms)} → {frame.vector_label(outwards[-1]) or '?'}"
+        reaction = f"{' + '.join(terms)} → {path_label(network, paths[-1], frame) or '?'}"
         is_balanced = None if np.isnan(outwards).any() else np.allclose(outwards.sum(axis=0), 0)
         rows.append((*position, lines, reaction, is_balanced, probability))
     columns = ["x", "y", "z", "lines", "reaction", "balanced", "probability"]
@@ -164,11 +185,14 @@ def open_places(network: DislocationNetwork) -> pd.DataFrame:
         )
     assert network.burgers is not None
     rows, labels = [], labels_of(network)
+    unsigned = open_sign_vectors(network)
     for node in find_open_nodes(network):
         position = network.view_geometry.upright(network.points[node.points[0]])
         lines = tuple(labels[line] for line in network.line_index[node.points])
         missing = 0.0 - node.excess(network.burgers)
         label = frame.vector_label(missing) if missing.any() else ""
+        if not label and node.n_branches == 1:
+            label = unsigned_label(unsigned[node.points[0]], frame)
         rows.append((*position, lines, label or "?"))
     return _with_units(pd.DataFrame(rows, columns=["x", "y", "z", "lines", "missing"]), network)
 

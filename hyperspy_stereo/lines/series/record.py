@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields, replace
 from enum import IntEnum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -56,7 +56,8 @@ class Series:
     positions : (N, S, 2) ndarray
         x and y of each point in each scan, px.
     visibility : (N, S) ndarray
-        Probability that a scan shows a core there; NaN outside it, and behind another line.
+        Probability that a scan shows a core there, or an image a line; NaN outside it, and behind
+        another line.
     g_dot_b : (N, S) ndarray
         As the contrast of that scan alone gives it; NaN where it is unsure.
     candidates : (K, 3) ndarray
@@ -66,7 +67,7 @@ class Series:
     junctions : (N,) ndarray
         At the ends of lines that meet in a junction, its probability; else 0.
     images : tuple of ndarray
-        The refocused image of each scan; of files, only ``.npz`` keeps them.
+        The refocused image of each scan, or each image; of files, only ``.npz`` keeps them.
     is_open : (N,) bool ndarray or None
         Which points are ends at which b is not conserved. Results of version 0.4 lack it.
     matches : tuple of Match
@@ -168,7 +169,7 @@ class Series:
         )
 
     def __repr__(self) -> str:
-        return f"<Series of {len(self.steps)} scans>"
+        return f"<Series of {len(self.steps)} {'scans' if self.prediction is None else 'images'}>"
 
 
 def _with_prefix(arrays: dict[str, np.ndarray], prefix: str) -> dict[str, np.ndarray]:
@@ -179,15 +180,36 @@ def series_of(network: DislocationNetwork, method: str) -> Series:
     """Return the series of a network, or say that a `method` needs one."""
     if network.series is None:
         raise ValueError(
-            f"{method}() needs the lines of several scans, as reconstruct_series([a, b, c], "
-            "crystal) returns them. For other lines, call line_table() and plot_overlay()."
+            f"{method}() needs the lines of several scans or images, as "
+            "reconstruct_series([a, b, c], crystal) returns them. For other lines, call "
+            "line_table() and plot_overlay()."
         )
     return network.series
 
 
+def series_record(network: DislocationNetwork) -> dict[str, Any]:
+    """Return ``metadata.Stereo.Series`` as plain values; it is empty for other networks."""
+    return network.provenance.get("Stereo", {}).get("Series", {})
+
+
 def is_of_images(network: DislocationNetwork) -> bool:
     """Return whether a network was fitted to a series of images, and not of scans."""
-    return network.provenance.get("Stereo", {}).get("Series", {}).get("kind") == "images"
+    return series_record(network).get("kind") == "images"
+
+
+def recording_noun(network: DislocationNetwork) -> str:
+    """Return what texts call one recording of a series: "image" or "scan"."""
+    return "image" if is_of_images(network) else "scan"
+
+
+def fitted_pixel_size(network: DislocationNetwork) -> float:
+    """Return the size of the pixels in which the lines were found, in the unit of the network.
+
+    The errors of the lines scale with it. It exceeds ``pixel_size`` if images were binned.
+    """
+    if network.series is None:
+        return network.pixel_size
+    return network.pixel_size * series_record(network).get("binning", [1])[0]
 
 
 def choices_of(series: Series) -> np.ndarray:
@@ -202,7 +224,8 @@ def scan_names(network: DislocationNetwork) -> list[str]:
     assert network.series is not None and network.crystal_frame is not None
     hexagonal = network.crystal_frame.hexagonal
     labels = [plane_label(hkl, hexagonal) for hkl in network.series.reflections.tolist()]
-    return [g if labels.count(g) == 1 else f"{g} scan {n}" for n, g in enumerate(labels, 1)]
+    noun = recording_noun(network)
+    return [g if labels.count(g) == 1 else f"{g} {noun} {n}" for n, g in enumerate(labels, 1)]
 
 
 def find_unseen_lines(network: DislocationNetwork, scan: int) -> np.ndarray:
@@ -215,7 +238,7 @@ def find_unseen_lines(network: DislocationNetwork, scan: int) -> np.ndarray:
 
 def find_scan(network: DislocationNetwork, fingerprint: str) -> int | None:
     """Return the index of a scan in the series of a network, by its image; None if it has none."""
-    recorded = network.provenance.get("Stereo", {}).get("Series", {}).get("fingerprints", [])
+    recorded = series_record(network).get("fingerprints", [])
     return next((n for n, each in enumerate(recorded) if is_same_image(fingerprint, each)), None)
 
 

@@ -15,6 +15,7 @@ from matplotlib.colors import Normalize, is_color_like, to_rgba, to_rgba_array
 from matplotlib.lines import Line2D
 
 from hyperspy_stereo.geometry.polyline import tangents
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import known_burgers
 from hyperspy_stereo.plotting.style import colour_limits, literal
@@ -63,7 +64,7 @@ def colouring_of(network: DislocationNetwork, colour: str) -> Colouring:
 
 def _by_vector(network: DislocationNetwork) -> Colouring:
     assert network.burgers is not None and network.crystal_frame is not None
-    scalar = known_burgers(network.burgers, network.crystal_frame)
+    scalar = known_burgers(vectors_up_to_sign(network), network.crystal_frame)
     colours, is_unsure = to_rgba_array(scalar.rgb()), scalar.values < 0
     colours[is_unsure] = to_rgba(UNSURE_COLOUR)
     legend = {vector_text(name): colour for name, colour in scalar.legend[: len(scalar.names) - 1]}
@@ -73,7 +74,7 @@ def _by_vector(network: DislocationNetwork) -> Colouring:
 def _by_character(network: DislocationNetwork) -> Colouring:
     assert network.burgers is not None and network.crystal_frame is not None
     directions = np.vstack([np.zeros((0, 3)), *map(_directions, network.lines)])
-    vectors = network.burgers @ network.crystal_frame.cell
+    vectors = vectors_up_to_sign(network) @ network.crystal_frame.cell
     cosines = np.abs((directions * vectors).sum(axis=1)) / np.linalg.norm(vectors, axis=1)
     angles = np.degrees(np.arccos(np.minimum(cosines, 1)))
     scale = ScalarMappable(Normalize(0, 90), "plasma")

@@ -18,6 +18,7 @@ from matplotlib.transforms import Affine2D, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.record import is_of_images, series_record
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_rimmed_lines,
@@ -28,6 +29,7 @@ from hyperspy_stereo.plotting.overlay import (
     scale_bar,
     show_image,
     show_refocused,
+    show_series_image,
 )
 from hyperspy_stereo.plotting.report.miller import plane_text, vector_text
 
@@ -117,6 +119,8 @@ def sense_arrows(ax: Axes, paths: Sequence[np.ndarray], size: float) -> Collecti
 
 def g_arrow(ax: Axes, network: DislocationNetwork, size: float) -> list[Artist]:
     """Draw the direction of g in the scan into a corner, if the lines know it."""
+    if network.series is not None and is_of_images(network):
+        return [draw_g(ax, series_record(network)["g"][0], network.series.azimuths[0], size)]
     record = network.provenance.get("Stereo", {})
     known = record.get("Refinement") or record.get("Crystal") or {}
     if network.refocused_image is None or not {"g", "azimuth"} <= known.keys():
@@ -124,14 +128,16 @@ def g_arrow(ax: Axes, network: DislocationNetwork, size: float) -> list[Artist]:
     return [draw_g(ax, known["g"], known["azimuth"], size)]
 
 
-def draw_g(ax: Axes, indices: str, azimuth: float, size: float) -> AnchoredOffsetbox:
+def draw_g(
+    ax: Axes, indices: str, azimuth: float, size: float, prefix: str = ""
+) -> AnchoredOffsetbox:
     """Draw an arrow at `azimuth` degrees into a corner, with `indices` such as (1-11)."""
     x, y = G_ARROW_PT * np.cos(np.radians(azimuth)), -G_ARROW_PT * np.sin(np.radians(azimuth))
     shape: dict[str, Any] = {"width": 1.2, "head_width": 5.5, "length_includes_head": True}
     start = (G_ARROW_PT - x) / 2, (G_ARROW_PT - y) / 2
     arrow = DrawingArea(G_ARROW_PT, G_ARROW_PT)
     arrow.add_artist(FancyArrow(*start, x, y, fc="black", lw=0, **shape))
-    label = f"$\\mathbf{{g}}$ = {plane_text(indices)}"
+    label = f"{prefix}$\\mathbf{{g}}$ = {plane_text(indices)}"
     text = TextArea(label, textprops={"size": size, "color": "black"})
     both = HPacker(children=[arrow, text], align="center", pad=0, sep=3)
     box = AnchoredOffsetbox("upper left", child=both, pad=0.3, borderpad=0.5)
@@ -149,14 +155,17 @@ def _arrow_point(path: np.ndarray) -> int:
 def _show_image_of(
     network: DislocationNetwork, ax: Axes | None, width: float, image: np.ndarray | None
 ) -> tuple[Axes, list[np.ndarray]]:
-    """Draw the refocused image, or the left view of a pair; return the lines in its pixels."""
+    """Draw the refocused image, the first of a series or a pair; return the lines in its pixels."""
+    if network.series is not None and network.series.images and is_of_images(network):
+        paths = network.split_by_line(network.series.positions[:, 0].astype(float))
+        return show_series_image(ax, network.series, 0, width), paths
     if image is not None or network.refocused_image is not None:
         paths = network.split_by_line(network.points_in_scan[:, :2])
         return show_refocused(ax, network, width, image), paths
     if (source := network.source_images) is None:
         raise ValueError(
-            "These lines keep no image to be drawn on. They do when they come from reconstruct(), "
-            'or from a file that was saved as ".npz".'
+            "These lines keep no image to be drawn on. They do when they come from reconstruct() "
+            'or reconstruct_series(), or from a file that was saved as ".npz".'
         )
     ax = show_image(ax, source.images[0].astype(np.float32), width)
     scale_bar(ax, source.images.shape[1:], network.pixel_size, network.units)

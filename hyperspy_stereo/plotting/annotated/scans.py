@@ -14,7 +14,12 @@ from matplotlib.transforms import Bbox
 
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.record import find_unseen_lines, series_of
+from hyperspy_stereo.lines.series.record import (
+    find_unseen_lines,
+    is_of_images,
+    recording_noun,
+    series_of,
+)
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_rimmed_lines,
@@ -45,7 +50,7 @@ def plot_scans(
     assert network.burgers is not None and network.crystal_frame is not None
     if not series.images:
         raise ValueError(
-            "These lines keep no images of their scans. They do when they come from "
+            "These lines keep no images of their series. They do when they come from "
             'reconstruct_series(), or from a file that was saved as ".npz".'
         )
     n_scans = len(series.images)
@@ -59,13 +64,15 @@ def plot_scans(
 
     colouring = colouring_of(network, "burgers")
     colours = network.split_by_line(colouring.colours)
-    for number in range(n_scans):
-        draw_scan(
-            figure.add_subplot(n_rows, n_columns, number + 1), network, number, colours, lines
-        )
+    panels = np.arange(n_rows * n_columns).reshape(n_rows, n_columns)
+    if _has_column_for_each_reflection(series.reflections, n_rows, n_columns):
+        panels = panels.T
+    for number, panel in enumerate(panels.ravel()[:n_scans]):
+        draw_scan(figure.add_subplot(n_rows, n_columns, panel + 1), network, number, colours, lines)
     if lines:
         handles = legend_handles(colouring.legend)
-        handles.append(Line2D([], [], color=UNNAMED, ls=":", label="not seen in this scan"))
+        unseen = f"not seen in this {recording_noun(network)}"
+        handles.append(Line2D([], [], color=UNNAMED, ls=":", label=unseen))
         per_row = -(-len(handles) // (1 + (len(handles) > 8)))
         figure.legend(
             handles=handles,
@@ -75,6 +82,14 @@ def plot_scans(
             **LEGEND_STYLE,
         )
     return figure
+
+
+def _has_column_for_each_reflection(reflections: np.ndarray, n_rows: int, n_columns: int) -> bool:
+    """Return whether each run of `n_rows` images shares one g, as the tilts of a pair do."""
+    if len(reflections) != n_rows * n_columns:
+        return False
+    by_column = reflections.reshape(n_columns, n_rows, 3)
+    return bool((by_column == by_column[:, :1]).all())
 
 
 def draw_scan(
@@ -90,9 +105,10 @@ def draw_scan(
     ax.set_autoscale_on(False)
     size = rcParams["font.size"]
     label = plane_label(series.reflections[number].tolist(), network.crystal_frame.hexagonal)
+    prefix = f"image {number + 1}, " if is_of_images(network) else ""
     # Above the image, where they cover no line.
     for box, x, corner in (
-        (draw_g(ax, label, series.azimuths[number], size), 0, "lower left"),
+        (draw_g(ax, label, series.azimuths[number], size, prefix), 0, "lower left"),
         (scale_bar(ax, image.shape, series.steps[number], "nm"), 1, "lower right"),
     ):
         box.set_bbox_to_anchor(Bbox.from_bounds(x, 1, 0, 0), ax.transAxes)

@@ -9,8 +9,9 @@ import numpy as np
 from matplotlib.axes import Axes
 
 from hyperspy_stereo.lines.series.agreement import Agreement
-from hyperspy_stereo.lines.series.record import series_of
+from hyperspy_stereo.lines.series.record import is_of_images, series_of
 from hyperspy_stereo.plotting.report.miller import plane_text
+from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.scene import LINE_COLOURS
 
 if TYPE_CHECKING:
@@ -24,6 +25,8 @@ MANY_POINTS = 600  # from which the markers shrink
 
 def plot_agreement(network: DislocationNetwork, ax: Axes | None = None) -> Axes:
     """See `DislocationNetwork.plot_agreement`."""
+    if is_of_images(network):
+        return plot_prediction(network, ax)
     agreement = series_of(network, "plot_agreement").agreement
     if agreement is None:
         raise ValueError(

@@ -14,6 +14,9 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import MaxNLocator
 
 from hyperspy_stereo.lines.series.agreement import describe_agreement
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.prediction import describe_prediction
+from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.plotting.annotated.scans import plot_scans
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
@@ -23,7 +26,12 @@ from hyperspy_stereo.plotting.overlay import (
 )
 from hyperspy_stereo.plotting.report.agreement import plot_agreement
 from hyperspy_stereo.plotting.report.calibration_chart import draw_indexed_pattern, draw_overview
-from hyperspy_stereo.plotting.report.match import draw_series_matches, plot_match
+from hyperspy_stereo.plotting.report.match import (
+    draw_image_matches,
+    draw_series_matches,
+    plot_match,
+)
+from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.style import OKABE_ITO, literal, new_figure, plain_style
 from hyperspy_stereo.summaries import describe_explained
 
@@ -48,13 +56,12 @@ def figures_html(result: Any) -> str:
     is_network = hasattr(result, "line_index")
     scene = result.plot(backend="matplotlib", figsize=(WIDTH_INCH, 4.2))
     figures = [(scene, "The result in the imaged volume, coloured by depth.")]
-    if is_network and result.burgers is not None and np.isfinite(result.burgers).any():
+    if is_network and np.isfinite(vectors_up_to_sign(result)).any():
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
         figures.append((by_vector, "The same, coloured by Burgers vector."))
     if getattr(result, "series", None) is not None and result.series.images:
-        caption = (
-            "The refocused scans. A line has one number in all, and its vector holds for its arrow."
-        )
+        shown = "The images as they were fitted" if is_of_images(result) else "The refocused scans"
+        caption = f"{shown}. A line has one number in all, and its vector holds for its arrow."
         with rc_context({"font.size": OVERLAY_FONT_PT}):
             figure = plot_scans(result, True, None, new_figure(WIDTH_INCH, 3, layout="constrained"))
         figures.append((figure, caption))
@@ -115,17 +122,43 @@ def agreement_html(network: Any) -> str:
 
 
 @plain_style
+def prediction_html(network: Any) -> str:
+    """Return the figure of the check by prediction, as HTML that contains it."""
+    prediction = network.series.prediction
+    if prediction is None:
+        return ""
+    caption = f"Check by prediction, {describe_prediction(prediction)}."
+    if np.isnan(prediction.distances).all():
+        return f"<p>{escape(caption)}</p>"
+    caption += (
+        " Each image was left out in turn, and the lines were fitted to the others. The flat "
+        "network has the same lines in the middle plane of the foil. Bars are medians, and "
+        "whiskers join the quartiles."
+    )
+    figure = new_figure(WIDTH_INCH, 3.6, layout="constrained")
+    plot_prediction(network, figure=figure)
+    return _captioned(figure, caption)
+
+
+@plain_style
 def series_matches_html(network: Any) -> str:
     """Return the figure of a network's match with each of its scans, as HTML that contains it."""
     matches = network.series.matches
     if not matches or len(matches[0].angles) == 0:
         return ""
+    figure = new_figure(WIDTH_INCH, 5, layout="constrained")
+    if is_of_images(network):
+        caption = (
+            "Each image without its slow changes of brightness, and what the one fitted network "
+            "gives for it. The percentage is the contrast above the noise that is explained."
+        )
+        draw_image_matches(figure, matches, network.metadata.Stereo.Series.g)
+        return _captioned(figure, caption)
     caption = (
         "Each scan at the incidence with the strongest contrast, and what the one fitted network "
         "gives for it. The percentage is the contrast above the noise that is explained at all "
         "incidences."
     )
-    figure = new_figure(WIDTH_INCH, 5, layout="constrained")
     draw_series_matches(figure, matches, network.metadata.Stereo.Series.g)
     return _captioned(figure, caption)
 

@@ -13,12 +13,13 @@ from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import CellFigure, plain_style
 
 if TYPE_CHECKING:
+    from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
     from hyperspy_stereo.lines.contrast_match import Match
 
 STACKS = ("measured", "simulated", "difference")
-PANEL_INCH = 2.1
+PANEL_INCH, SINGLE_PANEL_INCH = 2.1, 2.8
 SMOOTHING_PX = 0.6  # of all three alike, so that the eye sees past the noise
 GREY_RANGE = 3.5  # standard deviations of a measured image
 
@@ -41,9 +42,12 @@ def plot_match(match: Match, n_rows: int, figure: Figure | None = None) -> Figur
         import matplotlib.pyplot as plt
 
         figure = plt.figure(FigureClass=CellFigure, layout="constrained")
-    axes = _draw_columns(figure, [(match, row) for row in rows])
-    for ax, row in zip(axes[0], rows, strict=True):
-        ax.set_title(f"{round(match.angles[row])} mrad".replace("-", "−"), fontsize=10)
+    if len(match.angles) == 1:  # of an image
+        axes = _draw_rows(figure, [match], SINGLE_PANEL_INCH)
+    else:
+        axes = _draw_columns(figure, [(match, row) for row in rows])
+        for ax, row in zip(axes[0], rows, strict=True):
+            ax.set_title(f"{round(match.angles[row])} mrad".replace("-", "−"), fontsize=10)
     scale_bar(axes[-1, -1], match.measured.shape[1:], match.step, "nm")
     title = f"The lines explain {match.explained:.0%} of the contrast above the noise"
     figure.suptitle(
@@ -62,6 +66,27 @@ def draw_series_matches(figure: Figure, matches: Sequence[Match], g: Sequence[st
         scale_bar(column[-1], match.measured.shape[1:], match.step, "nm")
 
 
+def draw_image_matches(figure: Figure, matches: Sequence[Match], g: Sequence[str]) -> None:
+    """Draw a row for each image of a series."""
+    axes = _draw_rows(figure, matches, PANEL_INCH)
+    for number, (row, match, label) in enumerate(zip(axes, matches, g, strict=True), start=1):
+        explained = "" if np.isnan(match.explained) else f": {match.explained:.0%}"
+        row[0].set_ylabel(f"image {number}, $\\mathbf{{g}}$ = {plane_text(label)}{explained}")
+        scale_bar(row[-1], match.measured.shape[1:], match.step, "nm")
+
+
+def _draw_rows(figure: Figure, matches: Sequence[Match], panel_inch: float) -> np.ndarray:
+    """Draw the three `STACKS` of some matches of one incidence side by side; return the axes."""
+    aspects = np.clip([np.divide(*match.measured.shape[1:]) for match in matches], 0.4, 2.0)
+    figure.set_size_inches(len(STACKS) * panel_inch + 0.3, panel_inch * aspects.sum() + 0.6)
+    axes = figure.subplots(len(matches), len(STACKS), squeeze=False, height_ratios=aspects)
+    for row, match in zip(axes, matches, strict=True):
+        _draw_stacks(row, match, 0)
+    for ax, name in zip(axes[0], STACKS, strict=True):
+        ax.set_title(name, fontsize=11)
+    return axes
+
+
 def _draw_columns(figure: Figure, columns: Sequence[tuple[Match, int]]) -> np.ndarray:
     """Draw the three `STACKS` of some matches at one incidence each; return the axes."""
     height, width = columns[0][0].measured.shape[1:]
@@ -69,12 +94,17 @@ def _draw_columns(figure: Figure, columns: Sequence[tuple[Match, int]]) -> np.nd
     figure.set_size_inches(PANEL_INCH * len(columns) + 0.3, 3 * panel_height + 0.7)
     axes = figure.subplots(len(STACKS), len(columns), squeeze=False)
     for column, (match, row) in zip(axes.T, columns, strict=True):
-        images = [gaussian_filter(getattr(match, name)[row], SMOOTHING_PX) for name in STACKS]
-        limit = GREY_RANGE * images[0].std()
-        for ax, image in zip(column, images, strict=True):
-            ax.imshow(image, cmap="gray", vmin=-limit, vmax=limit, interpolation="bilinear")
-            ax.set(xticks=[], yticks=[])
-            ax.spines[:].set_visible(False)
+        _draw_stacks(column, match, row)
     for ax, name in zip(axes[:, 0], STACKS, strict=True):
         ax.set_ylabel(name, fontsize=12)
     return axes
+
+
+def _draw_stacks(axes: Sequence[Axes], match: Match, row: int) -> None:
+    """Draw the three `STACKS` of a match at one incidence, on one grey scale."""
+    images = [gaussian_filter(getattr(match, name)[row], SMOOTHING_PX) for name in STACKS]
+    limit = GREY_RANGE * images[0].std()
+    for ax, image in zip(axes, images, strict=True):
+        ax.imshow(image, cmap="gray", vmin=-limit, vmax=limit, interpolation="bilinear")
+        ax.set(xticks=[], yticks=[])
+        ax.spines[:].set_visible(False)

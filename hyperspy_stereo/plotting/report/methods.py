@@ -11,6 +11,8 @@ from typing import Any
 
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
+from hyperspy_stereo.lines.series.record import is_of_images, recording_noun
+from hyperspy_stereo.plotting.report import image_methods
 from hyperspy_stereo.plotting.report.series_methods import (
     describe_check,
     describe_decisions,
@@ -57,18 +59,28 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
         *([DEVELOPMENT] if ".dev" in str(version) else []),
         *_scan(stereo),
     ]
-    of_lines = [
-        *_views(result, stereo),
-        *_detection(stereo, things),
-        *_depths(result, stereo),
-        *_selection(stereo, result.units),
-    ]
-    paragraphs = [
-        of_data,
-        of_lines,
-        [*_before_last_fit(stereo, edits[:n_before_fit]), *_refinement(stereo)],
-        [*_burgers_vectors(stereo), *describe_series(stereo)],
-        describe_check(result),
+    if is_of_images(result):
+        paragraphs = [
+            [*of_data, *image_methods.describe_images(result)],
+            image_methods.describe_image_fit(result),
+            image_methods.describe_image_vectors(result),
+            image_methods.describe_prediction_check(result),
+        ]
+    else:
+        of_lines = [
+            *_views(result, stereo),
+            *_detection(stereo, things),
+            *_depths(result, stereo),
+            *_selection(stereo, result.units),
+        ]
+        paragraphs = [
+            of_data,
+            of_lines,
+            [*_before_last_fit(stereo, edits[:n_before_fit]), *_refinement(stereo)],
+            [*_burgers_vectors(stereo), *describe_series(stereo)],
+            describe_check(result),
+        ]
+    paragraphs += [
         [*_edits(edits[n_before_fit:]), *describe_decisions(result, stereo)],
         _density(result) if things == "Dislocations" else [],
     ]
@@ -293,11 +305,12 @@ def _before_last_fit(stereo: dict[str, Any], edits: list[str]) -> list[str]:
 def edits_and_fits(stereo: dict[str, Any]) -> list[str]:
     """Return the edits of a result with its fits among them, in their order; none without edits."""
     steps = list(stereo.get("edits", []))
-    if steps and (last := stereo.get("Refinement")) is not None:
+    if steps and (series := stereo.get("Series")) is not None:
+        for n_edits in reversed(series.get("refits", [])):
+            steps.insert(int(n_edits), f"refine: fitted to all {series.get('kind', 'scans')}")
+    elif steps and (last := stereo.get("Refinement")) is not None:
         fits = [*last.get("earlier_fits", []), (last.get("edits_before", 0), last["explained"])]
-        for n_edits in reversed(stereo.get("Series", {}).get("refits", [])):
-            steps.insert(int(n_edits), "refine: fitted to all scans")
-        for n_edits, explained in reversed([] if "Series" in stereo else fits):
+        for n_edits, explained in reversed(fits):
             steps.insert(int(n_edits), f"refine: {describe_explained(explained)}")
     return steps
 
@@ -337,10 +350,12 @@ def _density(network: Any) -> list[str]:
     if not density.is_of_scans(network):
         return []
     is_set = network.foil_thickness_error is not None and not density.has_fitted_thickness(network)
-    source = "that was given" if is_set else "between the faces as the U-Net located them"
+    faces = "fitted faces" if is_of_images(network) else "faces as the U-Net located them"
+    source = "that was given" if is_set else f"between the {faces}"
     volume, shown_by = "the searched volume", "g shows"
     if network.series is not None:
-        volume, shown_by = "the volume that all scans share", "any of the reflections shows"
+        volume = f"the volume that all {recording_noun(network)}s share"
+        shown_by = "any of the reflections shows"
     sentences = [
         f"The density of the found lines is their length over {volume}, with a thickness "
         f"of {network.foil_thickness:.3g} {network.units} {source}; its error is that of the "

@@ -10,6 +10,7 @@ from typing import Any
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
@@ -19,8 +20,10 @@ from hyperspy_stereo.plotting.report.figures import (
     indexed_pattern_html,
     match_html,
     overview_html,
+    prediction_html,
     series_matches_html,
 )
+from hyperspy_stereo.plotting.report.image_tables import contrast_tables, image_table
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.summaries import html_table
 
@@ -63,12 +66,17 @@ def write_report(result: Any, path: str | Path) -> Path:
     methods, references = methods_of(result, things)
     warnings = [f'<p class="warning">{escape(text)}</p>' for text in stereo.get("warnings", [])]
     is_series = getattr(result, "series", None) is not None
+    has_images = is_series and is_of_images(result)
+    has_scans = is_series and not has_images
     sections = {
-        "Check by tilting": agreement_html(result) if is_series else "",
-        "Match with each scan": series_matches_html(result) if is_series else "",
+        "Check by prediction": prediction_html(result) if has_images else "",
+        "Check by tilting": agreement_html(result) if has_scans else "",
+        "Match with each scan": series_matches_html(result) if has_scans else "",
         "Match with the scan": match_html(result.match) if is_network else "",
         "Summary": html_table("", (summary_figures if is_network else cloud_figures)(result)),
         "Warnings": "".join(warnings) or "<p>None were recorded.</p>",
+        "Images": _table(image_table(result), "nm") if has_images else "",
+        "Match with each image": series_matches_html(result) if has_images else "",
         "Calibration and cleaning of the scan": _scan_section(result, record),
         "Figures": figures_html(result),
         "Methods": "".join(f"<p>{escape(text)}</p>" for text in methods.split("\n\n")),
@@ -112,13 +120,22 @@ def _series_tables(network: Any) -> dict[str, str]:
     junctions = network.junction_table()
     junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
     sections = {
-        "Contrast under each reflection": _table(network.contrast_table(), network.units),
+        "Contrast under each reflection": _contrast_section(network),
         "Slip systems": _table(slip, network.units),
         "Junctions": _table(junctions, network.units),
     }
     if network.series.is_open is not None:
         sections["Open places"] = _table(network.open_places(), network.units)
     return sections
+
+
+def _contrast_section(network: Any) -> str:
+    if not is_of_images(network):
+        return _table(network.contrast_table(), network.units)
+    by_image, by_reflection = contrast_tables(network)
+    measured = f"Lengths are in {network.units}. In brackets is the g·b that one image alone gives."
+    decided = "The g·b of each line's vector. The probability of ±b is that of both signs together."
+    return _table(by_image, network.units, measured) + _table(by_reflection, network.units, decided)
 
 
 def _scan_section(result: Any, record: dict[str, Any]) -> str:
@@ -153,10 +170,10 @@ def _number(value: float) -> str:
     )
 
 
-def _table(table: Any, units: str) -> str:
+def _table(table: Any, units: str, note: str = "") -> str:
     if len(table) == 0:
         return ""
-    note = f"Lengths are in {units}, and angles in degrees."
+    note = note or f"Lengths are in {units}, and angles in degrees."
     if len(table) > MAX_ROWS:
         note += f" These are the first {MAX_ROWS} of {len(table)} rows."
     in_scan = {name: name.removeprefix("scan_") for name in table if name.startswith("scan_")}

@@ -7,7 +7,7 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.record import Choice, choices_of
+from hyperspy_stereo.lines.series.record import Choice, choices_of, recording_noun
 from hyperspy_stereo.summaries import format_explained
 
 
@@ -86,7 +86,7 @@ def describe_decisions(result: Any, stereo: dict[str, Any]) -> list[str]:
         is_last = refits[-1] == len(stereo.get("edits", []))
         sentences.append(
             f"{'Finally' if is_last else f'After {refits[-1]} of the edits'}, the lines were "
-            "fitted to all scans again. Their connections, the foil and any vectors that had been "
-            "chosen by hand were held fixed."
+            f"fitted to all {recording_noun(result)}s again. Their connections, the foil and any "
+            "vectors that had been chosen by hand were held fixed."
         )
     return sentences

@@ -1,0 +1,122 @@
+"""The methods of a network that was fitted to a series of images, worded from its record."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from hyperspy_stereo.lines.record.signs import describe_handedness
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, series_record
+from hyperspy_stereo.summaries import format_explained
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+REGISTRATIONS = {
+    "texture": "the texture of the two faces of the foil, each of which gives a correlation peak",
+    "lines": "the dislocation lines themselves",
+}
+
+
+def describe_images(network: DislocationNetwork) -> list[str]:
+    """Return sentences on how the images were recorded, oriented and registered."""
+    record = series_record(network)
+    conditions = [f"convergence semi-angle {_span(record['convergence_angle'], '.3g')} mrad"]
+    if (collection := record.get("collection_angle")) is not None:
+        conditions.append(f"collection semi-angle {_span(collection, '.3g')} mrad")
+    microscope = network.provenance.get("Acquisition_instrument", {}).get("TEM", {})
+    if (energy := microscope.get("beam_energy")) is not None:
+        conditions.insert(0, f"{energy:g} keV")
+    reflections = _listed(list(dict.fromkeys(record["g"])))
+    sentences = [
+        f"One area of {record['crystal']} was recorded in {len(record['g'])} bright-field STEM "
+        f"images ({', '.join(conditions)}) under g = {reflections}, at tilts of up to "
+        f"{max(record['tilt']):.0f}° from the first image."
+    ]
+    if max(record["binning"]) > 1:
+        sentences.append(
+            f"The images were binned by {_span(record['binning'], 'g')}, which gave the first one "
+            f"pixels of {fitted_pixel_size(network):.3g} {network.units}."
+        )
+    if "roi" in record:
+        sentences.append(f"Only a region of the first image was fitted: {record['roi']}.")
+    sentences.append(
+        "The orientation of each image was taken from the operator's notes: the reflection, the "
+        "direction of g in the image, the nearest zone axis and the angles of the holder."
+    )
+    if reindexed := record.get("reindexed"):
+        sentences.append(
+            f"The noted indices of {len(reindexed)} of the images were replaced by equivalent "
+            "ones, so that one indexing fits all angles."
+        )
+    return [*sentences, f"The images were registered by {REGISTRATIONS[record['registered_by']]}."]
+
+
+def describe_image_fit(network: DislocationNetwork) -> list[str]:
+    """Return sentences on the model, and on what has given the courses of the lines."""
+    record = series_record(network)
+    width = record.get("split_width_nm")
+    cores = f"partials {width:g} nm apart" if width else "undissociated cores"
+    faces = "with" if record.get("relaxed_faces") else "without"
+    sentences = [
+        "The contrast of the lines was simulated by dynamical theory for the systematic row of "
+        "each g (isotropic elasticity, column approximation [contrast]), summed over the "
+        f"incidences of the probe and over a round detector, with {cores} and {faces} image "
+        "dislocations at the faces."
+    ]
+    if record["courses"] == "contrast":
+        sentences.append(
+            "One network, one foil and the pose of each image were fitted to the contrast of all "
+            "images, including those with g·b = 0; missing lines were sought in the residual."
+        )
+    else:
+        reason = "the model explained too little of the contrast"
+        if len(set(record["g"])) == 1:
+            reason = "the images had only one reflection"
+        sentences.append(
+            f"As {reason}, the lines were not moved by this model. They were matched between "
+            "pairs of images, and their depths were obtained from the parallax [parallax]."
+        )
+    explained = ", ".join(map(format_explained, record["explained"]))
+    return [
+        *sentences,
+        f"The fitted deviations from the Bragg condition were {_span(record['deviation_mrad'])} "
+        "mrad, where negative values are within the Kikuchi band.",
+        f"Of the contrast above the noise in each image, the model explained: {explained}.",
+        "Errors are one standard deviation.",
+    ]
+
+
+def describe_image_vectors(network: DislocationNetwork) -> list[str]:
+    """Return sentences on when a Burgers vector is given, and on what its sign rests."""
+    return [
+        "A signed Burgers vector (FS/RH) is given if its probability, calibrated on simulated "
+        f"images, is {series_record(network)['min_probability']:.0%} or more and no junction "
+        "contradicts it. Otherwise it is given as ±b if both signs together are that probable.",
+        f"The signs of b and the handedness of the network {describe_handedness(network)}.",
+    ]
+
+
+def describe_prediction_check(network: DislocationNetwork) -> list[str]:
+    """Return sentences on the check by prediction."""
+    if network.series is None or (prediction := network.series.prediction) is None:
+        return []
+    if prediction.passed is None:
+        return ["There were too few images or lines for a check by prediction."]
+    return [
+        "As a check, each image was left out in turn, the courses of the lines were fitted to the "
+        "other images, and the lines were predicted in the left-out image.",
+        f"The images showed the lines at a median distance of {prediction.distance:.1f} nm from "
+        f"the prediction, and of {prediction.flat_distance:.1f} nm from the same network flattened "
+        f"into the middle plane of the foil{'' if prediction.passed else ': the check failed'}.",
+    ]
+
+
+def _span(values: Any, style: str = ".1f") -> str:
+    """Return the lowest and the highest of one or several numbers, or their common value."""
+    values = values if isinstance(values, list) else [values]
+    low, high = format(min(values), style), format(max(values), style)
+    return low if low == high else f"{low} to {high}"
+
+
+def _listed(names: list[str]) -> str:
+    return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}"

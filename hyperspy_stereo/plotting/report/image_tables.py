@@ -1,0 +1,68 @@
+"""The tables of a report that only a series of images has, narrow enough for its page."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+import pandas as pd
+
+from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
+from hyperspy_stereo.lines.series.record import scan_names, series_of, series_record
+from hyperspy_stereo.summaries import is_judged
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+
+def image_table(network: DislocationNetwork) -> pd.DataFrame:
+    """Return a row for each image, with its notes and what the fit has found in it."""
+    record = series_record(network)
+    holder_angles = [np.atleast_1d(angles) for angles in record["holder_angles"]]
+    table = pd.DataFrame(
+        {
+            "image": range(1, len(record["g"]) + 1),
+            "name": record["names"],
+            "g": record["g"],
+            "zone axis": record["zone_axis"],
+            "arrow of g": [f"{azimuth:.0f}" for azimuth in record["g_azimuth"]],
+            "holder α,\N{NO-BREAK SPACE}β": [
+                ", ".join(f"{each:.1f}" for each in pair) for pair in holder_angles
+            ],
+            "tilt from image 1": [f"{tilt:.1f}" for tilt in record["tilt"]],
+            "deviation (mrad)": [f"{angle:.1f}" for angle in record["deviation_mrad"]],
+            "explained": [f"{part:.0%}" if is_judged(part) else "" for part in record["explained"]],
+        }
+    )
+    if (prediction := series_of(network, "report").prediction) is not None:
+        table["off the prediction (nm)"] = prediction.distances
+    return table
+
+
+def contrast_tables(network: DislocationNetwork) -> tuple[pd.DataFrame, pd.DataFrame]:
+    """Return the ``contrast_table`` in two parts: by image, and by reflection."""
+    table, names = network.contrast_table(), scan_names(network)
+    numbers = [name for name in ("line", "label") if name in table]
+    by_image = table[[*numbers, "length"]].copy()
+    for name in names:
+        by_image[name.replace("image ", "image\N{NO-BREAK SPACE}")] = [
+            appearance if np.isnan(g_dot_b) else f"{appearance} ({_signed(g_dot_b)})"
+            for appearance, g_dot_b in zip(table[name], table[f"measured {name}"], strict=True)
+        ]
+
+    by_reflection = table[[*numbers, "burgers"]].copy()
+    first_points = np.searchsorted(network.line_index, table["line"])
+    sizes = np.abs(
+        open_sign_vectors(network)[first_points] @ series_of(network, "report").reflections.T
+    )
+    for index, (name, g) in enumerate(zip(names, series_record(network)["g"], strict=True)):
+        by_reflection[f"g·b {g}"] = [  # images that share a g share this column
+            f"±{size:.3g}" if np.isnan(g_dot_b) and np.isfinite(size) else _signed(g_dot_b)
+            for g_dot_b, size in zip(table[f"g·b {name}"], sizes[:, index], strict=True)
+        ]
+    decisions = [name for name in ("chosen_by", "probability", "candidates") if name in table]
+    return by_image, by_reflection.join(table[decisions])
+
+
+def _signed(value: float) -> str:
+    return "" if np.isnan(value) else f"{value:+.3g}" if value else "0"
