@@ -59,7 +59,7 @@ HEADING_UNIT = re.compile(
     r"\s*[(\[](?:in )?(.*)[)\]]$|[\s_,/]+(?:in[ _])?(deg\w*|m?rad|[npuμ]m(?:/px)?|å|k?e?v)$|\s*(°)$"
 )
 CELL_UNIT = re.compile(r"(.*?[\d.,])\s*([^\d\s.,]*)")
-DATE = re.compile(r"\d+[./]\d+[./]\d*|\d{4}-\d\d-\d\d|\d[-. ]+[a-z]{3}|[a-z]{3}[-. ]+\d|^\d{5}$")
+DATE = re.compile(r"\d+[./]\d+[./]\d*|\d{4}-\d\d-\d\d|\d+[-. ]+[a-z]{3}|[a-z]{3}[-. ]+\d+|\d{5}")
 EMPTY = ("", "-", "na", "n/a", "nan", "none", "null")
 
 
@@ -91,7 +91,11 @@ def read_notes_table(path: Path) -> list[NotesRow]:
     text = table_text(path, "notes")
     separator, headings, rows = _split(path, text)
     check_quotes(path, [cells for _, cells in rows], separator, len(headings))
-    columns = _columns(path, headings)
+    names = headings
+    if rows and _are_units(rows[0][1]):
+        units = [*rows.pop(0)[1], *[""] * len(headings)]
+        names = [_with_unit(*each) for each in zip(headings, units, strict=False)]
+    columns = _columns(path, names)
     notes = []
     for number, cells in rows:
         place = f"{path.name}, row {number}"
@@ -134,6 +138,18 @@ def _heading(cell: str) -> tuple[str, str]:
     word = re.sub(r"[\W_]", "", text)
     names = [name for name, pattern in HEADINGS.items() if re.fullmatch(pattern, word)]
     return (names[0] if names else ""), unit
+
+
+def _are_units(cells: list[str]) -> bool:
+    """Return whether a row below the headings contains their units, and no number."""
+    words = [plain_text(cell).casefold().strip("()[]") for cell in cells]
+    has_unit = any(word == "-" or word in units for word in words for units in UNITS.values())
+    return has_unit and not re.search(r"\d", "".join(words))
+
+
+def _with_unit(heading: str, cell: str) -> str:
+    unit = plain_text(cell).strip("()[]-")
+    return f"{heading} ({unit})" if unit and not _heading(heading)[1] else heading
 
 
 def _columns(path: Path, headings: list[str]) -> dict[str, Column]:
@@ -204,17 +220,24 @@ def _read_row(
         cell = cells[column.index] if column.index < len(cells) else ""
         if plain_text(cell).casefold() in EMPTY:
             if name in REQUIRED:
-                raise ValueError(f"{place}, column {name!r} is empty. Give {WANTED[name]}.")
+                content = repr(cell) if cell else "empty"
+                raise ValueError(f"{place}, column {name!r} is {content}. Give {WANTED[name]}.")
             continue
         try:
-            values[name] = locate(cell, folder) if name == "file" else _value(cell, name, column)
+            values[name] = _file(cell, folder) if name == "file" else _value(cell, name, column)
         except ValueError:
-            is_date = DATE.search(cell.casefold())
+            is_date = DATE.match(cell.casefold())
             cause = " A spreadsheet may have made a date of it." if is_date else ""
             raise ValueError(
                 f"{place}, column {name!r} is {cell!r}.{cause} Give {WANTED[name]}."
             ) from None
     return NotesRow(place, *values.values())
+
+
+def _file(cell: str, folder: Path) -> Path:
+    """Return the path in a cell, whose no-break spaces may stand for blanks."""
+    path = locate(cell, folder)
+    return path if path.exists() else locate(cell.replace("\N{NO-BREAK SPACE}", " "), folder)
 
 
 def _value(cell: str, name: str, column: Column) -> tuple[int, ...] | float:

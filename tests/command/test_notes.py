@@ -33,6 +33,7 @@ def rows_of(tmp_path, text, encoding="utf-8"):
     [
         (TABLE, "utf-8"),
         (TABLE.replace("1 -1 1", "(1,-1,1)").replace("\n", "\r\n"), "utf-8-sig"),
+        (TABLE.replace("beta\n", "beta\n,hkl,uvw,deg,[°],°\n"), "utf-8"),
         (
             "Nickel, area 2\n\nImage\tα [°]\tβ (deg)\tg (hkl)\tZone-Axis\tAzimuth of g\tWho\n"
             "a.tif\t−7°\t1,5°\t11\u03041\t[0 1 1]\t30,5\tme\n\t\t\n# c.tif\t1\t2\n"

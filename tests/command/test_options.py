@@ -29,7 +29,7 @@ def test_a_value_that_would_be_lost_is_refused(line, words, capsys):
 
 def test_options_of_a_series_hold_for_all_scans_or_for_each(monkeypatch):
     jobs = []
-    monkeypatch.setattr(f"{main.__module__}.run_series", lambda given, out: jobs.extend(given))
+    monkeypatch.setattr(f"{main.__module__}.run_series", lambda given, *_: jobs.extend(given))
     options = "--rotation -20 --rotation 10 --rotation 70 --pixel 2 --flip yes --flip yes"
     assert main(f"{SERIES} {options}".split()) == 0
     assert [job.rotation for job in jobs] == [-20, 10, 70]

@@ -13,7 +13,7 @@ from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.series.images.preparing import binning_for, find_holes
 from hyperspy_stereo.signals.series.images.reading import fingerprint_of, is_image, read_images
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 TEM = "Acquisition_instrument.TEM"
 ARGUMENTS = {
@@ -150,6 +150,12 @@ def test_bright_lines_are_refused_unless_the_image_is_called_bright_field():
         read(signals)
     signals[1].metadata.General.title = "BF"
     assert len(read(signals).images) == 2
+
+
+def test_lines_that_may_be_bright_are_warned_of():
+    doubtful = as_signal(-foil(1, noise=0.15))
+    with pytest.warns(ImageQualityWarning, match=r"images\[1\] seems to show bright lines"):
+        read([pair()[0], doubtful])
 
 
 def test_what_cannot_be_fitted_is_refused_with_a_remedy():

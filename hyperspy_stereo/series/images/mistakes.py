@@ -36,8 +36,8 @@ def holder_argument(notes: Notes, alpha: int, beta: int) -> str:
     alpha_axis = (notes.holder_axis + 90 * (1 - alpha)) % 360
     beta_axis = (notes.holder_axis + 90 * beta * notes.beta_sign) % 360
     if alpha * beta * notes.beta_sign > 0:
-        return f"holder_axis={alpha_axis:g}"
-    return f"holder_axis=({alpha_axis:g}, {beta_axis:g})"
+        return f"holder_axis={alpha_axis:.4g}"
+    return f"holder_axis=({alpha_axis:.4g}, {beta_axis:.4g})"
 
 
 def explain_misfit(notes: Notes, crystal: Crystal, wavelength: float) -> str:
@@ -109,7 +109,7 @@ def _expected(notes: Notes, crystal: Crystal, wavelength: float, index: int, res
         if indexings and indexings[0].chi2 < rest.chi2 + IMAGE_CHI2:
             return (
                 f"{name} would fit with the other sign of {label}, at holder angles of "
-                f"({angles[index, 0]:g}°, {angles[index, 1]:g}°)."
+                f"({angles[index, 0]:.4g}°, {angles[index, 1]:.4g}°)."
             )
 
     band = bands_of(notes, crystal, wavelength)[index]
@@ -122,7 +122,7 @@ def _expected(notes: Notes, crystal: Crystal, wavelength: float, index: int, res
     nearest = np.argmin(mismatch + off_bragg + np.maximum(from_zone - MAX_FROM_ZONE_DEG, 0))
     expected_azimuth = np.degrees(np.arctan2(g[nearest, 1], g[nearest, 0])) % 360
     return (
-        f"At ({alpha:g}°, {beta:g}°), {name} should have the nearest reflection of the kind "
+        f"At ({alpha:.4g}°, {beta:.4g}°), {name} should have the nearest reflection of the kind "
         f"{plane_label(notes.g[index], crystal.hexagonal)} at an azimuth of "
         f"{expected_azimuth:.0f}° (noted: {notes.g_azimuth[index] % 360:.0f}°), "
         f"{off_bragg[nearest]:.1f}° from its Bragg condition and {from_zone[nearest]:.0f}° from "

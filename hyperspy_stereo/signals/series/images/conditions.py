@@ -120,7 +120,9 @@ def completed_holder_angles(
         is_read = any(angle is None and of_file is not None for angle, of_file in pairs)
         origins.append("file" if is_read else "given")
         for label, (angle, of_file) in zip("αβ", pairs, strict=True):
-            if None not in (angle, of_file) and abs(angle - of_file) > TILT_TOLERANCE_DEG:
+            if angle is None or of_file is None:
+                continue
+            if abs(angle - of_file) > TILT_TOLERANCE_DEG:
                 contradictions.append(f"{label} of {name} is {of_file:g}°, not {angle:g}°")
     if contradictions:
         warnings.warn(
