@@ -1,6 +1,6 @@
 """The whole network from the scans of a series: lines, Burgers vectors, junctions, and the time.
 
-    python -m benchmarks scans series [frozen development speed] [--areas N] [--hints]
+    python -m benchmarks scans series [frozen development speed] [--areas N] [--hints] [--starts]
     python -m benchmarks scans series --recorded FOLDER
 
 frozen  For each area of a half of `series_ground`, the figures of `series_scores`; then their means
@@ -14,6 +14,10 @@ Without --hints, nothing is told of g and the zone axes. With --results FOLDER, 
 kept there as AREA.npz, and one that is there already is only scored. So a run can be resumed, and
 the networks that another version has saved can be compared. Recorded series are those of another
 program, as AREA_a, AREA_b and AREA_c.
+
+With --starts, what the joint fit of each area begins with is kept in the folder "starts" within
+--folder, and a later run repeats only the joint fit. That scores a change of the search. Delete the
+starts after a change of any step before it, or of the calibration.
 """
 
 from __future__ import annotations
@@ -21,6 +25,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import pickle
 import re
 import subprocess
 import sys
@@ -28,6 +33,7 @@ import warnings
 from collections import defaultdict
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import hyperspy.api as hs
 import numpy as np
@@ -48,6 +54,7 @@ from benchmarks.scans.series_scores import (
     vector_verdicts,
 )
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo.signals.series import joining
 from hyperspy_stereo.simulation.files import write_mib
 
 SPEED_SEED, SPEED_SIDE = 84_300, 256
@@ -64,14 +71,38 @@ def reconstructed(paths: list[Path], with_hints: bool) -> tuple[DislocationNetwo
     return reconstruct_series(scans, *known, **hints), scans, truths
 
 
-def result_of(paths: list[Path], with_hints: bool, results: Path | None) -> DislocationNetwork:
+def network_of(paths: list[Path], with_hints: bool, starts: Path | None) -> DislocationNetwork:
+    """Return the network of an area; its start is taken from the folder `starts`, or kept there."""
+    if starts is None:
+        return reconstructed(paths, with_hints)[0]
+    area = paths[0].stem.removesuffix("_a") + ("_with_hints" if with_hints else "")
+    file = starts / paths[0].resolve().parent.name / f"{area}.pickle"  # both halves use one name
+    if file.exists():
+        fit_arguments, network_arguments = pickle.loads(file.read_bytes())
+        return joining.as_network(joining.fit_jointly(*fit_arguments), *network_arguments)
+
+    with (
+        mock.patch.object(joining, "fit_jointly", wraps=joining.fit_jointly) as fit_jointly,
+        mock.patch.object(joining, "as_network", wraps=joining.as_network) as as_network,
+    ):
+        network = reconstructed(paths, with_hints)[0]
+    if as_network.called:  # there is no joint fit if only one scan could be used
+        start = fit_jointly.call_args.args, as_network.call_args.args[1:]
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(pickle.dumps(start))
+    return network
+
+
+def result_of(
+    paths: list[Path], with_hints: bool, results: Path | None, starts: Path | None
+) -> DislocationNetwork:
     """Return the network of an area; one that is in the folder of `results` is not made again."""
     if results is None:
-        return reconstructed(paths, with_hints)[0]
+        return network_of(paths, with_hints, starts)
     file = results / f"{paths[0].stem.removesuffix('_a')}.npz"
     if not file.exists():
         results.mkdir(parents=True, exist_ok=True)
-        reconstructed(paths, with_hints)[0].save(file)
+        network_of(paths, with_hints, starts).save(file)
     return DislocationNetwork.load(file)
 
 
@@ -97,7 +128,9 @@ def recorded_paths(folder: Path) -> list[list[Path]]:
     return [sorted(folder.glob(f"{name}_?.json")) for name in names]
 
 
-def accuracy(areas: list[list[Path]], with_hints: bool, results: Path | None) -> None:
+def accuracy(
+    areas: list[list[Path]], with_hints: bool, results: Path | None, starts: Path | None
+) -> None:
     """Print a row for each area, their means, and how the stated probabilities hold."""
     by_route, vectors, junctions, is_covered, checks = defaultdict(list), [], [], [], []
     lengths = []
@@ -105,7 +138,7 @@ def accuracy(areas: list[list[Path]], with_hints: bool, results: Path | None) ->
         name = paths[0].stem.removesuffix("_a")
         truths = [read_truth(path) for path in paths]
         try:
-            network = result_of(paths, with_hints, results)
+            network = result_of(paths, with_hints, results, starts)
         except ValueError as refusal:
             print(f"{name:16s} refused: {refusal}")
             continue
@@ -181,21 +214,23 @@ def main() -> None:
     parser.add_argument("subjects", nargs="*", default=["frozen"])
     parser.add_argument("--areas", type=int, help="take only the first areas of a half")
     parser.add_argument("--hints", action="store_true", help="tell g and the zone axes")
+    parser.add_argument("--starts", action="store_true", help="keep and reuse the starts of fits")
     parser.add_argument("--results", type=Path, help="folder in which the networks are kept")
     parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
     parser.add_argument("--against", type=Path, help="checkout of a version to time as well")
     parser.add_argument("--recorded", type=Path, help="score the series in this folder")
     options = parser.parse_args()
+    starts = options.folder / "starts" if options.starts else None
     _be_quiet()
     if options.recorded:
-        accuracy(recorded_paths(options.recorded), options.hints, options.results)
+        accuracy(recorded_paths(options.recorded), options.hints, options.results, starts)
         return
     for subject in options.subjects:
         if subject == "speed":
             speed(options.folder, options.against)
         else:
             areas = series_paths(subject, options.folder, options.areas)
-            accuracy(areas, options.hints, options.results)
+            accuracy(areas, options.hints, options.results, starts)
 
 
 if __name__ == "__main__":
