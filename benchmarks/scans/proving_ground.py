@@ -268,12 +268,12 @@ def recorded_scan(
         "crystal_to_scan": orientation.matrix.tolist(),
         "features": list(kind.features),
         "band_shift_mrad": (1e3 * foil.specimen.bend / np.linalg.norm(g)).tolist(),
-        "grain_volume_nm3": _grain_volume(foil),
-        "lines": _true_lines(foil, orientation.crystal.direct, shape, step, step * path.rows),
+        "grain_volume_nm3": grain_volume(foil),
+        "lines": true_lines(foil, orientation.crystal.direct, shape, step, step * path.rows),
     }
 
 
-def _grain_volume(foil: PreparedFoil) -> float:
+def grain_volume(foil: PreparedFoil) -> float:
     """Return the volume of the grain that is set up for the reflection, within the field."""
     fractions = np.random.default_rng(0).random((20_000, 3))
     positions = fractions[:, :2] * foil.specimen.size
@@ -282,7 +282,7 @@ def _grain_volume(foil: PreparedFoil) -> float:
     return float(np.prod(foil.specimen.size) * np.mean((bottom - top) * foil.is_in_grain(points)))
 
 
-def _true_lines(
+def true_lines(
     foil: PreparedFoil, cell: np.ndarray, shape: tuple[int, int], step: float, drift: np.ndarray
 ) -> list[dict]:
     """Return the arms in and near the field, with points 1 nm apart.

@@ -8,11 +8,10 @@ the hints of the operator and the map `to_a` (3, 4) from the scan to the first.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
-from numpy.typing import ArrayLike
 from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
@@ -26,9 +25,8 @@ from benchmarks.scans.proving_ground import (
 )
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.orientation import rotated_foil
-from hyperspy_stereo.simulation.dislocation import Dislocation, StackingFault
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
-from hyperspy_stereo.simulation.specimens.tilting import tilted_specimen
+from hyperspy_stereo.simulation.specimens.remounting import remount_foil
 
 SHAPE, BENT_SHAPE = (72, 80), (144, 144)
 OFF_ZONE_DEG, MAX_TILT_DEG = (6.0, 11.0), 30.0  # the second is that from the first scan
@@ -74,24 +72,6 @@ FIRST_SEEDS = {"development": 96_100, "frozen": 96_200}
 # are too short to be seen.
 KNOTTED_ROUND = 1
 MIN_OPEN_ARM_NM, MIN_OPEN_JUNCTIONS = 22.0, 3
-N_BISECTIONS = 14  # which find a face to 0.03 nm
-
-
-@dataclass(frozen=True, eq=False, kw_only=True)
-class RemountedFoil(PreparedFoil):
-    """A foil with the very faces of the `first`, to which the map `to_first` (3, 4) leads."""
-
-    first: PreparedFoil
-    to_first: np.ndarray
-
-    def faces_at(self, x: ArrayLike, y: ArrayLike) -> tuple[np.ndarray, np.ndarray]:
-        faces = []
-        for side, depth in enumerate(super().faces_at(x, y)):
-            for step in self.specimen.thickness / 2 ** np.arange(N_BISECTIONS):
-                *xy, z = np.tensordot(self.to_first, np.broadcast_arrays(x, y, depth, 1.0), 1)
-                depth = depth + step * np.sign(self.first.faces_at(*xy)[side] - z)
-            faces.append(depth)
-        return faces[0], np.maximum(*faces)
 
 
 def series_paths(half: str, folder: Path = FOLDER, n_areas: int | None = None) -> list[list[Path]]:
@@ -125,7 +105,7 @@ def simulated_series(
     microscope = drawn_microscope(rng, kind)
     orientations = _orientations(rng, str(rng.choice(kind.crystals)), route)
     first = drawn_foil(rng, kind, microscope, orientations[0], shape)
-    while is_open and not _is_open(first):
+    while is_open and not is_open_network(first):
         first = drawn_foil(rng, kind, microscope, orientations[0], shape)
     to_scan = rng.uniform(-180, 180), bool(rng.random() < MIRRORED_FRACTION)
 
@@ -139,7 +119,7 @@ def simulated_series(
         counts, truth = recorded_scan(rng, kind, microscope, foil, orientation, shape, to_scan)
         truth["series"] = {"to_a": to_first.tolist(), "g": g, "zone_axis": zone_axis}
         truth |= {"shape": shape, "is_mirrored": to_scan[1]}
-        truth["junctions_nm"] = _junctions(foil).tolist()
+        truth["junctions_nm"] = junctions_of(foil).tolist()
         truth["split_width_nm"] = foil.split_width
         y, x = microscope.pixel_size * np.indices(shape)
         truth["faces_nm"] = np.round(foil.faces_at(x, y), 1).tolist()
@@ -175,40 +155,22 @@ def _remounted(
     rng: np.random.Generator, foil: PreparedFoil, orientation: FoilOrientation, band_offset: float
 ) -> tuple[PreparedFoil, np.ndarray]:
     """Return a foil after it was tilted and has moved, and the map (3, 4) back to where it was."""
-    specimen = foil.specimen
-    rotation = orientation.matrix @ specimen.orientation.T
-    normal = rotation @ np.append(-foil.slope, 1)
-    slope, thickness = -normal[:2] / normal[2], specimen.thickness / normal[2]
     direction = rng.uniform(0, 2 * np.pi)
     shift = rng.uniform(*SHIFT_NM) * np.array([np.cos(direction), np.sin(direction)])
     excitation_error = band_offset * float(np.linalg.norm(orientation.g_vector()))
-    tilted = tilted_specimen(specimen, orientation, excitation_error, shift)
-    # The entrance face is at z = 0 in the middle of the field, wherever the lines have gone.
-    down = np.array([0, 0, slope @ shift + (thickness - specimen.thickness) / 2])
-    lines = tuple(
-        Dislocation(line.points + down, line.burgers, line.extend) for line in tilted.dislocations
-    )
-    faults = tuple(
-        StackingFault(fault.edge_a + down, fault.edge_b + down, fault.displacement)
-        for fault in tilted.faults
-    )
-    tilted = replace(tilted, dislocations=lines, faults=faults, thickness=thickness)
-    middle = np.array([*specimen.size, specimen.thickness]) / 2
-    back = middle - rotation.T @ (middle + np.append(shift, 0) + down)
-    to_first = np.column_stack([rotation.T, back])
-    attributes = vars(foil) | {"specimen": tilted, "slope": slope}
-    return RemountedFoil(**attributes, first=foil, to_first=to_first), to_first
+    remounted = remount_foil(foil, orientation, excitation_error, shift)
+    return remounted, remounted.to_first
 
 
-def _is_open(foil: PreparedFoil) -> bool:
+def is_open_network(foil: PreparedFoil) -> bool:
     """Return whether a foil has some junctions in its field, and nearly all are apart."""
-    nodes = _junctions(foil)
+    nodes = junctions_of(foil)
     nodes = nodes[((nodes[:, :2] > 0) & (nodes[:, :2] < foil.specimen.size)).all(axis=1)]
     n_crowded = len(cKDTree(nodes).query_pairs(MIN_OPEN_ARM_NM))
     return len(nodes) >= MIN_OPEN_JUNCTIONS and n_crowded <= len(nodes) // 4
 
 
-def _junctions(foil: PreparedFoil) -> np.ndarray:
+def junctions_of(foil: PreparedFoil) -> np.ndarray:
     """Return the points (n, 3) in the foil at which three or more arms end."""
     ends = np.reshape([line.points[[0, -1]] for line in foil.specimen.dislocations], (-1, 3))
     groups = cKDTree(ends).query_ball_point(ends, 0.01)

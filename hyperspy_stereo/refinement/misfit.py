@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import pairwise
 
@@ -18,11 +18,9 @@ from hyperspy_stereo.threads import in_threads
 
 RAYS_PER_PART = TILES_PER_CALL * TILE // 2
 BACKGROUND_NM = 40.0  # slower changes of brightness are left to bending, thickness and dirt
-MIN_GAIN = 0.1  # less is a model that fits nowhere, whose lines must still be told apart
 # Where the residual is stronger than usual, the model errs, and alike in all rows and some px. Such
-# an excess is measured within a blur of so many px, and counts so many times in the variance.
+# an excess is measured within a blur of so many px.
 EXCESS_SIGMA_PX = 2.0
-EXCESS_FACTOR = 0.7
 MIXING_RIDGE = 150.0  # power of a whitened contrast at which its mixing follows the data by half
 MIN_SIGNAL = 0.02  # fraction of the power of the noise, which is not known better
 # Less contrast cannot be told from an error of the noise: a fraction of the power of the noise, and
@@ -53,21 +51,25 @@ class Background:
         smooth = y_hats @ (x_hats @ knots).reshape(len(knots), -1)
         return images - smooth.reshape(images.shape)
 
-    def within(self, rays: Rays) -> tuple[np.ndarray, np.ndarray]:
-        """Return two matrices whose product gives the background of images that are 0 elsewhere."""
+    def within(self, rays: Rays) -> Callable[[np.ndarray], np.ndarray]:
+        """Return what gives the background of images (B, n, R) that are 0 beside some rays."""
         y_hats, x_hats = (hats[i] for hats, i in zip(self.hats, rays.row_column.T, strict=True))
         y, x = np.nonzero(y_hats.T @ x_hats)
         hats = y_hats[:, y] * x_hats[:, x]
         inverse = self.inverse_grams[0][np.ix_(y, y)] * self.inverse_grams[1][np.ix_(x, x)]
-        return hats, inverse @ hats.T
+        to_knots = inverse @ hats.T
+        return lambda images: hats @ (to_knots @ images)
 
 
 class Measurement:
     """The views (N, R) without their background, and the rays through all their positions."""
 
-    def __init__(self, views: BandViews) -> None:
+    correlated_positions = 6.0  # that share one error of the model, and count as one measurement
+    excess_factor = 0.7  # how many times a local excess of the residual counts in its variance
+
+    def __init__(self, views: BandViews, background: Background | None = None) -> None:
         self.views = views
-        self.background = Background(views)
+        self.background = background or Background(views)
         self.data = self.background.removed(views.contrast)
         self.rays = Rays.through(np.argwhere(np.ones(views.shape, bool)), views)
         row_column = self.rays.row_column
@@ -171,8 +173,8 @@ class Fit:
         for _ in range(4):  # gain, covariance and weights each need the others
             whitened = self.whitened(simulated)
             overlap = np.sum(whitened * self.whitened(data), dtype=float)
-            self.gain = max(float(overlap / (_power(whitened) + 1e-9)), MIN_GAIN)
-            if mixes_rows:
+            self.gain = float(np.clip(overlap / (_power(whitened) + 1e-9), *model.gain_limits))
+            if mixes_rows and data.shape[1] > 1:
                 self.mixing = self._fit_mixing(self.gain * simulated)
             residual = data - self.gain * simulated @ self.mixing
             weighted = (self.weights * residual).astype(float)
@@ -180,9 +182,9 @@ class Fit:
             self.whitening = np.linalg.inv(np.linalg.cholesky(covariance)).T.astype(np.float32)
             power = np.square(residual @ self.whitening).mean(axis=1).reshape(views.shape)
             power = ndimage.gaussian_filter(power, EXCESS_SIGMA_PX, output=float).reshape(-1, 1)
-            variance = 1 + EXCESS_FACTOR * np.maximum(power - 1, 0)
+            variance = 1 + measurement.excess_factor * np.maximum(power - 1, 0)
             self.weights = (variance**-0.5).astype(np.float32)
-        by_position = np.minimum(power, 1) + np.log(variance) / EXCESS_FACTOR
+        by_position = np.minimum(power, 1) + np.log(variance) / measurement.excess_factor
         log_determinant = np.linalg.slogdet(covariance)[1]
         #: Minus the logarithm of the likelihood, if positions were independent.
         self.misfit = float(n_fitted * log_determinant + data.shape[1] * by_position.sum()) / 2
@@ -243,7 +245,7 @@ class Window:
             self._phase -= model.phase(rays, opened, self.slices)
         self._scale = fit.scale * model.views.coverage[rays.pixels]
         self._weights = fit.weights[rays.pixels]
-        self._background = fit.measurement.background.within(rays)
+        self._background_of = fit.measurement.background.within(rays)
         self._present: np.ndarray | None = None
 
     @property
@@ -274,8 +276,7 @@ class Window:
         images = model.images(self.rays, model.propagate(phases + self._phase, self._columns))
         change = (images - self._fitted_image) * self._scale
         change = change @ (self.fit.mixing @ self.fit.whitening)
-        hats, to_knots = self._background
-        return (change - hats @ (to_knots @ change)) * self._weights
+        return (change - self._background_of(change)) * self._weights
 
     def misfits(self, contrasts: np.ndarray) -> np.ndarray:
         """Return by how much contrasts (..., n, R) change `Fit.misfit` at each position."""

@@ -27,29 +27,17 @@ from hyperspy_stereo.refinement.tracks import WINDOW_NM, Track
 from hyperspy_stereo.refinement.vectors import Vectors
 from hyperspy_stereo.threads import in_threads
 
-CORRELATED_POSITIONS = 6.0  # that share one error of the model, and count as one measurement
+CORRELATED_POSITIONS = Measurement.correlated_positions
 # Standard deviations. The U-Net's errors are those on the proving ground.
 PLANE_SIGMA = 0.07  # of the thickness: its exit face, in the middle and at the borders
 UNEVENNESS_NM = 2.0  # of each curved term of the exit face
-BENDING_MRAD, UNEVEN_BENDING_MRAD = 3.0, 0.5  # of its slopes, and of each of its curved terms
-# Attributes of `Foil`: their standard deviations about its defaults, and what is possible.
-SETTINGS = {
-    "elastic": (0.07, 0.8, 1.25),
-    "absorptive": (0.15, 0.5, 2.0),
-    "angular_scale": (0.06, 0.75, 1.3),
-    "plasmons": (0.2, 0.0, 0.9),
-    "blur": (0.15, 0.0, 0.6),
-}
 
 
 def imaging_prior(model: Model) -> dict[str, tuple[np.ndarray, np.ndarray]]:
-    """Return the departures of bending and `SETTINGS` from their defaults, and their sigmas."""
+    """Return the departures of bending and settings from their defaults, and their sigmas."""
     foil = model.foil
-    bending_sigma = np.where(foil.degrees < 2, BENDING_MRAD, UNEVEN_BENDING_MRAD)
-    # An edge of the band may have been taken for its middle.
-    bending_sigma[0] = 1e3 * model.row.band_width / 2
-    prior = {"bending": (foil.bending, bending_sigma)}
-    for name, (sigma, _, _) in SETTINGS.items():
+    prior = {"bending": (foil.bending, model.bending_sigmas)}
+    for name, (sigma, _, _) in model.settings.items():
         prior[name] = np.array([getattr(foil, name) - getattr(Foil, name)]), np.array([sigma])
     return prior
 

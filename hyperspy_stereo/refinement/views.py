@@ -162,7 +162,7 @@ def merge_views(
     rows = range(counts.shape[1])
     contrast = np.array(in_threads(merged, rows))
     coverage = [_coverage(weights[:, row], shifts[:, row], depths.shape) for row in rows]
-    noise = _noise(contrast)
+    noise = measure_noise(contrast)
     if not is_slab.all():
         fade = np.clip(ndimage.distance_transform_edt(is_slab) / FADE_PX, 0, 1)
         # What is cut off would leave a step of the slow changes of brightness.
@@ -217,7 +217,7 @@ def _coverage(weights: np.ndarray, shifts: np.ndarray, shape: tuple[int, int]) -
     return ((weights * y.T) @ x).ravel()
 
 
-def _noise(contrast: np.ndarray) -> np.ndarray:
+def measure_noise(contrast: np.ndarray) -> np.ndarray:
     """Return the noise of images (R, H, W), from the finer half of their frequencies."""
     height, width = contrast.shape[1:]
     finest = fft.dctn(contrast, axes=(1, 2), norm="ortho")[:, height // 2 :, width // 2 :]

@@ -8,14 +8,8 @@ from functools import cache
 import numpy as np
 
 from hyperspy_stereo.refinement.misfit import Fit
-from hyperspy_stereo.refinement.model import Model
-from hyperspy_stereo.refinement.objective import (
-    BENDING_MRAD,
-    CORRELATED_POSITIONS,
-    SETTINGS,
-    State,
-    imaging_prior,
-)
+from hyperspy_stereo.refinement.model import BENDING_MRAD, Model
+from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS, State, imaging_prior
 from hyperspy_stereo.refinement.views import scan_positions
 from hyperspy_stereo.threads import in_threads
 
@@ -47,7 +41,7 @@ def with_centred_band(state: State) -> State:
 
 
 def with_fitted_foil(state: State) -> State:
-    """Take one step of Gauss and Newton for the exit face, the bending and the `SETTINGS`."""
+    """Take one step of Gauss and Newton for the exit face, the bending and the settings."""
     problem = state.problem
     exit_face = state.model.foil.bottom - problem.traced_foil.bottom, problem.exit_face_sigma
     prior = {"bottom": exit_face, **imaging_prior(state.model)}
@@ -71,7 +65,7 @@ class LinearisedFoil:
 
         def derivative_by(name: str) -> tuple[np.ndarray, np.ndarray]:
             size = PROBE_SIGMAS * sigmas[name][:2].min()
-            probe = size if name in SETTINGS else size * (foil.degrees == 0)
+            probe = size if name in model.settings else size * (foil.degrees == 0)
             probed = model.with_foil(**{name: getattr(foil, name) + probe})
             return fit.change_by(probed) / size, basis[:, : len(sigmas[name])]
 
@@ -92,8 +86,8 @@ def step_foil(model: Model, names: Sequence[str], step: np.ndarray) -> Model:
         value = getattr(model.foil, name)
         changes[name] = value + step[first : first + np.size(value)]
         first += np.size(value)
-        if name in SETTINGS:
-            _, lowest, highest = SETTINGS[name]
+        if name in model.settings:
+            _, lowest, highest = model.settings[name]
             changes[name] = float(changes[name].clip(lowest, highest)[0])
     return model.with_foil(**changes)
 

@@ -143,6 +143,8 @@ def smooth_move_precision(n_points: int, sigma: float, step_sigma: float) -> np.
 
 def traced_log_odds(scan: PlacedScan, arm: Arm) -> np.ndarray:
     """Return what the U-Net of a scan says for each vector against no line, (K, m)."""
+    if scan.cores is None:
+        return np.zeros((len(scan.vectors), len(arm.points)))
     tangents = arm.tangents @ scan.pose.rotation
     presence, hidden, logit = scan.cores.read_along(scan.pose.backward(arm.points), tangents)
     logit *= np.sign(scan.cores.across_band @ scan.model.row.g[:2])

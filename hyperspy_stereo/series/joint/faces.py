@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 import numpy as np
@@ -27,12 +27,15 @@ class Faces:
         Lowest x and y of the rectangle, and its width and height.
     terms, expected : (2, K) ndarray
         Depths of the entrance and of the exit face as coefficients of `basis`, and their prior.
+    plane_sigmas : (2, 1) ndarray
+        Standard deviation of each term of the plane of either face about that prior.
     """
 
     corner: np.ndarray
     size: np.ndarray
     terms: np.ndarray
     expected: np.ndarray
+    plane_sigmas: np.ndarray = field(default_factory=PLANE_SIGMA_NM.copy)
 
     @classmethod
     def through(cls, points: np.ndarray) -> Faces:
@@ -59,7 +62,7 @@ class Faces:
     def precision(self) -> np.ndarray:
         """Inverse prior variance (2, K) of the terms."""
         is_curved = legendre_degrees(self.size) > 1
-        return np.where(is_curved, UNEVENNESS * self.size.max(), PLANE_SIGMA_NM) ** -2
+        return np.where(is_curved, UNEVENNESS * self.size.max(), self.plane_sigmas) ** -2
 
     @property
     def departures(self) -> np.ndarray:

@@ -1,4 +1,4 @@
-"""One scan of the joint fit: its views, its model, and its pose in the frame of the first."""
+"""One recording of the joint fit, a scan or an image: its views, its model, and its pose."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.series.joint.arms import Arm
 from hyperspy_stereo.series.joint.faces import Faces
+from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.registration import Pose
 
@@ -39,20 +40,26 @@ class PlacedScan:
         Model of their contrast.
     vectors : VectorSet
         Burgers vectors in the frame of this scan.
-    cores : ScanCores
-        Volume of its U-Net.
+    cores : ScanCores or None
+        Volume of the light field's U-Net; a plain image has none.
     pose : Pose
         Movement from the frame of this scan to the common frame.
     indexed_rotation : (3, 3) ndarray
-        Rotation of that pose, as the Kikuchi patterns give it.
+        Rotation of that pose, as the Kikuchi patterns or the operator's notes give it.
+    tilt_sigma : float
+        Error of that rotation about each axis, degrees.
+    line_map : LineMap or None
+        What the detector of lines sees in a plain image.
     """
 
     measurement: Measurement
     model: Model
     vectors: VectorSet
-    cores: ScanCores
+    cores: ScanCores | None
     pose: Pose
     indexed_rotation: np.ndarray
+    tilt_sigma: float = TILT_SIGMA_DEG
+    line_map: LineMap | None = None
 
     @property
     def beam(self) -> np.ndarray:
@@ -81,7 +88,7 @@ class PlacedScan:
         departure = Rotation.from_matrix(self.pose.rotation @ self.indexed_rotation.T).as_rotvec()
         beam = self.indexed_rotation[:, 2]
         of_rotation = SCAN_ROTATION_SIGMA_DEG * (beam - (0, 0, 1))
-        modes = np.radians([*TILT_SIGMA_DEG * np.eye(3), TWIST_SIGMA_DEG * beam, of_rotation])
+        modes = np.radians([*self.tilt_sigma * np.eye(3), TWIST_SIGMA_DEG * beam, of_rotation])
         return departure, np.linalg.inv(modes.T @ modes)
 
     def with_faces(self, faces: Faces) -> PlacedScan:
@@ -101,8 +108,22 @@ class PlacedScan:
     def visibility(self, points: np.ndarray, tangents: np.ndarray) -> np.ndarray:
         """Return the U-Net's probability of a core along lines; NaN outside, or behind another."""
         in_scan = self.pose.backward(points), tangents @ self.pose.rotation
-        presence, hidden, _ = self.cores.read_along(*in_scan)
-        return np.where((self.margin(points) > MARGIN_NM) & (hidden < MAX_HIDDEN), presence, np.nan)
+        is_within = self.margin(points) > MARGIN_NM
+        if self.cores is not None:
+            presence, hidden, _ = self.cores.read_along(*in_scan)
+            return np.where(is_within & (hidden < MAX_HIDDEN), presence, np.nan)
+        if self.line_map is not None:
+            return np.where(is_within, self.line_map.presence_at(in_scan[0]), np.nan)
+        return np.full(len(points), np.nan)
+
+    def core_and_other_matter(self, xy: np.ndarray) -> np.ndarray:
+        """Return the probabilities (2, n) of a line at positions (n, 2), and of something else."""
+        if self.cores is not None:
+            return self.cores.core_and_other_matter(xy)
+        probabilities = np.zeros((2, len(xy)))
+        if self.line_map is not None:
+            probabilities[0] = self.line_map.presence_at(xy)
+        return probabilities
 
     def is_fitted(self, points: np.ndarray) -> np.ndarray:
         """Return which points (n, 3) lie under positions whose contrast is fitted."""

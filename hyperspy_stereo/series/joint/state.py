@@ -1,6 +1,6 @@
 """What the joint fit minimises: minus the logarithm of the posterior of lines, foil and poses.
 
-    objective = sum over the scans of (misfit / CORRELATED_POSITIONS + priors of imaging and pose)
+    objective = sum over the scans of (misfit / correlated positions + priors of imaging and pose)
                 + sum of the priors of the lines + prior of the faces
 
 Model and misfit are those of `refinement`. Every line is simulated in every scan, also where its
@@ -17,7 +17,7 @@ from typing import TypeVar
 import numpy as np
 
 from hyperspy_stereo.refinement.misfit import Fit, Window
-from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS, imaging_cost
+from hyperspy_stereo.refinement.objective import imaging_cost
 from hyperspy_stereo.refinement.rays import Rays
 from hyperspy_stereo.series.joint.arms import FINE_STEP_NM, Arm, even_stations, interpolate
 from hyperspy_stereo.series.joint.faces import Faces
@@ -69,6 +69,11 @@ class JointState:
         """Indices (S, 3) of the g of each scan."""
         return np.array([scan.vectors.orientation.g for scan in self.scans])
 
+    @property
+    def correlated_positions(self) -> float:
+        """How many positions of a scan count as one measurement."""
+        return self.scans[0].measurement.correlated_positions
+
     @cached_property
     def simulations(self) -> list[Simulation]:
         """The simulation of each scan, next to its measurement."""
@@ -82,7 +87,7 @@ class JointState:
     @cached_property
     def objective(self) -> float:
         """See the module's docstring."""
-        total = sum(each.fit.misfit for each in self.simulations) / CORRELATED_POSITIONS
+        total = sum(each.fit.misfit for each in self.simulations) / self.correlated_positions
         for scan in self.scans:
             departure, precision = scan.rotation_prior
             total += imaging_cost(scan.model) + departure @ precision @ departure / 2

@@ -10,7 +10,6 @@ import numpy as np
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.misfit import Window
 from hyperspy_stereo.refinement.moves.sideways import PROBE_NM
-from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS
 from hyperspy_stereo.series.joint.arms import Arm
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 
@@ -63,7 +62,9 @@ class ScanWindow:
         """
         overlap = np.einsum("...nr,nr->...n", contrasts, self.window.residual)
         energy = np.einsum("...nr,...nr->...n", contrasts, contrasts) / 2
-        return np.array([overlap, energy]) @ self.pooling / CORRELATED_POSITIONS
+        return (
+            np.array([overlap, energy]) @ self.pooling / self.scan.measurement.correlated_positions
+        )
 
     def normal_equations(
         self, responses: np.ndarray, contrast: np.ndarray
@@ -73,7 +74,8 @@ class ScanWindow:
         blocks = (self.pooling.T * products[:, :, None]) @ self.pooling
         force = np.einsum("anr,nr->an", responses, self.window.residual - contrast) @ self.pooling
         matrix = blocks.swapaxes(1, 2).reshape(force.size, force.size)
-        return matrix / CORRELATED_POSITIONS, force.ravel() / CORRELATED_POSITIONS
+        correlated = self.scan.measurement.correlated_positions
+        return matrix / correlated, force.ravel() / correlated
 
 
 def choose_split(

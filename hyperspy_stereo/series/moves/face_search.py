@@ -11,7 +11,6 @@ from itertools import product
 import numpy as np
 from scipy.interpolate import CubicSpline
 
-from hyperspy_stereo.refinement.objective import CORRELATED_POSITIONS
 from hyperspy_stereo.refinement.views import scan_positions
 from hyperspy_stereo.series.joint.state import JointState
 
@@ -61,5 +60,5 @@ def _gains_by_cell(state: JointState, number: int, side: int) -> np.ndarray:
     for model in models:
         simulated = fit.gain * measurement.comparable(measurement.image(model, phases)) @ fit.mixing
         misfits = np.square(fit.whitened(measurement.data - simulated)).sum(axis=1) / 2
-        gains.append(-np.bincount(cells, misfits, N_CELLS**2) / CORRELATED_POSITIONS)
+        gains.append(-np.bincount(cells, misfits, N_CELLS**2) / state.correlated_positions)
     return np.array(gains)

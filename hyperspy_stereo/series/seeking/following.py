@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.refinement.curves import unit
 from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.seeking.profiles import Profiles
 from hyperspy_stereo.series.seeking.templates import Templates
 
 STEP_NM, MAX_STEPS = 16.0, 25
@@ -26,6 +27,11 @@ OFF_PLANE_FRACTION = 0.25  # of the courses that are tried
 def turn_cost(cosines: np.ndarray) -> np.ndarray:
     """Return the cost of the turns between steps, whose angles have some cosines."""
     return TURN_COST * np.log1p((1 - cosines) / TURN_RAD**2)
+
+
+def steps_of(points: np.ndarray, vector: int) -> tuple[np.ndarray, np.ndarray]:
+    """Return the segments (m - 1, 2, 3) of a polyline, and the vector of each."""
+    return np.stack([points[:-1], points[1:]], axis=1), np.full(len(points) - 1, vector)
 
 
 class Paths(NamedTuple):
@@ -49,15 +55,20 @@ class Follower:
     """Judges segments by the `residuals` of all scans, in the components of their `templates`."""
 
     state: JointState
-    templates: Sequence[Templates]
+    templates: Sequence[Templates | Profiles]
     residuals: Sequence[np.ndarray]
     rng: np.random.Generator
+    may_turn_back: bool = True  # if a path does, one image counts the same contrast twice
 
     def judge(self, segments: np.ndarray, vectors: np.ndarray) -> Paths:
         """Return segments (n, 2, 3) with their gains in all scans."""
         by_scan = zip(self.templates, self.residuals, strict=True)
         gains = [each.gains(residual, segments, vectors) for each, residual in by_scan]
         return Paths(segments, vectors, np.sum(gains, axis=0))
+
+    def score(self, points: np.ndarray, vector: int) -> float:
+        """Return the gain of a polyline in all scans."""
+        return float(self.judge(*steps_of(points, vector)).scores.sum())
 
     def draw_courses(self, vectors: np.ndarray) -> np.ndarray:
         """Draw a direction (n, 3) for each of some vectors, mostly within a glide plane."""
@@ -102,7 +113,10 @@ class Follower:
 
         points, vectors, scores = paths.pick(parents[is_forward])
         tips = points[:, -1] + STEP_NM * directions[is_forward]
-        points = np.concatenate([points, tips[:, None]], axis=1)
         costs = STEP_COST + turn_cost(cosines[is_forward])
+        if not self.may_turn_back:
+            distances = np.linalg.norm(points[..., :2] - tips[:, None, :2], axis=2)
+            costs[distances[:, :-1].min(axis=1) < distances[:, -1]] = np.inf
+        points = np.concatenate([points, tips[:, None]], axis=1)
         gains = self.judge(points[:, -2:], vectors).scores
         return Paths(points, vectors, scores + gains - costs).best(N_PATHS)

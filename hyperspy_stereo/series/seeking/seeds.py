@@ -21,7 +21,7 @@ JITTER_NM = 3.0  # of a trial about its seed
 N_NODE_TRIALS, MIN_START_COSINE = 900, -0.3
 # Trials through a spot: so many courses are drawn, and those along the residual's ridge are tried
 # at depths some nm apart. The best of them in that scan are judged by all scans.
-N_COURSES, N_ALONG_RIDGE, DEPTH_STEP_NM, N_JUDGED = 900, 220, 8.0, 300
+N_COURSES, N_ALONG_RIDGE, DEPTH_STEP_NM = 900, 220, 8.0
 # The best trials are varied at random: how many, how often each, and by how many nm in each round.
 N_PARENTS, N_VARIANTS, VARIATIONS_NM = 20, 10, (2.0, 1.3)
 DEPTH_VARIATION = 1.7  # relative to that in the image
@@ -84,7 +84,7 @@ class Spot:
         templates, residual = follower.templates[self.scan], follower.residuals[self.scan]
         gains = templates.gains(residual, middles[:, None] + SEGMENT_NM * halves, vectors[chosen])
 
-        best = np.argsort(-gains)[:N_JUDGED]
+        best = np.argsort(-gains)[: templates.n_judged]
         segments = middles[best, None] + LONG_SEGMENT_NM * halves[best]
         trials = follower.judge(segments, vectors[chosen[best]])
         return follower.follow_both_ways(_improve(follower, trials))
@@ -140,7 +140,7 @@ def find_spots(state: JointState, number: int) -> Iterator[Spot]:
     owners = np.repeat(np.arange(len(state.arms)), [len(arm.points) for arm in state.arms])
     tree = cKDTree(scan.pose.backward(points)[:, :2])
     distances, nearest = tree.query(positions, distance_upper_bound=OPENING_NM)
-    core, other_matter = scan.cores.core_and_other_matter(positions)
+    core, other_matter = scan.core_and_other_matter(positions)
     # The model errs most on its own lines, so that a spot beside all of them means more.
     power *= np.where(np.isfinite(distances), 1, CLEAR_FACTOR + core)
     power *= views.is_fitted & (other_matter < MAX_OTHER_MATTER)

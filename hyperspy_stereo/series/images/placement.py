@@ -1,0 +1,124 @@
+"""Where the images of a series lie on their foil.
+
+The frame of the foil has z along its normal, and its origin half way between the faces. An image
+that is projected on the plane z = 0 is *flattened*. It shows a point (x, y, z) at
+(x, y) + z * parallax + shift.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+import numpy as np
+from scipy import ndimage
+from scipy.spatial.transform import Rotation
+
+from hyperspy_stereo.series.registration import Pose
+
+MAX_SHIFT_FRACTION = 0.33  # of the field, between two images
+
+
+@dataclass(frozen=True, eq=False)
+class Placement:
+    """The poses of S images and the two faces of their foil; lengths are in nm.
+
+    Attributes
+    ----------
+    rotations : (S, 3, 3) ndarray
+        From the frame of the foil to that of each image.
+    origins : (S, 2) ndarray
+        Where each image shows the origin of the foil's frame.
+    faces : (2, 3) ndarray
+        For the entrance and the exit face, z at the origin and its slopes along x and y.
+    steps : (S,) ndarray
+        Size of a pixel of each image. Flattened images have that of the first.
+    sizes : (S, 2) ndarray
+        Distance along x and y from the first pixel of each image to its last.
+    """
+
+    rotations: np.ndarray
+    origins: np.ndarray
+    faces: np.ndarray
+    steps: np.ndarray
+    sizes: np.ndarray
+
+    @classmethod
+    def unshifted(
+        cls, to_first: np.ndarray, normal: np.ndarray, steps: np.ndarray, shapes: np.ndarray
+    ) -> Placement:
+        """Return images that show one point in their middles, given their rotations `to_first`."""
+        from_foil = Rotation.align_vectors([normal], [[0, 0, 1]])[0].as_matrix()
+        sizes = steps[:, None] * (shapes[:, ::-1] - 1)
+        return cls(to_first.swapaxes(1, 2) @ from_foil, sizes / 2, np.zeros((2, 3)), steps, sizes)
+
+    @property
+    def step(self) -> float:
+        """Size of a pixel of the flattened images."""
+        return float(self.steps[0])
+
+    @property
+    def thickness(self) -> float:
+        """Distance of the faces at the origin."""
+        return float(self.faces[1, 0] - self.faces[0, 0])
+
+    @property
+    def field_px(self) -> float:
+        """Longest side of any image, in px of the flattened ones."""
+        return float(self.sizes.max() / self.step)
+
+    @cached_property
+    def parallax(self) -> np.ndarray:
+        """Movement (S, 2) of a point in each flattened image, per depth."""
+        return np.linalg.solve(self.rotations[:, :2, :2], self.rotations[:, :2, 2:])[..., 0]
+
+    @property
+    def max_parallax(self) -> float:
+        """Largest movement between any two images, per depth."""
+        return float(np.linalg.norm(self.parallax[:, None] - self.parallax, axis=2).max())
+
+    @property
+    def poses(self) -> list[Pose]:
+        """The movement from the frame of each image to that of the foil."""
+        origins = np.pad(self.origins, ((0, 0), (0, 1)))
+        return [Pose(*each).inverse for each in zip(self.rotations, origins, strict=True)]
+
+    def on_faces(self, xy: np.ndarray) -> np.ndarray:
+        """Return the points (2, n, 3) of both faces at some positions (n, 2) of the foil."""
+        depths = self.faces[:, :1] + self.faces[:, 1:] @ xy.T
+        return np.dstack([np.array([xy, xy]), depths])
+
+    def flatten(
+        self, images: Sequence[np.ndarray], radius_px: int, step: float | None = None
+    ) -> np.ndarray:
+        """Return the squares (S, n, n) of the flattened images about the origin; 0 beyond them."""
+        y, x = (step or self.step) * np.mgrid[
+            -radius_px : radius_px + 1, -radius_px : radius_px + 1
+        ]
+        flattened = []
+        for number, image in enumerate(images):
+            xy = np.dstack([x, y]) @ self.rotations[number, :2, :2].T + self.origins[number]
+            rows_and_columns = np.moveaxis(xy[..., ::-1] / self.steps[number], 2, 0)
+            flattened.append(ndimage.map_coordinates(image, rows_and_columns, np.float32, order=1))
+        return np.array(flattened)
+
+    def shifted(self, shifts_px: np.ndarray, depths_px: Sequence[float]) -> Placement:
+        """Return the placement of flattened images with some shifts (S, 2), and level faces."""
+        middle, half = np.mean(depths_px), np.ptp(depths_px) / 2
+        in_foil = self.step * (shifts_px + middle * self.parallax)
+        origins = self.origins + np.einsum("sij,sj->si", self.rotations[:, :2, :2], in_foil)
+        faces = self.step * np.array([[-half, 0, 0], [half, 0, 0]])
+        return replace(self, origins=origins, faces=faces)
+
+    def thickened(self, margin: float) -> Placement:
+        """Return the placement with each face moved outwards by a margin."""
+        return replace(self, faces=self.faces + [[-margin, 0, 0], [margin, 0, 0]])
+
+    def centred_on(self, xy: np.ndarray) -> Placement:
+        """Return the same placement with its origin where the first image has a position (2,)."""
+        centre = np.linalg.solve(self.rotations[0, :2, :2], xy - self.origins[0])
+        depths = self.faces[:, 0] + self.faces[:, 1:] @ centre
+        origins = self.origins + self.rotations[:, :2] @ np.append(centre, depths.mean())
+        faces = np.column_stack([depths - depths.mean(), self.faces[:, 1:]])
+        return replace(self, origins=origins, faces=faces)

@@ -1,0 +1,156 @@
+"""The order of the moves for images: from matched lines in an empty foil to one network."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+import numpy as np
+
+from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.series.joint.arms import with_fine_steps
+from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.joint.vector_set import VectorSet
+from hyperspy_stereo.series.joint_search import ENTRANCE, EXIT, JointSearch
+from hyperspy_stereo.series.moves.ends import choose_relaxation, settle_ends
+from hyperspy_stereo.series.moves.face_search import search_face
+from hyperspy_stereo.series.moves.geometry import fit_geometry
+from hyperspy_stereo.series.moves.imaging_search import search_imaging
+from hyperspy_stereo.series.moves.shift_search import search_shifts
+from hyperspy_stereo.series.moves.splitting import choose_split_width
+from hyperspy_stereo.series.topology.pieces import arm_log_odds
+
+# Faces that only the lines give: the fraction of the seen length that may lie beyond each, the nm
+# over which a line fades before it, and the standard deviation of each term of its plane.
+BEYOND_FACE_FRACTION, FADING_NM, FACE_SIGMA_NM = 0.004, 3.0, 12.0
+MIN_PRESENCE = 0.55  # mean probability of a line, in the images that should show a point
+
+
+class ImageSearch(JointSearch):
+    """The joint search, with the stages that find what the notes of images leave open.
+
+    Parameters
+    ----------
+    state : JointState
+        An empty foil.
+    courses : sequence of (m, 3) ndarray
+        Lines of matched pairs, nm.
+    has_faces : bool
+        Whether the faces of the state are measured; if not, they lie well beyond all lines.
+    rivals : sequence of sequences of FoilOrientation
+        The orientations of the images under each other indexing that the notes allow.
+    """
+
+    def __init__(
+        self,
+        state: JointState,
+        courses: Sequence[np.ndarray],
+        has_faces: bool,
+        rivals: Sequence[Sequence[FoilOrientation]] = (),
+    ) -> None:
+        super().__init__(state)
+        self._courses, self._has_faces, self._rivals = courses, has_faces, rivals
+
+    @property
+    def stages(self) -> list[Callable[[], None]]:
+        rough = [self.adopt_courses, self.find_imaging]
+        if not self._has_faces:
+            rough += [self.seek_lines, self.find_imaging, self.enclose_lines]
+            rough += [self.begin_again, self.find_imaging, self.find_faces]
+        return [
+            *rough,
+            *(self.choose_indexing, self.begin_again, self.seek_lines, self.choose_topology),
+            *(self.find_imaging, self.settle_cores, self.redraw_lines, self.choose_topology),
+            *(self.adopt_courses, self.seek_lines, self.choose_topology, self.fit_imaging),
+            *(self.redraw_lines, self.seek_lines, self.choose_topology),
+        ]
+
+    def adopt_courses(self) -> None:
+        """Add the matched lines that explain any contrast, each with its best vector."""
+        self.state = self.state.with_arms(self._seeker.adopt(self.state, self._courses))
+
+    def begin_again(self) -> None:
+        """Choose all lines anew among the matched and the present ones, under the present foil."""
+        courses = [*self._courses, *(arm.points for arm in self.state.arms)]
+        empty = self.state.with_arms([])
+        self.state = empty.with_arms(self._seeker.adopt(empty, courses))
+
+    def find_imaging(self) -> None:
+        """Search the deviation and the blur of each image, and let the geometry follow."""
+        state = self.state if self._has_faces else search_shifts(self.state)
+        self.state = fit_geometry(search_imaging(state), with_imaging=True)
+        self._weighed = []
+        self._seeker.renew_templates(self.state)
+
+    def enclose_lines(self) -> None:
+        """Move the faces to where the lines that the images show end."""
+        state = self.state
+        points = _seen_points(state)
+        if len(points) == 0:
+            return
+        heights = points[:, 2] - state.faces.middle(points)
+        low, high = np.quantile(heights, [BEYOND_FACE_FRACTION, 1 - BEYOND_FACE_FRACTION])
+        terms = np.array(2 * [state.faces.terms.mean(axis=0)])
+        terms[:, 0] += (low - FADING_NM, high + FADING_NM)
+        sigmas = np.full((2, 1), FACE_SIGMA_NM)
+        self.state = state.with_faces(
+            replace(state.faces, terms=terms, expected=terms, plane_sigmas=sigmas)
+        )
+        self._seeker.renew_templates(self.state)
+
+    def find_faces(self) -> None:
+        """Search all nearby planes for both faces, by the contrast of the lines that end there."""
+        state = search_face(search_face(self.state, EXIT), ENTRANCE)
+        self.state = state.with_arms(settle_ends(state, state.arms))
+        self._seeker.renew_templates(self.state)
+
+    def settle_cores(self) -> None:
+        """Find whether the faces relax the lines, and the distance of their partials."""
+        if not self._has_faces:
+            self.find_faces()
+        self.state = choose_split_width(choose_relaxation(self.state))
+
+    def choose_indexing(self) -> None:
+        """Take the indexing whose vectors and glide planes suit the lines best."""
+        if not self._rivals or not self.state.arms:
+            return
+        states = [self.state, *(_reindexed(self.state, foils) for foils in self._rivals)]
+        evidence = [JointSearch(each).weigh_arms() for each in states]
+        scores = [
+            sum(
+                arm_log_odds(*pair, each.vectors).max()
+                for pair in zip(each.arms, tables, strict=True)
+            )
+            for each, tables in zip(states, evidence, strict=True)
+        ]
+        self.state = states[int(np.argmax(scores))]
+        self.indexing_margin = float(np.diff(np.sort(scores))[-1])
+
+
+def _seen_points(state: JointState) -> np.ndarray:
+    """Return the points (n, 3) of the arms at which the detector sees a line."""
+    points = [np.zeros((0, 3))]
+    for arm in with_fine_steps(state.arms):
+        showing = [scan for scan in state.scans if scan.orders[arm.vector] != 0]
+        presence = np.reshape(
+            [scan.visibility(arm.points, arm.tangents) for scan in showing], (-1, len(arm.points))
+        )
+        n_images = np.isfinite(presence).sum(axis=0)
+        is_seen = (n_images > 1) & (np.nansum(presence, axis=0) > MIN_PRESENCE * n_images)
+        points.append(arm.points[is_seen])
+    return np.vstack(points)
+
+
+def _reindexed(state: JointState, foils: Sequence[FoilOrientation]) -> JointState:
+    """Return a state with other orientations; each arm gets a vector with the same g.b."""
+    scans = [
+        replace(scan, vectors=VectorSet(foil))
+        for scan, foil in zip(state.scans, foils, strict=True)
+    ]
+    before = np.array([scan.orders for scan in state.scans]).T
+    after = np.array([scan.orders for scan in scans]).T
+    arms = [
+        replace(arm, vector=int(np.abs(after - before[arm.vector]).sum(axis=1).argmin()))
+        for arm in state.arms
+    ]
+    return replace(state, scans=scans, vectors=scans[0].vectors, arms=arms)

@@ -1,0 +1,83 @@
+"""Finds the deviation, the blur and the gain of each plain image, of which the notes say nothing."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import numpy as np
+from scipy import ndimage
+from skimage.morphology import skeletonize
+
+from hyperspy_stereo.refinement.image_model import ImageModel
+from hyperspy_stereo.series.joint.placed_scan import PlacedScan
+from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.seeking.profiles import ProfileLibrary
+
+MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD = 11e-3, 2.5e-3
+BLURS_PX2 = (0.05, 0.2, 0.5, 0.9, 1.4)
+MIN_LINE_PROBABILITY, MIN_LINE_PX = 0.5, 20  # of the lines whose darkness is measured
+NEAR_LINE_PX = 2.0  # standard deviation of the surroundings of a simulated line
+# A line that is a little misplaced lowers the regression of the image on its simulation, but not
+# the ratio of their amplitudes. That ratio in turn includes what the model lacks.
+AMPLITUDE_FRACTION = 0.8
+
+
+def with_measured_gain(scan: PlacedScan) -> PlacedScan:
+    """Return an image with the gain at which usual lines are as dark as those that it shows."""
+    assert isinstance(scan.model, ImageModel) and scan.line_map is not None
+    views = scan.model.views
+    is_line = skeletonize(scan.line_map.probability > MIN_LINE_PROBABILITY)
+    is_line &= views.is_fitted.reshape(views.shape)
+    if is_line.sum() < MIN_LINE_PX:
+        return scan
+    darkest = ndimage.minimum_filter(scan.measurement.data.reshape(views.shape), 3)
+    empty = scan.measurement.image(scan.model, scan.measurement.phases(scan.model, []))
+    gain = -np.median(darkest[is_line]) * empty.mean() / ProfileLibrary(scan).darkness
+    return replace(scan, model=replace(scan.model, expected_gain=float(gain))) if gain > 0 else scan
+
+
+def search_imaging(state: JointState) -> JointState:
+    """Give each image the deviation and the blur under which its lines are simulated best."""
+    if not state.arms:
+        return state
+    return replace(state, scans=state.side_by_side(_with_best_imaging, range(len(state.scans))))
+
+
+def _with_best_imaging(state: JointState, number: int) -> PlacedScan:
+    scan, fit = state.scans[number], state.simulations[number].fit
+    model, measurement = scan.model, scan.measurement
+    assert isinstance(model, ImageModel)
+    data = (fit.weights * measurement.data).ravel()
+
+    def simulate(trial: ImageModel, intensities: np.ndarray) -> np.ndarray:
+        return (
+            fit.weights * measurement.comparable(measurement.add_up(trial, intensities))
+        ).ravel()
+
+    def likeness(simulated: np.ndarray) -> float:
+        return float(simulated @ data / (np.linalg.norm(simulated) + 1e-9))
+
+    bragg_angle = model.row.wavelength * np.linalg.norm(scan.vectors.orientation.g_vector()) / 2
+    tilts = np.arange(0, bragg_angle + MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD)
+    best = -np.inf, model, data
+    for tilted in (model, *map(model.with_tilt_from_band, tilts)):
+        intensities = measurement.propagate(tilted, fit.phases)
+        for blurred in (tilted, *(tilted.with_blur(blur) for blur in BLURS_PX2)):
+            simulated = simulate(blurred, intensities)
+            if likeness(simulated) > best[0]:
+                best = likeness(simulated), blurred, simulated
+    _, model, simulated = best
+    gain = _estimate_gain(simulated.reshape(model.views.shape), data.reshape(model.views.shape))
+    return replace(scan, model=replace(model, expected_gain=gain or model.expected_gain))
+
+
+def _estimate_gain(simulated: np.ndarray, measured: np.ndarray) -> float:
+    """Return the factor from a simulation to its image; 0 if the two have nothing in common."""
+    regression = np.vdot(simulated, measured) / (np.vdot(simulated, simulated) + 1e-12)
+    if regression <= 0:
+        return 0.0
+    nearness = ndimage.gaussian_filter(simulated**2, NEAR_LINE_PX)
+    elsewhere = np.mean(measured[nearness <= np.median(nearness)] ** 2)
+    excess = max(np.vdot(nearness, measured**2 - elsewhere), 0)
+    ratio = np.sqrt(excess / np.vdot(nearness, simulated**2))
+    return float(max(regression, min(AMPLITUDE_FRACTION * ratio, 2 * regression)))

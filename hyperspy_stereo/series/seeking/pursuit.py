@@ -1,0 +1,72 @@
+"""Chooses the trials of plain images, in which many wrong lines explain one dark stripe.
+
+The best line takes its contrast from the residuals before the next is judged, so that only few
+lines have to be simulated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import numpy as np
+
+from hyperspy_stereo.series.joint.arms import Arm
+from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.seeking.following import Follower, Paths, steps_of
+from hyperspy_stereo.series.seeking.profiles import Profiles
+from hyperspy_stereo.series.seeking.redrawing import DoubtedArm
+from hyperspy_stereo.series.seeking.seeds import Spot
+from hyperspy_stereo.series.seeking.trials import BONUSES, MIN_SCORE, Seed, Trial, arms_of, is_new
+from hyperspy_stereo.series.seeking.vector_trials import KnownCourse, try_vectors
+
+MIN_UNCLAIMED = 0.4  # fraction of a line's score that the better lines must leave it
+MIN_RIVAL = 0.8  # fraction of an arm's score, for a line that is simulated in its place
+
+
+def pursue_lines(follower: Follower, found: Sequence[tuple[Seed, Paths]]) -> Iterator[Trial]:
+    """Yield further lines, the best first; each is subtracted from the follower's residuals."""
+    state = follower.state
+    found = sorted(found, key=lambda each: -each[1].scores[0])
+    before = [follower.score(line.points[0], line.vectors[0]) for _, line in found]
+    for (seed, line), earlier in zip(found, before, strict=True):
+        bonus = BONUSES[type(seed)]
+        claimed = earlier - follower.score(line.points[0], line.vectors[0])
+        if line.scores[0] - claimed + max(bonus, 0) < max(
+            MIN_SCORE, MIN_UNCLAIMED * line.scores[0]
+        ):
+            continue
+        if isinstance(seed, Spot):
+            line = KnownCourse(line.points[0]).find_line(follower)
+        for arm in arms_of(state, line):
+            if _is_new_with_sign(state, arm):
+                yield Trial(arm, (), bonus)
+                for profiles, residual in zip(follower.templates, follower.residuals, strict=True):
+                    assert isinstance(profiles, Profiles)
+                    profiles.subtract(residual, *steps_of(arm.points, arm.vector))
+
+
+def find_rivals(follower: Follower, seed: Seed) -> list[Trial]:
+    """Return the lines that may replace the arm which a seed has opened."""
+    state = follower.state
+    arm = state.arms[seed.opened[0]]
+    lines = [seed.find_line(follower)]
+    if isinstance(seed, DoubtedArm):
+        others = try_vectors(follower, arm.points)
+        lines.append(follower.follow_both_ways(others.pick(others.vectors != arm.vector).best(1)))
+    min_score = max(MIN_RIVAL * follower.score(arm.points, arm.vector), MIN_SCORE)
+    rivals = [each for line in lines if line.scores[0] > min_score for each in arms_of(state, line)]
+    return [Trial(each, seed.opened, 0.0) for each in rivals if _is_new_with_sign(state, each)]
+
+
+def _is_new_with_sign(state: JointState, arm: Arm) -> bool:
+    """Return whether an arm is new; a known line with the opposite vector is another one."""
+
+    def has_same_sign(other: Arm) -> bool:
+        distances = np.linalg.norm(arm.points[:, None] - other.points, axis=2)
+        own, nearest = np.unravel_index(distances.argmin(), distances.shape)
+        is_reversed = arm.tangents[own] @ other.tangents[nearest] < 0
+        return other.vector == state.vectors.outwards(arm.vector, int(is_reversed))
+
+    either_sign = arm.vector, state.vectors.opposite[arm.vector]
+    alike = [each for each in state.arms if each.vector in either_sign and has_same_sign(each)]
+    return is_new(state, arm, alike)
