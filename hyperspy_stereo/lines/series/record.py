@@ -98,8 +98,8 @@ class Series:
     matches: tuple[Match, ...] = ()
     agreement: Agreement | None = None
     chosen_by: np.ndarray | None = None
-    prediction: Prediction | None = None
     _fit_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `series.result.StoredFit`
+    prediction: Prediction | None = None
 
     @property
     def is_shared(self) -> np.ndarray:
