@@ -25,6 +25,7 @@ SUBJECTS = {
         "bent-fields",
         "refinement",
         "series",
+        "images",
         "junctions",
         "calibrate",
         "inspector",

@@ -96,6 +96,15 @@ def area_paths(half: str, folder: Path = FOLDER, n_areas: int | None = None) -> 
     return paths
 
 
+def large_area_path(folder: Path = FOLDER) -> Path:
+    """Return the file of an area like the first frozen one, but ten times as large."""
+    path, plan = folder / "large-images" / "area.json", Plan.of_area(0)
+    if not path.exists():
+        larger = plan._replace(kind=plan.kind._replace(side=round(np.sqrt(10) * plan.kind.side)))
+        save_area(path, *simulate_area(FIRST_SEEDS["frozen"], larger))
+    return path
+
+
 def save_area(path: Path, images: np.ndarray, area: dict) -> None:
     """Write what `load_area` reads."""
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -106,15 +115,19 @@ def save_area(path: Path, images: np.ndarray, area: dict) -> None:
 def load_area(path: Path, chosen: tuple[int, ...] = tuple(range(6))) -> tuple[list, dict, list]:
     """Return some images as signals, the other arguments of the series, and all truths."""
     area = json.loads(path.read_text(encoding="utf-8"))
-    truths, signals = area["truths"], []
-    for image in np.load(path.with_suffix(".npz"))["images"][list(chosen)]:
-        signal = hs.signals.Signal2D(image)
-        signal.metadata.set_item("Acquisition_instrument.TEM.beam_energy", truths[0]["setup"]["kv"])
-        for axis in signal.axes_manager.signal_axes:
-            axis.scale, axis.units = truths[0]["step_nm"], "nm"
-        signals.append(signal)
+    truths, images = area["truths"], np.load(path.with_suffix(".npz"))["images"]
+    signals = [as_signal(images[number], truths[0]) for number in chosen]
     notes = {name: [values[number] for number in chosen] for name, values in area["notes"].items()}
     return signals, area["settings"] | notes, truths
+
+
+def as_signal(image: np.ndarray, truth: dict) -> hs.signals.Signal2D:
+    """Return an image with the step and the voltage of a truth."""
+    signal = hs.signals.Signal2D(image)
+    signal.metadata.set_item("Acquisition_instrument.TEM.beam_energy", truth["setup"]["kv"])
+    for axis in signal.axes_manager.signal_axes:
+        axis.scale, axis.units = truth["step_nm"], "nm"
+    return signal
 
 
 def simulate_area(seed: int, plan: Plan) -> tuple[np.ndarray, dict]:

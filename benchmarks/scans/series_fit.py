@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from unittest import mock
 
 import numpy as np
@@ -22,8 +24,11 @@ from benchmarks.scans.series_scores import (
     shared_truth,
     true_candidates,
 )
+from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.light_field.calibration import Calibration
 from hyperspy_stereo.series.joint.arms import with_fine_steps
+from hyperspy_stereo.series.joint.evidence import Evidence
+from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.result import probabilities
 from hyperspy_stereo.series.result.segments import list_parts
 from hyperspy_stereo.series.topology.touching import find_contacts
@@ -50,6 +55,7 @@ class Examples(NamedTuple):
     vectors: list[tuple[np.ndarray, bool]]
     junctions: list[tuple[np.ndarray, bool]]
     depths: list[tuple[np.ndarray, float]]
+    unsigned: list[tuple[np.ndarray, bool]]  # the vectors, if their sign does not count
 
 
 def fitted_areas(areas: list[list[Path]]) -> list[Area]:
@@ -68,43 +74,63 @@ def fitted_areas(areas: list[list[Path]]) -> list[Area]:
 
 def fitted_to_series(areas: list[Area], known: Calibration) -> Calibration:
     """Return a calibration with the numbers of `reconstruct_series`."""
+    return fit_regressions(partial(collect_examples, areas), known)[0]
+
+
+def fit_regressions(collect: Callable[[Any], Examples], known: Any) -> tuple[Any, Examples]:
+    """Return a calibration of scans or images that suits what it `collect`s, and those examples."""
     # Contacts are judged by their lines, and lines are cut at contacts: begin with uncut lines.
     known = replace(known, contact_fit=NO_CONTACTS)
     for _ in range(2):
-        known = replace(known, segment_fit=_regression(collect_examples(areas, known).vectors))
-        examples = collect_examples(areas, known)
-        known = replace(known, contact_fit=_regression(examples.junctions))
-    return replace(known, joint_sigma_factors=_sigma_factors(examples.depths))
+        known = replace(known, segment_fit=regression_of(collect(known).vectors))
+        examples = collect(known)
+        known = replace(known, contact_fit=regression_of(examples.junctions))
+    return replace(known, joint_sigma_factors=_sigma_factors(examples.depths)), examples
 
 
 def collect_examples(areas: list[Area], calibration: Calibration) -> Examples:
-    """Return the examples of all areas, within the volumes that their scans share."""
-    examples = Examples([], [], [])
+    """Return the examples of all areas."""
+    examples = Examples([], [], [], [])
     for fit, members, reflections, truths in areas:
-        state, evidence, _ = fit
         network = joining.as_network(fit._replace(loops=[]), members, reflections, calibration, 0.0)
-        points, errors = aligned_points(network, shared_truth(truths))
-        to_truth = (0, 0, points[0, 2] - network.points[0, 2] + members[0].fit.zero_depth)
-        true, is_counted = true_candidates(network, truths)
-        has_error = is_shared(points, truths) & np.isfinite(errors)
-        for line, part in enumerate(list_parts(state, evidence, calibration)):
-            arm = state.arms[part.origin]
-            if is_counted[line]:
-                examples.vectors.append((part.features.mean(axis=0), true[line] == arm.vector))
-            (of_part,) = probabilities.predict_certainty([part.features], calibration)
-            terms = probabilities.sigma_terms(arm, evidence[part.origin], of_part)
-            own = has_error & (network.line_index == line)
-            nearest = cKDTree(arm.points + to_truth).query(points[own])[1]
-            examples.depths.extend(zip(terms[nearest], errors[own], strict=True))
-
-        features = probabilities.vector_features(state, evidence)
-        certainty = probabilities.predict_certainty(features, calibration)
-        for contact in find_contacts(with_fine_steps(state.arms)):
-            node = contact.point[None] + to_truth
-            if is_shared(node, truths)[0]:
-                of_contact = probabilities.contact_features(contact, certainty)
-                examples.junctions.append((of_contact, is_true_junction(node, truths).any()))
+        zero_depth = members[0].fit.zero_depth
+        add_examples(examples, network, fit.state, fit.evidence, calibration, truths, zero_depth)
     return examples
+
+
+def add_examples(
+    examples: Examples,
+    network: DislocationNetwork,
+    state: JointState,
+    evidence: list[Evidence],
+    calibration: probabilities.SeriesCalibration,
+    truths: list[dict],
+    zero_depth: float,
+) -> None:
+    """Add those of the shared volume of one area; its fit has its depth 0 at `zero_depth` nm."""
+    points, errors = aligned_points(network, shared_truth(truths))
+    to_truth = (0, 0, points[0, 2] - network.points[0, 2] + zero_depth)
+    true, is_counted = true_candidates(network, truths)
+    has_error = is_shared(points, truths) & np.isfinite(errors)
+    for line, part in enumerate(list_parts(state, evidence, calibration)):
+        arm, features = state.arms[part.origin], part.features.mean(axis=0)
+        if is_counted[line]:
+            either_sign = arm.vector, state.vectors.opposite[arm.vector]
+            examples.vectors.append((features, true[line] == arm.vector))
+            examples.unsigned.append((features, true[line] in either_sign))
+        (of_part,) = probabilities.predict_certainty([part.features], calibration)
+        terms = probabilities.sigma_terms(arm, evidence[part.origin], of_part)
+        own = has_error & (network.line_index == line)
+        nearest = cKDTree(arm.points + to_truth).query(points[own])[1]
+        examples.depths.extend(zip(terms[nearest], errors[own], strict=True))
+
+    by_arm = probabilities.vector_features(state, evidence)
+    certainty = probabilities.predict_certainty(by_arm, calibration)
+    for contact in find_contacts(with_fine_steps(state.arms)):
+        node = contact.point[None] + to_truth
+        if is_shared(node, truths)[0]:
+            of_contact = probabilities.contact_features(contact, certainty)
+            examples.junctions.append((of_contact, is_true_junction(node, truths).any()))
 
 
 def _sigma_factors(examples: list[tuple[np.ndarray, float]]) -> tuple[float, ...]:
@@ -120,7 +146,7 @@ def _sigma_factors(examples: list[tuple[np.ndarray, float]]) -> tuple[float, ...
     return tuple((factors * in_sigma / 2).round(2).tolist())
 
 
-def _regression(examples: list[tuple[np.ndarray, bool]]) -> tuple[float, ...]:
+def regression_of(examples: list[tuple[np.ndarray, bool]]) -> tuple[float, ...]:
     """Return the likeliest constant and factors for `predict_probability`."""
     features, is_true = map(np.array, zip(*examples, strict=True))
     scaler = StandardScaler().fit(features)

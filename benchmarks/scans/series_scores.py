@@ -23,6 +23,7 @@ from scipy.spatial.distance import cdist
 from benchmarks.scans.line_scores import (
     JUNCTION_RADIUS_NM,
     WHOLE_TOLERANCE,
+    TrueLines,
     aligned_points,
     line_scores,
 )
@@ -100,6 +101,14 @@ def series_scores(network: DislocationNetwork, truths: list[dict]) -> dict[str, 
     junctions = _junction_counts(points[list(skeleton.probability)], truths)
     counts = *vectors, *junctions, *_end_counts(skeleton, points, truths)
     return {name: scores[name] for name in FRACTIONS} | dict(zip(COUNTS, counts, strict=True))
+
+
+def scores_of_refusal(truths: list[dict]) -> dict[str, float]:
+    """Return the `series_scores` of an area in which nothing was found."""
+    truth = shared_truth(truths)
+    scores = {name: line_scores(None, truth)[name] for name in FRACTIONS} | dict.fromkeys(COUNTS, 0)
+    n_junctions = _junction_counts(np.zeros((0, 3)), truths)[0]
+    return scores | {"lines": TrueLines.of(truth).is_wanted.sum(), "junctions": n_junctions}
 
 
 def true_candidates(network: DislocationNetwork, truths: list[dict]) -> tuple[np.ndarray, ...]:

@@ -18,19 +18,20 @@ from scipy.special import ive, ndtr
 from hyperspy_stereo.refinement.beams import Beams, Row, strong_beams
 from hyperspy_stereo.refinement.misfit import Background, Measurement
 from hyperspy_stereo.refinement.model import PLASMON_SIGMA_RAD, Model
-from hyperspy_stereo.refinement.rays import Rays
+from hyperspy_stereo.refinement.rays import Rays, shift_taps
 from hyperspy_stereo.refinement.views import FADE_PX, BandViews, measure_noise
 
 USUAL_W = 0.6  # the deviation s times the extinction distance, from which a fit begins
 DEVIATION_SIGMA_MRAD, BENDING_MRAD, UNEVEN_BENDING_MRAD = 6.0, 1.5, 0.3
 GAIN_RANGE = (0.85, 1.15)  # relative to the expected gain
 APERTURE_RIM_RAD, DETECTOR_RIM_RAD = 0.4e-3, 0.8e-3  # softness of their edges
+MAX_NARROW_BLUR_PX2 = 0.35
 N_CHORDS = 24  # along the band, over which aperture and detector are integrated
 # Directions are sampled finely enough that no fringe of the rocking curve is aliased.
 STEP_PER_FRINGE, STEP_LIMITS_RAD = 0.85, (0.55e-3, 1.3e-3)
 # The background is a blur of the image, of which a fraction is subtracted. Its standard deviation
 # is that of a line's image, which follows the extinction distance.
-BACKGROUND_FRACTION = 0.9
+BACKGROUND_FRACTION, SLOW_NM = 0.9, 25.0  # what is slower than the second goes entirely
 WIDTH_PER_EXTINCTION, WIDTH_LIMITS_NM, MIN_WIDTH_PX = 0.14, (6.0, 10.0), 1.7
 
 
@@ -88,7 +89,9 @@ class ImageModel(Model):
 
     @cached_property
     def _taps(self) -> tuple[np.ndarray, np.ndarray]:
-        """A blur over 5 x 5 px, as four blocks of 3 x 3 with their middles."""
+        """A blur over 3 x 3 px; or over 5 x 5 px, as four such blocks with their middles."""
+        if self.foil.blur < MAX_NARROW_BLUR_PX2:
+            return shift_taps(np.zeros((1, 2)), self.foil.blur)
         profile = np.append(ive(np.arange(-2, 3), self.foil.blur), 0)
         halves = (profile / profile.sum()).reshape(2, 3)
         blocks = np.einsum("aj,bi->abji", halves, halves).reshape(4, 3, 3)
@@ -127,11 +130,17 @@ class HighPass(Background):
     def __init__(self, views: BandViews, width: float) -> None:
         super().__init__(views)
         self._sigma_px = width / views.step
+        self._slow_blurs = [
+            ndimage.gaussian_filter1d(np.eye(side, dtype=np.float32), SLOW_NM / views.step, axis=0)
+            for side in views.shape
+        ]
 
     def removed(self, images: np.ndarray) -> np.ndarray:
-        images = super().removed(images)
-        blurred = ndimage.gaussian_filter(images.reshape(self.shape), self._sigma_px)
-        return images - BACKGROUND_FRACTION * blurred.reshape(images.shape)
+        image = images.reshape(self.shape)
+        slow = self._slow_blurs[0] @ image @ self._slow_blurs[1].T
+        detail = image - slow
+        detail -= BACKGROUND_FRACTION * ndimage.gaussian_filter(detail, self._sigma_px)
+        return detail.reshape(images.shape)
 
     def within(self, rays: Rays) -> Callable[[np.ndarray], np.ndarray]:
         rows, columns = (rays.row_column - rays.corner).T
@@ -142,7 +151,7 @@ class HighPass(Background):
             boxes[:, rows, columns] = images[..., 0]
             return (down @ boxes @ right)[:, rows, columns, None]
 
-        # The contrast is taken to go on beside the rays, and the knots remove a little more.
+        # The contrast is taken to go on beside the rays, and the slow blur removes a little more.
         scale = (1 + BACKGROUND_FRACTION) / 2 / blur(np.ones((1, len(rows), 1)))
         return lambda images: scale * blur(images)
 
@@ -154,7 +163,7 @@ class HighPass(Background):
 class ImageMeasurement(Measurement):
     """An image without its background; `line_width` is the scale of that background in nm."""
 
-    correlated_positions = 2.0
+    correlated_positions = 1.4
     excess_factor = 0.1  # with one row, a larger one would hide the missing lines
 
     def __init__(self, views: BandViews, row: Row) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
 
@@ -28,6 +28,15 @@ MIN_KEPT_SUPPORT = 0.6
 MAX_KEPT_MOVE_NM, NEIGHBOUR_NM = 4.0, 12.0
 
 
+def name_vectors(state: JointState, evidence: Sequence[Evidence]) -> JointState:
+    """Return a state in which each arm has the gliding vector that suits it best by itself."""
+    gliding, arms = state.vectors.gliding, []
+    for arm, table in zip(state.arms, evidence, strict=True):
+        log_odds = table.log_odds(np.ones(len(arm.points)))
+        arms.append(replace(arm, vector=int(gliding[log_odds[gliding].argmax()])))
+    return state.with_arms(arms)
+
+
 class JointSearch:
     """Improves a `state` stage by stage."""
 
@@ -49,12 +58,8 @@ class JointSearch:
     def place_foil(self) -> None:
         """Find the exit face and the shifts of the scans, and a first vector for each line."""
         state = search_face(search_shifts(self.state), EXIT)
-        gliding, arms = state.vectors.gliding, []
         evidence = state.side_by_side(weigh_vectors, range(len(state.arms)))
-        for arm, table in zip(state.arms, evidence, strict=True):
-            log_odds = table.log_odds(np.ones(len(arm.points)))
-            arms.append(replace(arm, vector=int(gliding[log_odds[gliding].argmax()])))
-        self.state = fit_geometry(search_shifts(choose_relaxation(state.with_arms(arms))))
+        self.state = fit_geometry(search_shifts(choose_relaxation(name_vectors(state, evidence))))
 
     def fit_imaging(self) -> None:
         """Fit bending and settings of each scan together with the geometry."""

@@ -39,6 +39,9 @@ class Prediction:
         x and y of the same point of a network that is flattened into the middle plane of the foil.
     steps : (S,) ndarray
         Size of a pixel of each image in nm.
+    is_mirrored : bool
+        Whether the noted indices are those of the mirror image, as after a reversed holder. That
+        predicts the images equally well, but fails the check.
     """
 
     image: np.ndarray
@@ -47,6 +50,7 @@ class Prediction:
     seen: np.ndarray
     flat: np.ndarray
     steps: np.ndarray
+    is_mirrored: bool = False
 
     @property
     def distance(self) -> float:
@@ -71,6 +75,8 @@ class Prediction:
     @property
     def passed(self) -> bool | None:
         """Whether the left-out images confirm the depths; None if there is too little to judge."""
+        if self.is_mirrored:
+            return False
         if len(self.image) < MIN_POINTS or len(self.steps) < MIN_IMAGES:
             return None
         beats_flat_network = self.distance <= MAX_RATIO * self.flat_distance
@@ -112,7 +118,8 @@ def max_distances(prediction: Prediction) -> np.ndarray:
 
 def prediction_arrays(prediction: Prediction) -> dict[str, np.ndarray]:
     """Return the attributes of a prediction by their names."""
-    return {each.name: getattr(prediction, each.name) for each in fields(prediction)}
+    arrays = {each.name: getattr(prediction, each.name) for each in fields(prediction)}
+    return arrays | {"is_mirrored": np.array([prediction.is_mirrored], np.uint8)}
 
 
 def prediction_from_arrays(arrays: dict[str, np.ndarray]) -> Prediction:
@@ -124,6 +131,7 @@ def prediction_from_arrays(arrays: dict[str, np.ndarray]) -> Prediction:
         seen=arrays["seen"].reshape(-1, 2),
         flat=arrays["flat"].reshape(-1, 2),
         steps=arrays["steps"],
+        is_mirrored=bool(arrays["is_mirrored"][0]),
     )
 
 
@@ -134,6 +142,8 @@ def rescale_prediction(prediction: Prediction, lateral: float) -> Prediction:
 
 def describe_prediction(prediction: Prediction) -> str:
     """Return the verdict with its numbers."""
+    if prediction.is_mirrored:
+        return "FAILED: the noted indices fit the mirror image, as after a reversed holder"
     if len(prediction.steps) < MIN_IMAGES:
         return "not possible: it needs a third image"
     if prediction.passed is None:
@@ -151,8 +161,8 @@ def describe_prediction(prediction: Prediction) -> str:
 
 def warn_if_mispredicted(prediction: Prediction | None, names: Sequence[str]) -> None:
     """Warn of a check that has failed, with the name of the worst image and the likely causes."""
-    if prediction is None or prediction.passed is not False:
-        return
+    if prediction is None or prediction.passed is not False or prediction.is_mirrored:
+        return  # a mirror image gets its warning from the notes, which know the remedy
     sentences = [f"{CHECK} {describe_prediction(prediction)}."]
     if (worst := prediction.worst_image) is not None:
         sentences.append(f"The prediction is worst for {names[worst]}.")

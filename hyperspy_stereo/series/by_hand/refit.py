@@ -20,7 +20,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import scan_poses
-from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
+from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm, resample
@@ -31,6 +31,7 @@ from hyperspy_stereo.series.joint_search import JointSearch
 from hyperspy_stereo.series.moves.ends import settle_arm
 from hyperspy_stereo.series.moves.geometry import fit_courses
 from hyperspy_stereo.series.result.assembly import assemble_network
+from hyperspy_stereo.series.result.image_calibration import image_calibration
 from hyperspy_stereo.series.result.probabilities import vector_probabilities
 from hyperspy_stereo.series.result.segments import Segment, find_given
 from hyperspy_stereo.series.result.stored_fit import StoredFit
@@ -61,16 +62,24 @@ def stored_fit_of(network: DislocationNetwork) -> StoredFit:
             "The depths of these lines were rescaled, so that they no longer fit their scans. "
             "Call reconstruct_series() with the right angle."
         )
+    if series_record(network).get("courses") == "parallax":
+        raise ValueError(
+            "These lines are those of matched pairs, as the contrast of their images cannot "
+            "improve them or name their vectors. Your corrections hold without refine()."
+        )
     if network.n_lines == 0:
         raise ValueError("There are no lines to refine: draw one, or call undo().")
     return StoredFit(arrays)
 
 
 @one_blas_thread()
-def refit_network(network: DislocationNetwork, cores: Sequence[ScanCores]) -> DislocationNetwork:
+def refit_network(
+    network: DislocationNetwork, cores: Sequence[ScanCores] = ()
+) -> DislocationNetwork:
     """Return the lines after a fit, with their numbers, their junctions and the vectors by hand.
 
-    A line on which another ends is split there. `cores` are the volumes of all scans, in nm.
+    A line on which another ends is split there. `cores` are the volumes of all scans, in nm;
+    images have none.
     """
     series, stored = series_of(network, "refine"), stored_fit_of(network)
     points, stretches = stored.points_of(network), _split_at_nodes(network)
@@ -90,11 +99,11 @@ def refit_network(network: DislocationNetwork, cores: Sequence[ScanCores]) -> Di
     for number in np.flatnonzero(is_loop).tolist():
         own = stretches[number].points
         sigma = network.sigma[own] / stored.units_per_nm(network)
-        loop = Segment.of_loop(search.state, points[own], sigma, network.confidence[own])
+        loop = Segment.without_vector(search.state, points[own], sigma, network.confidence[own])
         segments.insert(number, replace(loop, burgers=np.asarray(network.burgers)[own[0]]))
 
     result = assemble_network(
-        network, search.state, stored, segments, series.images, series.agreement
+        network, search.state, stored, segments, series.images, series.agreement, series.prediction
     )
     choices = Choice.HAND * is_by_hand[[each.points[0] for each in stretches]]
     result.series = replace(
@@ -155,7 +164,8 @@ def _describe_arms(
     """Return the segment of each arm, which was one of some `stretches` of the network before."""
     series = series_of(before, "refine")
     min_probability = before.metadata.Stereo.Series.min_probability
-    calibration = state.scans[0].cores.cores.calibration
+    cores = state.scans[0].cores
+    calibration = image_calibration() if cores is None else cores.cores.calibration
     probability = vector_probabilities(state, evidence, calibration, is_fixed)
     for number, arm in enumerate(state.arms):
         # The series has chosen one vector on both sides of a touch; here each side stands alone.

@@ -233,7 +233,7 @@ class _TextureFit:
 
 
 def _moved(start: Placement, unknowns: np.ndarray) -> Placement:
-    """Return a placement after a move in standard deviations: five of the faces, and of each image."""
+    """Return a placement after a move in sigmas: five of the faces, and five of each image."""
     of_faces, of_images = unknowns[:5], np.vstack([np.zeros(5), unknowns[5:].reshape(-1, 5)])
     thickening = MOVE_SIGMA_PX * start.step / start.max_parallax * of_faces[0]
     gap = np.append(thickening, WEDGE_SIGMA * of_faces[1:3])

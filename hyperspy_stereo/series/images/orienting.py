@@ -52,6 +52,8 @@ class Orientations(NamedTuple):
     rivals : list of list of FoilOrientation
         The `foils` of each other orientation that fits as well. Within one zone, that is the
         crystal rotated by 180 degrees about the zone axis, unless this is one of its symmetries.
+    contradicts_holder : bool
+        Whether the signed indices fit only with the holder's sense reversed.
     """
 
     foils: list[FoilOrientation]
@@ -61,6 +63,7 @@ class Orientations(NamedTuple):
     reindexed: list[int]
     chi2: float
     rivals: list[list[FoilOrientation]]
+    contradicts_holder: bool = False
 
 
 def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orientations:
@@ -80,7 +83,7 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
     indexings = find_indexings(notes, crystal, wavelength)
     if not indexings:
         raise ValueError(mistakes.explain_misfit(notes, crystal, wavelength))
-    is_holder_checked = _check_holder(indexings, notes, crystal, wavelength)
+    is_holder_checked, contradicts_holder = _check_holder(indexings, notes, crystal, wavelength)
 
     rivals = [each for each in indexings if each.chi2 < indexings[0].chi2 + RIVAL_MARGIN_CHI2]
     settings = all_settings(rivals, notes, crystal)
@@ -99,6 +102,7 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
         reindexed,
         best.chi2,
         [_foils(other, notes, crystal)[0] for other in others],
+        contradicts_holder,
     )
 
 
@@ -151,24 +155,27 @@ def _warn_of_close_pairs(indexing: Indexing, notes: Notes) -> None:
 
 def _check_holder(
     indexings: list[Indexing], notes: Notes, crystal: Crystal, wavelength: float
-) -> bool:
-    """Return whether the signed indices confirm the holder's sense; refuse if they contradict it.
+) -> tuple[bool, bool]:
+    """Return whether the signed indices confirm the holder's sense, and whether they contradict it.
 
     The angles alone cannot tell: the reversed holder fits the same crystal with every g reversed.
+    Careless signs may look just like that, so a contradiction is no reason to refuse.
     """
     mirrored = mistakes.with_senses(notes, -1, -1)
     fits_reversed = fits_as_noted(find_indexings(mirrored, crystal, wavelength), mirrored, crystal)
     if fits_as_noted(indexings, notes, crystal):
         has_two_zones = np.linalg.matrix_rank(notes.zone_axis, tol=1e-3) > 1
-        return bool(has_two_zones and not fits_reversed)
+        return bool(has_two_zones and not fits_reversed), False
     if fits_reversed:
-        raise ValueError(
+        warnings.warn(
             "The indices, with their signs as noted, fit only if the holder's sense is reversed, "
-            "which mirrors the network. If you read the signs from the Kikuchi pattern, give "
+            "so the network may be mirrored. If you read the signs from the Kikuchi pattern, give "
             f"{mistakes.holder_argument(notes, -1, -1)}. If you are sure of the holder and not of "
-            f"the signs, reverse the sign of every g. {mistakes.CONVENTIONS}"
+            f"the signs, reverse the sign of every g. {mistakes.CONVENTIONS}",
+            CalibrationWarning,
+            stacklevel=3,
         )
-    return False
+    return False, fits_reversed
 
 
 def _check_arrows(best: Indexing, settings: list[Setting], notes: Notes, crystal: Crystal) -> None:

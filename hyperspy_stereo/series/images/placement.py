@@ -113,7 +113,7 @@ class Placement:
 
     def thickened(self, margin: float) -> Placement:
         """Return the placement with each face moved outwards by a margin."""
-        return replace(self, faces=self.faces + [[-margin, 0, 0], [margin, 0, 0]])
+        return replace(self, faces=self.faces + np.outer([-margin, margin], [1, 0, 0]))
 
     def centred_on(self, xy: np.ndarray) -> Placement:
         """Return the same placement with its origin where the first image has a position (2,)."""

@@ -81,7 +81,7 @@ def _texture_between_lines(image: RecordedImage, detection: Detection) -> np.nda
 
 
 def _min_face_sigmas(n_images: int) -> float:
-    """Return the significance that no search reaches by chance; it has more freedom in more images."""
+    """Return the significance that no search reaches by chance; more images give it freedom."""
     return float(np.interp(n_images, (2, 6), (MIN_PAIR_FACE_SIGMAS, MIN_FACE_SIGMAS)))
 
 

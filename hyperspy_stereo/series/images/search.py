@@ -11,18 +11,15 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.series.joint.arms import with_fine_steps
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet
-from hyperspy_stereo.series.joint_search import ENTRANCE, EXIT, JointSearch
+from hyperspy_stereo.series.joint_search import ENTRANCE, EXIT, JointSearch, name_vectors
 from hyperspy_stereo.series.moves.ends import choose_relaxation, settle_ends
-from hyperspy_stereo.series.moves.face_search import search_face
+from hyperspy_stereo.series.moves.face_search import enclose_points, search_face
 from hyperspy_stereo.series.moves.geometry import fit_geometry
 from hyperspy_stereo.series.moves.imaging_search import search_imaging
 from hyperspy_stereo.series.moves.shift_search import search_shifts
 from hyperspy_stereo.series.moves.splitting import choose_split_width
 from hyperspy_stereo.series.topology.pieces import arm_log_odds
 
-# Faces that only the lines give: the fraction of the seen length that may lie beyond each, the nm
-# over which a line fades before it, and the standard deviation of each term of its plane.
-BEYOND_FACE_FRACTION, FADING_NM, FACE_SIGMA_NM = 0.004, 3.0, 12.0
 MIN_PRESENCE = 0.55  # mean probability of a line, in the images that should show a point
 
 
@@ -50,19 +47,20 @@ class ImageSearch(JointSearch):
     ) -> None:
         super().__init__(state)
         self._courses, self._has_faces, self._rivals = courses, has_faces, rivals
+        #: Logarithm of the odds of the chosen indexing against the next best.
+        self.indexing_margin = np.inf
 
     @property
     def stages(self) -> list[Callable[[], None]]:
         rough = [self.adopt_courses, self.find_imaging]
         if not self._has_faces:
-            rough += [self.seek_lines, self.find_imaging, self.enclose_lines]
+            rough += [self.seek_lines, self.enclose_lines]
             rough += [self.begin_again, self.find_imaging, self.find_faces]
         return [
             *rough,
-            *(self.choose_indexing, self.begin_again, self.seek_lines, self.choose_topology),
-            *(self.find_imaging, self.settle_cores, self.redraw_lines, self.choose_topology),
-            *(self.adopt_courses, self.seek_lines, self.choose_topology, self.fit_imaging),
-            *(self.redraw_lines, self.seek_lines, self.choose_topology),
+            *(self.begin_again, self.seek_lines, self.choose_topology, self.find_imaging),
+            *(self.choose_indexing, self.settle_cores, self.redraw_lines, self.choose_topology),
+            *(self.adopt_courses, self.seek_lines, self.choose_topology),
         ]
 
     def adopt_courses(self) -> None:
@@ -84,18 +82,7 @@ class ImageSearch(JointSearch):
 
     def enclose_lines(self) -> None:
         """Move the faces to where the lines that the images show end."""
-        state = self.state
-        points = _seen_points(state)
-        if len(points) == 0:
-            return
-        heights = points[:, 2] - state.faces.middle(points)
-        low, high = np.quantile(heights, [BEYOND_FACE_FRACTION, 1 - BEYOND_FACE_FRACTION])
-        terms = np.array(2 * [state.faces.terms.mean(axis=0)])
-        terms[:, 0] += (low - FADING_NM, high + FADING_NM)
-        sigmas = np.full((2, 1), FACE_SIGMA_NM)
-        self.state = state.with_faces(
-            replace(state.faces, terms=terms, expected=terms, plane_sigmas=sigmas)
-        )
+        self.state = enclose_points(self.state, _seen_points(self.state))
         self._seeker.renew_templates(self.state)
 
     def find_faces(self) -> None:
@@ -115,7 +102,7 @@ class ImageSearch(JointSearch):
         if not self._rivals or not self.state.arms:
             return
         states = [self.state, *(_reindexed(self.state, foils) for foils in self._rivals)]
-        evidence = [JointSearch(each).weigh_arms() for each in states]
+        evidence = [self.weigh_arms(), *(JointSearch(each).weigh_arms() for each in states[1:])]
         scores = [
             sum(
                 arm_log_odds(*pair, each.vectors).max()
@@ -123,7 +110,8 @@ class ImageSearch(JointSearch):
             )
             for each, tables in zip(states, evidence, strict=True)
         ]
-        self.state = states[int(np.argmax(scores))]
+        best = int(np.argmax(scores))
+        self.state, self._weighed = name_vectors(states[best], evidence[best]), []
         self.indexing_margin = float(np.diff(np.sort(scores))[-1])
 
 

@@ -29,7 +29,9 @@ from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.moves.imaging_search import with_measured_gain
 from hyperspy_stereo.series.registration import Pose
 
-TILT_SIGMA_DEG = 0.7  # between two images, by the errors of the holder's angles
+# Smaller than the error of the holder's angles: all tilts together trade against the scale of the
+# depths, and errors of the model would draw them further off than the notes are.
+TILT_SIGMA_DEG = 0.15
 MIN_SIDE_PX = 16  # of the part of an image that is fitted
 
 

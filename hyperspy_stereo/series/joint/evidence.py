@@ -25,6 +25,7 @@ CHANGE_COST = 4.0  # minus the logarithm of the odds that the vector changes at 
 # Logarithms of odds for each point that a U-Net sees: for any line, and for a vector that the
 # reflection shows, with the presence at which those are even.
 LINE_WEIGHT, SHOWN_WEIGHT, EVEN_PRESENCE = 1.5, 1.2, 0.3
+IMAGE_WEIGHT = 0.5  # in place of the second, for the detector of lines in a plain image
 SIGN_WEIGHT, SIGN_SCALE = 0.6, 3.0  # for its sign; the U-Net's logit counts no more beyond this
 
 
@@ -143,13 +144,14 @@ def smooth_move_precision(n_points: int, sigma: float, step_sigma: float) -> np.
 
 def traced_log_odds(scan: PlacedScan, arm: Arm) -> np.ndarray:
     """Return what the U-Net of a scan says for each vector against no line, (K, m)."""
-    if scan.cores is None:
-        return np.zeros((len(scan.vectors), len(arm.points)))
     tangents = arm.tangents @ scan.pose.rotation
-    presence, hidden, logit = scan.cores.read_along(scan.pose.backward(arm.points), tangents)
-    logit *= np.sign(scan.cores.across_band @ scan.model.row.g[:2])
     steps = arm.length / (len(arm.points) * SPACING_NM)
     weights = steps * np.hypot(*tangents[:, :2].T) * (scan.margin(arm.points) > MARGIN_NM)
+    if scan.cores is None:  # a line in a plain image may be at any depth, and says less
+        presence = np.nan_to_num(scan.visibility(arm.points, arm.tangents), nan=EVEN_PRESENCE)
+        return np.outer(scan.orders != 0, IMAGE_WEIGHT * weights * (presence - EVEN_PRESENCE))
+    presence, hidden, logit = scan.cores.read_along(scan.pose.backward(arm.points), tangents)
+    logit *= np.sign(scan.cores.across_band @ scan.model.row.g[:2])
     shown = SHOWN_WEIGHT * (1 - hidden) * (presence - EVEN_PRESENCE)
     sign = SIGN_WEIGHT * presence * np.tanh(logit / SIGN_SCALE)
     by_vector = np.outer(scan.orders != 0, shown) + np.outer(np.sign(scan.orders), sign)

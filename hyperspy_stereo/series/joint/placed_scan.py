@@ -66,6 +66,12 @@ class PlacedScan:
         """Direction of the beam in the common frame."""
         return self.pose.rotation[:, 2]
 
+    @property
+    def bragg_angle(self) -> float:
+        """Bragg angle of the reflection that was set up, rad."""
+        g_length = np.linalg.norm(self.vectors.orientation.g_vector())
+        return float(self.model.row.wavelength * g_length / 2)
+
     @cached_property
     def orders(self) -> np.ndarray:
         """g.b (K,) of each vector, for the first reflection of the row."""

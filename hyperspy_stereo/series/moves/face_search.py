@@ -6,6 +6,7 @@ each position depends on its own thickness alone: a few parallel faces tell how 
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import product
 
 import numpy as np
@@ -18,6 +19,21 @@ OFFSETS_NM = np.linspace(-36, 36, 13)  # of the faces that are simulated
 FINE_OFFSETS_NM = np.linspace(-36, 36, 73)
 TRIAL_TERMS_NM = np.linspace(-30, 30, 21)  # of a plane: in the middle, and at the borders
 N_CELLS = 12  # along each side of the area, within which a plane has one offset
+# Faces that only the lines give: the fraction of their length that may lie beyond each, the nm over
+# which a line fades before it, and the standard deviation of each term of its plane.
+BEYOND_FACE_FRACTION, FADING_NM, ENCLOSING_SIGMA_NM = 0.004, 3.0, 12.0
+
+
+def enclose_points(state: JointState, points: np.ndarray) -> JointState:
+    """Return a state with parallel faces just beyond some points (n, 3) of its lines."""
+    if len(points) == 0:
+        return state
+    heights = points[:, 2] - state.faces.middle(points)
+    low, high = np.quantile(heights, [BEYOND_FACE_FRACTION, 1 - BEYOND_FACE_FRACTION])
+    terms = np.array(2 * [state.faces.terms.mean(axis=0)])
+    terms[:, 0] += (low - FADING_NM, high + FADING_NM)
+    sigmas = np.full((2, 1), ENCLOSING_SIGMA_NM)
+    return state.with_faces(replace(state.faces, terms=terms, expected=terms, plane_sigmas=sigmas))
 
 
 def search_face(state: JointState, side: int) -> JointState:

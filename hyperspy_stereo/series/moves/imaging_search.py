@@ -1,4 +1,4 @@
-"""Finds the deviation, the blur and the gain of each plain image, of which the notes say nothing."""
+"""Finds the deviation, the blur and the gain of each plain image, which no notes give."""
 
 from __future__ import annotations
 
@@ -57,8 +57,7 @@ def _with_best_imaging(state: JointState, number: int) -> PlacedScan:
     def likeness(simulated: np.ndarray) -> float:
         return float(simulated @ data / (np.linalg.norm(simulated) + 1e-9))
 
-    bragg_angle = model.row.wavelength * np.linalg.norm(scan.vectors.orientation.g_vector()) / 2
-    tilts = np.arange(0, bragg_angle + MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD)
+    tilts = np.arange(0, scan.bragg_angle + MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD)
     best = -np.inf, model, data
     for tilted in (model, *map(model.with_tilt_from_band, tilts)):
         intensities = measurement.propagate(tilted, fit.phases)

@@ -8,6 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.agreement import Agreement
+from hyperspy_stereo.lines.series.prediction import Prediction
 from hyperspy_stereo.lines.series.record import Series, is_in_fields
 from hyperspy_stereo.refinement.curves import path_tangents
 from hyperspy_stereo.refinement.result import match_of_fit
@@ -28,6 +29,7 @@ def assemble_network(
     segments: Sequence[Segment],
     images: Sequence[np.ndarray],
     agreement: Agreement | None,
+    prediction: Prediction | None = None,
 ) -> DislocationNetwork:
     """Return the segments with the frame and the record of other lines of the first scan."""
     points = np.vstack([segment.points for segment in segments])
@@ -48,13 +50,12 @@ def assemble_network(
     network.match = None  # it was that of the first scan alone
     network.burgers = np.array([segment.burgers for segment in segments])[line_index]
     shapes = np.array([scan.model.views.shape for scan in state.scans])
-    is_shared = is_in_fields(_positions_in_scans(state, _points_in_foil(state.scans[0])), shapes)
     network.series = Series(
         reflections=state.reflections,
         azimuths=np.array([scan.vectors.orientation.azimuth for scan in state.scans]),
         steps=np.array([scan.model.views.step for scan in state.scans]),
         shapes=shapes,
-        shared_fraction=float(is_shared.mean()),
+        shared_fraction=_shared_fraction(state, stored, template),
         positions=_positions_in_scans(state, points).astype(np.float32),
         visibility=np.array([s.visibility(points, tangents) for s in state.scans], np.float32).T,
         g_dot_b=np.array([each.g_dot_b for each in segments], np.float32)[line_index],
@@ -64,11 +65,12 @@ def assemble_network(
         images=tuple(images),
         matches=tuple(match_of_fit(each.fit, state.vectors.uvw) for each in state.simulations),
         agreement=agreement,
+        prediction=prediction,
         _fit_arrays=stored.arrays,
     )
     record = network.provenance.get("Stereo", {}).get("Series", {})
     record["explained"] = [match.explained for match in network.series.matches]
-    record["poses"] = _poses(state, stored.arrays["zero_depths"]).ravel()
+    record["poses"] = _poses(state, stored).ravel()
     network.note(Series=record)
     mark_open_ends(network)
     return network
@@ -80,23 +82,40 @@ def _positions_in_scans(state: JointState, points: np.ndarray) -> np.ndarray:
     return np.stack(by_scan, axis=1)
 
 
-def _poses(state: JointState, zero_depths: np.ndarray) -> np.ndarray:
+def _poses(state: JointState, stored: StoredFit) -> np.ndarray:
     """Return the maps (S, 3, 4) from the px of the first scan to those of each."""
-    to_lines = [Pose(np.eye(3), np.array([0, 0, depth])) for depth in zero_depths]
-    poses, first_step = [], state.scans[0].model.views.step
+    to_lines = [Pose(np.eye(3), np.array([0, 0, depth])) for depth in stored.arrays["zero_depths"]]
+    to_fit, poses = Pose(np.eye(3), -stored.origin), []
     for scan, own in zip(state.scans, to_lines, strict=True):
-        pose = own.after(scan.pose.inverse).after(to_lines[0].inverse)
-        in_nm = np.column_stack([first_step * pose.rotation, pose.shift])
+        pose = own.after(scan.pose.inverse).after(to_fit)
+        in_nm = np.column_stack([stored.pixel_size * pose.rotation, pose.shift])
         poses.append(in_nm / scan.model.views.step)
     return np.array(poses)
+
+
+def _shared_fraction(state: JointState, stored: StoredFit, template: DislocationNetwork) -> float:
+    """Return the fraction of the volume under the first scan or image that all of them contain."""
+    first = state.scans[0]
+    points, views = _points_in_foil(first), first.model.views
+    shapes = np.array([scan.model.views.shape for scan in state.scans])
+    is_shared = is_in_fields(_positions_in_scans(state, points), shapes)
+    if first.cores is not None:
+        return float(is_shared.mean())
+    assert template.image_shape is not None
+    part = (
+        np.prod(views.shape)
+        * views.step**2
+        / (np.prod(template.image_shape) * stored.pixel_size**2)
+    )
+    return float(part * np.mean(is_shared & first.is_fitted(points)))
 
 
 def _points_in_foil(scan: PlacedScan) -> np.ndarray:
     """Return points (n, 3) of the common frame that fill the searched foil under a scan evenly."""
     fractions = (np.arange(N_SAMPLES) + 0.5) / N_SAMPLES
     xy = np.stack(np.meshgrid(fractions, fractions), axis=-1).reshape(-1, 2) * scan.model.views.size
-    if (is_slab := scan.cores.is_slab(xy)).any():
+    if scan.cores is not None and (is_slab := scan.cores.is_slab(xy)).any():
         xy = xy[is_slab]
-    top, bottom = scan.cores.faces(xy)
+    top, bottom = (scan.cores or scan.model.foil).faces(xy)
     depths = top + fractions[:, None] * (bottom - top)
     return scan.pose.forward(np.column_stack([np.tile(xy, (N_SAMPLES, 1)), depths.ravel()]))

@@ -1,8 +1,8 @@
 """From the joint fit to stated probabilities and errors, by regressions on simulated series.
 
 The posterior of the fit knows nothing of a wrong course, and is too sure. So its figures only enter
-regressions, which are part of the `Calibration` of the weights. A vector counts as right if it is
-so for 70 % of its line, at the true depth.
+regressions, which are part of the `Calibration` of the weights, or of that of images. A vector
+counts as right if it is so for 70 % of its line, at the true depth.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from hyperspy_stereo.light_field.calibration import Calibration, predicted
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm, ends_by_node, with_fine_steps
 from hyperspy_stereo.series.joint.evidence import Evidence, best_gain, smooth_move_precision
 from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.result.image_calibration import ImageCalibration
 from hyperspy_stereo.series.topology.pieces import arm_log_odds
 from hyperspy_stereo.series.topology.touching import Contact
 
@@ -28,11 +29,14 @@ WIDE_GAP_NM = 5.0  # between two lines; a still wider gap speaks no more against
 MAX_PROBABILITY = 0.99  # some hundred examples cannot support more
 RIVAL_FRACTION = 0.5  # of the doubt that goes to other vectors; the rest is that of the line itself
 RIVAL_TEMPERATURE = 3.0
+MAX_OPPOSITE_FRACTION = 0.95  # of the probability of the chosen sign
 MIN_ORDER_ODDS = 2.0  # logarithm, by which one scan must prefer a g.b for it to count as measured
 # Of a depth that the contrast does not hold: its sigma, and that of its change from point to point.
 TRACED_SIGMA_NM, TRACED_STEP_NM = 12.0, 2.0
 MIN_SIGMA_NM = 0.2  # a smaller sigma of the posterior makes a line no surer
 MIN_DIP_COSINE = 0.4  # a steep line errs more in depth, up to the inverse of this
+
+SeriesCalibration = Calibration | ImageCalibration
 
 
 def predict_probability(regression: tuple[float, ...], features: np.ndarray) -> np.ndarray:
@@ -63,27 +67,50 @@ def vector_features(state: JointState, evidence: Sequence[Evidence]) -> list[np.
         log_sigma = np.log(_posterior_sigma(arm, table).clip(MIN_SIGMA_NM))
 
         columns = np.arcsinh(margin), n_open, agrees, support**2, traced, log_sigma, is_crowded
-        features.append(np.column_stack(np.broadcast_arrays(*columns)))
+        of_images = (
+            () if state.scans[0].cores is not None else _image_features(state, arm, log_odds)
+        )
+        features.append(np.column_stack(np.broadcast_arrays(*columns, *of_images)))
     return features
 
 
+def _image_features(state: JointState, arm: Arm, log_odds: np.ndarray) -> tuple[float, ...]:
+    """Return the odds of the sign of a vector, those of ±b, and the residual of the whole fit."""
+    own, opposite = arm.vector, state.vectors.opposite[arm.vector]
+    unsigned = logsumexp(log_odds[[own, opposite]]) - logsumexp(
+        np.delete(log_odds, [own, opposite])
+    )
+    explained = np.mean([np.clip(each.fit.explained, 0, 1) for each in state.simulations])
+    return np.arcsinh(log_odds[own] - log_odds[opposite]), np.arcsinh(unsigned), 1 - explained
+
+
 def share_probability(
-    state: JointState, arm: Arm, evidence: Evidence, certainty: float
+    state: JointState,
+    arm: Arm,
+    evidence: Evidence,
+    features: np.ndarray,
+    calibration: SeriesCalibration,
 ) -> np.ndarray:
-    """Return the probabilities (K,) of all vectors, given the `certainty` of the chosen one.
+    """Return the probabilities (K,) of all vectors, for a stretch of an arm with some features.
 
     What they lack of 1 is the probability that the line is wrong.
     """
     log_odds = arm_log_odds(arm, evidence, state.vectors)
-    log_odds[arm.vector] = -np.inf
-    rivals = RIVAL_FRACTION * (1 - certainty) * softmax(log_odds / RIVAL_TEMPERATURE)
+    (certainty,) = predict_certainty([features], calibration)
+    measured = {arm.vector: certainty}
+    if isinstance(calibration, ImageCalibration):
+        unsigned = predict_probability(calibration.unsigned_fit, features.mean(axis=0))
+        opposite = int(state.vectors.opposite[arm.vector])
+        measured[opposite] = np.clip(unsigned - certainty, 0, MAX_OPPOSITE_FRACTION * certainty)
+    log_odds[list(measured)] = -np.inf
+    rivals = RIVAL_FRACTION * (1 - sum(measured.values())) * softmax(log_odds / RIVAL_TEMPERATURE)
     # The regression may doubt the chosen vector, but does not rank it below the others.
     probability = np.minimum(rivals, RIVAL_FRACTION * certainty)
-    probability[arm.vector] = certainty
+    probability[list(measured)] = list(measured.values())
     return probability
 
 
-def predict_certainty(features: Sequence[np.ndarray], calibration: Calibration) -> np.ndarray:
+def predict_certainty(features: Sequence[np.ndarray], calibration: SeriesCalibration) -> np.ndarray:
     """Return the probability of the chosen vector of each stretch, from its features (m, F)."""
     regression = calibration.segment_fit
     return np.array([predict_probability(regression, each.mean(axis=0)) for each in features])
@@ -92,7 +119,7 @@ def predict_certainty(features: Sequence[np.ndarray], calibration: Calibration) 
 def vector_probabilities(
     state: JointState,
     evidence: Sequence[Evidence],
-    calibration: Calibration,
+    calibration: SeriesCalibration,
     is_by_hand: np.ndarray,
 ) -> np.ndarray:
     """Return the probabilities (arms, K) of all vectors, for arms that are not cut any further.
@@ -104,10 +131,11 @@ def vector_probabilities(
         likeliest = arm_log_odds(arms[number], evidence[number], state.vectors).argmax()
         arms[number] = replace(arms[number], vector=int(likeliest))
     state = state.with_arms(arms)
-    certainty = predict_certainty(vector_features(state, evidence), calibration)
+    features = vector_features(state, evidence)
     probabilities = np.zeros((len(arms), len(state.vectors)))
     for number, arm in enumerate(arms):
-        probabilities[number] = share_probability(state, arm, evidence[number], certainty[number])
+        own = evidence[number], features[number]
+        probabilities[number] = share_probability(state, arm, *own, calibration)
     return probabilities
 
 

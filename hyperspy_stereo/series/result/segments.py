@@ -9,11 +9,11 @@ from typing import NamedTuple
 import numpy as np
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.light_field.calibration import Calibration
 from hyperspy_stereo.series.joint.arms import Arm, ends_by_node, resample, with_fine_steps
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.result.probabilities import (
+    SeriesCalibration,
     contact_features,
     measure_g_dot_b,
     predict_certainty,
@@ -63,7 +63,7 @@ class Segment:
         arm: Arm,
         evidence: Evidence,
         probability: np.ndarray,
-        calibration: Calibration,
+        calibration: SeriesCalibration,
     ) -> Segment:
         """Return what is known of a fitted arm, at its own few points."""
         terms = sigma_terms(arm, evidence, probability.max())
@@ -79,10 +79,10 @@ class Segment:
         )
 
     @classmethod
-    def of_loop(
+    def without_vector(
         cls, state: JointState, points: np.ndarray, sigma: np.ndarray, confidence: np.ndarray
     ) -> Segment:
-        """Return a small loop as it was traced; nothing is known of its vector."""
+        """Return a small loop or a matched line as it was found; its vector is unknown."""
         return cls(
             points=points,
             sigma=sigma,
@@ -116,7 +116,7 @@ class Part(NamedTuple):
 
 
 def list_parts(
-    state: JointState, evidence: Sequence[Evidence], calibration: Calibration
+    state: JointState, evidence: Sequence[Evidence], calibration: SeriesCalibration
 ) -> list[Part]:
     """Cut the arms of a fitted state at all probable contacts; the longest part comes first."""
     features = vector_features(state, evidence)
@@ -133,7 +133,7 @@ def list_parts(
 def list_segments(
     state: JointState,
     evidence: Sequence[Evidence],
-    calibration: Calibration,
+    calibration: SeriesCalibration,
     min_probability: float,
 ) -> list[Segment]:
     """Return the segments of a fitted state, the longest first."""
@@ -144,7 +144,7 @@ def list_segments(
     segments = []
     for number, part in enumerate(parts):
         fitted, table = state.arms[part.origin], evidence[part.origin]
-        probability = share_probability(state, fitted, table, certainty[number])
+        probability = share_probability(state, fitted, table, part.features, calibration)
         whole = Segment.of_arm(state, fitted, table, probability, calibration)
         segments.append(whole.along(state, part.arm, is_given[number], part.junctions))
     return segments
@@ -164,7 +164,7 @@ def find_given(
 
 
 def _join_contacts(
-    arms: Sequence[Arm], certainty: np.ndarray, calibration: Calibration
+    arms: Sequence[Arm], certainty: np.ndarray, calibration: SeriesCalibration
 ) -> tuple[list[Arm], list[int], dict[int, float]]:
     """Return the arms between all junctions, their origins, and each junction's probability."""
     fine = with_fine_steps(arms)

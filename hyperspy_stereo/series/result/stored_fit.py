@@ -18,16 +18,19 @@ from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil
+from hyperspy_stereo.refinement.image_model import ImageMeasurement, ImageModel
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.series.joint.faces import Faces
+from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.placed_scan import DIRECTION_STEP_RAD, PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.registration import Pose
 
 Stored = TypeVar("Stored", BandViews, Faces, Foil, Pose, Row)
+IMAGE_SETTINGS = ("direction_step", "detector", "expected_gain")
 ORIENTATION_FIELDS = ("zone_axis", "g", "azimuth", "tilt")
 
 
@@ -54,8 +57,26 @@ class StoredFit:
             for name in ("views", "row", "foil"):
                 arrays |= _arrays_of(f"{name}{number}", getattr(scan.model, name))
             arrays |= _arrays_of(f"pose{number}", scan.pose)
+            if isinstance(scan.model, ImageModel) and scan.line_map is not None:
+                settings = [getattr(scan.model, name) for name in IMAGE_SETTINGS]
+                arrays[f"image{number}_settings"] = np.array(settings)
+                arrays[f"image{number}_lines"] = scan.line_map.probability.astype(np.float16)
             arrays |= _orientation_arrays(f"orientation{number}", scan.vectors)
         return cls(arrays)
+
+    def in_image(self, corner: np.ndarray, pixel_size: float) -> StoredFit:
+        """Return the fit of a binned part, from a `corner` (2,) of the first image, nm."""
+        return StoredFit(self.arrays | {"corner": corner, "pixel_size": np.array(pixel_size)})
+
+    @property
+    def pixel_size(self) -> float:
+        """Size in nm of a pixel of the first scan or image, as it was given."""
+        return float(self.arrays.get("pixel_size", self.arrays["views0_step"]))
+
+    @property
+    def origin(self) -> np.ndarray:
+        """Where the network has the origin (3,) of the fit, nm."""
+        return np.append(self.arrays.get("corner", (0, 0)), self.arrays["zero_depths"][0])
 
     @property
     def faces(self) -> Faces:
@@ -69,51 +90,51 @@ class StoredFit:
         stored = [self._restore(BandViews, f"views{number}") for number in numbers]
         return [replace(each, shape=(int(each.shape[0]), int(each.shape[1]))) for each in stored]
 
-    def restore_state(self, cores: Sequence[ScanCores]) -> JointState:
-        """Return the state without lines, given the volume of each scan in nm from its focus."""
+    def restore_state(self, cores: Sequence[ScanCores] = ()) -> JointState:
+        """Return the state without lines; scans need their volumes, in nm from their focus."""
         vectors, scans = self._restore_vectors("orientation"), []
         poisson_ratio = vectors.orientation.crystal.poisson_ratio
-        for number, (views, volume) in enumerate(zip(self.views, cores, strict=True)):
+        for number, views in enumerate(self.views):
             row = self._restore(Row, f"row{number}")
             foil = self._restore(Foil, f"foil{number}")
-            scan = PlacedScan(
-                measurement=Measurement(views),
-                model=Model(views, row, foil, poisson_ratio, DIRECTION_STEP_RAD),
-                vectors=self._restore_vectors(f"orientation{number}"),
-                cores=replace(volume, depths=volume.depths - self.arrays["zero_depths"][number]),
-                pose=self._restore(Pose, f"pose{number}"),
-                indexed_rotation=self.arrays["indexed_rotations"][number],
-            )
-            scans.append(scan)
+            place: dict[str, Any] = {
+                "vectors": self._restore_vectors(f"orientation{number}"),
+                "pose": self._restore(Pose, f"pose{number}"),
+                "indexed_rotation": self.arrays["indexed_rotations"][number],
+            }
+            if f"image{number}_settings" in self.arrays:
+                settings = self.arrays[f"image{number}_settings"].tolist()
+                model: Model = ImageModel(views, row, foil, poisson_ratio, *settings)
+                lines = LineMap(self.arrays[f"image{number}_lines"].astype(np.float32), views.step)
+                measurement = ImageMeasurement(views, row)
+                scans.append(PlacedScan(measurement, model, cores=None, line_map=lines, **place))
+                continue
+            model = Model(views, row, foil, poisson_ratio, DIRECTION_STEP_RAD)
+            volume = cores[number]
+            volume = replace(volume, depths=volume.depths - self.arrays["zero_depths"][number])
+            scans.append(PlacedScan(Measurement(views), model, cores=volume, **place))
         split_width = self.arrays["split_width"].item()
         return JointState(scans, self.faces, vectors, [], split_width, self._is_relaxed)
 
     def points_of(self, network: DislocationNetwork) -> np.ndarray:
         """Return the points of a network in the frame of the fit, nm."""
-        return self._step * network.points_in_scan - self._origin
+        return self.pixel_size * network.points_in_scan - self.origin
 
     def to_network(self, points: np.ndarray, network: DislocationNetwork) -> np.ndarray:
         """Return points (n, 3) of the fit in the frame and the unit of a network."""
-        return from_scan(network, self.units_per_nm(network) * (points + self._origin))
+        return from_scan(network, self.units_per_nm(network) * (points + self.origin))
 
     def units_per_nm(self, network: DislocationNetwork) -> float:
         """Return the factor from the lengths of the fit to those of a network."""
-        return network.view_geometry.scan_step / self._step
-
-    @property
-    def _step(self) -> float:
-        return float(self.arrays["views0_step"])
-
-    @property
-    def _origin(self) -> np.ndarray:
-        return np.array([0, 0, self.arrays["zero_depths"][0]])
+        return network.view_geometry.scan_step / self.pixel_size
 
     @property
     def _is_relaxed(self) -> bool:
         return bool(self.arrays["is_relaxed"])
 
     def _restore(self, kind: type[Stored], prefix: str) -> Stored:
-        stored = [self.arrays[f"{prefix}_{each.name}"] for each in fields(kind)]
+        names = [f"{prefix}_{each.name}" for each in fields(kind)]
+        stored = [self.arrays[name] for name in names if name in self.arrays]  # later ones may lack
         values: list[Any] = [each if each.ndim else each.item() for each in stored]
         return kind(*values)
 

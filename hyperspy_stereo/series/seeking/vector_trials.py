@@ -7,6 +7,7 @@ needs another course, and no small step leads from one to the other.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import product
 
 import numpy as np
 
@@ -16,10 +17,8 @@ from hyperspy_stereo.series.seeking.following import STEP_NM, Follower, Paths
 
 # Moves across the line that are tried, in the plane of the images and along their mean beam, and
 # the standard deviations of their change from one step to the next.
-OFFSETS_NM = np.array(
-    [(side, down) for side in np.arange(-7.5, 8, 1.5) for down in range(-16, 17, 4)]
-)
-OFFSET_CHANGE_NM = np.array([1.2, 3.0])
+OFFSETS_NM = np.array(list(product(np.linspace(-6.4, 6.4, 9), np.linspace(-13.5, 13.5, 7))))
+OFFSET_CHANGE_NM = np.array([1.3, 3.4])
 N_FOLLOWED = 2  # vectors with which a line is followed beyond its ends
 
 

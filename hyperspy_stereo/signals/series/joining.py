@@ -117,7 +117,7 @@ def as_network(
     state = fit.state
     segments = list_segments(state, fit.evidence, calibration, min_probability)
     for loop in fit.loops:
-        segments.append(Segment.of_loop(state, loop.points, loop.sigma, loop.confidence))
+        segments.append(Segment.without_vector(state, loop.points, loop.sigma, loop.confidence))
     if not segments:
         raise ValueError(
             "The scans together confirm none of their lines. Check the crystal, defocus_sign and "

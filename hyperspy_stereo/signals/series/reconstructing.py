@@ -1,4 +1,4 @@
-"""The whole network of an area, from its scans under several reflections."""
+"""The whole network of an area, from its scans or images under several reflections."""
 
 from __future__ import annotations
 
@@ -20,28 +20,43 @@ from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series import calibrating, joining
+from hyperspy_stereo.signals.series.images.fitting import reconstruct_images
+from hyperspy_stereo.signals.series.images.reading import is_image
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.series.tracing import Tracer
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.crystal.indexing import checked_hints
 from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
+    from hyperspy.roi import BaseROI
+    from hyperspy.signals import Signal2D
+
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
 
 JOINT_STAGE = "Fitting all scans"
+MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
+ASK_FOR_NOTES = (
+    "Scans whose disc is too narrow, or cannot be indexed, can be fitted as bright-field images: "
+    "give g, zone_axis, g_azimuth and holder_angles for each of them, and holder_axis."
+)
 
 
 def reconstruct_series(
-    scans: Sequence[Diffraction4DStereo],
+    scans: Sequence[Diffraction4DStereo | Signal2D],
     crystal: str | os.PathLike | Crystal,
     convergence_angle: float | None = None,
     defocus_sign: int | None = None,
     *,
     g: Sequence[Sequence[int] | None] | None = None,
     zone_axis: Sequence[Sequence[float] | None] | None = None,
+    g_azimuth: Sequence[float] | None = None,
+    holder_angles: Sequence[Sequence[float] | float | None] | None = None,
+    holder_axis: float | Sequence[float] | None = None,
+    collection_angle: float | None = None,
+    roi: BaseROI | None = None,
     min_probability: float = MIN_VECTOR_PROBABILITY,
     show_progressbar: bool | None = None,
     device: str | None = None,
@@ -49,81 +64,138 @@ def reconstruct_series(
 ) -> DislocationNetwork:
     """Find all dislocations of an area, with their Burgers vectors, from several reflections.
 
-    The scans are calibrated together, and each is reconstructed and refined. One network in one
-    foil is then fitted to the contrast of all scans, with Burgers vectors that are conserved at its
-    junctions. Calibrations stay in the metadata of the scans, as after ``reconstruct()``; a series
-    that fails leaves its scans as they were.
+    One network in one foil is fitted to the contrast of all recordings, with Burgers vectors that
+    are conserved at its junctions. They are either three 4D scans under a wide probe, or six
+    bright-field STEM images with the operator's notes: three reflections at two tilts each.
+
+    Scans are calibrated together, and their calibrations stay in their metadata, as after
+    ``reconstruct()``; a series that fails leaves its scans as they were. Scans whose disc is too
+    narrow, or cannot be indexed, are summed to images if the notes are given.
 
     Parameters
     ----------
-    scans : sequence of Diffraction4DStereo
-        Two or more, lazy or not, of one area in one grain, each under another reflection or at
-        another tilt. Between them the specimen may have been shifted, and tilted by some 30 degrees
-        in a double-tilt holder, and the scan may have been rotated. They need their step in a unit
-        of length, and the beam energy in their metadata. A rotation that was given is kept.
+    scans : sequence of Diffraction4DStereo or Signal2D
+        Two or more scans or images, lazy or not, of one area in one grain, each under another
+        reflection or at another tilt. Between them the specimen may have been shifted, and tilted
+        by some 30 degrees in a double-tilt holder; 4D scans may also have been rotated. They need
+        their step in a unit of length, and the beam energy in their metadata.
     crystal : str, path or Crystal
         Name of a built-in crystal, such as "Ni", or a ``.cif`` file.
     convergence_angle : float, optional
         Semi-angle of the probe in mrad; needed unless it is in the metadata.
     defocus_sign : {-1, 1}, optional
-        Whether the specimen lies mostly beyond (+1) or before (-1) the focus in all scans.
+        Whether the specimen lies mostly beyond (+1) or before (-1) the focus in all scans. Images
+        do not need it.
     g, zone_axis : sequence of indices, optional
-        The hints of ``calibrate_crystal``, one or None for each scan; signs do not matter. Those of
-        the first scan choose the indices of the result.
+        The excited reflection and the nearest zone axis of each recording; signs do not matter.
+        Those of the first choose the indices of the result. Images need them; for a scan they are
+        the hints of ``calibrate_crystal``, or None.
+    g_azimuth : sequence of float, optional
+        For each image, the direction of the excited g in degrees clockwise from the right. The
+        signs of all Burgers vectors rest on it.
+    holder_angles : sequence of (float, float), optional
+        For each image, the holder's α and β in degrees; by default those in its file.
+    holder_axis : float or (float, float), optional
+        Direction of the axis of α in the images, or of the axes of α and β, in degrees clockwise
+        from the right, as for ``next_reflections``.
+    collection_angle : float, optional
+        Semi-angle of the bright-field detector in mrad; by default that of the probe.
+    roi : RectangularROI, CircleROI or PolygonROI, optional
+        The grain or the part of the first image that is fitted.
     min_probability : float
         Probability from which a line is given its Burgers vector, from 0 to 1.
     show_progressbar : bool, optional
     device, weights : optional
-        As in ``reconstruct()``.
+        As in ``reconstruct()``; the weights are those for scans.
 
     Returns
     -------
     DislocationNetwork
-        In the frame of ``scans[0].reconstruct()``, with signed ``burgers`` vectors where they are
-        probable. See its ``contrast_table()``, ``slip_table()``, ``junction_table()``,
-        ``open_places()``, ``plot_scans()``, ``plot_agreement()`` and ``inspect()``.
+        In the frame of ``scans[0].reconstruct()``, or of the first image, with signed ``burgers``
+        vectors where they are probable. See its ``contrast_table()``, ``slip_table()``,
+        ``junction_table()``, ``open_places()``, ``plot_scans()``, ``plot_agreement()`` and
+        ``inspect()``.
 
     Raises
     ------
     ValueError
-        If a scan is of another area or grain, or none can be used.
+        If a recording is of another area or grain, its notes do not fit, or none can be used.
 
     Warns
     -----
     UserWarning
         If a scan cannot be used and is left out, the registration is uncertain, or the check by
-        tilting fails. Those of the single scans begin with their names.
+        tilting or by prediction fails. Those of the single recordings begin with their names.
 
     Examples
     --------
     >>> network = reconstruct_series([a, b, c], "Ni", 45, defocus_sign=1)  # doctest: +SKIP
+    >>> network = reconstruct_series(images, "Ni", 10, **notes)  # doctest: +SKIP
     """
-    scans = _checked_scans(scans, convergence_angle, defocus_sign)
+    scans = _checked_sequence(scans)
     if not (isinstance(min_probability, Real) and 0 <= min_probability <= 1):
         raise ValueError(
             f"min_probability must be a number from 0 to 1, such as 0.8; got {min_probability!r}."
         )
+    of_images = {
+        "g_azimuth": g_azimuth,
+        "holder_angles": holder_angles,
+        "holder_axis": holder_axis,
+        "collection_angle": collection_angle,
+        "roi": roi,
+    }
+    has_notes = g_azimuth is not None
+    are_images = any(map(is_image, scans))
+    if not are_images:
+        _check_scans(scans, convergence_angle, defocus_sign)
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
-    given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
-    hints = [checked_hints(material, *each) for each in given]
-    options: dict[str, Any] = {"device": device, "weights": weights, "show_progressbar": False}
-    numbers = range(1, len(scans) + 1)
-    names = [f"{verb} scan {n}" for verb in ("Calibrating", "Reconstructing") for n in numbers]
-    remarks = Remarks()
-    try:
+    show, remarks = checks.wanted(show_progressbar), Remarks()
+
+    def from_images() -> DislocationNetwork:
+        settings = of_images | {
+            "convergence_angle": convergence_angle,
+            "g": g,
+            "zone_axis": zone_axis,
+        }
+        with remarks.of():
+            return reconstruct_images(scans, material, settings, min_probability, show, device)
+
+    def from_scans() -> DislocationNetwork:
+        given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
+        hints = [checked_hints(material, *each) for each in given]
+        options: dict[str, Any] = {"device": device, "weights": weights, "show_progressbar": False}
+        numbers = range(1, len(scans) + 1)
+        names = [f"{verb} scan {n}" for verb in ("Calibrating", "Reconstructing") for n in numbers]
         with (
             restore_on_failure(*scans),
-            stages([*names, JOINT_STAGE], "Reconstructed", checks.wanted(show_progressbar)) as job,
+            stages([*names, JOINT_STAGE], "Reconstructed", show) as job,
         ):
-            members = _calibrated(
-                scans, material, hints, convergence_angle, defocus_sign, job, remarks
-            )
+            known = material, hints, convergence_angle, defocus_sign
+            members = _calibrated(scans, *known, job, remarks, needs_all=has_notes)
             network = _join(members, Tracer(defocus_sign, options, job), remarks, min_probability)
-            if network.series is not None:
-                # They name the lines of single scans, which are now merged and numbered anew.
-                remarks.withdraw(refining.REFUTED_LINES)
-                with remarks.of():
-                    warn_if_failed(network.series.agreement)
+        if network.series is not None:
+            # They name the lines of single scans, which are now merged and numbered anew.
+            remarks.withdraw(refining.REFUTED_LINES)
+            with remarks.of():
+                warn_if_failed(network.series.agreement)
+        if unused := [name for name, value in of_images.items() if value is not None]:
+            remarks.add(
+                f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning
+            )
+        return network
+
+    try:
+        if are_images or (has_notes and _has_narrow_probe(scans, convergence_angle)):
+            network = from_images()
+        else:
+            try:
+                network = from_scans()
+            except UnindexedError as refusal:
+                if not has_notes:
+                    raise ValueError(f"{refusal} {ASK_FOR_NOTES}") from None
+                remarks = Remarks()
+                remarks.add(f"The scans are summed to images. {refusal}", CalibrationWarning)
+                network = from_images()
     finally:
         for text, category in remarks.messages:
             if category is not None:
@@ -132,16 +204,28 @@ def reconstruct_series(
     return network
 
 
-def _checked_scans(
-    scans: Sequence[Diffraction4DStereo], convergence_angle: float | None, defocus_sign: int | None
-) -> list[Diffraction4DStereo]:
-    """Refuse, before any is read, what would fail in each scan alike."""
+class UnindexedError(ValueError):
+    """Too few scans of a series have a disc and a pattern that can be calibrated."""
+
+
+def _checked_sequence(scans: Sequence[Any]) -> list[Any]:
     if isinstance(scans, str | os.PathLike) or hasattr(scans, "axes_manager"):
         raise TypeError(
-            f"scans is one {type(scans).__name__}: give a list of two or more scans, such as "
-            "[load(name) for name in names]. For one scan, call s.reconstruct()."
+            f"scans is one {type(scans).__name__}: give a list of two or more scans or images, "
+            "such as [load(name) for name in names]. For one scan, call s.reconstruct()."
         )
-    scans = list(scans)
+    return list(scans)
+
+
+def _has_narrow_probe(scans: Sequence[Any], convergence_angle: float | None) -> bool:
+    angles = [convergence_angle or s.metadata.get_item(scan_state.CONVERGENCE_ANGLE) for s in scans]
+    return min(angles) < MIN_WIDE_PROBE_MRAD
+
+
+def _check_scans(
+    scans: list[Any], convergence_angle: float | None, defocus_sign: int | None
+) -> None:
+    """Refuse, before any is read, what would fail in each scan alike."""
     if len(scans) < 2:
         raise ValueError(
             f"A series has two or more scans, and this one has {len(scans)}. For one scan, call "
@@ -165,7 +249,6 @@ def _checked_scans(
                 raise ValueError("It lacks the convergence semi-angle: give convergence_angle.")
         except ValueError as refusal:
             raise ValueError(f"{_name(number, scan)}: {refusal}") from None
-    return scans
 
 
 def _one_each(hints: Sequence[Any] | None, name: str, scans: Sequence[object]) -> list[Any]:
@@ -192,8 +275,9 @@ def _calibrated(
     defocus_sign: int | None,
     job: Stages,
     remarks: Remarks,
+    needs_all: bool,
 ) -> list[calibrating.Member]:
-    """Return the scans whose patterns can be indexed."""
+    """Return the scans whose patterns can be indexed, if they are any, or all that it needs."""
     members, refusals = [], []
     for number, (scan, own) in enumerate(zip(scans, hints, strict=True)):
         job.begin(f"Calibrating scan {number + 1}")
@@ -205,7 +289,12 @@ def _calibrated(
             members.append(calibrating.Member(number, name, scan, own, solution, Snapshot(scan)))
         except ValueError as refusal:
             refusals.append((number, name, str(refusal)))
-    remarks.leave_out(refusals, len(members))
+    if not members or (refusals and needs_all):
+        reasons = " ".join(f"{name}: {reason}" for _, name, reason in refusals)
+        raise UnindexedError(reasons if members else f"None of the scans can be used. {reasons}")
+    remarks.leave_out(
+        [(*each[:2], f"{each[2]} {ASK_FOR_NOTES}") for each in refusals], len(members)
+    )
     return members
 
 
