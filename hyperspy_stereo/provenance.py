@@ -135,6 +135,7 @@ def note_rescaling(result: WithProvenance, change: Rescaling) -> None:
     factors = dict.fromkeys(LATERAL_LENGTHS, change.lateral) | dict.fromkeys(DEPTHS, change.axial)
     for name in ("Refinement.thickness_nm", "Series.thickness_nm", "Series.thickness_error_nm"):
         factors[f"Stereo.{name}"] = change.axial / change.given
+    factors["Stereo.Series.pixel_size_nm"] = change.lateral_nm
     for fit in ("Refinement", "Series"):
         factors[f"Stereo.{fit}.foil_slope"] = change.axial / change.lateral
     changes = []

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import textwrap
-from itertools import groupby
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -161,12 +160,14 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
 
 
 def _describe_reflections(network: DislocationNetwork) -> str:
-    """Return each g with the contrast that is explained; consecutive images of one g share it."""
+    """Return each g with the contrast that is explained; images of one g are listed together."""
     record = series_record(network)
     parts = list(zip(record["g"], map(format_explained, record["explained"]), strict=True))
     if is_of_images(network):
-        runs = groupby(parts, key=lambda part: part[0])
-        parts = [(g, ", ".join(explained for _, explained in run)) for g, run in runs]
+        parts = [
+            (g, ", ".join(explained for other, explained in parts if other == g))
+            for g in dict.fromkeys(record["g"])
+        ]
     return ", ".join(f"{g} ({explained})" for g, explained in parts)
 
 

@@ -358,6 +358,9 @@ def network_foil(network: DislocationNetwork) -> Foil:
     shape, back = _searched_field(network)
     if shape is not None:
         corners = apply_affine(back, pixels_of(shape)) * network.pixel_size
+        if is_of_images(network):  # the other images may show lines far beside the first
+            xy = np.vstack([corners, points[:, :2]])
+            corners = rectangle(*xy.min(axis=0), *xy.max(axis=0))
     elif len(points):
         # The depth counts: a line along the beam has no extent in the plane.
         pad = 0.02 * (float((high - low).max()) or network.pixel_size)
@@ -408,12 +411,17 @@ def _first_image_pictures(
             f"The first image of this series has the shape {network.image_shape}, and one of "
             f"shape {image.shape} was given: give the images that reconstruct_series() got."
         )
-    corners_px = foil.corners / network.pixel_size + 0.5
+    shape, back = _searched_field(network)
+    corners_px = apply_affine(back, pixels_of(shape or image.shape)) + 0.5
     left, top = np.rint(corners_px.min(axis=0)).astype(int).clip(min=0)
     right, bottom = np.rint(corners_px.max(axis=0)).astype(int)
+    xy = (rectangle(left, top, right, bottom) - 0.5) * network.pixel_size
+    tilt = (xy - foil.corners.mean(axis=0)) @ _foil_slope(network)
     pictures = _refocused_pictures(network, foil, image[top:bottom, left:right])
-    shift = network.pixel_size * np.array([left, top, 0])
-    return tuple(replace(each, name="image 1", corners=each.corners + shift) for each in pictures)
+    return tuple(
+        replace(picture, name="image 1", corners=np.column_stack([xy, depth + tilt]))
+        for picture, depth in zip(pictures, (foil.low, foil.high), strict=True)
+    )
 
 
 def _refocused_pictures(

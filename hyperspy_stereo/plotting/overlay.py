@@ -477,9 +477,11 @@ def depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
     ax.figure.colorbar(drawn, ax=ax, label=f"depth z ({literal(units)})", shrink=0.85, pad=0.02)
 
 
-def show_series_image(ax: Axes | None, series: Series, index: int, width: float = 6.0) -> Axes:
-    """Draw an image of a series in its own px, with a scale bar."""
-    image = series.images[index]
+def show_series_image(
+    ax: Axes | None, series: Series, index: int, width: float = 6.0, image: np.ndarray | None = None
+) -> Axes:
+    """Draw an image of a series in its own px, with a scale bar; another `image` may stand in."""
+    image = series.images[index] if image is None else image
     ax = image_axes(ax, image.shape, width)
     grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
     show_grey(ax, grey).set_interpolation("lanczos")

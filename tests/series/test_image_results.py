@@ -177,7 +177,8 @@ def test_the_overlay_lies_on_the_fitted_image_and_names_the_open_sign(network):
 def test_the_scene_shows_the_fitted_part_of_the_first_image(network):
     scene = network_scene(network, "burgers", images=[np.eye(256)])
     low, high = STEP * (CORNER - 0.5), STEP * (CORNER + SIDE - 0.5)
-    np.testing.assert_allclose(scene.foil.corners[[0, 2]], [low, high], atol=1e-6)
+    xy = np.vstack([low, high, network.points[:, :2]])
+    np.testing.assert_allclose(scene.foil.corners[[0, 2]], [xy.min(axis=0), xy.max(axis=0)])
     np.testing.assert_allclose(scene.pictures[0].corners[[0, 2], :2], [low, high], atol=STEP / 4)
     assert scene.foil.high - scene.foil.low == pytest.approx(THICKNESS)
     with pytest.raises(ValueError, match=r"has the shape \(256, 256\)"):
@@ -204,10 +205,17 @@ def test_the_figure_of_the_prediction_shows_the_worst_image_and_all_distances(ne
 def test_the_methods_follow_the_record():
     record = {"courses": "parallax", "registered_by": "lines", "roi": "left 3", "reindexed": [2]}
     text, references = methods_of(network_of_images(**record), "Dislocations")
-    for words in ("explained too little", "lines themselves", "left 3", "indices of 1 of the"):
+    for words in ("could not be relied on", "lines themselves", "left 3", "indices of 1 of the"):
         assert words in text
     assert any("Hudson" in reference for reference in references)
     assert not re.search("scan|U-Net|tilting", text)
+
+
+def test_a_mirror_image_is_named_as_the_cause_of_the_failure(network):
+    with_prediction(network, replace(network.series.prediction, is_mirrored=True))
+    assert "are not known" in describe_signs(network)
+    assert "mirror image" in methods_of(network, "Dislocations")[0]
+    assert "mirror image" in network.plot_agreement().get_title()
 
 
 def test_the_report_begins_with_the_prediction(network, tmp_path):

@@ -43,7 +43,7 @@ MIN_JUDGED_FRACTION = 0.25  # of a line that a scan contains, clear of other lin
 # A stretch lies in a glide plane if its mean chi-square is below the first, and the sum for every
 # other plane is larger by the second.
 MAX_PLANE_CHI2, MIN_PLANE_MARGIN = 4.0, 4.0
-UNKNOWN = "unknown"
+UNKNOWN, NOT_IN_VIEW = "unknown", "not in view"
 
 
 def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
@@ -94,7 +94,7 @@ def _prevailing(values: np.ndarray) -> float:
 
 def _appearance(visibility: np.ndarray, g_dot_b: float) -> str:
     if np.isfinite(visibility).mean() < MIN_JUDGED_FRACTION:
-        return "not in view"
+        return NOT_IN_VIEW
     mean = np.nanmean(visibility)
     if mean < FAINT:
         return "invisible"

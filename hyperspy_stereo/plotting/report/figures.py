@@ -149,8 +149,9 @@ def series_matches_html(network: Any) -> str:
     figure = new_figure(WIDTH_INCH, 5, layout="constrained")
     if is_of_images(network):
         caption = (
-            "Each image without its slow changes of brightness, and what the one fitted network "
-            "gives for it. The percentage is the contrast above the noise that is explained."
+            "Each image without its slow changes of brightness and any texture that was subtracted,"
+            " and what the one fitted network gives for it. The percentage is the contrast above "
+            "the noise that is explained."
         )
         draw_image_matches(figure, matches, network.metadata.Stereo.Series.g)
         return _captioned(figure, caption)

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+import numpy as np
+
 from hyperspy_stereo.lines.record.signs import describe_handedness
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, series_record
 from hyperspy_stereo.summaries import format_explained
 
@@ -22,7 +25,8 @@ def describe_images(network: DislocationNetwork) -> list[str]:
     record = series_record(network)
     conditions = [f"convergence semi-angle {_span(record['convergence_angle'], '.3g')} mrad"]
     if (collection := record.get("collection_angle")) is not None:
-        conditions.append(f"collection semi-angle {_span(collection, '.3g')} mrad")
+        assumed = "assumed " if record.get("collection_angle_source") == "assumed" else ""
+        conditions.append(f"{assumed}collection semi-angle {_span(collection, '.3g')} mrad")
     microscope = network.provenance.get("Acquisition_instrument", {}).get("TEM", {})
     if (energy := microscope.get("beam_energy")) is not None:
         conditions.insert(0, f"{energy:g} keV")
@@ -32,6 +36,10 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         f"images ({', '.join(conditions)}) under g = {reflections}, at tilts of up to "
         f"{max(record['tilt']):.0f}° from the first image."
     ]
+    if n_summed := sum(record.get("is_summed_scan", [])):
+        sentences.append(
+            f"Of these images, {n_summed} came from 4D-STEM scans by a virtual detector."
+        )
     if max(record["binning"]) > 1:
         sentences.append(
             f"The images were binned by {_span(record['binning'], 'g')}, which gave the first one "
@@ -48,7 +56,10 @@ def describe_images(network: DislocationNetwork) -> list[str]:
             f"The noted indices of {len(reindexed)} of the images were replaced by equivalent "
             "ones, so that one indexing fits all angles."
         )
-    return [*sentences, f"The images were registered by {REGISTRATIONS[record['registered_by']]}."]
+    sentences.append(f"The images were registered by {REGISTRATIONS[record['registered_by']]}.")
+    if record["registered_by"] == "texture" and record["courses"] == "contrast":
+        sentences.append("Where it hid faint lines, this texture was subtracted before the fit.")
+    return sentences
 
 
 def describe_image_fit(network: DislocationNetwork) -> list[str]:
@@ -69,7 +80,7 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
             "images, including those with g·b = 0; missing lines were sought in the residual."
         )
     else:
-        reason = "the model explained too little of the contrast"
+        reason = "the model could not be relied on for this foil"
         if len(set(record["g"])) == 1:
             reason = "the images had only one reflection"
         sentences.append(
@@ -88,11 +99,15 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
 
 def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     """Return sentences on when a Burgers vector is given, and on what its sign rests."""
+    handedness = f"The signs of b and the handedness of the network {describe_handedness(network)}."
+    is_none_given = np.isnan(vectors_up_to_sign(network)).all()
+    if is_none_given and series_record(network)["courses"] == "parallax":
+        return ["No Burgers vectors were assigned.", handedness]
     return [
         "A signed Burgers vector (FS/RH) is given if its probability, calibrated on simulated "
         f"images, is {series_record(network)['min_probability']:.0%} or more and no junction "
         "contradicts it. Otherwise it is given as ±b if both signs together are that probable.",
-        f"The signs of b and the handedness of the network {describe_handedness(network)}.",
+        handedness,
     ]
 
 
@@ -100,6 +115,11 @@ def describe_prediction_check(network: DislocationNetwork) -> list[str]:
     """Return sentences on the check by prediction."""
     if network.series is None or (prediction := network.series.prediction) is None:
         return []
+    if prediction.is_mirrored:
+        return [
+            "The check by prediction failed: the noted indices fit the mirror image of the "
+            "network, as they do if the sense of the holder is reversed."
+        ]
     if prediction.passed is None:
         return ["There were too few images or lines for a check by prediction."]
     return [

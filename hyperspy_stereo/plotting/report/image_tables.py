@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pandas as pd
 
+from hyperspy_stereo.crystallography.structure.tables import NOT_IN_VIEW
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 from hyperspy_stereo.lines.series.record import scan_names, series_of, series_record
 from hyperspy_stereo.summaries import is_judged
@@ -46,7 +47,9 @@ def contrast_tables(network: DislocationNetwork) -> tuple[pd.DataFrame, pd.DataF
     by_image = table[[*numbers, "length"]].copy()
     for name in names:
         by_image[name.replace("image ", "image\N{NO-BREAK SPACE}")] = [
-            appearance if np.isnan(g_dot_b) else f"{appearance} ({_signed(g_dot_b)})"
+            appearance
+            if np.isnan(g_dot_b) or appearance == NOT_IN_VIEW
+            else f"{appearance} ({_signed(g_dot_b)})"
             for appearance, g_dot_b in zip(table[name], table[f"measured {name}"], strict=True)
         ]
 

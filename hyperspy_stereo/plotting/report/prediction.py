@@ -41,7 +41,7 @@ def plot_prediction(
     if prediction is None or np.isnan(prediction.distances).all():
         reason = "not made" if prediction is None else describe_prediction(prediction)
         raise ValueError(
-            f"There is nothing to draw, as the check by prediction was {reason}. Look at "
+            f"The check by prediction has no distances to draw ({reason}). Look at "
             "plot_scans() instead."
         )
     if ax is None:
@@ -60,7 +60,9 @@ def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction) -> None:
     """Draw the predicted lines and those of the flat network on the image that fits least."""
     index = prediction.worst_image
     assert index is not None
-    show_series_image(ax, series, index)
+    # Without the slow changes of brightness, the lines are far easier to see.
+    contrast = series.matches[index].measured[0] if series.matches else None
+    show_series_image(ax, series, index, image=contrast)
     ax.set_autoscale_on(False)
     ax.set_title(f"image {index + 1}, the worst, left out of the fit", fontsize="medium")
 
@@ -112,6 +114,15 @@ def _draw_distances(ax: Axes, prediction: Prediction, g: list[str]) -> None:
     ax.set(xlim=(-0.6, len(g) - 0.4), ylim=(0, HEADROOM * highest or 1))
     ax.set(xlabel="left-out image and its $\\mathbf{g}$", ylabel="distance of the seen lines (nm)")
     verdict = {True: "passed", False: "FAILED", None: "not possible"}[prediction.passed]
+    if prediction.is_mirrored:  # the distances cannot show that
+        verdict += ",\nthe indices fit the mirror image"
     ax.set_title(f"check by prediction: {verdict}", fontsize="medium")
     ax.spines[["top", "right"]].set_visible(False)
-    ax.legend(loc="upper center", ncols=2, frameon=False, fontsize="small", columnspacing=1.0)
+    ax.legend(
+        loc="upper center",
+        ncols=2,
+        frameon=False,
+        fontsize="small",
+        columnspacing=1.0,
+        handlelength=1.0,
+    )
