@@ -39,6 +39,7 @@ from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog, war
 if TYPE_CHECKING:
     import networkx as nx
     import pandas as pd
+    from hyperspy.signals import Signal2D
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
@@ -413,16 +414,17 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
     def inspect(
         self,
-        scans: Sequence[Diffraction4DStereo],
+        scans: Sequence[Diffraction4DStereo | Signal2D],
         path: str | Path | None = None,
         show_progressbar: bool | None = None,
     ) -> SeriesInspector:
-        """Correct the lines of a series on all of its scans, and decide their Burgers vectors.
+        """Correct the lines of a series on all its scans or images, and decide their vectors.
 
         Parameters
         ----------
-        scans : list of Diffraction4DStereo
-            The scans that ``reconstruct_series`` got, in any order. They may be loaded anew.
+        scans : list of Diffraction4DStereo or of Signal2D
+            The scans or the images that ``reconstruct_series`` got, in any order. They may be
+            loaded anew.
         path : str or Path, optional
             A ``.json`` file that receives each correction; those in it are repeated first.
         show_progressbar : bool, optional
@@ -435,7 +437,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         Raises
         ------
         ValueError
-            If the lines are not those of a series, or one of its scans is missing.
+            If the lines are not those of a series, or one of its scans or images is missing.
         """
         from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 

@@ -18,7 +18,7 @@ from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.network_files import network_from_bytes, network_to_bytes
-from hyperspy_stereo.lines.series.record import find_scan
+from hyperspy_stereo.lines.series.record import find_scan, is_of_images, recording_noun
 from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
@@ -34,7 +34,8 @@ class Edit:
 
     Positions on a pair are x and y in px of its left view. Those in a scan are x, y and maybe z in
     the unit of its lines, and a refinement is a step without any. For the lines of a series, `scan`
-    is the index of the scan that the positions are in, and `vector` the label of one that is set.
+    is the index of the scan or image that the positions are in, and `vector` the label of one that
+    is set.
     """
 
     tool: str
@@ -132,17 +133,19 @@ class EditFile:
         saved = Corrections(start, steps[:n_made], corrected, steps[n_made:])
         if are_same_lines(start, lines):
             return replace(saved, start=lines)
-        if not is_same_source:
+        if not is_same_source or is_of_images(start) != is_of_images(lines):
+            source = "series" if is_of_images(lines) else self.source
             raise ValueError(
-                f"The corrections in {self.path.name} were made on another {self.source}, or "
-                f"before this one was changed. Open the file with that {self.source}, and give "
-                f"each {self.source} a file of its own."
+                f"The corrections in {self.path.name} were made on another {source}, or before "
+                f"this one was changed. Open the file with that {source}, and give each {source} "
+                "a file of its own."
             )
         if (find_scan(start, self._image) or 0) != (find_scan(lines, self._image) or 0):
+            noun = recording_noun(lines)
             raise ValueError(
                 f"The corrections in {self.path.name} were made on lines in the frame of another "
-                "scan, as in a series with other scans or in another order. Open the file with "
-                "those lines, or give another file."
+                f"{noun}, as in a series with other {noun}s or in another order. Open the file "
+                "with those lines, or give another file."
             )
         if not saved.edits:  # a refinement suits any lines
             return Corrections(lines, later=saved.later)

@@ -15,6 +15,7 @@ from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.summaries import describe_explained, format_explained
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
@@ -180,7 +181,8 @@ class Editor(LastingPanel):
         plain_positions = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
         edit = Edit(tool, plain_positions, self._scan_index, vector)
         if positions:  # a step without any is not made by hand, and has a record of its own
-            lines.note_edit(f"{edit.code} on scan {edit.scan + 1}" if edit.scan else edit.code)
+            where = f" on {recording_noun(lines)} {edit.scan + 1}" if edit.scan else ""
+            lines.note_edit(edit.code + where)
         elif edit in self._unused:
             self._unused.remove(edit)
         self._go_on(edit, lines)

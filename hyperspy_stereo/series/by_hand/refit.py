@@ -40,6 +40,10 @@ from hyperspy_stereo.threads import one_blas_thread
 
 STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors
 MAX_EXTENSION_NM = 6.0  # of an end towards a face; more would restore what the user has cut off
+NOT_BY_CONTRAST = (
+    "These lines are those of matched pairs, as the contrast of their images cannot improve them "
+    "or name their vectors. Your corrections hold without refine()."
+)
 
 
 class _Stretch(NamedTuple):
@@ -47,6 +51,11 @@ class _Stretch(NamedTuple):
 
     points: np.ndarray
     ends: tuple[int, int]
+
+
+def is_by_parallax(network: DislocationNetwork) -> bool:
+    """Return whether a series of images gave its lines without a fit of their contrast."""
+    return series_record(network).get("courses") == "parallax"
 
 
 def stored_fit_of(network: DislocationNetwork) -> StoredFit:
@@ -62,11 +71,8 @@ def stored_fit_of(network: DislocationNetwork) -> StoredFit:
             "The depths of these lines were rescaled, so that they no longer fit their scans. "
             "Call reconstruct_series() with the right angle."
         )
-    if series_record(network).get("courses") == "parallax":
-        raise ValueError(
-            "These lines are those of matched pairs, as the contrast of their images cannot "
-            "improve them or name their vectors. Your corrections hold without refine()."
-        )
+    if is_by_parallax(network):
+        raise ValueError(NOT_BY_CONTRAST)
     if network.n_lines == 0:
         raise ValueError("There are no lines to refine: draw one, or call undo().")
     return StoredFit(arrays)

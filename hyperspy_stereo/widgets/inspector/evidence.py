@@ -34,6 +34,8 @@ class Evidence:
         The volume in which the lines were traced.
     row_incidence : list of float
         Of each row of the disc across the Kikuchi band, mrad.
+    corner : (2,) ndarray
+        x and y of the first pixel of the images, px; a scan is always shown whole.
     """
 
     def __init__(
@@ -51,6 +53,7 @@ class Evidence:
             focus = focused_views(scan, cores.depths[[0, -1]] * scan_units, 1, True, False)
         self._series, self._rows = focus.series, focus.members
         self.row_incidence = focus.row_incidence
+        self.corner = np.zeros(2)
         self._px_per_depth = calibrating.parallax_per_depth(scan) * scan_units
         self._offset = _depth_offset(cores, points)
         self.cores = replace(cores, depths=cores.depths + self._offset)

@@ -10,6 +10,7 @@ import numpy as np
 from hyperspy_stereo.widgets.canvas import Latest
 from hyperspy_stereo.widgets.inspector.evidence import Evidence
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX, ImagePane
+from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
 
 N_DEPTH_STEPS = 60
 ROW_LAYOUT = {"height": "22px", "margin": "0", "flex": "0 0 auto"}
@@ -17,9 +18,12 @@ BUTTON_PX, CHECKBOX_PX = 28, 62
 
 
 class ImageControls:
-    """Depth, row, limits of grey and zoom. At their left ends, the first two are automatic."""
+    """Depth, row, limits of grey and zoom. At their left ends, the first two are automatic.
 
-    def __init__(self, pane: ImagePane, evidence: Evidence, units: str) -> None:
+    A plain image has neither depths nor rows, so that their sliders are left out.
+    """
+
+    def __init__(self, pane: ImagePane, evidence: Evidence | ImageEvidence, units: str) -> None:
         self._pane, self._evidence, self._latest = pane, evidence, Latest()
         depths = np.linspace(evidence.cores.depths[0], evidence.cores.depths[-1], N_DEPTH_STEPS)
         self._depths = [None, *depths.tolist()]
@@ -46,7 +50,7 @@ class ImageControls:
             slider.style.description_width = "40px"
         last_row = widgets.HBox([self.grey, *self._buttons()], layout=_of_width(WIDTH_PX))
         last_row.layout.overflow = "hidden"
-        self.rows = [self.depth, self.row, last_row]
+        self.rows = [self.depth, self.row, last_row] if len(evidence.row_incidence) else [last_row]
 
     def _buttons(self) -> list[Any]:
         has_lines = widgets.Checkbox(True, description="Lines", indent=False)

@@ -6,6 +6,7 @@ from typing import Any
 
 import numpy as np
 from matplotlib.artist import Artist
+from matplotlib.axes import Axes
 from matplotlib.backends.backend_agg import RendererAgg
 
 from hyperspy_stereo.lines.network import DislocationNetwork
@@ -24,11 +25,12 @@ DOTTED = (0, (0.1, 2.2))
 
 
 class ImagePane(EditorCanvas):
-    """An image of a scan with its lines; positions are in pixels of the scan."""
+    """An image with its lines; positions are in its pixels, of which the first is at `corner`."""
 
-    def __init__(self, image: np.ndarray, lines: DislocationNetwork) -> None:
+    def __init__(self, image: np.ndarray, lines: DislocationNetwork, corner: np.ndarray) -> None:
         inches = WIDTH_PX / 100 * min(image.shape[1] / image.shape[0], 1)
         super().__init__(image[None], lines.view_geometry.scan_step, lines.units, inches)
+        self._whole = move_image(self.ax, corner)
         is_coarse = max(image.shape) <= MAX_BICUBIC_PX
         self.ax.images[0].set_interpolation("bicubic" if is_coarse else "bilinear")
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
@@ -93,6 +95,15 @@ class ImagePane(EditorCanvas):
         super()._set_limits(limits)
         if self._labels is not None:
             self._labels.obstacles = [self._bar, *self._corner]
+
+
+def move_image(ax: Axes, corner: np.ndarray) -> np.ndarray:
+    """Move the image of some axes and their limits by x and y; return those limits (2, 2)."""
+    limits = np.array([ax.get_xlim(), ax.get_ylim()]) + corner[:, None]
+    left, right, bottom, top = ax.images[0].get_extent() + np.repeat(corner, 2)
+    ax.images[0].set_extent((left, right, bottom, top))
+    ax.set(xlim=tuple(limits[0]), ylim=tuple(limits[1]))
+    return limits
 
 
 class _Layer(Artist):

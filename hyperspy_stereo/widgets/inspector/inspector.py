@@ -14,6 +14,7 @@ from hyperspy_stereo.light_field.by_hand import corrections
 from hyperspy_stereo.light_field.by_hand.change import Change, changed_network
 from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
@@ -27,8 +28,10 @@ from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.inspector import origin
 from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_frame, check_type
+from hyperspy_stereo.widgets.inspector.image_pane import move_image
 from hyperspy_stereo.widgets.inspector.other_scan import OtherScan, other_scan_of
 from hyperspy_stereo.widgets.inspector.panel import Panel
+from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
@@ -38,7 +41,9 @@ TOOLS = {
     "cut": Tool("Click where a line is to be split, in the image or in the section.", 1),
     "join": Tool("Click two ends that belong together, or an end and the line that it meets.", 2),
     "extend": Tool("Click the end of a line, and then where it really ends, maybe on a line.", 2),
-    "draw": Tool("Click where a line begins and where it ends: it follows what the scan shows.", 2),
+    "draw": Tool(
+        "Click where a line begins and where it ends: it follows the line in the image.", 2
+    ),
     "delete": Tool("Click a false line.", 1),
     "drag": Tool("Drag the line in the section.", 2),
     "set_vector": Tool("Click a candidate for the vector of the selected line.", 1),
@@ -47,10 +52,10 @@ TOOLS = {
 
 
 class OpenScan(NamedTuple):
-    """A scan that has been read, with its pose if it is a later one of a series."""
+    """A scan that has been read, or an image; with its pose, unless the lines have its frame."""
 
-    reading: ScanReading
-    evidence: Evidence
+    reading: ScanReading | None
+    evidence: Evidence | ImageEvidence
     other: OtherScan | None
 
 
@@ -98,6 +103,11 @@ class Inspector(Editor):
         if lines is None:
             lines = scan.reconstruct(show_progressbar=show_progressbar)
         check_type(lines)
+        if is_of_images(lines):
+            raise ValueError(
+                "These lines were fitted to a series of images. Open them with all of those: "
+                "network.inspect(images)."
+            )
         other = other_scan_of(lines, scan, show_progressbar)
         check_frame(scan, lines if other is None else other.own_lines)
         reading = ScanReading.of(
@@ -121,14 +131,19 @@ class Inspector(Editor):
         evidence = Evidence(reading, traced, show_progressbar)
         self._open_scans = {self._scan_index: OpenScan(reading, evidence, other)}
         origin.check_same_scan(traced, bright_field, self._evidence.cores)
+        self._begin(file, saved, lines)
+
+    def _begin(self, file: EditFile | None, saved: Corrections, given: DislocationNetwork) -> None:
+        """Select the longest line, and repeat the corrections of a file."""
+        start = saved.start
         self._last_seen: tuple[DislocationNetwork, DislocationNetwork] | None = None
         self._panel: Panel | None = None
         self.selected = int(start.line_lengths.argmax()) if start.n_lines else None
         if file is not None:
-            self._take_up(file, saved, lines)
+            self._take_up(file, saved, given)
 
     @property
-    def _evidence(self) -> Evidence:
+    def _evidence(self) -> Evidence | ImageEvidence:
         return self._open_scans[self._scan_index].evidence
 
     @property
@@ -215,7 +230,7 @@ class Inspector(Editor):
         return self._changed("set_vector", lines, position, vector=label)
 
     def refine(self, show_progressbar: bool | None = None) -> Inspector:
-        """Fit the lines as ``s.refine(lines)`` does, or those of a series to all of its scans.
+        """Fit the lines as ``s.refine(lines)`` does, or a series to all its scans or images.
 
         In a series, courses and vectors are fitted. No line is added, deleted or joined, and a
         line is split only where another ends on it.
@@ -267,6 +282,7 @@ class Inspector(Editor):
         image, section = figure.subplots(1, 2)
         lines, traces = self._seen, corrections.traces_of(self._seen)
         plot_overlay(lines, image, OKABE_ITO["orange"], True, self._evidence.image(None, None))
+        move_image(image, self._evidence.corner)
         if self.selected is None:
             section.set_axis_off()
         else:

@@ -9,7 +9,7 @@ from typing import Any
 import ipywidgets as widgets
 import numpy as np
 
-from hyperspy_stereo.crystallography.structure.shapes import path_vector
+from hyperspy_stereo.crystallography.structure.shapes import path_label
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 
@@ -37,21 +37,25 @@ class LineList:
         self._on_select, self._is_updating = on_select, False
 
     def show(
-        self, lines: DislocationNetwork, has_jump: Sequence[bool], g_dot_b: np.ndarray | None
+        self,
+        lines: DislocationNetwork,
+        depths: np.ndarray,
+        has_jump: Sequence[bool],
+        g_dot_b: np.ndarray | None,
     ) -> None:
-        """List some lines in the order of their labels; `g_dot_b` has a value for each point."""
+        """List some lines by their labels; `depths` and `g_dot_b` have a value for each point."""
         labels, lengths, frame = labels_of(lines), lines.line_lengths, lines.crystal_frame
         paths, options = lines.split_by_line(np.arange(len(lines.points))), []
         for number in np.argsort(labels).tolist():
             path = paths[number]
             order = np.nan if g_dot_b is None else g_dot_b[path[0]]
-            verdict = "" if frame is None else frame.vector_label(path_vector(lines, path))
+            verdict = "" if frame is None else path_label(lines, path, frame)
             if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
                 verdict = "refuted"
             text = ROW.format(
                 f"{'!' if has_jump[number] else ''}{labels[number]}",
                 _short(lengths[number]),
-                _short(lines.points[path, 2].mean()),
+                _short(depths[path].mean()),
                 "" if np.isnan(order) else f"{order:+g}" if order else "0",
                 verdict,
             )

@@ -14,13 +14,14 @@ from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_open_nodes
-from hyperspy_stereo.lines.series.record import find_unseen_lines
+from hyperspy_stereo.lines.series.record import find_unseen_lines, recording_noun
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.progress import watched_by
+from hyperspy_stereo.series.by_hand.refit import NOT_BY_CONTRAST, is_by_parallax
 from hyperspy_stereo.widgets.cell_output import fill_tooltips
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
@@ -48,6 +49,8 @@ DIGITS = 5  # of a clicked position, so that the code repeats it exactly
 STYLE = """<style>
 .stereo-text .widget-html-content { line-height: 16px; }
 .stereo-pane :is(.jupyter-matplotlib, .jupyter-matplotlib-canvas-div) { margin: 0; }
+.stereo-two-rows .widget-toggle-button { height: 22px; line-height: 22px; padding: 0; }
+.stereo-two-rows .widget-toggle-button { margin: 1px 2px; }
 </style>"""
 
 
@@ -102,7 +105,8 @@ class Panel:
         )
         self.tool.observe(self._chosen, "value")
         refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(76))
-        refine.tooltip = inspector._tools["refine"].hint
+        refine.disabled = is_by_parallax(inspector.lines)
+        refine.tooltip = NOT_BY_CONTRAST if refine.disabled else inspector._tools["refine"].hint
         refine.on_click(self._refine)
         self.progress = widgets.FloatProgress(max=1, layout=rigid(150) | {"visibility": "hidden"})
         controls = [self.tool, *inspector._history_buttons(78), refine, self.progress]
@@ -132,7 +136,7 @@ class Panel:
         index, evidence = self._inspector._scan_index, self._inspector._evidence
         self._step = lines.view_geometry.scan_step
         if index not in self._panes_by_scan:
-            image = ImagePane(evidence.image(None, None), lines)
+            image = ImagePane(evidence.image(None, None), lines, evidence.corner)
             controls = ImageControls(image, evidence, lines.units)
             section = SectionPane(evidence.cores, self._step)
             left = [_fixed([image.live(self._clicked_image)], IMAGE_PX, IMAGE_PX), *controls.rows]
@@ -157,7 +161,7 @@ class Panel:
         else:  # one scan cannot overrule the depths that all have given
             self._has_jump = [False] * lines.n_lines
             g_dot_b = network.series.g_dot_b[:, scan]
-        self.table.show(lines, self._has_jump, g_dot_b)
+        self.table.show(network, lines.points[:, 2], self._has_jump, g_dot_b)
         scene = network_scene(network, radius=self.view.scene.lines.radius, numbers=True)
         self._tubes = upright(scene, network.view_geometry).lines
 
@@ -191,7 +195,7 @@ class Panel:
     def _switch(self, index: int) -> None:
         inspector = cast("SeriesInspector", self._inspector)  # no other offers a second scan
         if index != inspector._scan_index:
-            self.status.value = "Reading the scan …"
+            self.status.value = f"Reading the {recording_noun(inspector.lines)} …"
             inspector._try(inspector.show_scan, index)
 
     def _go_to(self, node: Node, text: str) -> None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any
 
@@ -13,7 +14,14 @@ import pandas as pd
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_open_nodes
-from hyperspy_stereo.lines.series.record import scan_names, series_of
+from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
+from hyperspy_stereo.lines.series.record import (
+    is_of_images,
+    recording_noun,
+    scan_names,
+    series_of,
+    series_record,
+)
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
@@ -21,8 +29,11 @@ if TYPE_CHECKING:
 
 N_CANDIDATES, MIN_PROBABILITY = 3, 0.005  # of the vectors that get a button
 LEFT_PX, RIGHT_PX, CANDIDATE_PX = 380, 472, 124
+MAX_IMAGES_IN_ROW = 3  # of buttons with their full labels
+HEAD_PX, MIN_CELL_PX = 84, 63  # columns of the table; more than six scroll
 CHOSEN_BY = {"hand": "set by hand", "conservation": "follows from a vector set by hand"}
-TABLE = """<table style="border-collapse: collapse; font-size: 12px; line-height: 13px; width: 100%;
+TABLE = """<table style="border-collapse: collapse; line-height: 13px; width: 100%;
+font-size: {font}px; min-width: {width}px; white-space: nowrap;
 text-align: center; table-layout: fixed">{rows}</table>"""
 
 
@@ -39,20 +50,20 @@ class SeriesBar:
         self._inspector, self._on_place = inspector, on_place
         self._shown: DislocationNetwork | None = None
         self._place = -1
-        lines, names = inspector.lines, scan_names(inspector.lines)
+        lines = inspector.lines
         assert lines.series is not None and lines.crystal_frame is not None
         self._vectors = [lines.crystal_frame.vector_label(uvw) for uvw in lines.series.candidates]
 
-        self.scans = widgets.ToggleButtons(
-            options=[(f"g = {names[index]}", index) for index in inspector._scan_indices],
-            style={"button_width": f"{(LEFT_PX - 8) // len(names) - 4}px"},
-        )
+        self.scans = _scan_buttons(lines, inspector._scan_indices)
         self.scans.observe(lambda change: on_scan(change["new"]), "value")
         self.next_place = widgets.Button(layout=rigid(LEFT_PX - 12) | {"margin": "2px 4px"})
         self.next_place.on_click(self._go_to_next_place)
-        legend = widgets.HTML("Dotted: not seen in this scan. Ring: the network is open.")
+        legend = widgets.HTML(
+            f"Dotted: not seen in this {recording_noun(lines)}. Ring: open place."
+        )
+        legend.add_class("stereo-text")
 
-        self.facts = widgets.HTML(layout={"height": "78px", "margin": "0 2px"})
+        self.facts = widgets.HTML(layout={"height": "78px", "margin": "0 2px", "overflow": "auto"})
         self.candidates = [widgets.Button() for _ in range(N_CANDIDATES)]
         for button in self.candidates:
             button.layout = rigid(CANDIDATE_PX) | {"padding": "0"}
@@ -101,27 +112,74 @@ class SeriesBar:
         self._on_place(nodes[self._place], text)
 
 
+def _scan_buttons(lines: DislocationNetwork, indices: Sequence[int]) -> widgets.ToggleButtons:
+    """Return a button for each scan or image of a series that has one of the `indices`."""
+    names = _short_names(lines)
+    n_columns = len(names)
+    labels = tooltips = [f"g = {name}" for name in names]
+    if is_of_images(lines):
+        record = series_record(lines)
+        if len(names) > MAX_IMAGES_IN_ROW:
+            n_columns = math.ceil(len(names) / 2)
+        labels = names if n_columns > MAX_IMAGES_IN_ROW else [f"Image {name}" for name in names]
+        tooltips = [
+            f"{name}, near {zone}, tilted by {tilt:.0f}° from the first"
+            for name, zone, tilt in zip(
+                record["names"], record["zone_axis"], record["tilt"], strict=True
+            )
+        ]
+    buttons = widgets.ToggleButtons(
+        options=[(labels[index], index) for index in indices],
+        tooltips=[tooltips[index] for index in indices],
+        style={"button_width": f"{(LEFT_PX - 8) // n_columns - 4}px"},
+    )
+    return buttons.add_class("stereo-two-rows") if n_columns < len(names) else buttons
+
+
+def _short_names(lines: DislocationNetwork) -> list[str]:
+    """Return the names of the scans; the more numerous images get their number and their g."""
+    if not is_of_images(lines):
+        return scan_names(lines)
+    return [f"{number}: {g}" for number, g in enumerate(series_record(lines)["g"], 1)]
+
+
 def _describe(lines: DislocationNetwork, row: pd.Series) -> str:
     """Return a row of the contrast table as HTML."""
     if row.get("chosen_by") in CHOSEN_BY:
         vector = f"b = {row.burgers}, {CHOSEN_BY[row.chosen_by]}"
     elif row.burgers:
         vector = f"b = {row.burgers} ({row.probability:.0%})"
+    elif row.probability:
+        vector = "b is unsure"
+    elif is_of_images(lines):  # also a line that only its parallax has given
+        vector = "no vector was fitted to it"
     else:
-        vector = "b is unsure" if row.probability else "not fitted since it was changed"
+        vector = "not fitted since it was changed"
     names = scan_names(lines)
     cells = {
-        "g": names,
+        "image: g" if is_of_images(lines) else "g": _short_names(lines),
         "appears": [row[name] for name in names],
         "measured g·b": [_signed(row[f"measured {name}"]) for name in names],
-        "g·b of its b": [_signed(row[f"g·b {name}"]) for name in names],
+        "g·b of its b": _products(lines, row),
     }
+    first_cell = f'<td style="text-align: left; width: {HEAD_PX}px">'
     rows = "".join(
-        f'<tr><td style="text-align: left">{head}</td><td>{"</td><td>".join(texts)}</td></tr>'
+        f"<tr>{first_cell}{head}</td><td>{'</td><td>'.join(texts)}</td></tr>"
         for head, texts in cells.items()
     )
+    font_px = 11 if is_of_images(lines) else 12
+    table = TABLE.format(rows=rows, font=font_px, width=HEAD_PX + MIN_CELL_PX * len(names))
     length = f"{row.length:.3g} {escape(lines.units)}"
-    return f"<b>Line {labels_of(lines)[row.line]}</b>: {length}; {vector}{TABLE.format(rows=rows)}"
+    return f"<b>Line {labels_of(lines)[row.line]}</b>: {length}; {vector}{table}"
+
+
+def _products(lines: DislocationNetwork, row: pd.Series) -> list[str]:
+    """Return g·b of the vector of a line in each scan or image, with ± if its sign is open."""
+    if not row.burgers.startswith("±"):
+        return [_signed(row[f"g·b {name}"]) for name in scan_names(lines)]
+    vector = open_sign_vectors(lines)[lines.line_index == row.line][0]
+    sizes = np.abs(series_of(lines, "inspect").reflections @ vector).round(3)
+    return [f"±{size:g}" if size else "0" for size in sizes]
 
 
 def _signed(value: float) -> str:

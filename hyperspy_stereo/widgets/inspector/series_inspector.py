@@ -1,4 +1,4 @@
-"""The inspector of a series: it switches between the scans, and refines against all of them."""
+"""The inspector of a series: it switches between scans or images, and refines against all."""
 
 from __future__ import annotations
 
@@ -7,56 +7,83 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.record import scan_names, series_of
+from hyperspy_stereo.lines.series.record import is_of_images, recording_noun, scan_names, series_of
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand.refit import refit_network, stored_fit_of
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
-from hyperspy_stereo.widgets.edit_file import Edit, EditFile
+from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
+from hyperspy_stereo.widgets.editor import Editor
+from hyperspy_stereo.widgets.inspector import series_images
 from hyperspy_stereo.widgets.inspector.evidence import Evidence
 from hyperspy_stereo.widgets.inspector.inspector import Inspector, OpenScan
 from hyperspy_stereo.widgets.inspector.other_scan import index_in_series, other_scan_of
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+    from hyperspy.signals import Signal2D
 
-STAGES = ("Reading the scans", "Fitting all scans")
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 
 class SeriesInspector(Inspector):
-    """An `Inspector` with all scans of a series; positions are those in the scan that it shows.
+    """An `Inspector` with all scans or images of a series; positions are in the one that it shows.
 
-    Made by ``network.inspect(scans)``.
+    Made by ``network.inspect(scans)``. In the first of a series of images, positions count from the
+    first pixel of the image as it was given, whatever was binned or cropped for the fit. In the
+    other images they count from the first pixel that is shown.
     """
 
     def __init__(
         self,
-        scans: Sequence[Diffraction4DStereo],
+        scans: Sequence[Diffraction4DStereo | Signal2D],
         lines: DislocationNetwork,
         path: str | Path | None,
         show_progressbar: bool | None,
     ) -> None:
         series_of(lines, "inspect")
+        self._foil, self._show_progressbar = None, show_progressbar
+        if is_of_images(lines):
+            self._open_images(scans, lines, path)
+            return
         if not isinstance(scans, Sequence) or not all(hasattr(s, "calibrate_disc") for s in scans):
             raise TypeError(
                 "Give the list of the loaded scans that reconstruct_series() got, such as "
                 "network.inspect([a, b, c])."
             )
-        names = [variable_name(scan, f"scans[{number}]") for number, scan in enumerate(scans)]
-        listed = variable_name(scans, f"[{', '.join(names)}]")
-        maker = f"{variable_name(lines, 'network')}.inspect({listed})"
+        maker = _call_of(scans, lines)
         with restore_on_failure(*scans):
             self._scans = _in_order(scans, lines, show_progressbar)
-            self._scan, self._foil, self._show_progressbar = self._scans[0], None, show_progressbar
+            self._scan = self._scans[0]
             self._open(lines, None if path is None else EditFile(path, "scan"), maker)
 
+    def _open_images(
+        self, images: Sequence[Signal2D], lines: DislocationNetwork, path: str | Path | None
+    ) -> None:
+        """Check that the images are those of the lines, and go on with a file of corrections."""
+        series_images.check_fit(lines)
+        first = series_images.first_of_images(images, lines)
+        file, saved = None, Corrections(lines)
+        if path is not None:
+            file = EditFile(path, "scan")
+            if file.lacks_lines:
+                raise ValueError(
+                    f"The corrections in {file.path.name} were made on a scan: give another file."
+                )
+            saved = file.corrections_for(lines, first)
+            series_images.check_same_parts(saved.start, lines, file.path.name)
+        Editor.__init__(self, saved.start, _call_of(images, lines))
+        self._open_scans = {}
+        self._read_scan(0)
+        self._begin(file, saved, lines)
+
     def show_scan(self, index: int) -> SeriesInspector:
-        """Show the scan with an index, from 0; the positions of further corrections are in it."""
+        """Show the scan or image with an index, from 0; further positions are then in it."""
         if index not in self._scan_indices:
             raise ValueError(
-                f"The series has {len(self._scans)} scans, numbered from 0; {index!r} was given."
+                f"The series has {len(self._scan_indices)} {recording_noun(self.lines)}s, numbered "
+                f"from 0; {index!r} was given."
             )
         self._read_scan(int(index))
         self._scan_index, self._last_seen = int(index), None
@@ -65,7 +92,7 @@ class SeriesInspector(Inspector):
 
     @property
     def _scan_indices(self) -> Sequence[int]:
-        return range(len(self._scans))
+        return range(len(series_of(self._start, "inspect").steps))
 
     def _carry_out(self, edit: Edit) -> None:
         self.show_scan(edit.scan)
@@ -81,8 +108,12 @@ class SeriesInspector(Inspector):
         return calls
 
     def _read_scan(self, index: int) -> OpenScan:
-        """Return a scan with its evidence, which is read when it is first needed."""
-        if index not in self._open_scans:
+        """Return a scan or an image with its evidence, which is read when it is first needed."""
+        if index in self._open_scans:
+            return self._open_scans[index]
+        if is_of_images(self._start):
+            self._open_scans[index] = OpenScan(None, *series_images.open_image(self._start, index))
+        else:
             scan = self._scans[index]
             other = other_scan_of(self._start, scan, False)
             if other is None:
@@ -94,10 +125,23 @@ class SeriesInspector(Inspector):
 
     def _fit(self, show_progressbar: bool | None) -> DislocationNetwork:
         views = stored_fit_of(self.lines).views
-        with stages(STAGES, "Refined", checks.wanted(show_progressbar)) as job:
-            cores = [self._read_scan(n).reading.cores(each.step) for n, each in enumerate(views)]
-            job.begin("Fitting all scans")
+        noun = recording_noun(self.lines)
+        reading, fitting = f"Reading the {noun}s", f"Fitting all {noun}s"
+        with stages([reading, fitting], "Refined", checks.wanted(show_progressbar)) as job:
+            cores = []
+            for index, each in enumerate(views):
+                if (scan := self._read_scan(index).reading) is not None:
+                    cores.append(scan.cores(each.step))
+            job.begin(fitting)
             return refit_network(self.lines, cores)
+
+
+def _call_of(signals: Sequence[Signal2D], lines: DislocationNetwork) -> str:
+    """Return the code that opens the inspector, with the names of the notebook."""
+    plural = f"{recording_noun(lines)}s"
+    names = [variable_name(each, f"{plural}[{number}]") for number, each in enumerate(signals)]
+    listed = variable_name(signals, f"[{', '.join(names)}]")
+    return f"{variable_name(lines, 'network')}.inspect({listed})"
 
 
 def _in_order(

@@ -1,0 +1,171 @@
+"""The images of a series as the inspector takes them: recognised, placed, and with a volume."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+import numpy as np
+
+from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
+from hyperspy_stereo.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.source_images import SourceImages
+from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
+from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.series.by_hand.sweep import sweep_cores
+from hyperspy_stereo.series.result.stored_fit import StoredFit
+from hyperspy_stereo.signals.series.images.pixels import check_kind, image_of
+from hyperspy_stereo.widgets.inspector.other_scan import OtherScan
+
+if TYPE_CHECKING:
+    from hyperspy.signals import Signal2D
+
+MAX_CORNER_ERROR_PX = 0.5  # between two fits of the same part of an image
+
+
+@dataclass(frozen=True, eq=False)
+class ImageEvidence:
+    """Stands for the `Evidence` of a scan; an image has neither rows nor a focus to choose.
+
+    Attributes
+    ----------
+    intensity : (H, W) ndarray
+        The image as it was fitted.
+    corner : (2,) ndarray
+        x and y of its first pixel from the origin of the positions, in its own px.
+    cores : ScanCores
+        The volume that all images give under this one.
+    """
+
+    intensity: np.ndarray
+    corner: np.ndarray
+    cores: ScanCores
+    row_incidence: ClassVar[Sequence[float]] = ()
+
+    def image(self, depth: float | None, row: int | None) -> np.ndarray:
+        """Return the image, which is the same for any depth and row."""
+        return self.intensity
+
+
+def check_fit(lines: DislocationNetwork) -> None:
+    """Refuse the lines of images if they lack what the inspector shows."""
+    series = series_of(lines, "inspect")
+    if not series.images or not series._fit_arrays:
+        raise ValueError(
+            "These lines do not keep the fit of their images: they were read from .csv or .vtp. "
+            'Load them from ".npz", or call reconstruct_series() again.'
+        )
+    _poses_of(lines)
+
+
+def first_of_images(signals: Sequence[Signal2D], lines: DislocationNetwork) -> np.ndarray:
+    """Return the first image of a series as it was given; refuse `signals` that lack any."""
+    record = series_record(lines)
+    if not isinstance(signals, Sequence) or isinstance(signals, str):
+        raise TypeError(
+            f"Give the list of the {len(record['names'])} loaded images that reconstruct_series() "
+            "got: network.inspect(images)."
+        )
+    detector_radius = record["collection_angle"] / record["convergence_angle"][0]
+    found, refusals = {}, []
+    for number, signal in enumerate(signals):
+        try:
+            check_kind(signal, f"images[{number}]")
+            image = image_of(signal, detector_radius)
+        except ValueError as refusal:
+            refusals.append(f" One cannot be read: {refusal}")
+            continue
+        fingerprint = image_fingerprint(image)
+        for index, recorded in enumerate(record["fingerprints"]):
+            if is_same_image(fingerprint, recorded):
+                found[index] = image
+    missing = [
+        f"{name} under g = {g}"
+        for index, (name, g) in enumerate(zip(record["names"], record["g"], strict=True))
+        if index not in found
+    ]
+    if missing:
+        raise ValueError(
+            f"None of the given images is what the series had as {', or as '.join(missing)}. Give "
+            f"all {len(record['names'])} images as reconstruct_series() got them, without binning "
+            f"or cropping them since.{''.join(refusals)}"
+        )
+    return found[0]
+
+
+def check_same_parts(stored: DislocationNetwork, present: DislocationNetwork, name: str) -> None:
+    """Refuse the lines of a file of some `name` if other pixels were fitted for them."""
+    shapes = series_of(stored, "inspect").shapes
+    has_same_shapes = np.array_equal(shapes, series_of(present, "inspect").shapes)
+    corner_shift = _poses_of(stored)[0, :2, 3] - _poses_of(present)[0, :2, 3]
+    if not has_same_shapes or np.abs(corner_shift).max() > MAX_CORNER_ERROR_PX:
+        raise ValueError(
+            f"The corrections in {name} were made on a fit of other parts of the images, as with "
+            "another roi or binning. Open the file with the network of that fit, or give another "
+            "file."
+        )
+
+
+def open_image(lines: DislocationNetwork, index: int) -> tuple[ImageEvidence, OtherScan]:
+    """Return what an image of a series shows of its lines, and their way into its frame.
+
+    Positions in the first image count from its first pixel as it was given, like the points of the
+    lines. Those in any other count from the first pixel that was fitted.
+    """
+    series = series_of(lines, "inspect")
+    stored = StoredFit(series._fit_arrays)
+    scans = stored.restore_state().scans
+    model = scans[index].model
+    step_nm = model.views.step
+    corner = stored.origin[:2] / step_nm if index == 0 else np.zeros(2)
+    step = step_nm * stored.units_per_nm(lines)
+
+    poses = _poses_of(lines)
+    to_first = np.vstack([inverse_pose(poses[index]), [0, 0, 0, 1]])
+    y, x = step_nm * np.indices(model.views.shape).reshape(2, -1)
+    faces = model.foil.faces(np.column_stack([x, y])).reshape(2, *model.views.shape) / step_nm
+    line_maps = [scan.line_map.probability for scan in scans if scan.line_map is not None]
+    cores = sweep_cores(line_maps, series.reflections, poses @ to_first, index, faces, step, corner)
+
+    evidence = ImageEvidence(series.images[index], corner, cores)
+    pose = step * poses[index]
+    pose[:, :3] /= lines.view_geometry.scan_step
+    pose[:2, 3] += step * corner
+    return evidence, OtherScan(index, _frame_of(lines, index, evidence, step), pose)
+
+
+def _frame_of(
+    lines: DislocationNetwork, index: int, evidence: ImageEvidence, step: float
+) -> DislocationNetwork:
+    """Return a network without lines that has the pixels, the picture and the g of an image."""
+    height, width = np.ceil(evidence.intensity.shape + evidence.corner[::-1]).astype(int).tolist()
+    frame = DislocationNetwork(
+        np.zeros((0, 3)),
+        [],
+        units=lines.units,
+        pixel_size=step,
+        incidence=lines.incidence,
+        image_shape=(height, width),
+        scan_shape=(height, width),
+    )
+    no_pair = np.zeros((2, 0, 0))
+    frame.source_images = SourceImages(
+        no_pair, no_pair, no_pair, lines.incidence, refocused=evidence.intensity
+    )
+    azimuth = series_of(lines, "inspect").azimuths[index]
+    frame.note(
+        Crystal={"g": series_record(lines)["g"][index], "azimuth": azimuth},
+        Series={"kind": "images"},
+    )
+    return frame
+
+
+def _poses_of(lines: DislocationNetwork) -> np.ndarray:
+    if (poses := scan_poses(lines)) is None:
+        raise ValueError(
+            "The depths of these lines were rescaled, so that they no longer fit their images. "
+            "Inspect the lines as reconstruct_series() returned them."
+        )
+    return poses

@@ -1,0 +1,218 @@
+"""The inspector of a series of images, which were binned and cropped for their fit."""
+
+import warnings
+from dataclasses import replace
+from functools import cache
+
+import hyperspy.api as hs
+import numpy as np
+import pytest
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo import DislocationNetwork, ImageQualityWarning
+from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.signals.scan import Diffraction4DStereo
+from hyperspy_stereo.signals.series.images.pixels import fingerprint_of
+from tests.series.fitted_images import fitted_images
+from tests.series.modelled_images import with_open_sign
+from tests.series.modelled_series import SIDE, STEP
+
+pytestmark = pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")
+
+BINNING, CORNER = 3, (12, 8)
+
+
+@cache
+def series():
+    return fitted_images(BINNING, CORNER)
+
+
+@pytest.fixture
+def network():
+    return series()[0].replaced()
+
+
+@pytest.fixture
+def images():
+    return series()[1]
+
+
+@pytest.fixture
+def editor(network, images):
+    return network.inspect(images, show_progressbar=False)
+
+
+def in_view(editor, line):
+    """Return the points of a line that are well within the shown image."""
+    points = evenly(traces_of(editor._seen)[line].points, STEP)
+    pixels = points[:, :2] / STEP - editor._evidence.corner
+    return points[((pixels > 2) & (pixels < SIDE - 3)).all(axis=1)]
+
+
+def middle_of(editor, line):
+    points = in_view(editor, line)
+    return points[len(points) // 2]
+
+
+def distances(points, line):
+    return cKDTree(evenly(line, 0.5)).query(points)[0]
+
+
+def test_positions_in_the_first_image_are_those_of_the_network(editor, network):
+    np.testing.assert_allclose(editor._seen.points, network.points, atol=1e-6)
+    assert editor.delete(network.lines[0][5, :2]).lines.n_lines == 2
+
+
+@pytest.mark.parametrize(("binning", "corner"), [(1, (0, 0)), (BINNING, CORNER)])
+def test_each_image_has_the_lines_at_their_pixels_and_depths(binning, corner):
+    network, images = fitted_images(binning, corner)
+    editor = network.inspect(images[::-1])
+    for index in range(6):
+        evidence = editor.show_scan(index)._evidence
+        pixels = editor._seen.points_in_scan[:, :2] - evidence.corner
+        np.testing.assert_allclose(pixels, network.series.positions[:, index], atol=1e-3)
+        line = int(np.abs(network.burgers @ network.series.reflections[index]).argmax())
+        points = in_view(editor, network.line_index[line])[4:]
+        profiles = evidence.cores.section(points[:, :2]).profiles
+        errors = evidence.cores.depths[profiles.argmax(axis=1)] - points[:, 2]
+        assert np.median(np.abs(errors)) < 1.5 * STEP
+
+
+@pytest.mark.parametrize("index", [0, 3])
+def test_a_deleted_line_is_drawn_again_and_refined_to_its_vector(editor, network, index):
+    points = in_view(editor.show_scan(index), 0)
+    editor.delete(middle_of(editor, 0)).draw(points[0, :2], points[-1, :2])
+    assert np.median(distances(editor.lines.lines[-1], network.lines[0])) < 2 * STEP
+    assert editor.lines.contrast_table().burgers[2] == ""
+
+    refined = editor.refine().lines
+    assert np.median(distances(refined.lines[-1], network.lines[0])) < STEP / 2
+    assert refined.contrast_table().burgers[2] == network.contrast_table().burgers[0] != ""
+    assert refined.series.prediction is network.series.prediction
+    assert refined.foil_thickness == network.foil_thickness
+    assert series_record(refined)["thickness_error_nm"] == 4.0
+
+
+def test_a_line_is_cut_joined_dragged_and_extended(editor, network):
+    points = in_view(editor, 0)
+    at = points[len(points) // 2]
+    assert editor.cut(at).lines.n_lines == 4
+    assert editor.join(at, at).lines.n_lines == 3
+    assert distances(editor.lines.lines[0], network.lines[0]).max() < STEP
+
+    editor.drag(at, at + np.array([0, 0, 15]))
+    assert distances(editor.lines.lines[0], network.lines[0]).max() > 10
+    editor.undo().undo().delete(points[-1])
+    stump = editor.lines.lines[0]
+    editor.extend(stump[-1], points[-1, :2])
+    assert editor.lines.lines[0][-1] == pytest.approx(points[-1], abs=2 * STEP)
+
+
+def test_drawing_warns_where_the_images_show_no_line(editor):
+    x, y = STEP * np.array(CORNER)
+    with pytest.warns(ImageQualityWarning, match="The images hardly show a line"):
+        editor.draw((x + 5, y + 115), (x + 30, y + 115))
+    with pytest.raises(ValueError, match=r"outside the fitted image, where x runs from 43\.17"):
+        editor.draw((10, y + 50), (x + 30, y + 50))
+
+
+def test_the_file_and_the_code_repeat_the_corrections(network, images, tmp_path):
+    path = tmp_path / "edits.json"
+    editor = network.inspect(images, path, show_progressbar=False)
+    editor.cut(middle_of(editor, 0)).show_scan(4)
+    editor.set_vector(middle_of(editor, 1), "1/2[-101]").delete(middle_of(editor, 2))
+    assert editor.lines.metadata.Stereo.edits[-1].endswith("on image 5")
+    script = {"network": network, "images": images}
+    exec(editor.code, script)
+    np.testing.assert_allclose(script["editor"].lines.points, editor.lines.points, atol=1e-3)
+    np.testing.assert_array_equal(script["editor"].lines.burgers, editor.lines.burgers)
+    editor.refine()
+
+    network.save(tmp_path / "network.npz")
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        warnings.simplefilter("ignore", ImageQualityWarning)
+        reopened = DislocationNetwork.load(tmp_path / "network.npz").inspect(images, path, False)
+    np.testing.assert_allclose(reopened.lines.points, editor.lines.points, atol=0.5)
+    np.testing.assert_array_equal(reopened.lines.burgers, editor.lines.burgers)
+    assert reopened.code == editor.code
+    assert reopened.undo().undo().lines.n_lines == 4
+
+
+def test_a_file_of_another_series_or_region_is_refused(network, images, tmp_path):
+    path = tmp_path / "edits.json"
+    network.inspect(images, path).delete(network.lines[0][5])
+    other, its_images = fitted_images()
+    with pytest.raises(ValueError, match="made on another series"):
+        other.inspect(its_images, path)
+    moved, _ = fitted_images(BINNING, (10, 10))
+    record = series_record(moved) | {"fingerprints": series_record(network)["fingerprints"]}
+    moved.note(Series=record)
+    with pytest.raises(ValueError, match="a fit of other parts of the images"):
+        moved.inspect(images, path)
+
+
+def test_missing_and_wrong_images_are_named(network, images):
+    with pytest.raises(ValueError, match=r"as area1_6.dm4 under g = \(2-20\). Give all 6 images"):
+        network.inspect(images[:5])
+    flipped = hs.signals.Signal2D(images[1].data[::-1])
+    with pytest.raises(ValueError, match=r"had as area1_2.dm4 under g = \(200\)\."):
+        network.inspect([images[0], flipped, *images[2:]])
+    with pytest.raises(TypeError, match="list of the 6 loaded images"):
+        network.inspect(images[0])
+    with pytest.raises(TypeError, match=r"images\[0\] is a ndarray"):
+        network.inspect([image.data for image in images])
+
+
+def test_a_scan_that_was_summed_to_an_image_is_recognised(network, images):
+    disc = np.hypot(*(np.indices((24, 24)) - 11.5)) < 7
+    scan = Diffraction4DStereo(np.multiply.outer(images[2].data, disc).astype(np.float32))
+    fingerprints = list(series_record(network)["fingerprints"])
+    fingerprints[2] = fingerprint_of(scan, 1.2)
+    network.note(Series=series_record(network) | {"fingerprints": fingerprints})
+    assert network.inspect([*images[:2], scan, *images[3:]]).show_scan(2).lines.n_lines == 3
+    with pytest.raises(ValueError, match=r"network\.inspect\(images\)"):
+        scan.inspect(network)
+
+
+def test_lines_without_their_fit_are_refused(network, images):
+    network.series = replace(network.series, _fit_arrays={})
+    with pytest.raises(ValueError, match=r'Load them from "\.npz"'):
+        network.inspect(images)
+
+
+def test_lines_in_another_unit_are_corrected_in_it(network, images):
+    editor = network.rescale(units="µm").inspect(images).show_scan(3)
+    pixels = editor._seen.points[:, :2] / (STEP / 1000)
+    np.testing.assert_allclose(pixels, network.series.positions[:, 3], atol=1e-3)
+
+
+def test_the_panel_speaks_of_images_and_of_open_signs(network, images):
+    editor = with_open_sign(network, 1).inspect(images).select(1)
+    assert editor.widget is not None
+    panel = editor._panel
+    assert panel.controls.depth not in panel.controls.rows and len(panel.controls.rows) == 1
+    assert panel.series_bar.scans.label == "Image 1: (200)"
+    assert "b = ±1/2[110]" in panel.series_bar.facts.value
+    assert "<td>±1</td><td>0</td>" in panel.series_bar.facts.value
+    assert panel.table.rows.label.endswith("±1/2[110]")
+    assert panel.image.ax.get_xlim()[0] == pytest.approx(CORNER[0] + 1 / 3 - 0.5)
+
+    panel.tool.value = "delete"
+    panel._clicked_image(tuple(middle_of(editor, 1)[:2] / STEP))
+    panel.series_bar.scans.value = 5
+    assert editor.lines.n_lines == 2 and editor._scan_index == 5
+    assert editor._picture().startswith(b"\x89PNG")
+
+
+def test_lines_of_matched_pairs_are_corrected_but_not_refined(network, images):
+    network.note(Series=series_record(network) | {"courses": "parallax"})
+    editor = network.inspect(images)
+    tool_bar = editor.widget.children[1]
+    refine = next(each for each in tool_bar.children if each.description == "Refine")
+    assert refine.disabled and "matched pairs" in refine.tooltip
+    with pytest.raises(ValueError, match="matched pairs"):
+        editor.delete(middle_of(editor, 0)).refine()
+    assert editor.lines.n_lines == 2
