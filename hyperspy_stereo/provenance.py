@@ -30,6 +30,8 @@ DEPTHS = (
     "Stereo.Reconstruction.depth_range",
     "Stereo.Reconstruction.thickness",
     "Stereo.Reconstruction.thickness_error",
+    "Stereo.Reconstruction.face_distance",
+    "Stereo.Reconstruction.face_distance_error",
 )
 ANGLES = (
     "Stereo.angle",

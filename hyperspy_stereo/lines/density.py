@@ -92,8 +92,8 @@ def searched_volume(network: DislocationNetwork) -> tuple[float, float]:
     if not volume > 0 or network.n_lines == 0 or not shows_thickness(network):
         return np.nan, np.nan
     error = network.foil_thickness_error
-    if error is None and (by_network := thickness_by_network(network)) is not None:
-        error = by_network[1]
+    if error is None and (measured := measured_thickness(network)) is not None:
+        error = measured[1]
     if error is None and (surfaces := reliable_surfaces(network)) is not None:
         error = surfaces.sigma
     if error is None:
@@ -134,6 +134,19 @@ def counted_points(network: DislocationNetwork) -> np.ndarray:
     return is_in_fields(xy[:, None], np.array([shape]))
 
 
+def measured_thickness(network: DislocationNetwork) -> tuple[float, float] | None:
+    """Return the distance of faces that the recording itself shows, and its 1-sigma."""
+    return thickness_by_network(network) or thickness_by_texture(network)
+
+
+def thickness_by_texture(network: DislocationNetwork) -> tuple[float, float] | None:
+    """Return the distance of the two planes in which the texture of a tilted pair lies."""
+    record = network.provenance.get("Stereo", {}).get("Reconstruction", {})
+    if "face_distance" not in record:
+        return None
+    return record["face_distance"], record["face_distance_error"]
+
+
 def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | None:
     """Return the mean thickness that the U-Net has seen where it searched, and its 1-sigma.
 
@@ -170,7 +183,7 @@ def has_fitted_thickness(network: DislocationNetwork) -> bool:
 
 def shows_thickness(network: DislocationNetwork) -> bool:
     """Whether the thickness is known, or the lines spread in depth by more than their errors."""
-    if network.foil_thickness_error is not None or thickness_by_network(network):
+    if network.foil_thickness_error is not None or measured_thickness(network):
         return True
     low, high = np.quantile(network.points[:, 2], [0.1, 0.9])
     # The middle 80 % of one layer lie within 2.5 sigma; twice that is a thickness. Depths are

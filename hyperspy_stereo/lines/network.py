@@ -450,13 +450,14 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Thickness for :attr:`density`, in :attr:`units`.
 
         As set by :meth:`set_foil_thickness`; else, for a scan, the mean that the U-Net has seen
-        where it searched, and for a series of images that between the fitted faces; else between
-        the ends of the lines that thread the foil, if at least four agree; else the extent in depth
-        without outliers, often too small.
+        where it searched, for a series of images that between the fitted faces, and for a tilted
+        pair that between the textures of both faces, if they are clear; else between the ends of
+        the lines that thread the foil, if at least four agree; else the extent in depth without
+        outliers, often too small.
         """
-        from hyperspy_stereo.lines.density import thickness_by_network
+        from hyperspy_stereo.lines.density import measured_thickness
 
-        if (known := self._foil_thickness or thickness_by_network(self)) is not None:
+        if (known := self._foil_thickness or measured_thickness(self)) is not None:
             return known[0]
         surfaces = reliable_surfaces(self)
         return occupied_thickness(self.points[:, 2]) if surfaces is None else surfaces.thickness

@@ -13,6 +13,7 @@ from hyperspy_stereo.lines.density import (
     is_of_scans,
     shows_thickness,
     thickness_by_network,
+    thickness_by_texture,
     visible_fraction_of,
 )
 from hyperspy_stereo.lines.loops import describe_loops
@@ -84,6 +85,8 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
             source = "set"
         elif has_fitted_thickness(network) or thickness_by_network(network):
             source = "between the fitted faces" if is_of_images(network) else U_NET_FACES
+        elif thickness_by_texture(network):
+            source = "texture of the faces"
         figures += [
             ("density of found lines", format_with_error(density, error, network.density_units)),
             *small_loops,

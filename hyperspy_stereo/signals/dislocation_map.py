@@ -302,7 +302,10 @@ class DislocationMap(ViewStack):
     ) -> tuple[DislocationNetwork, dict[str, Any]]:
         """Return the lines, and those of the last three settings that decided about them."""
         from hyperspy_stereo.lines.reconstruction import reconstruct_lines
-        from hyperspy_stereo.signals.steps.reconstructing import detected_views
+        from hyperspy_stereo.signals.steps.reconstructing import (
+            detected_views,
+            measure_face_distance,
+        )
 
         maps = self
         if self._lazy:
@@ -320,6 +323,7 @@ class DislocationMap(ViewStack):
             "refine": refine,
             "fitted": lines.fit is not None,
             "boundaries_removed": "boundary" in set(lines.rejected["reason"]),
+            **measure_face_distance(views, lines.points[:, 2]),
         }
 
     def measure(

@@ -6,9 +6,11 @@ import warnings
 from dataclasses import replace
 
 import numpy as np
+from scipy import ndimage
 
 from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT
 from hyperspy_stereo.lines.detected_views import DetectedViews, sets_to_match
+from hyperspy_stereo.registration.face_parallax import measure_face_parallax
 from hyperspy_stereo.registration.misplaced import pair_warnings, placement, vertical_misfit
 from hyperspy_stereo.registration.tilt_series import misplaced_views
 from hyperspy_stereo.signals import checks
@@ -16,6 +18,8 @@ from hyperspy_stereo.signals.view_stack import SEEN_FROM, ViewStack
 from hyperspy_stereo.warning_classes import AlignmentWarning, ImageQualityWarning
 
 MAX_SHIFT_PX = 2.0  # contrast moves a little with the tilt: up to here no view is misplaced
+LINE_MARGIN_PX = 3  # beside a line, in which the texture of the faces is not read
+MIN_DEPTHS_IN_FOIL = 0.8  # fraction of the lines' span in depth; nearer peaks are not both faces
 
 
 def checked_settings(disparity_range: object, refine: object) -> tuple[float, float] | None:
@@ -64,6 +68,24 @@ def detected_views(maps: ViewStack, lines: np.ndarray, images: np.ndarray | None
     if not is_registered and len(lines) > 2 and np.allclose(views.seen.offsets[:, 1], 0):
         _check_series(views)
     return replace(views, rows_below=rows_below)
+
+
+def measure_face_distance(views: DetectedViews, depths: np.ndarray) -> dict[str, float]:
+    """Return the record of the thickness of a tilted pair, if the texture shows both faces."""
+    seen = views.seen
+    is_pair = seen.kind == "tilt" and len(views.lines) == 2 and np.allclose(seen.offsets[:, 1], 0)
+    if not is_pair or views.images is None or len(depths) == 0:
+        return {}
+    is_line = views.lines > views.threshold
+    is_clear = ~ndimage.maximum_filter(is_line, 2 * LINE_MARGIN_PX + 1, axes=(1, 2))
+    is_clear &= np.isfinite(views.images)
+    parallax = measure_face_parallax(np.nan_to_num(views.images), is_clear)
+    if parallax is None:
+        return {}
+    distance, error = seen.pixel_size / abs(seen.disparity_per_depth) * np.array(parallax)
+    if distance < MIN_DEPTHS_IN_FOIL * np.ptp(np.quantile(depths, [0.1, 0.9])):
+        return {}
+    return {"face_distance": float(distance), "face_distance_error": float(error)}
 
 
 def _check_first_pair(views: DetectedViews, is_registered: bool) -> int:
