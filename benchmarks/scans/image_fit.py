@@ -51,5 +51,6 @@ def fit_calibration(areas: list[FittedArea]) -> ImageCalibration:
                 add_examples(examples, network, fit.state, fit.evidence, calibration, truths, 0.0)
         return examples
 
-    calibration, examples = fit_regressions(collect, image_calibration())
+    with mock.patch.object(fitting, "check_by_prediction", return_value=None):  # which is slow
+        calibration, examples = fit_regressions(collect, image_calibration())
     return replace(calibration, unsigned_fit=regression_of(examples.unsigned))

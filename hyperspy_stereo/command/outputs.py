@@ -193,7 +193,10 @@ def write_files(result: Result, out: Path, interactive_page: bool) -> None:
 
 def _write_series_files(network: DislocationNetwork, out: Path) -> None:
     save_figure(network.plot_scans(), out / SCANS_FIGURE)
-    save_figure(network.plot_agreement().figure, out / AGREEMENT_FIGURE)
+    assert network.series is not None
+    prediction = network.series.prediction
+    if prediction is None or prediction.passed is not None:  # two images have no check
+        save_figure(network.plot_agreement().figure, out / AGREEMENT_FIGURE)
     tables = network.contrast_table(), network.slip_table(), network.junction_table()
     for name, table in zip(SERIES_TABLES, tables, strict=True):
         write_table(table, out / name)
@@ -252,6 +255,7 @@ def save_figure(figure: Any, path: Path) -> None:
 def print_result(result: Result) -> None:
     """Print the warnings, the calibration or the registration, and what was found."""
     from hyperspy_stereo.lines.series.agreement import describe_agreement
+    from hyperspy_stereo.lines.series.prediction import describe_prediction
     from hyperspy_stereo.lines.summary import summary_figures
     from hyperspy_stereo.plotting.report.calibration import calibration_rows
     from hyperspy_stereo.summaries import describe_explained
@@ -286,6 +290,8 @@ def print_result(result: Result) -> None:
         print_row("reflections", ", ".join(network.provenance["Stereo"]["Series"]["g"]))
         if network.series.agreement is not None:
             print_row("tilt check", describe_agreement(network.series.agreement))
+        if network.series.prediction is not None:
+            print_row("prediction", describe_prediction(network.series.prediction))
         print_row("junctions", str(len(network.junction_table())))
         print_row("vectors", f"of {(table.burgers != '').sum()} lines")
     if network.match is not None or network.series is not None:

@@ -46,7 +46,7 @@ MARGIN_PX = 4  # binned, to the right of and below the fitted part
 
 def fitted_images(binning=1, corner=(0, 0)):
     """Return a network and its images, of which a part from a `corner` in binned px was fitted."""
-    state, intensities, segments = _junction()
+    state, intensities, segments = junction_in_images()
     pixel_size = STEP / binning
     padding = [(corner[1], MARGIN_PX), (corner[0], MARGIN_PX)]
     enlarged = [
@@ -70,7 +70,7 @@ def fitted_images(binning=1, corner=(0, 0)):
 
 
 @cache
-def _junction():
+def junction_in_images():
     """Return the true state, its images, and its segments."""
     terms = np.outer([-THICKNESS / 2, THICKNESS / 2], np.eye(6)[0])
     faces = Faces(np.full(2, -60.0), np.full(2, 240.0), terms, terms)

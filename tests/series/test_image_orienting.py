@@ -89,12 +89,19 @@ def test_a_wrong_reflection_is_named():
 
 
 @pytest.mark.parametrize("senses", [(-1, -1), (1, -1), (-1, 1)])
-def test_a_reversed_holder_is_refused_with_the_axis_that_fits(senses):
+def test_a_reversed_holder_is_named_with_the_axis_that_fits(senses):
     material, notes, matrices = route("two zones")
     angles = notes.holder_angles * senses
-    with pytest.raises(ValueError, match="reversed") as refusal:
-        orient_images(replace(notes, holder_angles=angles), material, 200)
-    advice = str(refusal.value).split("holder_axis=")[1].split(". ")[0]
+    mistaken = replace(notes, holder_angles=angles)
+    if senses == (-1, -1):  # which fits the angles, and contradicts only the signs of the indices
+        with pytest.warns(CalibrationWarning, match="reversed") as caught:
+            assert orient_images(mistaken, material, 200).contradicts_holder
+        message = str(caught[0].message)
+    else:
+        with pytest.raises(ValueError, match="reversed") as refusal:
+            orient_images(mistaken, material, 200)
+        message = str(refusal.value)
+    advice = message.split("holder_axis=")[1].split(". ")[0]
     axis = [float(each) for each in advice.strip("()").split(",")]
     given = notes.g, notes.zone_axis, notes.g_azimuth, angles, axis
     found = orient_images(Notes.checked(notes.names, material, *given), material, 200)

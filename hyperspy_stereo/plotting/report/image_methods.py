@@ -57,8 +57,8 @@ def describe_images(network: DislocationNetwork) -> list[str]:
             "ones, so that one indexing fits all angles."
         )
     sentences.append(f"The images were registered by {REGISTRATIONS[record['registered_by']]}.")
-    if record["registered_by"] == "texture" and record["courses"] == "contrast":
-        sentences.append("Where it hid faint lines, this texture was subtracted before the fit.")
+    if record.get("is_texture_removed"):
+        sentences.append("The texture that the other images show was subtracted from each image.")
     return sentences
 
 

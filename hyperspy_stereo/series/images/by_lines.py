@@ -192,12 +192,11 @@ class _Search:
         sums = np.cumsum(np.pad(likelihood, ((0, 0), (1, 0))), axis=1)
         scores = np.full((len(depths), len(depths) + 1), -np.inf)
         for first in range(len(depths) - 2):
-            means = (sums[:, first + 3 :] - sums[:, first, None]) / np.arange(
-                3, len(depths) - first + 1
-            )
+            n_depths = np.arange(3, len(depths) - first + 1)
+            means = (sums[:, first + 3 :] - sums[:, first, None]) / n_depths
             scores[first, first + 3 :] = weights @ np.log(means + OUTLIER_LIKELIHOOD)
-        first, stop = np.unravel_index(scores.argmax(), scores.shape)
-        return replace(guess, faces=(depths[first], depths[stop - 1]))
+        top, beyond = np.unravel_index(scores.argmax(), scores.shape)
+        return replace(guess, faces=(depths[top], depths[beyond - 1]))
 
     def _depths(self, faces: tuple[float, float]) -> np.ndarray:
         return np.linspace(*faces, int(np.ptp(faces) / self._depth_step) + 2)

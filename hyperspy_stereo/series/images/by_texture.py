@@ -35,22 +35,15 @@ UPSAMPLING, MAX_POINTS, MAX_EVALUATIONS = 4, 20_000, 20
 
 
 class TextureRegistration(NamedTuple):
-    """A `placement`, and the correlations (2, S, S) at its faces in units of their noise."""
+    """A `placement`, and the significance of what it says, in standard deviations.
+
+    `by_face` (2,) is how far the correlation at each face exceeds that beside it, as lines
+    correlate at all depths. `by_image` (S,) is the correlation of each image with the others.
+    """
 
     placement: Placement
-    correlations: np.ndarray
-
-    @property
-    def by_face(self) -> np.ndarray:
-        """Significance (2,) of each face, in standard deviations."""
-        n_images = self.correlations.shape[1]
-        return self.correlations.sum(axis=(1, 2)) / np.sqrt(2 * n_images * (n_images - 1))
-
-    @property
-    def by_image(self) -> np.ndarray:
-        """Significance (S,) of the position of each image, in standard deviations."""
-        n_images = self.correlations.shape[1]
-        return self.correlations.sum(axis=(0, 1)) / np.sqrt(2 * (n_images - 1))
+    by_face: np.ndarray
+    by_image: np.ndarray
 
 
 def register_by_texture(
@@ -71,19 +64,52 @@ def register_by_texture(
         for thickness, shifts in _choose_distinct(found, start.max_parallax)
     ]
     placement = max(candidates, key=lambda each: each[0])[1]
+    placement = _with_clearest_faces(textures, placement, radius)
+    placement = fit.polish(placement, radius)[1]
     while radius < start.field_px / 2:  # small errors of the angles show only far from the origin
         radius *= 2
         placement = fit.polish(placement, min(radius, int(0.6 * start.field_px)))[1]
-    return TextureRegistration(placement, fit.correlations(placement))
+
+    beside = MIN_PARALLAX_PX * start.step / start.usual_parallax
+    at_faces, *others = (fit.correlations(placement.lowered(each)) for each in (0, -beside, beside))
+    n_images = len(textures)
+    by_face = (at_faces - np.mean(others, axis=0)).sum(axis=(1, 2))
+    by_image = at_faces.sum(axis=(0, 1)) / np.sqrt(2 * (n_images - 1))
+    return TextureRegistration(
+        placement, by_face / np.sqrt(2 * n_images * (n_images - 1)), by_image
+    )
 
 
 def _list_thicknesses(start: Placement, limits_nm: tuple[float, float]) -> np.ndarray:
-    differences = np.linalg.norm(start.parallax[:, None] - start.parallax, axis=2)
-    usual = np.median(differences[np.triu_indices(len(differences), 1)])
-    smallest = max(MIN_PARALLAX_PX / usual, limits_nm[0] / start.step)
-    largest = min(MAX_PARALLAX_PER_FIELD * start.field_px / usual, limits_nm[1] / start.step)
+    smallest = max(MIN_PARALLAX_PX / start.usual_parallax, limits_nm[0] / start.step)
+    in_field = MAX_PARALLAX_PER_FIELD * start.field_px / start.usual_parallax
+    largest = min(in_field, limits_nm[1] / start.step)
     step = THICKNESS_STEP_PX / start.max_parallax
     return np.arange(smallest, max(largest, smallest) + step, step)
+
+
+def _with_clearest_faces(
+    textures: Sequence[np.ndarray], found: Placement, radius: int
+) -> Placement:
+    """Keep the shifts, and look at all depths for the two planes that are most clearly in focus.
+
+    One strong face is enough to give the shifts, and the other may then have been missed.
+    """
+    thicknesses = _list_thicknesses(found, THICKNESS_RANGE_NM)
+    step = THICKNESS_STEP_PX / found.max_parallax / 2
+    depths = np.arange(-1.5 * thicknesses[-1], 1.5 * thicknesses[-1], step)
+    level = found.levelled()
+    focus = _Correlations(level.flatten(textures, radius), level.parallax, 0).focus(depths)
+    beside = round(MIN_PARALLAX_PX / found.usual_parallax / step)
+    sharpness = focus - (np.roll(focus, beside) + np.roll(focus, -beside)) / 2
+    first = depths[sharpness.argmax()]
+    gaps = np.abs(depths - first)
+    is_apart = (gaps >= thicknesses[0]) & (gaps <= thicknesses[-1])
+    second = depths[np.where(is_apart, sharpness, -np.inf).argmax()]
+    faces = found.step * np.sort([first, second])
+    if np.abs(faces - found.faces[:, 0]).max() * found.max_parallax < SAME_SHIFT_PX * found.step:
+        return found
+    return level.shifted(np.zeros((len(textures), 2)), faces / found.step)
 
 
 def _choose_distinct(found: list[tuple], max_parallax: float) -> list[tuple[float, np.ndarray]]:
@@ -109,6 +135,16 @@ class _Correlations:
         for one, other in combinations(range(len(flattened)), 2):
             correlation = signal.correlate(flattened[other], flattened[one], "full", "fft")
             self._by_pair[one, other] = correlation / _noise_of(flattened[one], flattened[other])
+
+    def focus(self, depths: np.ndarray) -> np.ndarray:
+        """Return the sum of the correlations of all pairs at some depths, without any shift."""
+        total = np.zeros(len(depths))
+        for (one, other), correlation in self._by_pair.items():
+            lags = np.outer(self._parallax[other] - self._parallax[one], depths)
+            total += ndimage.map_coordinates(
+                correlation, lags[::-1] + len(correlation) // 2, order=1
+            )
+        return total
 
     def search(self, thickness: float) -> Iterator[tuple[float, float, np.ndarray]]:
         """Yield the score, the thickness and the shifts (S, 2) that greedy searches find."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import NamedTuple
 
 import numpy as np
@@ -25,14 +26,12 @@ class Detection(NamedTuple):
 
 def detect_lines(image: RecordedImage, device: str | None = None) -> Detection:
     """Return the lines of any width in an image, and its boundaries."""
-    options = {"valid": image.is_valid, "straight_boundaries": False, "bundles": False}
-    maps = [
-        unet_probability(image.intensity, scales=each, device=device, **options) for each in SCALES
-    ]
-    lines = np.max([line for line, _ in maps], axis=0)
+    detect = partial(unet_probability, image.intensity, valid=image.is_valid, device=device)
+    maps = [detect(scales=each, straight_boundaries=False, bundles=False)[0] for each in SCALES]
+    lines = np.max(maps, axis=0)
     is_boundary = np.zeros(lines.shape, bool)
     if max(lines.shape) > MIN_BOUNDARY_PX:
-        _, boundary = unet_probability(image.intensity, valid=image.is_valid, device=device)
+        _, boundary = detect()
         is_boundary = _keep_long_parts(boundary > MIN_BOUNDARY_PROBABILITY)
     return Detection(lines * image.is_valid * ~is_boundary, is_boundary)
 

@@ -28,8 +28,6 @@ def remove_face_texture(
     images: Sequence[RecordedImage], detections: Sequence[Detection], placement: Placement
 ) -> list[RecordedImage]:
     """Return the images without the texture that they share on the faces of a placement."""
-    if len(images) < MIN_IMAGES:
-        return list(images)
     are_clear = [_find_clear(*each).ravel() for each in zip(images, detections, strict=True)]
     details = [_detail(*each).ravel() for each in zip(images, are_clear, strict=True)]
     scales = [detail[is_clear].std() for detail, is_clear in zip(details, are_clear, strict=True)]
@@ -40,9 +38,8 @@ def remove_face_texture(
         others = [n for n in range(len(images)) if n != number and scales[n] > 0]
         matrix = sparse.vstack([readings[n][are_clear[n]] for n in others], "csr")
         values = np.concatenate([details[n][are_clear[n]] / scales[n] for n in others])
-        layers = lsqr(matrix, values.clip(-MAX_SIGMAS, MAX_SIGMAS), DAMPING, iter_lim=N_ITERATIONS)[
-            0
-        ]
+        values = values.clip(-MAX_SIGMAS, MAX_SIGMAS)
+        layers = lsqr(matrix, values, DAMPING, iter_lim=N_ITERATIONS)[0]
         texture = readings[number] @ layers
         clear = are_clear[number] * texture
         factor = max(clear @ details[number] / (clear @ clear + 1e-12), 0.0)
@@ -82,9 +79,8 @@ def _reading_matrices(images: Sequence[RecordedImage], placement: Placement) -> 
         corners = np.floor(xy - corner)[:, :, None] + np.array([(0, 0), (1, 0), (0, 1), (1, 1)])
         weights = (1 - np.abs((xy - corner)[:, :, None] - corners)).prod(axis=3)
         face, pixel, _ = np.indices(weights.shape)
-        columns = (face * height + corners[..., 1].astype(int)) * width + corners[..., 0].astype(
-            int
-        )
+        x, y = np.moveaxis(corners.astype(int), -1, 0)
+        columns = (face * height + y) * width + x
         entries = weights.ravel(), (pixel.ravel(), columns.ravel())
         matrices.append(sparse.csr_array(entries, shape=(xy.shape[1], 2 * height * width)))
     return matrices

@@ -9,8 +9,8 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.progress import counted
+from hyperspy_stereo.series.images import face_layers
 from hyperspy_stereo.series.images.detecting import detect_lines
-from hyperspy_stereo.series.images.face_layers import remove_face_texture
 from hyperspy_stereo.series.images.matched_pairs import MatchedPair, match_pairs
 from hyperspy_stereo.series.images.orienting import Orientations
 from hyperspy_stereo.series.images.parallax_lines import (
@@ -26,12 +26,14 @@ from hyperspy_stereo.series.images.start import Part, choose_parts, empty_state,
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.moves.imaging_search import with_measured_gains
 from hyperspy_stereo.threads import one_blas_thread
 
 STAGES = ("Registering the images", "Matching the pairs", "Fitting all images")
-# Faces that no texture shows begin this far beyond the lines: in nm, or as a part of their depth.
-MIN_SPARE_NM, SPARE_FRACTION = 45.0, 0.3
-MIN_EXPLAINED = 0.15  # mean fraction of the contrast, below which the model moves no line
+# Beyond most of the lines, at a face that no texture shows: how far lines are matched, and where
+# the face begins. It is far at first, or its fringes would draw the lines to wrong depths.
+MATCHED_SPARE_NM, FITTED_SPARE_NM = 55.0, 110.0
+MIN_EXPLAINED = 0.08  # mean fraction of the contrast, below which the model moves no line
 MAX_MODELLED_NM = 600.0  # in a thicker foil, inelastic scattering decides the contrast
 MIN_COURSE_POINTS = 4
 
@@ -49,21 +51,21 @@ class ImageFit(NamedTuple):
         Lines that only their parallax gives, one in each entry.
     parts : list of Part
         What was fitted of each image.
-    is_by_texture : bool
-        Whether the texture of the faces has registered the images.
+    has_face : (2,) bool ndarray
+        Which faces their texture shows; if neither, the lines have registered the images.
+    is_texture_removed : bool
+        Whether the texture of the faces was subtracted from the images.
     is_by_contrast : bool
         Whether the arms were fitted to the contrast; if not, they only simulate the matched lines.
-    indexing_margin : float
-        Logarithm of the odds of the indexing against the next that the notes allow.
     """
 
     state: JointState
     evidence: list[Evidence]
     matched: list[Copies]
     parts: list[Part]
-    is_by_texture: bool
+    has_face: np.ndarray
+    is_texture_removed: bool
     is_by_contrast: bool
-    indexing_margin: float
 
 
 @one_blas_thread()
@@ -76,7 +78,7 @@ def fit_images(
     """Register some images and fit one network to them; `begin` is told of each of `STAGES`."""
     images, foils = recorded.images, orientations.foils
     reflections = np.array([foil.g for foil in foils])
-    is_same_g = ~np.cross(reflections[:, None], reflections).any(axis=2)
+    is_same_g = np.linalg.norm(np.cross(reflections[:, None], reflections), axis=2) == 0
 
     begin(STAGES[0])
     detections = [detect_lines(image, device) for image in images]
@@ -88,14 +90,15 @@ def fit_images(
     )
     xy = images[0].step * np.argwhere(recorded.region)[:, ::-1]
     centre, size = (xy.min(axis=0) + xy.max(axis=0)) / 2, np.ptp(xy, axis=0)
-    placement, is_by_texture = register_images(images, detections, is_same_g, unshifted, centre)
+    placement, has_face = register_images(images, detections, is_same_g, unshifted, centre)
     is_modelled = placement.thickness < MAX_MODELLED_NM and not is_same_g.all()
-    if is_by_texture and is_modelled:
-        images = remove_face_texture(images, detections, placement)
+    removes_texture = bool(has_face.any()) and is_modelled and len(images) >= face_layers.MIN_IMAGES
+    if removes_texture:
+        images = face_layers.remove_face_texture(images, detections, placement)
         detections = [detect_lines(image, device) for image in images]
         recorded = replace(recorded, images=images)
-    if not is_by_texture:
-        placement = placement.thickened(max(MIN_SPARE_NM, SPARE_FRACTION * placement.thickness))
+    outwards = ~has_face * np.array([-1, 1])
+    placement = placement.lowered(MATCHED_SPARE_NM * outwards)
 
     begin(STAGES[1])
     parts = choose_parts(recorded, detections, placement)
@@ -108,21 +111,30 @@ def fit_images(
     begin(STAGES[2])
     empty = empty_state(recorded, detections, parts, foils, placement)
     if is_modelled:
-        search = ImageSearch(empty, _list_courses(empty, pairs), is_by_texture, orientations.rivals)
+        start = _with_faces_moved(empty, (FITTED_SPARE_NM - MATCHED_SPARE_NM) * outwards)
+        courses = _list_courses(empty, pairs)
+        search = ImageSearch(start, courses, has_face, orientations.open_rivals)
         for stage in counted(search.stages, "Fitting", show=False):
             stage()
         state = search.state
         if state.arms and mean_explained(state) >= MIN_EXPLAINED:
             found = state, search.weigh_arms(), find_unexplained(state, pairs)
-            return ImageFit(*found, parts, is_by_texture, True, search.indexing_margin)
+            return ImageFit(*found, parts, has_face, removes_texture, True)
     lines = merge_pairs(empty, pairs)
-    state = simulate_as_matched(empty, lines, is_by_texture)
-    return ImageFit(state, [], lines, parts, is_by_texture, False, np.inf)
+    state = simulate_as_matched(empty, lines, has_face)
+    return ImageFit(state, [], lines, parts, has_face, removes_texture, False)
 
 
 def mean_explained(state: JointState) -> float:
     """Return the fraction of the contrast above the noise that is explained in a usual image."""
     return float(np.mean([np.clip(each.fit.explained, 0, 1) for each in state.simulations]))
+
+
+def _with_faces_moved(state: JointState, distances: np.ndarray) -> JointState:
+    if not distances.any():
+        return state
+    terms = state.faces.terms + np.outer(distances, np.eye(state.faces.terms.shape[1])[0])
+    return with_measured_gains(state.with_faces(replace(state.faces, terms=terms, expected=terms)))
 
 
 def _list_courses(state: JointState, pairs: Sequence[MatchedPair]) -> list[np.ndarray]:

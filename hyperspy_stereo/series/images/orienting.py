@@ -65,6 +65,11 @@ class Orientations(NamedTuple):
     rivals: list[list[FoilOrientation]]
     contradicts_holder: bool = False
 
+    @property
+    def open_rivals(self) -> list[list[FoilOrientation]]:
+        """The `rivals`, unless the signs fit as they were noted, and so have chosen among them."""
+        return self.rivals if self.reindexed else []
+
 
 def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orientations:
     """Find the one indexing that fits the holder angles and the arrows; the energy is in keV.

@@ -49,12 +49,14 @@ def find_unexplained(state: JointState, pairs: Sequence[MatchedPair]) -> list[Co
     return further
 
 
-def simulate_as_matched(state: JointState, lines: Sequence[Copies], has_faces: bool) -> JointState:
+def simulate_as_matched(
+    state: JointState, lines: Sequence[Copies], has_face: np.ndarray
+) -> JointState:
     """Return a state with an arm on each line, and the vectors and imaging that suit them."""
     if not lines:
         return state
-    if not has_faces:
-        state = enclose_points(state, np.vstack([line.points for line in lines]))
+    points = np.vstack([line.points for line in lines])
+    state = enclose_points(state, points, points, ~has_face)
     visible = int(np.abs(np.abs(state.scans[0].orders) - 1).argmin())
     arms = [settle_arm(state, Arm(resample(line.points), visible), 0.1) for line in lines]
     state = state.with_arms(arms)

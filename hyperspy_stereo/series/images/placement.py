@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 import numpy as np
+from numpy.typing import ArrayLike
 from scipy import ndimage
 from scipy.spatial.transform import Rotation
 
@@ -79,6 +80,12 @@ class Placement:
         return float(np.linalg.norm(self.parallax[:, None] - self.parallax, axis=2).max())
 
     @property
+    def usual_parallax(self) -> float:
+        """Median movement between two images, per depth."""
+        differences = np.linalg.norm(self.parallax[:, None] - self.parallax, axis=2)
+        return float(np.median(differences[np.triu_indices(len(differences), 1)]))
+
+    @property
     def poses(self) -> list[Pose]:
         """The movement from the frame of each image to that of the foil."""
         origins = np.pad(self.origins, ((0, 0), (0, 1)))
@@ -93,9 +100,8 @@ class Placement:
         self, images: Sequence[np.ndarray], radius_px: int, step: float | None = None
     ) -> np.ndarray:
         """Return the squares (S, n, n) of the flattened images about the origin; 0 beyond them."""
-        y, x = (step or self.step) * np.mgrid[
-            -radius_px : radius_px + 1, -radius_px : radius_px + 1
-        ]
+        side = slice(-radius_px, radius_px + 1)
+        y, x = (step or self.step) * np.mgrid[side, side]
         flattened = []
         for number, image in enumerate(images):
             xy = np.dstack([x, y]) @ self.rotations[number, :2, :2].T + self.origins[number]
@@ -103,17 +109,24 @@ class Placement:
             flattened.append(ndimage.map_coordinates(image, rows_and_columns, np.float32, order=1))
         return np.array(flattened)
 
-    def shifted(self, shifts_px: np.ndarray, depths_px: Sequence[float]) -> Placement:
+    def shifted(self, shifts_px: np.ndarray, depths_px: ArrayLike) -> Placement:
         """Return the placement of flattened images with some shifts (S, 2), and level faces."""
-        middle, half = np.mean(depths_px), np.ptp(depths_px) / 2
+        middle, half = np.mean(np.array(depths_px)), np.ptp(np.array(depths_px)) / 2
         in_foil = self.step * (shifts_px + middle * self.parallax)
         origins = self.origins + np.einsum("sij,sj->si", self.rotations[:, :2, :2], in_foil)
         faces = self.step * np.array([[-half, 0, 0], [half, 0, 0]])
         return replace(self, origins=origins, faces=faces)
 
-    def thickened(self, margin: float) -> Placement:
-        """Return the placement with each face moved outwards by a margin."""
-        return replace(self, faces=self.faces + np.outer([-margin, margin], [1, 0, 0]))
+    def lowered(self, distances: ArrayLike) -> Placement:
+        """Return the placement with both faces lower by one distance, or each by its own."""
+        return replace(self, faces=self.faces + np.outer(np.asarray(distances), [1, 0, 0]))
+
+    def levelled(self) -> Placement:
+        """Return the placement in the frame that has the mean normal of both faces as its z."""
+        slope = self.faces[:, 1:].mean(axis=0)
+        turn = Rotation.align_vectors([np.append(-slope, 1)], [[0, 0, 1]])[0].as_matrix()
+        faces = self.faces - np.append(0, slope)
+        return replace(self, rotations=self.rotations @ turn, faces=faces)
 
     def centred_on(self, xy: np.ndarray) -> Placement:
         """Return the same placement with its origin where the first image has a position (2,)."""

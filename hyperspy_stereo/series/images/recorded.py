@@ -33,8 +33,6 @@ class RecordedImage:
         Fingerprint of the image as it was given.
     sources : list of str
         Names of its files.
-    deviation : float, optional
-        Deviation from the Bragg condition, if it is known.
     """
 
     name: str
@@ -45,7 +43,6 @@ class RecordedImage:
     original_shape: tuple[int, int]
     fingerprint: str
     sources: list[str]
-    deviation: float | None = None
 
 
 @dataclass(frozen=True)

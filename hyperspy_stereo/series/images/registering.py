@@ -22,16 +22,24 @@ from hyperspy_stereo.series.images.recorded import RecordedImage
 NEAR_LINES_PX = 4  # within which the texture is searched about the shifts of the lines
 # The lines span less than the foil: it is thicker by this factor, and by so many nm at most.
 MIN_THICKNESS_FACTOR, MAX_THICKNESS_FACTOR, MAX_THICKNESS_EXCESS_NM = 0.9, 1.4, 100.0
-# In standard deviations. The best of all shifts reaches 10 for six images without any texture.
-MIN_FACE_SIGMAS, MIN_PAIR_FACE_SIGMAS, MIN_IMAGE_SIGMAS = 12.5, 6.0, 5.0
+# In standard deviations: of both faces together, of one that counts as seen, and of each image.
+# Without any texture, the best of all shifts of six images reaches up to 10 and 7.
+MIN_FACES_SIGMAS, MIN_FACE_SIGMAS, MIN_IMAGE_SIGMAS = 12.0, 6.5, 5.0
+# Of the correlation of a usual image; the second for one whose lines do not fit either.
+MIN_IMAGE_FRACTION, MIN_DOUBTED_FRACTION = 0.35, 0.65
+MIN_GAIN_FRACTION = 0.5  # of the score of a like image, below which the lines of one do not fit
+PAIR_FACTOR = 0.7  # on those for two images, which leave a search less freedom
 MIN_LINE_MARGIN = 1.5  # logarithm of the odds against the next best shift of an image
 
 
 class Registration(NamedTuple):
-    """A `placement`, and whether it is that of the texture, which also gives the faces."""
+    """A `placement`, and which (2,) of its faces the texture shows.
+
+    If it shows neither, the shifts are those of the lines, and the faces enclose most of them.
+    """
 
     placement: Placement
-    is_by_texture: bool
+    has_face: np.ndarray
 
 
 def register_images(
@@ -50,22 +58,25 @@ def register_images(
     """
     textures = [_texture_between_lines(*each) for each in zip(images, detections, strict=True)]
     by_lines = register_by_lines([each.lines for each in detections], is_same_g, unshifted)
+    is_doubted = np.zeros(len(images), bool)
     if by_lines is not None:
+        is_doubted = _find_doubted(by_lines.gains, is_same_g)
         start = by_lines.placement.centred_on(centre)
         thickest = MAX_THICKNESS_FACTOR * start.thickness + MAX_THICKNESS_EXCESS_NM
         limits = MIN_THICKNESS_FACTOR * start.thickness, thickest
         nearby = register_by_texture(textures, start, NEAR_LINES_PX, limits)
-        if _is_sure(nearby):
-            return Registration(nearby.placement, True)
-    max_shift = int(MAX_SHIFT_FRACTION * unshifted.field_px)
-    anywhere = register_by_texture(textures, unshifted, max_shift)
-    if _is_sure(anywhere):
-        return Registration(anywhere.placement.centred_on(centre), True)
-    if by_lines is not None and by_lines.margins.min() > MIN_LINE_MARGIN:
-        return Registration(start, False)
+        if _has_faces(nearby) and _has_all_images(nearby, is_doubted):
+            return _of_texture(nearby, centre, by_lines.placement.thickness)
+    anywhere = register_by_texture(
+        textures, unshifted, int(MAX_SHIFT_FRACTION * unshifted.field_px)
+    )
+    if _has_faces(anywhere) and _has_all_images(anywhere, is_doubted):
+        return _of_texture(anywhere, centre, 0.0 if by_lines is None else start.thickness)
+    if by_lines is not None and by_lines.margins.min() > MIN_LINE_MARGIN and not is_doubted.any():
+        return Registration(start, np.zeros(2, bool))
 
-    has_faces = by_lines is None or anywhere.by_face.min() > _min_face_sigmas(len(images))
-    worst = np.argmin(anywhere.by_image if has_faces or by_lines is None else by_lines.margins)
+    by_image = anywhere.by_image if by_lines is None or _has_faces(anywhere) else by_lines.gains
+    worst = int(by_image.argmin())
     raise ValueError(
         f"{images[worst].name} cannot be placed among the other images: neither its lines nor the "
         "texture of the foil fit at any shift up to a third of the field. Check that it shows the "
@@ -80,11 +91,38 @@ def _texture_between_lines(image: RecordedImage, detection: Detection) -> np.nda
     return isolate_texture(image.intensity, is_clear if is_clear.any() else image.is_valid)
 
 
-def _min_face_sigmas(n_images: int) -> float:
-    """Return the significance that no search reaches by chance; more images give it freedom."""
-    return float(np.interp(n_images, (2, 6), (MIN_PAIR_FACE_SIGMAS, MIN_FACE_SIGMAS)))
+def _limit(sigmas: float, found: TextureRegistration) -> float:
+    return sigmas * float(np.interp(len(found.by_image), (2, 6), (PAIR_FACTOR, 1)))
 
 
-def _is_sure(found: TextureRegistration) -> bool:
-    has_both_faces = found.by_face.min() > _min_face_sigmas(len(found.by_image))
-    return bool(has_both_faces and found.by_image.min() > MIN_IMAGE_SIGMAS)
+def _has_faces(found: TextureRegistration) -> bool:
+    return bool(np.linalg.norm(found.by_face.clip(0)) > _limit(MIN_FACES_SIGMAS, found))
+
+
+def _find_doubted(gains: np.ndarray, is_same_g: np.ndarray) -> np.ndarray:
+    """Return which images fit by their lines far less than both their partners and a usual one.
+
+    Some lines of any area fit by chance. And a reflection may show few lines, at both its tilts.
+    """
+    is_partner = is_same_g & ~np.eye(len(gains), dtype=bool)
+    of_partners = np.where(is_partner, gains, np.inf).min(axis=1)
+    expected = np.minimum(of_partners, np.median(gains))
+    return is_partner.any(axis=1) & (gains < MIN_GAIN_FRACTION * expected)
+
+
+def _has_all_images(found: TextureRegistration, is_doubted: np.ndarray) -> bool:
+    """Return whether each image correlates well, and not much less than the others."""
+    fractions = np.where(is_doubted, MIN_DOUBTED_FRACTION, MIN_IMAGE_FRACTION)
+    limits = np.maximum(_limit(MIN_IMAGE_SIGMAS, found), fractions * np.median(found.by_image))
+    return bool((found.by_image > limits).all())
+
+
+def _of_texture(
+    found: TextureRegistration, centre: np.ndarray, depth_of_lines: float
+) -> Registration:
+    """Return a registration by texture; a face that it does not show lies behind the lines."""
+    placement, has_face = found.placement, found.by_face > _limit(MIN_FACE_SIGMAS, found)
+    if not has_face.all():
+        excess = max(depth_of_lines - placement.thickness, 0)
+        placement = placement.lowered(excess * ~has_face * np.array([-1, 1]))
+    return Registration(placement.centred_on(centre), has_face)

@@ -6,20 +6,24 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.series.joint.arms import with_fine_steps
+from hyperspy_stereo.series.joint.arms import LOOSE, Arm, with_fine_steps
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet
-from hyperspy_stereo.series.joint_search import ENTRANCE, EXIT, JointSearch, name_vectors
+from hyperspy_stereo.series.joint_search import JointSearch, name_vectors
 from hyperspy_stereo.series.moves.ends import choose_relaxation, settle_ends
 from hyperspy_stereo.series.moves.face_search import enclose_points, search_face
 from hyperspy_stereo.series.moves.geometry import fit_geometry
-from hyperspy_stereo.series.moves.imaging_search import search_imaging
+from hyperspy_stereo.series.moves.imaging_search import search_imaging, with_fitted_gains
 from hyperspy_stereo.series.moves.shift_search import search_shifts
 from hyperspy_stereo.series.moves.splitting import choose_split_width
 from hyperspy_stereo.series.topology.pieces import arm_log_odds
 
+SAME_COURSE_NM = np.array([7.0, 7.0, 18.0])  # along x, y and z, from a matched line to its arm
+MIN_NEW_FRACTION = 0.2  # of a matched line that is tried again
+MIN_WITNESSES, END_POINTS = 3, 4  # images that show a point, and the points of an end
 MIN_PRESENCE = 0.55  # mean probability of a line, in the images that should show a point
 
 
@@ -32,8 +36,8 @@ class ImageSearch(JointSearch):
         An empty foil.
     courses : sequence of (m, 3) ndarray
         Lines of matched pairs, nm.
-    has_faces : bool
-        Whether the faces of the state are measured; if not, they lie well beyond all lines.
+    has_face : (2,) bool ndarray
+        Which faces of the state are measured; the others lie far beyond all lines.
     rivals : sequence of sequences of FoilOrientation
         The orientations of the images under each other indexing that the notes allow.
     """
@@ -42,20 +46,18 @@ class ImageSearch(JointSearch):
         self,
         state: JointState,
         courses: Sequence[np.ndarray],
-        has_faces: bool,
+        has_face: np.ndarray,
         rivals: Sequence[Sequence[FoilOrientation]] = (),
     ) -> None:
         super().__init__(state)
-        self._courses, self._has_faces, self._rivals = courses, has_faces, rivals
-        #: Logarithm of the odds of the chosen indexing against the next best.
-        self.indexing_margin = np.inf
+        self._courses, self._has_face, self._rivals = courses, has_face, rivals
 
     @property
     def stages(self) -> list[Callable[[], None]]:
-        rough = [self.adopt_courses, self.find_imaging]
-        if not self._has_faces:
-            rough += [self.seek_lines, self.enclose_lines]
-            rough += [self.begin_again, self.find_imaging, self.find_faces]
+        rough = [self.sketch_lines, self.adopt_courses, self.find_imaging]
+        if not self._has_face.all():
+            rough += [self.enclose_lines, self.find_faces, self.begin_again, self.find_imaging]
+            rough += [self.find_faces]
         return [
             *rough,
             *(self.begin_again, self.seek_lines, self.choose_topology, self.find_imaging),
@@ -63,37 +65,47 @@ class ImageSearch(JointSearch):
             *(self.adopt_courses, self.seek_lines, self.choose_topology),
         ]
 
+    def sketch_lines(self) -> None:
+        """Find a first imaging under all matched lines, and leave the foil empty."""
+        sketch = self.state.with_arms(self._seeker.sketch(self.state, self._courses))
+        self.state = search_imaging(sketch).with_arms([])
+        self._seeker.renew_templates(self.state)
+
     def adopt_courses(self) -> None:
-        """Add the matched lines that explain any contrast, each with its best vector."""
-        self.state = self.state.with_arms(self._seeker.adopt(self.state, self._courses))
+        """Add the matched lines that explain further contrast, each with its best vector."""
+        courses = _away_from(self._courses, self.state.arms)
+        self.state = self.state.with_arms(self._seeker.adopt(self.state, courses))
 
     def begin_again(self) -> None:
-        """Choose all lines anew among the matched and the present ones, under the present foil."""
-        courses = [*self._courses, *(arm.points for arm in self.state.arms)]
-        empty = self.state.with_arms([])
+        """Choose all lines anew among the present and the matched ones, under the present foil."""
+        arms, empty = self.state.arms, self.state.with_arms([])
+        courses = [*(arm.points for arm in arms), *_away_from(self._courses, arms)]
         self.state = empty.with_arms(self._seeker.adopt(empty, courses))
 
     def find_imaging(self) -> None:
         """Search the deviation and the blur of each image, and let the geometry follow."""
-        state = self.state if self._has_faces else search_shifts(self.state)
+        state = self.state if self._has_face.any() else search_shifts(self.state)
         self.state = fit_geometry(search_imaging(state), with_imaging=True)
         self._weighed = []
         self._seeker.renew_templates(self.state)
 
     def enclose_lines(self) -> None:
         """Move the faces to where the lines that the images show end."""
-        self.state = enclose_points(self.state, _seen_points(self.state))
-        self._seeker.renew_templates(self.state)
+        state = enclose_points(self.state, *_seen_points(self.state), ~self._has_face)
+        self.state = with_fitted_gains(state)
 
     def find_faces(self) -> None:
-        """Search all nearby planes for both faces, by the contrast of the lines that end there."""
-        state = search_face(search_face(self.state, EXIT), ENTRANCE)
+        """Search the faces that no texture shows, by the contrast of the lines that end on them."""
+        state = self.state
+        state = state.with_arms(settle_ends(state, state.arms))
+        for side in np.flatnonzero(~self._has_face).tolist():
+            state = search_face(state, side)
         self.state = state.with_arms(settle_ends(state, state.arms))
         self._seeker.renew_templates(self.state)
 
     def settle_cores(self) -> None:
         """Find whether the faces relax the lines, and the distance of their partials."""
-        if not self._has_faces:
+        if not self._has_face.all():
             self.find_faces()
         self.state = choose_split_width(choose_relaxation(self.state))
 
@@ -112,21 +124,35 @@ class ImageSearch(JointSearch):
         ]
         best = int(np.argmax(scores))
         self.state, self._weighed = name_vectors(states[best], evidence[best]), []
-        self.indexing_margin = float(np.diff(np.sort(scores))[-1])
 
 
-def _seen_points(state: JointState) -> np.ndarray:
-    """Return the points (n, 3) of the arms at which the detector sees a line."""
-    points = [np.zeros((0, 3))]
+def _away_from(courses: Sequence[np.ndarray], arms: Sequence[Arm]) -> list[np.ndarray]:
+    """Return the courses of which a part is on none of some arms."""
+    points = np.vstack([np.zeros((0, 3)), *(arm.points for arm in with_fine_steps(arms))])
+    tree = cKDTree(points / SAME_COURSE_NM)
+    return [
+        course
+        for course in courses
+        if np.mean(tree.query(course / SAME_COURSE_NM)[0] > 1) > MIN_NEW_FRACTION
+    ]
+
+
+def _seen_points(state: JointState) -> tuple[np.ndarray, np.ndarray]:
+    """Return the points (n, 3) of the arms that the detector sees, and their ends in the fields."""
+    points, ends = [np.zeros((0, 3))], [np.zeros((0, 3))]
+    min_images = min(MIN_WITNESSES, len(state.scans) - 1)
     for arm in with_fine_steps(state.arms):
         showing = [scan for scan in state.scans if scan.orders[arm.vector] != 0]
         presence = np.reshape(
             [scan.visibility(arm.points, arm.tangents) for scan in showing], (-1, len(arm.points))
         )
         n_images = np.isfinite(presence).sum(axis=0)
-        is_seen = (n_images > 1) & (np.nansum(presence, axis=0) > MIN_PRESENCE * n_images)
+        is_seen = (n_images >= min_images) & (np.nansum(presence, axis=0) > MIN_PRESENCE * n_images)
         points.append(arm.points[is_seen])
-    return np.vstack(points)
+        for side in np.flatnonzero(np.equal(arm.ends, LOOSE)):
+            if is_seen[:: 1 - 2 * side][:END_POINTS].any():
+                ends.append(arm.points[[-side]])
+    return np.vstack(points), np.vstack(ends)
 
 
 def _reindexed(state: JointState, foils: Sequence[FoilOrientation]) -> JointState:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
@@ -26,7 +25,7 @@ from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet
-from hyperspy_stereo.series.moves.imaging_search import with_measured_gain
+from hyperspy_stereo.series.moves.imaging_search import with_measured_gains
 from hyperspy_stereo.series.registration import Pose
 
 # Smaller than the error of the holder's angles: all tilts together trade against the scale of the
@@ -132,5 +131,4 @@ def empty_state(
     planes = Faces.through(to_fit.forward(placement.on_faces(3 * corners)))
     in_fields = [planes.intersect(scan.pose.forward(scan.grid), scan.beam) for scan in scans]
     faces = Faces.through(np.hstack(in_fields))
-    state = JointState(scans, faces, scans[0].vectors, []).with_faces(faces)
-    return replace(state, scans=[with_measured_gain(scan) for scan in state.scans])
+    return with_measured_gains(JointState(scans, faces, scans[0].vectors, []).with_faces(faces))

@@ -19,21 +19,32 @@ OFFSETS_NM = np.linspace(-36, 36, 13)  # of the faces that are simulated
 FINE_OFFSETS_NM = np.linspace(-36, 36, 73)
 TRIAL_TERMS_NM = np.linspace(-30, 30, 21)  # of a plane: in the middle, and at the borders
 N_CELLS = 12  # along each side of the area, within which a plane has one offset
-# Faces that only the lines give: the fraction of their length that may lie beyond each, the nm over
-# which a line fades before it, and the standard deviation of each term of its plane.
-BEYOND_FACE_FRACTION, FADING_NM, ENCLOSING_SIGMA_NM = 0.004, 3.0, 12.0
+# Faces that only the lines give. Each lies the first distance beyond the lines if one ends within
+# the second distance of their extreme, and else the third.
+FADING_NM, ENDING_NM, UNSEEN_NM = 2.0, 12.0, 25.0
+BEYOND_FACE_FRACTION = 0.004  # of the length of the lines
+ENCLOSING_SIGMA_NM = 12.0  # of each term of the plane of such a face
 
 
-def enclose_points(state: JointState, points: np.ndarray) -> JointState:
-    """Return a state with parallel faces just beyond some points (n, 3) of its lines."""
-    if len(points) == 0:
+def enclose_points(
+    state: JointState, points: np.ndarray, ends: np.ndarray, is_moved: np.ndarray
+) -> JointState:
+    """Move some faces (2,) to just beyond points (n, 3) of lines, which have `ends` (m, 3)."""
+    if len(points) == 0 or not is_moved.any():
         return state
-    heights = points[:, 2] - state.faces.middle(points)
-    low, high = np.quantile(heights, [BEYOND_FACE_FRACTION, 1 - BEYOND_FACE_FRACTION])
-    terms = np.array(2 * [state.faces.terms.mean(axis=0)])
-    terms[:, 0] += (low - FADING_NM, high + FADING_NM)
-    sigmas = np.full((2, 1), ENCLOSING_SIGMA_NM)
-    return state.with_faces(replace(state.faces, terms=terms, expected=terms, plane_sigmas=sigmas))
+    faces = state.faces
+    terms, sigmas = faces.terms.copy(), faces.plane_sigmas.copy()
+    for side in np.flatnonzero(is_moved):
+        outwards = 2 * side - 1
+        beyond, of_ends = (
+            outwards * (each[:, 2] - faces.basis(each) @ terms[side]) for each in (points, ends)
+        )
+        extreme = np.quantile(beyond, 1 - BEYOND_FACE_FRACTION)
+        has_end = np.any(np.abs(of_ends - extreme) < ENDING_NM)
+        terms[side, 0] += outwards * (extreme + (FADING_NM if has_end else UNSEEN_NM))
+        sigmas[side] = ENCLOSING_SIGMA_NM
+    expected = np.where(is_moved[:, None], terms, faces.expected)
+    return state.with_faces(replace(faces, terms=terms, expected=expected, plane_sigmas=sigmas))
 
 
 def search_face(state: JointState, side: int) -> JointState:

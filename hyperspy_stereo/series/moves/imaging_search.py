@@ -9,12 +9,17 @@ from scipy import ndimage
 from skimage.morphology import skeletonize
 
 from hyperspy_stereo.refinement.image_model import ImageModel
+from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.seeking.profiles import ProfileLibrary
+from hyperspy_stereo.threads import in_threads
 
 MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD = 11e-3, 2.5e-3
-BLURS_PX2 = (0.05, 0.2, 0.5, 0.9, 1.4)
+BLURS_PX2 = (0.1, 0.3, 0.7, 1.2)
+# While some lines have the wrong sign, the symmetric images of the band's middle fit too well. So
+# the correlation counts less, by up to a fraction, the further a tilt is from the usual one.
+MAX_HANDICAP, UNUSUAL_RAD = 0.05, 5e-3
 MIN_LINE_PROBABILITY, MIN_LINE_PX = 0.5, 20  # of the lines whose darkness is measured
 NEAR_LINE_PX = 2.0  # standard deviation of the surroundings of a simulated line
 # A line that is a little misplaced lowers the regression of the image on its simulation, but not
@@ -22,8 +27,23 @@ NEAR_LINE_PX = 2.0  # standard deviation of the surroundings of a simulated line
 AMPLITUDE_FRACTION = 0.8
 
 
-def with_measured_gain(scan: PlacedScan) -> PlacedScan:
-    """Return an image with the gain at which usual lines are as dark as those that it shows."""
+def with_measured_gains(state: JointState) -> JointState:
+    """Give each image the gain at which usual lines are as dark as those that it shows."""
+    return replace(state, scans=in_threads(_with_measured_gain, state.scans))
+
+
+def with_fitted_gains(state: JointState) -> JointState:
+    """Give each image the gain of its present lines, as after its thickness has changed."""
+    scans = []
+    for scan, simulation in zip(state.scans, state.simulations, strict=True):
+        fit = simulation.fit
+        simulated = fit.weights * fit.simulated / fit.gain
+        measured = fit.weights * scan.measurement.data
+        scans.append(_with_gain(scan, scan.model, simulated, measured))
+    return replace(state, scans=scans)
+
+
+def _with_measured_gain(scan: PlacedScan) -> PlacedScan:
     assert isinstance(scan.model, ImageModel) and scan.line_map is not None
     views = scan.model.views
     is_line = skeletonize(scan.line_map.probability > MIN_LINE_PROBABILITY)
@@ -50,12 +70,13 @@ def _with_best_imaging(state: JointState, number: int) -> PlacedScan:
     data = (fit.weights * measurement.data).ravel()
 
     def simulate(trial: ImageModel, intensities: np.ndarray) -> np.ndarray:
-        return (
-            fit.weights * measurement.comparable(measurement.add_up(trial, intensities))
-        ).ravel()
+        image = measurement.comparable(measurement.add_up(trial, intensities))
+        return (fit.weights * image).ravel()
 
-    def likeness(simulated: np.ndarray) -> float:
-        return float(simulated @ data / (np.linalg.norm(simulated) + 1e-9))
+    def likeness(trial: ImageModel, simulated: np.ndarray) -> float:
+        unusual = abs(trial.tilt_from_band + model.views.across[0]) / UNUSUAL_RAD
+        handicap = 1 - MAX_HANDICAP * min(unusual, 1)
+        return float(handicap * simulated @ data / (np.linalg.norm(simulated) + 1e-9))
 
     tilts = np.arange(0, scan.bragg_angle + MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD)
     best = -np.inf, model, data
@@ -63,10 +84,16 @@ def _with_best_imaging(state: JointState, number: int) -> PlacedScan:
         intensities = measurement.propagate(tilted, fit.phases)
         for blurred in (tilted, *(tilted.with_blur(blur) for blur in BLURS_PX2)):
             simulated = simulate(blurred, intensities)
-            if likeness(simulated) > best[0]:
-                best = likeness(simulated), blurred, simulated
-    _, model, simulated = best
-    gain = _estimate_gain(simulated.reshape(model.views.shape), data.reshape(model.views.shape))
+            if likeness(blurred, simulated) > best[0]:
+                best = likeness(blurred, simulated), blurred, simulated
+    return _with_gain(scan, best[1], best[2], data)
+
+
+def _with_gain(
+    scan: PlacedScan, model: Model, simulated: np.ndarray, measured: np.ndarray
+) -> PlacedScan:
+    assert isinstance(model, ImageModel)
+    gain = _estimate_gain(simulated.reshape(model.views.shape), measured.reshape(model.views.shape))
     return replace(scan, model=replace(model, expected_gain=gain or model.expected_gain))
 
 

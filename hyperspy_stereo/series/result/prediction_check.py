@@ -94,10 +94,9 @@ def _find_offsets(
 
     def profiles(image: np.ndarray, half_width: float) -> np.ndarray:
         distances = np.arange(-half_width, half_width + OFFSET_STEP_NM / 2, OFFSET_STEP_NM)
+        along = across[:, ::-1] * (-1, 1)
         points = xy[:, None, None] + distances[:, None] * across[:, None, None]
-        points = (
-            points + np.reshape(ALONG_NM, (-1, 1, 1)) * (across[:, ::-1] * (-1, 1))[:, None, None]
-        )
+        points = points + np.reshape(ALONG_NM, (-1, 1, 1)) * along[:, None, None]
         rows_and_columns = np.moveaxis(points[..., ::-1], -1, 0) / views.step
         whitened = (image @ fit.whitening).reshape(views.shape)
         return ndimage.map_coordinates(whitened, rows_and_columns, order=1)
@@ -106,9 +105,8 @@ def _find_offsets(
     measured = profiles(fit.measurement.data, HALF_WIDTH_NM + MAX_OFFSET_NM)
     shifted = np.lib.stride_tricks.sliding_window_view(measured, simulated.shape[2], axis=2)
     misfits = np.square(shifted - simulated[:, :, None]).sum(axis=(1, 3))
-    misfits -= (
-        np.square(shifted).sum(axis=(1, 3)) / 2
-    )  # an empty place is no better than a wrong one
+    # An empty place is no better than a wrong one.
+    misfits -= np.square(shifted).sum(axis=(1, 3)) / 2
     misfits = ndimage.gaussian_filter1d(misfits, SMOOTHING_POINTS, axis=0)
     offsets = OFFSET_STEP_NM * misfits.argmin(axis=1) - MAX_OFFSET_NM
     return offsets, np.sqrt(np.square(simulated).mean(axis=(1, 2)))

@@ -67,9 +67,8 @@ def vector_features(state: JointState, evidence: Sequence[Evidence]) -> list[np.
         log_sigma = np.log(_posterior_sigma(arm, table).clip(MIN_SIGMA_NM))
 
         columns = np.arcsinh(margin), n_open, agrees, support**2, traced, log_sigma, is_crowded
-        of_images = (
-            () if state.scans[0].cores is not None else _image_features(state, arm, log_odds)
-        )
+        are_images = state.scans[0].cores is None
+        of_images = _image_features(state, arm, log_odds) if are_images else ()
         features.append(np.column_stack(np.broadcast_arrays(*columns, *of_images)))
     return features
 
@@ -77,9 +76,8 @@ def vector_features(state: JointState, evidence: Sequence[Evidence]) -> list[np.
 def _image_features(state: JointState, arm: Arm, log_odds: np.ndarray) -> tuple[float, ...]:
     """Return the odds of the sign of a vector, those of ±b, and the residual of the whole fit."""
     own, opposite = arm.vector, state.vectors.opposite[arm.vector]
-    unsigned = logsumexp(log_odds[[own, opposite]]) - logsumexp(
-        np.delete(log_odds, [own, opposite])
-    )
+    of_others = logsumexp(np.delete(log_odds, [own, opposite]))
+    unsigned = logsumexp(log_odds[[own, opposite]]) - of_others
     explained = np.mean([np.clip(each.fit.explained, 0, 1) for each in state.simulations])
     return np.arcsinh(log_odds[own] - log_odds[opposite]), np.arcsinh(unsigned), 1 - explained
 

@@ -40,9 +40,27 @@ def pursue_lines(follower: Follower, found: Sequence[tuple[Seed, Paths]]) -> Ite
         for arm in arms_of(state, line):
             if _is_new_with_sign(state, arm):
                 yield Trial(arm, (), bonus)
-                for profiles, residual in zip(follower.templates, follower.residuals, strict=True):
-                    assert isinstance(profiles, Profiles)
-                    profiles.subtract(residual, *steps_of(arm.points, arm.vector))
+                _subtract(follower, arm)
+
+
+def keep_distinct(follower: Follower, lines: Sequence[Paths]) -> Iterator[Arm]:
+    """Yield the lines of which the better ones leave enough; those are subtracted as above."""
+    lines = sorted(lines, key=lambda line: -line.scores[0])
+    before = [follower.score(line.points[0], line.vectors[0]) for line in lines]
+    for line, earlier in zip(lines, before, strict=True):
+        if (
+            earlier > 0
+            and follower.score(line.points[0], line.vectors[0]) > MIN_UNCLAIMED * earlier
+        ):
+            for arm in arms_of(follower.state, line):
+                yield arm
+                _subtract(follower, arm)
+
+
+def _subtract(follower: Follower, arm: Arm) -> None:
+    for profiles, residual in zip(follower.templates, follower.residuals, strict=True):
+        assert isinstance(profiles, Profiles)
+        profiles.subtract(residual, *steps_of(arm.points, arm.vector))
 
 
 def find_rivals(follower: Follower, seed: Seed) -> list[Trial]:

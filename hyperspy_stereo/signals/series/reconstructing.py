@@ -130,7 +130,7 @@ def reconstruct_series(
     Examples
     --------
     >>> network = reconstruct_series([a, b, c], "Ni", 45, defocus_sign=1)  # doctest: +SKIP
-    >>> network = reconstruct_series(images, "Ni", 10, **notes)  # doctest: +SKIP
+    >>> network = reconstruct_series(images, "Ni", **notes)  # doctest: +SKIP
     """
     scans = _checked_sequence(scans)
     if not (isinstance(min_probability, Real) and 0 <= min_probability <= 1):

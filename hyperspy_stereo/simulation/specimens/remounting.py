@@ -87,5 +87,5 @@ def remount_foil(
     inclusions = tuple(
         replace(each, centre=rotation @ (each.centre - back)) for each in foil.inclusions
     )
-    attributes = vars(foil) | {"specimen": tilted, "slope": slope, "inclusions": inclusions}
-    return RemountedFoil(**attributes, first=foil, to_first=to_first)
+    moved = replace(foil, specimen=tilted, slope=slope, inclusions=inclusions)
+    return RemountedFoil(**vars(moved), first=foil, to_first=to_first)

@@ -37,10 +37,14 @@ NOMINAL_INCIDENCE_MRAD = [(100.0, 0.0), (-100.0, 0.0)]  # of a pair of views; a 
 # Relative standard deviations on the development areas: of the thickness by the texture and by the
 # lines, and of the found length.
 THICKNESS_ERRORS, LENGTH_ERROR = {True: 0.06, False: 0.15}, 0.12
-MIN_INDEXING_MARGIN = 5.0
 # A result warns if it explains less of the contrast, if fewer of the detected lines are on it, or
 # if less of it is seen in three images.
 MIN_EXPLAINED, MIN_COVERAGE, MIN_CONFIRMATION = 0.3, 0.7, 0.5
+TWIN_WARNING = (
+    "The notes fit the crystal and its twin about the zone axis alike, and the contrast hardly "
+    "tells them apart, so the indices of vectors and planes may be the twin's. A reflection from a "
+    "second zone decides, and so do indices with the signs of the Kikuchi pattern."
+)
 
 
 def reconstruct_images(
@@ -60,6 +64,8 @@ def reconstruct_images(
     assert network.series is not None
     warn_if_mispredicted(network.series.prediction, recorded.notes.names)
     _warn_of_doubts(fit, network.provenance["Stereo"]["Series"])
+    if orientations.open_rivals:
+        warnings.warn(TWIN_WARNING, CalibrationWarning, stacklevel=2)
     return network
 
 
@@ -130,10 +136,11 @@ def _describe_series(fit: ImageFit, recorded: ImageSet, orientations: Orientatio
         "reindexed": orientations.reindexed,
         "is_holder_checked": orientations.is_holder_checked,
         "deviation_mrad": [_deviation_mrad(scan) for scan in state.scans],
-        "registered_by": "texture" if fit.is_by_texture else "lines",
+        "registered_by": "texture" if fit.has_face.any() else "lines",
+        "is_texture_removed": fit.is_texture_removed,
         "courses": "contrast" if fit.is_by_contrast else "parallax",
         "thickness_nm": thickness,
-        "thickness_error_nm": THICKNESS_ERRORS[fit.is_by_texture] * thickness,
+        "thickness_error_nm": THICKNESS_ERRORS[bool(fit.has_face.all())] * thickness,
         "length_error": LENGTH_ERROR,
         "coverage": measure_coverage(state),
         "confirmation": measure_confirmation(state),
@@ -175,13 +182,5 @@ def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
             "Compare it with the images in plot_scans(). Six images under three strong "
             "reflections, each a little beyond its Bragg condition, give the best result.",
             ImageQualityWarning,
-            stacklevel=3,
-        )
-    if fit.indexing_margin < MIN_INDEXING_MARGIN:
-        warnings.warn(
-            "The notes fit the crystal and its twin about the zone axis alike, and the contrast "
-            "hardly tells them apart, so the indices of vectors and planes may be the twin's. "
-            "A reflection from a second zone decides.",
-            CalibrationWarning,
             stacklevel=3,
         )

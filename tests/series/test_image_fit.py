@@ -1,0 +1,74 @@
+"""The moves and the check of a fit of images, on images that the model itself has made."""
+
+from dataclasses import replace
+
+import numpy as np
+import pytest
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.series.images.matched_pairs import MatchedPair
+from hyperspy_stereo.series.images.parallax_lines import find_unexplained
+from hyperspy_stereo.series.images.quality import measure_coverage
+from hyperspy_stereo.series.images.search import ImageSearch
+from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.moves.imaging_search import search_imaging
+from hyperspy_stereo.series.registration import Pose
+from hyperspy_stereo.series.result.prediction_check import check_by_prediction
+from tests.series.fitted_images import junction_in_images
+
+
+@pytest.fixture(scope="module")
+def state():
+    return junction_in_images()[0]
+
+
+def with_scan(state, number, **changes):
+    scans = list(state.scans)
+    scans[number] = replace(scans[number], **changes)
+    return replace(state, scans=scans)
+
+
+def test_coverage_is_the_fraction_of_the_detected_lines_on_arms(state):
+    assert measure_coverage(state) > 0.95
+    assert 0.1 < measure_coverage(state.with_arms(state.arms[:1])) < 0.6
+
+
+def test_a_matched_line_is_kept_only_if_no_arm_explains_it(state):
+    points = evenly(state.arms[0].points, 3.0)
+    ones, beams = np.ones(len(points)), np.tile([0.0, 0.0, 1.0], (len(points), 1))
+    showing = np.flatnonzero([scan.orders[state.arms[0].vector] for scan in state.scans])
+    pair = MatchedPair(tuple(showing[:2]), Copies(points, beams, ones, ones, 0 * ones, 3.5))
+    assert find_unexplained(state, [pair]) == []
+    assert len(find_unexplained(state.with_arms(state.arms[1:]), [pair])) == 1
+
+
+def test_the_deviation_of_an_image_is_found_from_the_middle_of_its_band(state):
+    model = state.scans[0].model
+    found = search_imaging(with_scan(state, 0, model=model.with_tilt_from_band(0.0)))
+    assert found.scans[0].model.tilt_from_band == pytest.approx(model.tilt_from_band, abs=2.5e-3)
+
+
+def test_a_matched_line_gets_its_signed_vector(state):
+    true = state.arms[0]
+    search = ImageSearch(state.with_arms(state.arms[1:]), [true.points], np.ones(2, bool))
+    search.adopt_courses()
+    tree = cKDTree(evenly(true.points, 1.0))
+    found = min(search.state.arms, key=lambda arm: np.median(tree.query(arm.points)[0]))
+    sense = np.sign(found.tangents.mean(axis=0) @ true.tangents.mean(axis=0))
+    uvw = state.vectors.uvw
+    np.testing.assert_allclose(sense * uvw[found.vector], uvw[true.vector])
+
+
+def test_left_out_images_confirm_the_true_network(state):
+    prediction = check_by_prediction(state)
+    assert prediction.passed
+    assert prediction.distance < 1 < prediction.flat_distance
+
+
+def test_the_prediction_fails_for_a_misplaced_image_and_names_it(state):
+    pose = state.scans[3].pose
+    moved = pose.after(Pose(np.eye(3), np.array([7.0, -7.0, 0.0])))  # across its lines
+    prediction = check_by_prediction(with_scan(state, 3, pose=moved).with_faces(state.faces))
+    assert prediction.passed is False
+    assert prediction.worst_image == 3

@@ -1,0 +1,117 @@
+"""Images are placed on their foil by the texture of its faces, or else by their lines."""
+
+from dataclasses import replace
+
+import numpy as np
+import pytest
+from scipy import ndimage
+from scipy.spatial import cKDTree
+from scipy.spatial.transform import Rotation
+
+from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.series.images.detecting import Detection
+from hyperspy_stereo.series.images.face_layers import remove_face_texture
+from hyperspy_stereo.series.images.placement import Placement
+from hyperspy_stereo.series.images.recorded import RecordedImage
+from hyperspy_stereo.series.images.registering import register_images
+
+SIDE, STEP, THICKNESS, NOISE = 72, 3.5, 150.0, 0.01
+TILTS_DEG = [(0, -8), (-7, 4), (6, 6), (0, 8), (7, -4), (-6, -6)]
+SHIFTS_PX = np.array([(0, 0), (7, -5), (-6, 3), (2, 8), (-8, -4), (5, 5)])
+IS_SAME_G = np.equal.outer(np.arange(6) % 3, np.arange(6) % 3)
+PIXELS = STEP * np.dstack(np.indices((SIDE, SIDE))[::-1])
+
+ROTATIONS = Rotation.from_euler("xy", TILTS_DEG, degrees=True).as_matrix()
+UNSHIFTED = Placement.unshifted(
+    ROTATIONS[0] @ ROTATIONS.swapaxes(1, 2),
+    ROTATIONS[0][:, 2],
+    np.full(6, STEP),
+    np.full((6, 2), SIDE),
+)
+TRUE = UNSHIFTED.shifted(SHIFTS_PX, np.array([-0.5, 0.5]) * THICKNESS / STEP)
+
+
+def threading_lines(rng):
+    starts = rng.uniform(-110, 110, (9, 2))
+    ends = starts + rng.normal(0, 70, starts.shape)
+    depths = np.array([-0.5, 0.5]) * THICKNESS
+    return [evenly(np.column_stack([xy, depths]), 1.0) for xy in np.stack([starts, ends], axis=1)]
+
+
+def area(texture, seed=0):
+    """Return six images, in each of which a third of the lines are invisible, and their lines."""
+    rng = np.random.default_rng(seed)
+    layers = ndimage.gaussian_filter(rng.normal(size=(2, 200, 200)), (0, 1, 1))
+    layers *= texture / layers.std()
+    lines, images, detections = threading_lines(rng), [], []
+    for number, pose in enumerate(TRUE.poses):
+        starts = pose.forward(np.dstack([PIXELS, np.zeros((SIDE, SIDE))]))
+        beam = pose.rotation[:, 2]
+        intensity = rng.normal(1, NOISE, (SIDE, SIDE))
+        for layer, depth in zip(layers, TRUE.faces[:, 0], strict=True):
+            x, y, _ = np.moveaxis(starts + (depth - starts[..., 2:]) * beam / beam[2], 2, 0)
+            intensity += ndimage.map_coordinates(layer, [y / STEP + 100, x / STEP + 100])
+        visible = np.vstack([line for n, line in enumerate(lines) if n % 3 != number % 3])
+        distances, _ = cKDTree(pose.backward(visible)[:, :2]).query(PIXELS)
+        ridges = np.exp(-0.5 * (distances / STEP) ** 2)
+        is_valid = np.ones((SIDE, SIDE), bool)
+        intensity = (intensity - 0.3 * ridges).astype(np.float32)
+        name = f"image {'abcdef'[number]}"
+        images.append(RecordedImage(name, intensity, is_valid, STEP, 1, is_valid.shape, name, []))
+        detections.append(Detection(ridges, ~is_valid))
+    return images, detections
+
+
+def register(images, detections):
+    return register_images(images, detections, IS_SAME_G, UNSHIFTED, UNSHIFTED.sizes[0] / 2)
+
+
+def misplacement_nm(placement):
+    """Return how far the images are from showing one point where they show the true origin."""
+    to_images = placement.rotations[:, :2].reshape(-1, 3)
+    shifts = (TRUE.origins - placement.origins).ravel()
+    point = np.linalg.lstsq(to_images, shifts, rcond=None)[0]
+    return np.abs(to_images @ point - shifts).max()
+
+
+def test_a_flattened_image_shows_a_point_at_its_parallax():
+    point = np.array([14.0, -21.0, 40.0])
+    spots = [
+        np.exp(-np.square(PIXELS - pose.backward(point)[:2]).sum(axis=2) / 50)
+        for pose in TRUE.poses
+    ]
+    centres = np.array([ndimage.center_of_mass(each) for each in TRUE.flatten(spots, 20)])
+    expected = point[:2] + point[2] * TRUE.parallax
+    np.testing.assert_allclose(STEP * (centres[:, ::-1] - 20), expected, atol=0.2)
+
+
+def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
+    images, detections = area(texture=0.02)
+    images[2] = replace(images[2], intensity=3000 * images[2].intensity - 2000)
+    placement, has_face = register(images, detections)
+    assert has_face.all()
+    assert placement.thickness == pytest.approx(THICKNESS, rel=0.1)
+    assert misplacement_nm(placement) < STEP / 2
+
+
+def test_without_texture_the_lines_give_the_shifts():
+    placement, has_face = register(*area(texture=0.0))
+    assert not has_face.any()
+    assert misplacement_nm(placement) < 1.5 * STEP
+
+
+def test_an_image_of_another_area_is_refused_by_its_name():
+    (images, detections), (others, their_detections) = area(0.02), area(0.02, seed=1)
+    images[4], detections[4] = others[4], their_detections[4]
+    with pytest.raises(ValueError, match="image e cannot be placed"):
+        register(images, detections)
+
+
+def test_the_texture_is_removed_and_the_lines_stay():
+    (images, detections), (clean, _) = area(texture=0.03), area(texture=0.0)
+    cleaned = remove_face_texture(images, detections, TRUE)
+    middle = np.s_[16:-16, 16:-16]
+    before, after = (
+        np.std((each[0].intensity - clean[0].intensity)[middle]) for each in (images, cleaned)
+    )
+    assert after < 0.8 * before
