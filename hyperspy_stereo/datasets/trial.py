@@ -17,6 +17,7 @@ from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.imaging.recording import record_foil
 from hyperspy_stereo.simulation.scoring import TrueFoil
 from hyperspy_stereo.simulation.specimens.deformed import deformed_foil, usual_orientation
+from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -88,8 +89,7 @@ def simulate_trial(
     """
     thickness = bounded(thickness, "thickness", "nm", 20, 1000)
     per_nm2 = 1e-18 * bounded(density, "density", "1/m²", 1e12, 5e15)
-    is_shape = np.shape(scan_shape) == (2,) and all(is_whole(n, MIN_SIDE_PX) for n in scan_shape)
-    require(is_shape, "scan_shape", f"(rows, columns), each {MIN_SIDE_PX} or more", scan_shape)
+    rows, columns = checked_shape(scan_shape)
     focus = thickness / 2 - bounded(defocus, "defocus", "nm", -5000, 5000)
     microscope = Microscope(
         voltage=bounded(beam_energy, "beam_energy", "keV", 60, 1000),
@@ -104,7 +104,6 @@ def simulate_trial(
     rng = np.random.default_rng(seed)
     if not isinstance(material, FoilOrientation):
         material = usual_orientation(rng, crystal(material), OFF_ZONE_DEG, rng.uniform(-180, 180))
-    rows, columns = scan_shape
     size = columns * step, rows * step
     foil = deformed_foil(rng, material, size, thickness, beam_energy, 0.0, per_nm2, FOIL_TILT_DEG)
     foil = replace(foil, dirt=DIRT, roughness=ROUGHNESS_NM, is_relaxed=True, seed=seed)
@@ -112,11 +111,25 @@ def simulate_trial(
         rng, foil, microscope, (rows, columns), np.eye(2), show_progressbar=wanted(show_progressbar)
     )
 
-    lines, is_visible = [], []
-    for line in foil.specimen.dislocations:
-        for points in foil.inner_parts(line, step / 2):
-            lines.append(points - np.array([0, 0, focus]))
-            is_visible.append(round(foil.specimen.beam.g @ line.burgers, 2) != 0)
     title = f"simulated {material.crystal.name} foil, g = {material.g}"
     scan = uncalibrated_scan(recording.counts, title, step, beam_energy, convergence_angle)
-    return scan, TrueFoil(lines, thickness, step, (rows, columns), 0.0, np.array(is_visible, bool))
+    return scan, describe_truth(foil, focus, step, (rows, columns))
+
+
+def checked_shape(scan_shape: tuple[int, int]) -> tuple[int, int]:
+    """Return the rows and columns of a trial, or refuse too few."""
+    is_shape = np.shape(scan_shape) == (2,) and all(is_whole(n, MIN_SIDE_PX) for n in scan_shape)
+    require(is_shape, "scan_shape", f"(rows, columns), each {MIN_SIDE_PX} or more", scan_shape)
+    return scan_shape
+
+
+def describe_truth(
+    foil: PreparedFoil, focus: float, step: float, shape: tuple[int, int]
+) -> TrueFoil:
+    """Return the lines of a foil, with their depths from a `focus` in nm below its upper face."""
+    specimen, lines, is_visible = foil.specimen, [], []
+    for line in specimen.dislocations:
+        for points in foil.inner_parts(line, step / 2):
+            lines.append(points - np.array([0, 0, focus]))
+            is_visible.append(round(specimen.beam.g @ line.burgers, 2) != 0)
+    return TrueFoil(lines, specimen.thickness, step, shape, 0.0, np.array(is_visible, bool))

@@ -1,0 +1,180 @@
+"""A trial before the microscope: the bright-field images of a foil, with their notes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from hyperspy.signals import Signal2D
+
+from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.structure import Crystal, crystal
+from hyperspy_stereo.datasets.trial import (
+    DIRT,
+    FOIL_TILT_DEG,
+    ROW_JITTER_PX,
+    checked_shape,
+    describe_truth,
+)
+from hyperspy_stereo.progress import stages
+from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.signals.checks import wanted
+from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
+from hyperspy_stereo.simulation.checks import bounded, require
+from hyperspy_stereo.simulation.imaging.bright_field import FaceTexture, record_bright_field
+from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
+from hyperspy_stereo.simulation.scoring import TrueFoil
+from hyperspy_stereo.simulation.specimens.deformed import BODY_CENTRED_GROUP, deformed_foil
+from hyperspy_stereo.simulation.specimens.double_tilt import Condition, Setting, mount_crystal
+from hyperspy_stereo.simulation.specimens.remounting import remount_foil
+
+Reflections = Sequence[tuple[Sequence[int], Sequence[int]]]  # each a zone axis and a g
+
+FACE_CENTRED = ((0, 1, 1), (2, 0, 0)), ((0, 1, 1), (1, 1, -1)), ((1, 1, 2), (2, -2, 0))
+BODY_CENTRED = [((1, 1, 1), g) for g in [(1, -1, 0), (0, 1, -1), (1, 0, -1)]]
+HEXAGONAL = [((1, 1, -2, 3), g) for g in [(1, 0, -1, -1), (0, 1, -1, -1), (1, -1, 0, 0)]]
+DEVIATION = 0.6  # excitation error times extinction distance
+FOIL_PER_FIELD = 1.7  # width of the foil with lines, so that tilted images show some
+MAX_SHIFT_FRACTION = 0.08  # of the field, by which an operator misses the middle
+
+
+def simulate_image_trial(
+    material: str | Path | Crystal,
+    thickness: float = 150.0,
+    convergence_angle: float = 10.0,
+    step: float = 3.5,
+    dose: float = 20_000.0,
+    tilt: float = 15.0,
+    *,
+    reflections: Reflections | None = None,
+    beam_energy: float = 200.0,
+    density: float = 2e14,
+    scan_shape: tuple[int, int] = (72, 72),
+    seed: int = 0,
+    show_progressbar: bool | None = None,
+) -> tuple[list[Signal2D], dict[str, Any], TrueFoil]:
+    """Simulate the bright-field images of a deformed foil, to try a series before you record it.
+
+    Each reflection is imaged at two tilts along its Kikuchi band, a little beyond its Bragg
+    condition. The foil has a random network, and the faces of a usual preparation.
+
+    Parameters
+    ----------
+    material : str, path or Crystal
+        Name of a built-in crystal, or a ``.cif`` file.
+    thickness : float
+        Thickness of the foil, nm.
+    convergence_angle : float
+        Semi-angle of the probe and of the detector, mrad.
+    step : float
+        Size of a pixel, nm.
+    dose : float
+        Electrons per pixel; 1 pA for 1 ms are 6,200.
+    tilt : float
+        Angle between the two images of a reflection, degrees.
+    reflections : sequence of (zone axis, g), optional
+        By default three usual ones of a hexagonal, b.c.c. or f.c.c. crystal.
+    beam_energy : float
+        Energy of the electrons, keV.
+    density : float
+        Dislocation density, 1/m².
+    scan_shape : (int, int)
+        Rows and columns of each image. The time grows with their product.
+    seed : int
+        Seed of the foil, of its mounting and of the noise.
+    show_progressbar : bool, optional
+
+    Returns
+    -------
+    images : list of Signal2D
+        All reflections at their first tilt, and then at their second.
+    notes : dict
+        What an operator writes down, as the keyword arguments of ``reconstruct_series``.
+    truth : TrueFoil
+        Its ``score(network)`` says how much of all length in the first image is found at the right
+        depth. That includes lines which the tilts move out of the other images.
+
+    Examples
+    --------
+    >>> images, notes, truth = simulate_image_trial("Ni", thickness=120)  # doctest: +SKIP
+    >>> truth.score(reconstruct_series(images, "Ni", **notes))  # doctest: +SKIP
+    """
+    thickness = bounded(thickness, "thickness", "nm", 20, 1000)
+    per_nm2 = 1e-18 * bounded(density, "density", "1/m²", 1e12, 5e15)
+    rows, columns = checked_shape(scan_shape)
+    microscope = Microscope(
+        voltage=bounded(beam_energy, "beam_energy", "keV", 60, 1000),
+        convergence_angle=bounded(convergence_angle, "convergence_angle", "mrad", 3, 40),
+        pixel_size=bounded(step, "step", "nm", 0.5, 20),
+        focus_depth=thickness / 2,
+        dose=bounded(dose, "dose", "electrons per pixel", 10, 1e7),
+        scan=ScanNoise(row_jitter=ROW_JITTER_PX, drift=0.0),
+    )
+    lattice = crystal(material)
+    tilt = bounded(tilt, "tilt", "degrees", 2, 40)
+    conditions = _list_conditions(lattice, reflections, tilt, beam_energy)
+
+    rng = np.random.default_rng(seed)
+    holder_axis, azimuth = rng.integers(-180, 180, 2).tolist()
+    level, settings = mount_crystal(lattice, conditions, beam_energy, holder_axis, azimuth)
+    field = columns * step, rows * step
+    size = FOIL_PER_FIELD * field[0], FOIL_PER_FIELD * field[1]
+    foil = deformed_foil(rng, level, size, thickness, beam_energy, 0.0, per_nm2, FOIL_TILT_DEG)
+    foil = replace(foil, dirt=DIRT, is_relaxed=True, seed=seed)
+    texture = FaceTexture.of_foil(foil)
+
+    images, mounted = [], []
+    names = [f"Image {number + 1}" for number in range(len(settings))]
+    with stages(names, "Simulated", wanted(show_progressbar)) as job:
+        for name, (orientation, excitation_error, _) in zip(names, settings, strict=True):
+            job.begin(name)
+            shift = MAX_SHIFT_FRACTION * rng.uniform(-1, 1, 2) * field
+            mounted.append(remount_foil(foil, orientation, excitation_error, shift, field))
+            counts, _ = record_bright_field(
+                rng, mounted[-1], texture, microscope, convergence_angle, (rows, columns)
+            )
+            title = f"simulated {lattice.name} foil, g = {orientation.g}"
+            images.append(_as_signal(counts, title, microscope))
+    notes = _take_notes(conditions, settings)
+    notes |= {"holder_axis": holder_axis, "convergence_angle": convergence_angle}
+    return images, notes, describe_truth(mounted[0], thickness / 2, step, (rows, columns))
+
+
+def _list_conditions(
+    lattice: Crystal, reflections: Reflections | None, tilt: float, beam_energy: float
+) -> list[Condition]:
+    if reflections is None:
+        cubic = BODY_CENTRED if lattice.space_group == BODY_CENTRED_GROUP else FACE_CENTRED
+        reflections = HEXAGONAL if lattice.hexagonal else cubic
+    are_pairs = len(reflections) > 0 and all(len(each) == 2 for each in reflections)
+    example = "pairs of a zone axis and a g, such as [((0, 1, 1), (2, 0, 0))]"
+    require(are_pairs, "reflections", example, reflections)
+    conditions = []
+    for off_zone in (-tilt / 2, tilt / 2):
+        for zone_axis, g in reflections:
+            beam = FoilOrientation(lattice, zone_axis, g).two_beam(0.0, beam_energy)
+            deviation_mrad = 1e3 * DEVIATION / (beam.xi_g * float(np.linalg.norm(beam.g)))
+            conditions.append(Condition(zone_axis, g, off_zone, deviation_mrad))
+    return conditions
+
+
+def _as_signal(data: np.ndarray, title: str, microscope: Microscope) -> Signal2D:
+    image = Signal2D(data.astype(np.float32), metadata={"General": {"title": title}})
+    image.metadata.set_item(BEAM_ENERGY, microscope.voltage)
+    image.metadata.set_item(CONVERGENCE_ANGLE, microscope.convergence_angle)
+    for axis, name in zip(image.axes_manager.signal_axes, "xy", strict=True):
+        axis.name, axis.scale, axis.units = name, microscope.pixel_size, "nm"
+    return image
+
+
+def _take_notes(conditions: list[Condition], settings: list[Setting]) -> dict[str, Any]:
+    arrows = [setting.orientation.g_vector() for setting in settings]
+    return {
+        "g": [tuple(condition.g) for condition in conditions],
+        "zone_axis": [tuple(condition.zone_axis) for condition in conditions],
+        "g_azimuth": [round(float(np.degrees(np.arctan2(y, x)))) for x, y, _ in arrows],
+        "holder_angles": [tuple(setting.holder_angles.round(1).tolist()) for setting in settings],
+    }
