@@ -26,6 +26,7 @@ SUBJECTS = {
         "refinement",
         "series",
         "images",
+        "measured-images",
         "junctions",
         "calibrate",
         "inspector",
