@@ -31,9 +31,8 @@ def pursue_lines(follower: Follower, found: Sequence[tuple[Seed, Paths]]) -> Ite
     for (seed, line), earlier in zip(found, before, strict=True):
         bonus = BONUSES[type(seed)]
         claimed = earlier - follower.score(line.points[0], line.vectors[0])
-        if line.scores[0] - claimed + max(bonus, 0) < max(
-            MIN_SCORE, MIN_UNCLAIMED * line.scores[0]
-        ):
+        min_score = max(MIN_SCORE, MIN_UNCLAIMED * line.scores[0])
+        if line.scores[0] - claimed + max(bonus, 0) < min_score:
             continue
         if isinstance(seed, Spot):
             line = KnownCourse(line.points[0]).find_line(follower)
@@ -48,10 +47,8 @@ def keep_distinct(follower: Follower, lines: Sequence[Paths]) -> Iterator[Arm]:
     lines = sorted(lines, key=lambda line: -line.scores[0])
     before = [follower.score(line.points[0], line.vectors[0]) for line in lines]
     for line, earlier in zip(lines, before, strict=True):
-        if (
-            earlier > 0
-            and follower.score(line.points[0], line.vectors[0]) > MIN_UNCLAIMED * earlier
-        ):
+        left = follower.score(line.points[0], line.vectors[0])
+        if earlier > 0 and left > MIN_UNCLAIMED * earlier:
             for arm in arms_of(follower.state, line):
                 yield arm
                 _subtract(follower, arm)
