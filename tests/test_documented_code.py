@@ -8,6 +8,7 @@ import shutil
 from functools import partial
 from pathlib import Path
 
+import hyperspy.api as hs
 import numpy as np
 import pytest
 from hyperspy.signals import Signal1D, Signal2D
@@ -15,9 +16,9 @@ from skimage.measure import label
 from tifffile import imwrite
 
 import hyperspy_stereo
-from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair
+from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair, datasets
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.datasets import example_atoms, example_series
+from hyperspy_stereo.datasets import example_atoms, example_series, simulate_image_trial
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.provenance import sources_of
@@ -33,6 +34,7 @@ FIRST_PAGES = (
     "getting_started.md",
     "files.md",
     "series.md",
+    "images.md",
     "inspector.md",
 )
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
@@ -84,13 +86,29 @@ def series(tmp_path_factory):
     return folder, {}
 
 
+def provide_images(monkeypatch):
+    """Write the images of a small trial, which also stand for the trial of the page."""
+    images, notes, truth = simulate_image_trial("Ni", thickness=120, scan_shape=(56, 56))
+    loaded = []
+    for image, (alpha, _) in zip(images, notes["holder_angles"], strict=True):
+        step = image.axes_manager[0].scale
+        file = write_dm4(f"nickel_{len(loaded) + 1}.dm4", image.data, step, tilt=alpha)
+        loaded.append(hs.load(file))
+    monkeypatch.setattr(datasets, "simulate_image_trial", lambda *_, **__: (loaded, notes, truth))
+    remember_calls({}, monkeypatch)
+
+
 def provide_series(folder, networks, monkeypatch):
-    """Copy the scans; a call that another page has made with them is not made again."""
     shutil.copytree(folder, ".", dirs_exist_ok=True)
+    remember_calls(networks, monkeypatch)
+
+
+def remember_calls(networks, monkeypatch):
+    """A call that this page or another has made with the same files is not made again."""
     reconstruct = hyperspy_stereo.reconstruct_series
 
     def reconstruct_once(scans, *arguments, **options):
-        call = repr(([sources_of(scan) for scan in scans], arguments, options))
+        call = repr(([sources_of(scan) for scan in scans], arguments, sorted(options.items())))
         if call not in networks:
             networks[call] = reconstruct(scans, *arguments, **options)
         return copy.deepcopy(networks[call])
@@ -112,7 +130,7 @@ def tilted_images():
 @pytest.fixture
 def small(monkeypatch):
     """Few lines, coarse volumes, no training: the pages' own would take minutes."""
-    from hyperspy_stereo import datasets, simulation, topology
+    from hyperspy_stereo import simulation, topology
     from hyperspy_stereo.columns import wave_fit
     from hyperspy_stereo.lines.detection.detector_weights import DetectorWeights
     from hyperspy_stereo.training.detector import adapting
@@ -241,7 +259,9 @@ def test_every_block_is_of_a_language_that_is_run():
 def test_python_blocks_run(page, files, names, small, request, monkeypatch):
     import matplotlib.pyplot as plt
 
-    if any("reconstruct_series(" in text for text in blocks(page, "python")):
+    if page.name == "images.md":
+        provide_images(monkeypatch)
+    elif any("reconstruct_series(" in text for text in blocks(page, "python")):
         provide_series(*request.getfixturevalue("series"), monkeypatch)
     if page.name in FIRST_PAGES:
         names = {}
