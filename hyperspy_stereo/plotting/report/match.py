@@ -71,7 +71,8 @@ def draw_image_matches(figure: Figure, matches: Sequence[Match], g: Sequence[str
     axes = _draw_rows(figure, matches, PANEL_INCH)
     for number, (row, match, label) in enumerate(zip(axes, matches, g, strict=True), start=1):
         explained = "" if np.isnan(match.explained) else f": {match.explained:.0%}"
-        row[0].set_ylabel(f"image {number}, $\\mathbf{{g}}$ = {plane_text(label)}{explained}")
+        name = f"image {number}{explained}\n$\\mathbf{{g}}$ = {plane_text(label)}"
+        row[0].set_ylabel(name, fontsize=9)  # the row of a wide image is low
         scale_bar(row[-1], match.measured.shape[1:], match.step, "nm")
 
 
