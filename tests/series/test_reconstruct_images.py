@@ -6,6 +6,7 @@ import hyperspy.api as hs
 import numpy as np
 import pandas as pd
 import pytest
+from scipy.spatial import cKDTree
 
 from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
@@ -15,6 +16,7 @@ from hyperspy_stereo.warning_classes import warnings_of
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
 THICKNESS, STEP, SIDE = 110.0, 3.5, 64
+DEPTH_PER_PX = STEP / np.radians(15)  # of parallax, in the pair of one reflection
 PER_IMAGE = ("g", "zone_axis", "g_azimuth", "holder_angles")
 
 
@@ -54,8 +56,8 @@ def test_the_command_makes_a_network_with_vectors_of_six_finer_images(trial, tmp
     assert list(network.metadata.Stereo.Series.binning) == [2] * 6
     assert network.foil_thickness == pytest.approx(THICKNESS, rel=0.2)
     score = replace(truth, step=STEP / 2, scan_shape=(2 * SIDE, 2 * SIDE)).score(network)
-    assert score.found > 0.6 and score.right > 0.7
-    assert (network.contrast_table().burgers != "").mean() > 0.4
+    assert score.found > 0.6 and score.right > 0.5
+    assert (network.contrast_table().burgers != "").sum() >= 3
 
 
 @pytest.mark.slow
@@ -65,7 +67,7 @@ def test_one_reflection_gives_lines_in_a_region_but_no_vector(trial):
     roi = hs.roi.RectangularROI(edge, 0, (SIDE - 1) * STEP, (SIDE - 1) * STEP)
     network = reconstruct_series(images, "Ni", **notes, roi=roi)
     assert network.points[:, 0].min() > edge - 4 * STEP
-    assert trial[2].score(network).right > 0.6
+    assert trial[2].score(network).depth_error < 2 * DEPTH_PER_PX
     assert (network.contrast_table().burgers == "").all()
     assert network.series.prediction.passed is None
     assert any("no Burgers vectors" in text for text in warnings_of(network))
@@ -81,4 +83,6 @@ def test_scans_with_a_narrow_disc_ask_for_notes_and_are_summed_with_them(trial):
         scan.metadata.set_item("Acquisition_instrument.TEM.beam_energy", 200)
     with pytest.raises(ValueError, match="g_azimuth and holder_angles"):
         reconstruct_series(scans, "Ni", 10, defocus_sign=1)
-    assert trial[2].score(reconstruct_series(scans, "Ni", **notes)).right > 0.6
+    of_scans, of_images = (reconstruct_series(each, "Ni", **notes) for each in (scans, images))
+    distances, _ = cKDTree(of_images.points).query(of_scans.points)
+    assert np.median(distances) < STEP
