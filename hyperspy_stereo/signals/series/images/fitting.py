@@ -36,7 +36,7 @@ READING = "Reading the images"
 NOMINAL_INCIDENCE_MRAD = [(100.0, 0.0), (-100.0, 0.0)]  # of a pair of views; a series has none
 # Relative standard deviations on the development areas: of the thickness by the texture and by the
 # lines, and of the found length.
-THICKNESS_ERRORS, LENGTH_ERROR = {True: 0.06, False: 0.15}, 0.12
+THICKNESS_ERRORS, LENGTH_ERROR = {True: 0.06, False: 0.4}, 0.24
 # A result warns if it explains less of the contrast, if fewer of the detected lines are on it, or
 # if less of it is seen in three images.
 MIN_EXPLAINED, MIN_COVERAGE, MIN_CONFIRMATION = 0.3, 0.7, 0.5
@@ -167,6 +167,14 @@ def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
             stacklevel=3,
         )
         return
+    if not fit.has_face.any():
+        warnings.warn(
+            "The faces of the foil show no texture, so that only the lines give the shifts and the "
+            "thickness. Depths, density and Burgers vectors are less certain. A higher dose may "
+            "show the texture; if you know the thickness, call set_foil_thickness().",
+            ImageQualityWarning,
+            stacklevel=3,
+        )
     explained, doubts = mean_explained(fit.state), []
     if explained < MIN_EXPLAINED:
         doubts.append(f"it explains only {explained:.0%} of the contrast")
