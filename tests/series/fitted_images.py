@@ -41,6 +41,7 @@ from tests.series.modelled_series import ARMS, FOILS, MIDDLE, NODE, SIDE, STEP, 
 
 ZONE_AXES = [(0, 2, 3), (0, 1, 3), (1, 3, 4), (0, 1, 1), (1, 1, 2), (1, 1, 4)]
 APERTURE_RAD, NOISE, LINE_SIGMA_NM = 0.01, 0.01, 4.0
+MIN_PROBABILITY = 0.5  # the default of `reconstruct_series`
 MARGIN_PX = 4  # binned, to the right of and below the fitted part
 
 
@@ -55,8 +56,9 @@ def fitted_images(binning=1, corner=(0, 0)):
     ]
     signals = [hs.signals.Signal2D(image) for image in enlarged]
 
+    fingerprints = [fingerprint_of(signal) for signal in signals]
     like = network_of_images(
-        binning=[binning] * 6, fingerprints=[fingerprint_of(signal) for signal in signals]
+        binning=[binning] * 6, fingerprints=fingerprints, min_probability=MIN_PROBABILITY
     )
     frame = {"units": "nm", "pixel_size": pixel_size, "incidence": [(100, 0), (-100, 0)]}
     template = DislocationNetwork(np.zeros((0, 3)), [], image_shape=enlarged[0].shape, **frame)
@@ -90,7 +92,8 @@ def junction_in_images():
         intensities.append(rng.normal(image / image.mean(), NOISE).astype(np.float32))
         scans.append(replace(_placed(number, intensities[-1]), line_map=_line_map(scan, arms)))
     state = replace(state, scans=scans).with_faces(faces).with_arms(arms)
-    segments = list_segments(state, JointSearch(state).weigh_arms(), image_calibration(), 0.5)
+    evidence = JointSearch(state).weigh_arms()
+    segments = list_segments(state, evidence, image_calibration(), MIN_PROBABILITY)
     return state, intensities, segments
 
 
