@@ -120,9 +120,9 @@ def add_examples(
             examples.unsigned.append((features, true[line] in either_sign))
         (of_part,) = probabilities.predict_certainty([part.features], calibration)
         terms = probabilities.sigma_terms(arm, evidence[part.origin], of_part)
-        own = has_error & (network.line_index == line)
-        nearest = cKDTree(arm.points + to_truth).query(points[own])[1]
-        examples.depths.extend(zip(terms[nearest], errors[own], strict=True))
+        is_on_line = has_error & (network.line_index == line)
+        nearest = cKDTree(arm.points + to_truth).query(points[is_on_line])[1]
+        examples.depths.extend(zip(terms[nearest], errors[is_on_line], strict=True))
 
     by_arm = probabilities.vector_features(state, evidence)
     certainty = probabilities.predict_certainty(by_arm, calibration)

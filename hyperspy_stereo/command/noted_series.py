@@ -139,13 +139,15 @@ def _numbers(given: Mapping[str, Any], name: str, counts: tuple[int, ...]) -> li
 
 def _row_of(file: Path, rows: list[NotesRow], table: Path) -> NotesRow:
     """Return the row that has the path of a file, or else its name."""
-    found = [row for row in rows if row.file.resolve() == file.resolve()]
-    found = found or [row for row in rows if row.file.name.casefold() == file.name.casefold()]
-    if not found:
+    matches = [row for row in rows if row.file.resolve() == file.resolve()]
+    if not matches:
+        matches = [row for row in rows if row.file.name.casefold() == file.name.casefold()]
+    if not matches:
         raise ValueError(f"{table.name} has no row for {file}: add one, or leave the file out.")
-    if len(found) > 1:
-        raise ValueError(f"{found[0].place} and {found[1].place} both name {file.name}: keep one.")
-    return replace(found[0], file=file.absolute())
+    if len(matches) > 1:
+        first, second = matches[:2]
+        raise ValueError(f"{first.place} and {second.place} both name {file.name}: keep one.")
+    return replace(matches[0], file=file.absolute())
 
 
 def _check_files(rows: list[NotesRow]) -> None:

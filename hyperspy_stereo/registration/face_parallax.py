@@ -56,7 +56,7 @@ def _distance_of_peaks(images: np.ndarray, is_clear: np.ndarray) -> int | None:
     # The remains of lines correlate at all depths between the faces, and so give no sharp peak.
     sharpness = along_rows - ndimage.median_filter(along_rows, BESIDE_PX)
     height = MIN_PEAK_SIGMAS * correlation.std()
-    peaks, found = signal.find_peaks(sharpness, height, distance=MIN_DISTANCE_PX)
+    peaks, properties = signal.find_peaks(sharpness, height, distance=MIN_DISTANCE_PX)
     if len(peaks) < 2:
         return None
-    return int(np.ptp(peaks[np.argsort(found["peak_heights"])[-2:]]))
+    return int(np.ptp(peaks[np.argsort(properties["peak_heights"])[-2:]]))

@@ -119,18 +119,18 @@ def images_of(run, *arguments, **table):
 
 def test_the_table_alone_names_the_files(run):
     further = ["--collection-angle", "18,4", "--roi", "35,0,175,70"]
-    found = images_of(run, *OPTIONS, *CALIBRATION, *further)
-    assert [image.sources for image in found.images] == [["a.tif"], ["b.tif"]]
-    assert found.notes.holder_angles.tolist() == [[-7, 1.5], [7.25, 2]]
-    assert (found.notes.holder_axis, found.collection_angle) == (-30, 18.4)
-    assert found.region[:20, 10:50].all()
-    assert found.region.sum() == 20 * 40
+    recorded = images_of(run, *OPTIONS, *CALIBRATION, *further)
+    assert [image.sources for image in recorded.images] == [["a.tif"], ["b.tif"]]
+    assert recorded.notes.holder_angles.tolist() == [[-7, 1.5], [7.25, 2]]
+    assert (recorded.notes.holder_axis, recorded.collection_angle) == (-30, 18.4)
+    assert recorded.region[:20, 10:50].all()
+    assert recorded.region.sum() == 20 * 40
 
 
 def test_files_on_the_command_line_choose_the_rows_and_their_order(run):
     table = TABLE + "lost.tif,200,011,0,0,0\n"
-    found = images_of(run, "area/b.tif", "area/a.tif", *OPTIONS, *CALIBRATION, table=table)
-    assert found.notes.g_azimuth.tolist() == [31, 30.5]
+    recorded = images_of(run, "area/b.tif", "area/a.tif", *OPTIONS, *CALIBRATION, table=table)
+    assert recorded.notes.g_azimuth.tolist() == [31, 30.5]
 
 
 def test_the_files_fill_empty_cells_and_typed_values_win(run):
@@ -142,9 +142,9 @@ def test_the_files_fill_empty_cells_and_typed_values_win(run):
         signal.save(f"area/{name}.hspy")
     table = "file,g,zone axis,g azimuth,energy\na.hspy,200,011,5,200\nb.hspy,200,011,5,200\n"
     log = WarningLog()
-    found = images_of(run, *OPTIONS, table=table)
-    assert found.notes.holder_angles.tolist() == [[-8, 3], [9, 3]]
-    assert (found.beam_energy, found.images[0].step) == (200, pytest.approx(2))
+    recorded = images_of(run, *OPTIONS, table=table)
+    assert recorded.notes.holder_angles.tolist() == [[-8, 3], [9, 3]]
+    assert (recorded.beam_energy, recorded.images[0].step) == (200, pytest.approx(2))
     assert "a.hspy states 300 keV, and the given 200 keV are used." in log.messages
 
 

@@ -77,6 +77,6 @@ def careless(notes, material, seed=0):
 
 def misorientation(foils, matrices, material):
     """Return the largest angle in degrees from the truth, in the best common setting."""
-    found = np.array([foil.matrix for foil in foils])
-    traces = np.einsum("sij,rjk,sik->rs", found, proper_rotations(material), matrices)
+    oriented = np.array([foil.matrix for foil in foils])
+    traces = np.einsum("sij,rjk,sik->rs", oriented, proper_rotations(material), matrices)
     return np.degrees(np.arccos(np.clip((traces.min(axis=1).max() - 1) / 2, -1, 1)))

@@ -25,45 +25,47 @@ def checked(name="Ni", **changes):
 
 
 def test_two_images_of_one_reflection_lie_on_either_side_of_their_zone():
-    found = orient_images(checked(), crystal("Ni"), 200)
-    first, second = found.foils
+    oriented = orient_images(checked(), crystal("Ni"), 200)
+    first, second = oriented.foils
     between = first.matrix @ second.matrix.T
     assert np.degrees(np.arccos((np.trace(between) - 1) / 2)) == pytest.approx(14, abs=0.1)
     assert np.degrees(np.arccos(-first.direction((0, 1, 1))[2])) == pytest.approx(7, abs=0.3)
-    assert np.degrees(np.arccos(found.normal[2])) == pytest.approx(7, abs=0.1)
+    assert np.degrees(np.arccos(oriented.normal[2])) == pytest.approx(7, abs=0.1)
     assert -0.02 < first.plane_normal(first.g)[2] < 0  # on the side of the Bragg condition
-    assert not found.is_indexing_unique
-    assert not found.is_holder_checked
+    assert not oriented.is_indexing_unique
+    assert not oriented.is_holder_checked
 
 
 @pytest.mark.parametrize("name", ROUTES)
 def test_consistent_notes_are_kept(name):
     material, notes, matrices = route(name)
-    found = orient_images(notes, material, 200)
-    assert found.reindexed == []
-    assert [foil.g for foil in found.foils] == [tuple(g) for g in notes.g]
-    assert misorientation(found.foils, matrices, material) < 3
-    assert found.is_holder_checked == (name in ("two zones", "TiAl"))
-    assert found.is_indexing_unique == (name not in ("bcc 111", "hcp"))
+    oriented = orient_images(notes, material, 200)
+    assert oriented.reindexed == []
+    assert [foil.g for foil in oriented.foils] == [tuple(g) for g in notes.g]
+    assert misorientation(oriented.foils, matrices, material) < 3
+    assert oriented.is_holder_checked == (name in ("two zones", "TiAl"))
+    assert oriented.is_indexing_unique == (name not in ("bcc 111", "hcp"))
 
 
 @pytest.mark.parametrize(("name", "count"), zip(ROUTES, (3, 4, 6, 3, 4, 6, 3), strict=True))
 def test_careless_indices_give_the_crystal_or_name_it_as_a_rival(name, count):
     material, notes, matrices = route(name, count, seed=1)
-    found = orient_images(careless(notes, material), material, 200)
-    errors = [misorientation(each, matrices, material) for each in (found.foils, *found.rivals)]
+    oriented = orient_images(careless(notes, material), material, 200)
+    errors = [
+        misorientation(each, matrices, material) for each in (oriented.foils, *oriented.rivals)
+    ]
     assert min(errors) < 3
-    for foil, azimuth in zip(found.foils, notes.g_azimuth, strict=True):
+    for foil, azimuth in zip(oriented.foils, notes.g_azimuth, strict=True):
         x, y, _ = foil.plane_normal(foil.g)
         assert np.cos(np.arctan2(y, x) - np.radians(azimuth)) > 0.99
 
 
 def test_a_reflection_may_be_given_by_its_family():
     material, notes, matrices = route("one zone")
-    found = orient_images(replace(notes, g=np.abs(notes.g)), material, 200)
-    assert found.foils[0].g == (2, 0, 0)
-    assert {1, 2, 4, 5} <= set(found.reindexed)
-    assert misorientation(found.foils, matrices, material) < 3
+    oriented = orient_images(replace(notes, g=np.abs(notes.g)), material, 200)
+    assert oriented.foils[0].g == (2, 0, 0)
+    assert {1, 2, 4, 5} <= set(oriented.reindexed)
+    assert misorientation(oriented.foils, matrices, material) < 3
 
 
 @pytest.mark.parametrize(
@@ -104,8 +106,8 @@ def test_a_reversed_holder_is_named_with_the_axis_that_fits(senses):
     advice = message.split("holder_axis=")[1].split(". ")[0]
     axis = [float(each) for each in advice.strip("()").split(",")]
     given = notes.g, notes.zone_axis, notes.g_azimuth, angles, axis
-    found = orient_images(Notes.checked(notes.names, material, *given), material, 200)
-    assert misorientation(found.foils, matrices, material) < 3
+    oriented = orient_images(Notes.checked(notes.names, material, *given), material, 200)
+    assert misorientation(oriented.foils, matrices, material) < 3
 
 
 def test_images_without_parallax_are_refused_or_warned_of():

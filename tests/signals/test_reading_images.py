@@ -54,13 +54,13 @@ def read(signals, **changes):
 
 def test_small_images_are_taken_as_they_are():
     signals = [pair()[0] * 50 - 80, pair()[1].as_lazy()]
-    found = read(signals)
+    recorded = read(signals)
     assert all(map(is_image, signals))
-    np.testing.assert_allclose(found.images[0].intensity, signals[0].data, rtol=1e-6)
-    assert all(image.is_valid.all() and image.step == 3.5 for image in found.images)
-    assert found.region.all()
-    assert (found.beam_energy, found.collection_angle) == (200, 10.5)
-    assert json.loads(json.dumps(found.record))["binning"] == [1, 1]
+    np.testing.assert_allclose(recorded.images[0].intensity, signals[0].data, rtol=1e-6)
+    assert all(image.is_valid.all() and image.step == 3.5 for image in recorded.images)
+    assert recorded.region.all()
+    assert (recorded.beam_energy, recorded.collection_angle) == (200, 10.5)
+    assert json.loads(json.dumps(recorded.record))["binning"] == [1, 1]
 
 
 def test_large_images_are_binned_and_recognised_again():
@@ -117,12 +117,15 @@ def test_the_files_complete_the_notes_and_typed_values_win():
     for signal, alpha in zip(signals, (-6, 9), strict=True):
         signal.metadata.set_item(f"{TEM}.Stage", {"tilt_alpha": alpha, "tilt_beta": 2.5})
         signal.metadata.set_item(f"{TEM}.convergence_angle", 12)
-    found = read(signals, convergence_angle=None, holder_angles=None)
-    assert found.notes.holder_angles.tolist() == [[-6, 2.5], [9, 2.5]]
-    assert (found.convergence_angle, found.record["holder_angles_source"]) == (12, ["file"] * 2)
+    recorded = read(signals, convergence_angle=None, holder_angles=None)
+    assert recorded.notes.holder_angles.tolist() == [[-6, 2.5], [9, 2.5]]
+    assert (recorded.convergence_angle, recorded.record["holder_angles_source"]) == (
+        12,
+        ["file"] * 2,
+    )
     with pytest.warns(CalibrationWarning, match=r"α of images\[1\] is 9°, not 7°"):
-        found = read(signals, convergence_angle=12, holder_angles=[None, 7])
-    assert found.notes.holder_angles.tolist() == [[-6, 2.5], [7, 2.5]]
+        recorded = read(signals, convergence_angle=12, holder_angles=[None, 7])
+    assert recorded.notes.holder_angles.tolist() == [[-6, 2.5], [7, 2.5]]
     with pytest.warns(CalibrationWarning, match="10.5 mrad is used"):
         assert read(signals, holder_angles=None).convergence_angle == 10.5
 

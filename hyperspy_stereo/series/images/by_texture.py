@@ -57,11 +57,11 @@ def register_by_texture(
     radius = int(min(MAX_SMEAR_PX / smear_per_px + max_shift, 0.6 * start.field_px))
     correlations = _Correlations(start.flatten(textures, radius), start.parallax, max_shift)
     thicknesses = _list_thicknesses(start, thickness_range)
-    found = [each for thickness in thicknesses for each in correlations.search(thickness)]
+    solutions = [each for thickness in thicknesses for each in correlations.search(thickness)]
     fit = _TextureFit(textures)
     candidates = [
         fit.polish(start.shifted(shifts, (-thickness / 2, thickness / 2)), radius)
-        for thickness, shifts in _choose_distinct(found, start.max_parallax)
+        for thickness, shifts in _choose_distinct(solutions, start.max_parallax)
     ]
     placement = max(candidates, key=lambda each: each[0])[1]
     placement = _with_clearest_faces(textures, placement, radius)
@@ -89,33 +89,36 @@ def _list_thicknesses(start: Placement, limits_nm: tuple[float, float]) -> np.nd
 
 
 def _with_clearest_faces(
-    textures: Sequence[np.ndarray], found: Placement, radius: int
+    textures: Sequence[np.ndarray], placement: Placement, radius: int
 ) -> Placement:
     """Keep the shifts, and look at all depths for the two planes that are most clearly in focus.
 
     One strong face is enough to give the shifts, and the other may then have been missed.
     """
-    thicknesses = _list_thicknesses(found, THICKNESS_RANGE_NM)
-    step = THICKNESS_STEP_PX / found.max_parallax / 2
+    thicknesses = _list_thicknesses(placement, THICKNESS_RANGE_NM)
+    step = THICKNESS_STEP_PX / placement.max_parallax / 2
     depths = np.arange(-1.5 * thicknesses[-1], 1.5 * thicknesses[-1], step)
-    level = found.levelled()
+    level = placement.levelled()
     focus = _Correlations(level.flatten(textures, radius), level.parallax, 0).focus(depths)
-    beside = round(MIN_PARALLAX_PX / found.usual_parallax / step)
+    beside = round(MIN_PARALLAX_PX / placement.usual_parallax / step)
     sharpness = focus - (np.roll(focus, beside) + np.roll(focus, -beside)) / 2
     first = depths[sharpness.argmax()]
     gaps = np.abs(depths - first)
     is_apart = (gaps >= thicknesses[0]) & (gaps <= thicknesses[-1])
     second = depths[np.where(is_apart, sharpness, -np.inf).argmax()]
-    faces = found.step * np.sort([first, second])
-    if np.abs(faces - found.faces[:, 0]).max() * found.max_parallax < SAME_SHIFT_PX * found.step:
-        return found
-    return level.shifted(np.zeros((len(textures), 2)), faces / found.step)
+    faces = placement.step * np.sort([first, second])
+    if (
+        np.abs(faces - placement.faces[:, 0]).max() * placement.max_parallax
+        < SAME_SHIFT_PX * placement.step
+    ):
+        return placement
+    return level.shifted(np.zeros((len(textures), 2)), faces / placement.step)
 
 
-def _choose_distinct(found: list[tuple], max_parallax: float) -> list[tuple[float, np.ndarray]]:
+def _choose_distinct(solutions: list[tuple], max_parallax: float) -> list[tuple[float, np.ndarray]]:
     """Return thickness and shifts of the best solutions that differ from each other."""
     distinct: list[tuple[float, np.ndarray]] = []
-    for _, thickness, shifts in sorted(found, key=lambda each: -each[0]):
+    for _, thickness, shifts in sorted(solutions, key=lambda each: -each[0]):
         is_new = all(
             max(max_parallax * abs(thickness - known), np.abs(shifts - known_shifts).max())
             > SAME_SHIFT_PX

@@ -118,8 +118,8 @@ def fit_images(
             stage()
         state = search.state
         if state.arms and mean_explained(state) >= MIN_EXPLAINED:
-            found = state, search.weigh_arms(), find_unexplained(state, pairs)
-            return ImageFit(*found, parts, has_face, removes_texture, True)
+            evidence, unexplained = search.weigh_arms(), find_unexplained(state, pairs)
+            return ImageFit(state, evidence, unexplained, parts, has_face, removes_texture, True)
     lines = merge_pairs(empty, pairs)
     state = simulate_as_matched(empty, lines, has_face)
     return ImageFit(state, [], lines, parts, has_face, removes_texture, False)

@@ -43,9 +43,9 @@ def find_unexplained(state: JointState, pairs: Sequence[MatchedPair]) -> list[Co
         is_free = state.contains(pair.lines.points)
         for number in pair.images:
             is_free &= _distances(state.scans[number], pair.lines.points, known) > EXPLAINED_NM
-        found = list(_stretches(pair.lines, MIN_FURTHER_LINE_NM, state, is_free))
-        known += [line.points for line in found]
-        further += found
+        stretches = list(_stretches(pair.lines, MIN_FURTHER_LINE_NM, state, is_free))
+        known += [line.points for line in stretches]
+        further += stretches
     return further
 
 

@@ -91,12 +91,12 @@ def _texture_between_lines(image: RecordedImage, detection: Detection) -> np.nda
     return isolate_texture(image.intensity, is_clear if is_clear.any() else image.is_valid)
 
 
-def _limit(sigmas: float, found: TextureRegistration) -> float:
-    return sigmas * float(np.interp(len(found.by_image), (2, 6), (PAIR_FACTOR, 1)))
+def _limit(sigmas: float, by_texture: TextureRegistration) -> float:
+    return sigmas * float(np.interp(len(by_texture.by_image), (2, 6), (PAIR_FACTOR, 1)))
 
 
-def _has_faces(found: TextureRegistration) -> bool:
-    return bool(np.linalg.norm(found.by_face.clip(0)) > _limit(MIN_FACES_SIGMAS, found))
+def _has_faces(by_texture: TextureRegistration) -> bool:
+    return bool(np.linalg.norm(by_texture.by_face.clip(0)) > _limit(MIN_FACES_SIGMAS, by_texture))
 
 
 def _find_doubted(gains: np.ndarray, is_same_g: np.ndarray) -> np.ndarray:
@@ -110,18 +110,23 @@ def _find_doubted(gains: np.ndarray, is_same_g: np.ndarray) -> np.ndarray:
     return is_partner.any(axis=1) & (gains < MIN_GAIN_FRACTION * expected)
 
 
-def _has_all_images(found: TextureRegistration, is_doubted: np.ndarray) -> bool:
+def _has_all_images(by_texture: TextureRegistration, is_doubted: np.ndarray) -> bool:
     """Return whether each image correlates well, and not much less than the others."""
     fractions = np.where(is_doubted, MIN_DOUBTED_FRACTION, MIN_IMAGE_FRACTION)
-    limits = np.maximum(_limit(MIN_IMAGE_SIGMAS, found), fractions * np.median(found.by_image))
-    return bool((found.by_image > limits).all())
+    limits = np.maximum(
+        _limit(MIN_IMAGE_SIGMAS, by_texture), fractions * np.median(by_texture.by_image)
+    )
+    return bool((by_texture.by_image > limits).all())
 
 
 def _of_texture(
-    found: TextureRegistration, centre: np.ndarray, depth_of_lines: float
+    by_texture: TextureRegistration, centre: np.ndarray, depth_of_lines: float
 ) -> Registration:
     """Return a registration by texture; a face that it does not show lies behind the lines."""
-    placement, has_face = found.placement, found.by_face > _limit(MIN_FACE_SIGMAS, found)
+    placement, has_face = (
+        by_texture.placement,
+        by_texture.by_face > _limit(MIN_FACE_SIGMAS, by_texture),
+    )
     if not has_face.all():
         excess = max(depth_of_lines - placement.thickness, 0)
         placement = placement.lowered(excess * ~has_face * np.array([-1, 1]))

@@ -62,9 +62,8 @@ class ScanWindow:
         """
         overlap = np.einsum("...nr,nr->...n", contrasts, self.window.residual)
         energy = np.einsum("...nr,...nr->...n", contrasts, contrasts) / 2
-        return (
-            np.array([overlap, energy]) @ self.pooling / self.scan.measurement.correlated_positions
-        )
+        pooled = np.array([overlap, energy]) @ self.pooling
+        return pooled / self.scan.measurement.correlated_positions
 
     def normal_equations(
         self, responses: np.ndarray, contrast: np.ndarray

@@ -86,8 +86,8 @@ def _poses(state: JointState, stored: StoredFit) -> np.ndarray:
     """Return the maps (S, 3, 4) from the px of the first scan to those of each."""
     to_lines = [Pose(np.eye(3), np.array([0, 0, depth])) for depth in stored.arrays["zero_depths"]]
     to_fit, poses = Pose(np.eye(3), -stored.origin), []
-    for scan, own in zip(state.scans, to_lines, strict=True):
-        pose = own.after(scan.pose.inverse).after(to_fit)
+    for scan, to_depths in zip(state.scans, to_lines, strict=True):
+        pose = to_depths.after(scan.pose.inverse).after(to_fit)
         in_nm = np.column_stack([stored.pixel_size * pose.rotation, pose.shift])
         poses.append(in_nm / scan.model.views.step)
     return np.array(poses)

@@ -75,11 +75,11 @@ def vector_features(state: JointState, evidence: Sequence[Evidence]) -> list[np.
 
 def _image_features(state: JointState, arm: Arm, log_odds: np.ndarray) -> tuple[float, ...]:
     """Return the odds of the sign of a vector, those of ±b, and the residual of the whole fit."""
-    own, opposite = arm.vector, state.vectors.opposite[arm.vector]
-    of_others = logsumexp(np.delete(log_odds, [own, opposite]))
-    unsigned = logsumexp(log_odds[[own, opposite]]) - of_others
+    chosen, opposite = arm.vector, state.vectors.opposite[arm.vector]
+    of_others = logsumexp(np.delete(log_odds, [chosen, opposite]))
+    unsigned = logsumexp(log_odds[[chosen, opposite]]) - of_others
     explained = np.mean([np.clip(each.fit.explained, 0, 1) for each in state.simulations])
-    return np.arcsinh(log_odds[own] - log_odds[opposite]), np.arcsinh(unsigned), 1 - explained
+    return np.arcsinh(log_odds[chosen] - log_odds[opposite]), np.arcsinh(unsigned), 1 - explained
 
 
 def share_probability(
@@ -132,8 +132,9 @@ def vector_probabilities(
     features = vector_features(state, evidence)
     probabilities = np.zeros((len(arms), len(state.vectors)))
     for number, arm in enumerate(arms):
-        own = evidence[number], features[number]
-        probabilities[number] = share_probability(state, arm, *own, calibration)
+        probabilities[number] = share_probability(
+            state, arm, evidence[number], features[number], calibration
+        )
     return probabilities
 
 

@@ -23,12 +23,12 @@ MIN_UNCLAIMED = 0.4  # fraction of a line's score that the better lines must lea
 MIN_RIVAL = 0.8  # fraction of an arm's score, for a line that is simulated in its place
 
 
-def pursue_lines(follower: Follower, found: Sequence[tuple[Seed, Paths]]) -> Iterator[Trial]:
+def pursue_lines(follower: Follower, suggestions: Sequence[tuple[Seed, Paths]]) -> Iterator[Trial]:
     """Yield further lines, the best first; each is subtracted from the follower's residuals."""
     state = follower.state
-    found = sorted(found, key=lambda each: -each[1].scores[0])
-    before = [follower.score(line.points[0], line.vectors[0]) for _, line in found]
-    for (seed, line), earlier in zip(found, before, strict=True):
+    suggestions = sorted(suggestions, key=lambda each: -each[1].scores[0])
+    before = [follower.score(line.points[0], line.vectors[0]) for _, line in suggestions]
+    for (seed, line), earlier in zip(suggestions, before, strict=True):
         bonus = BONUSES[type(seed)]
         claimed = earlier - follower.score(line.points[0], line.vectors[0])
         min_score = max(MIN_SCORE, MIN_UNCLAIMED * line.scores[0])
@@ -78,8 +78,8 @@ def _is_new_with_sign(state: JointState, arm: Arm) -> bool:
 
     def has_same_sign(other: Arm) -> bool:
         distances = np.linalg.norm(arm.points[:, None] - other.points, axis=2)
-        own, nearest = np.unravel_index(distances.argmin(), distances.shape)
-        is_reversed = arm.tangents[own] @ other.tangents[nearest] < 0
+        closest, nearest = np.unravel_index(distances.argmin(), distances.shape)
+        is_reversed = arm.tangents[closest] @ other.tangents[nearest] < 0
         return other.vector == state.vectors.outwards(arm.vector, int(is_reversed))
 
     either_sign = arm.vector, state.vectors.opposite[arm.vector]

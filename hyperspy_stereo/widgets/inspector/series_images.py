@@ -69,7 +69,7 @@ def first_of_images(signals: Sequence[Signal2D], lines: DislocationNetwork) -> n
             "got: network.inspect(images)."
         )
     detector_radius = record["collection_angle"] / record["convergence_angle"][0]
-    found, refusals = {}, []
+    by_index, refusals = {}, []
     for number, signal in enumerate(signals):
         try:
             check_kind(signal, f"images[{number}]")
@@ -80,11 +80,11 @@ def first_of_images(signals: Sequence[Signal2D], lines: DislocationNetwork) -> n
         fingerprint = image_fingerprint(image)
         for index, recorded in enumerate(record["fingerprints"]):
             if is_same_image(fingerprint, recorded):
-                found[index] = image
+                by_index[index] = image
     missing = [
         f"{name} under g = {g}"
         for index, (name, g) in enumerate(zip(record["names"], record["g"], strict=True))
-        if index not in found
+        if index not in by_index
     ]
     if missing:
         raise ValueError(
@@ -92,7 +92,7 @@ def first_of_images(signals: Sequence[Signal2D], lines: DislocationNetwork) -> n
             f"all {len(record['names'])} images as reconstruct_series() got them, without binning "
             f"or cropping them since.{''.join(refusals)}"
         )
-    return found[0]
+    return by_index[0]
 
 
 def check_same_parts(stored: DislocationNetwork, present: DislocationNetwork, name: str) -> None:

@@ -106,15 +106,14 @@ def completed_holder_angles(
     given = one_per_image(typed, "holder_angles", len(signals))
     for signal, name, entry in zip(signals, names, given, strict=True):
         stated = [_number(signal, f"{STAGE}.tilt_{angle}") for angle in ("alpha", "beta")]
-        own = np.array(entry, object).ravel().tolist()
-        if len(own) not in (1, 2) or not all(
-            each is None or isinstance(each, Real) for each in own
-        ):
+        angles = np.array(entry, object).ravel().tolist()
+        are_numbers = all(each is None or isinstance(each, Real) for each in angles)
+        if len(angles) not in (1, 2) or not are_numbers:
             entries.append(entry)  # the notes refuse it
             origins.append("given")
             continue
-        own = [*own, None][:2]
-        pairs = list(zip(own, stated, strict=True))
+        angles = [*angles, None][:2]
+        pairs = list(zip(angles, stated, strict=True))
         alpha, beta = (of_file if angle is None else angle for angle, of_file in pairs)
         entries.append(None if alpha is None else (alpha, beta or 0.0))
         is_read = any(angle is None and of_file is not None for angle, of_file in pairs)
