@@ -25,6 +25,7 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
 
     numba looks only at the function's own file. Here the kernel is also compiled again after a
     change of the kernel code or of the constants that this file imports, from whichever folder.
+    Only contents count, not dates: a checkout or a new installation keeps what has not changed.
 
     Allocations, methods of arrays and assignments to slices each add much to the time that a kernel
     takes to compile: leave them to the Python that calls it.
@@ -38,8 +39,9 @@ def compiled(**options: Any) -> Callable[[Callable], Callable]:
             return numba.njit(**options)(function)
         # Not public: where a version of numba keeps it elsewhere, its own rule is left.
         kept = getattr(getattr(kernel, "_cache", None), "_cache_file", None)
-        if kept is not None and hasattr(kept, "_source_stamp"):
-            kept._source_stamp = (kept._source_stamp, _digest_of_parts(function.__module__))
+        is_digested = bool(_read_kernel_module(function.__module__)[0])
+        if is_digested and kept is not None and hasattr(kept, "_source_stamp"):
+            kept._source_stamp = _digest_of_parts(function.__module__)
         return kernel
 
     return decorate

@@ -63,15 +63,16 @@ def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     (package / "part").mkdir(parents=True)
     (package / "__init__.py").touch()  # or the real package on PYTHONPATH would be preferred
     shutil.copy(Path(hyperspy_stereo.__file__).with_name("compiled.py"), package)
-    (package / "part" / "outer.py").write_text(OUTER)
 
-    def result(step: int) -> list[int]:
+    def result(step: int, outer: str = OUTER) -> list[int]:
+        (package / "part" / "outer.py").write_text(outer)
         (package / "part" / "inner.py").write_text(INNER.format(step=step))
         return run_kernel(tmp_path)
 
     assert result(1) == [2, 0]
-    assert result(1) == [2, 1]  # kept
+    assert result(1) == [2, 1]  # kept, although both files have a new date
     assert result(5) == [10, 0]
+    assert result(5, OUTER.replace("step(step(x))", "step(step(x)) + 1")) == [11, 0]
 
 
 def test_every_part_of_a_kernel_is_noticed_in_other_folders_and_nothing_else(tmp_path):
