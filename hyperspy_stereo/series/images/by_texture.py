@@ -39,11 +39,14 @@ class TextureRegistration(NamedTuple):
 
     `by_face` (2,) is how far the correlation at each face exceeds that beside it, as lines
     correlate at all depths. `by_image` (S,) is the correlation of each image with the others.
+    `cohesion` is the mean correlation across the weakest division of the images into two groups,
+    relative to that of all pairs: it is low if each group is in register only by itself.
     """
 
     placement: Placement
     by_face: np.ndarray
     by_image: np.ndarray
+    cohesion: float
 
 
 def register_by_texture(
@@ -75,9 +78,24 @@ def register_by_texture(
     n_images = len(textures)
     by_face = (at_faces - np.mean(others, axis=0)).sum(axis=(1, 2))
     by_image = at_faces.sum(axis=(0, 1)) / np.sqrt(2 * (n_images - 1))
+    by_face /= np.sqrt(2 * n_images * (n_images - 1))
     return TextureRegistration(
-        placement, by_face / np.sqrt(2 * n_images * (n_images - 1)), by_image
+        placement, by_face, by_image, _measure_cohesion(at_faces.sum(axis=0))
     )
+
+
+def _measure_cohesion(correlations: np.ndarray) -> float:
+    """Return `TextureRegistration.cohesion` for the correlations (S, S) of all pairs."""
+    n_images = len(correlations)
+    of_all_pairs = correlations.sum() / (n_images * (n_images - 1))
+    groups = np.arange(n_images) == np.arange(n_images)[:, None]
+    across = []
+    # Each group grows by the image that correlates best with it.
+    for _ in range(n_images - 1):
+        with_group = np.where(groups, -np.inf, groups @ correlations / groups[0].sum())
+        across.append(np.mean(with_group, axis=1, where=~groups).min())
+        groups[np.arange(n_images), with_group.argmax(axis=1)] = True
+    return float(min(across) / max(of_all_pairs, 1e-9))
 
 
 def _list_thicknesses(start: Placement, limits_nm: tuple[float, float]) -> np.ndarray:

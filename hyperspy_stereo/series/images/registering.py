@@ -27,6 +27,7 @@ MIN_THICKNESS_FACTOR, MAX_THICKNESS_FACTOR, MAX_THICKNESS_EXCESS_NM = 0.9, 1.4, 
 MIN_FACES_SIGMAS, MIN_FACE_SIGMAS, MIN_IMAGE_SIGMAS = 12.0, 6.5, 5.0
 # Of the correlation of a usual image; the second for one whose lines do not fit either.
 MIN_IMAGE_FRACTION, MIN_DOUBTED_FRACTION = 0.35, 0.65
+MIN_COHESION = 0.6  # below it, the lines may have misled a group of images
 MIN_GAIN_FRACTION = 0.5  # of the score of a like image, below which the lines of one do not fit
 PAIR_FACTOR = 0.7  # on those for two images, which leave a search less freedom
 MIN_LINE_MARGIN = 1.5  # logarithm of the odds against the next best shift of an image
@@ -59,22 +60,23 @@ def register_images(
     textures = [_texture_between_lines(*each) for each in zip(images, detections, strict=True)]
     by_lines = register_by_lines([each.lines for each in detections], is_same_g, unshifted)
     is_doubted = np.zeros(len(images), bool)
+    searches = []
     if by_lines is not None:
         is_doubted = _find_doubted(by_lines.gains, is_same_g)
         start = by_lines.placement.centred_on(centre)
         thickest = MAX_THICKNESS_FACTOR * start.thickness + MAX_THICKNESS_EXCESS_NM
         limits = MIN_THICKNESS_FACTOR * start.thickness, thickest
-        nearby = register_by_texture(textures, start, NEAR_LINES_PX, limits)
-        if _has_faces(nearby) and _has_all_images(nearby, is_doubted):
-            return _of_texture(nearby, centre, by_lines.placement.thickness)
-    anywhere = register_by_texture(
-        textures, unshifted, int(MAX_SHIFT_FRACTION * unshifted.field_px)
-    )
-    if _has_faces(anywhere) and _has_all_images(anywhere, is_doubted):
-        return _of_texture(anywhere, centre, 0.0 if by_lines is None else start.thickness)
+        searches.append(register_by_texture(textures, start, NEAR_LINES_PX, limits))
+    if not any(_is_sure(each, is_doubted) and each.cohesion > MIN_COHESION for each in searches):
+        max_shift = int(MAX_SHIFT_FRACTION * unshifted.field_px)
+        searches.append(register_by_texture(textures, unshifted, max_shift))
+    if sure := [each for each in searches if _is_sure(each, is_doubted)]:
+        clearest = max(sure, key=lambda each: each.by_face.sum())
+        return _of_texture(clearest, centre, 0.0 if by_lines is None else start.thickness)
     if by_lines is not None and by_lines.margins.min() > MIN_LINE_MARGIN and not is_doubted.any():
         return Registration(start, np.zeros(2, bool))
 
+    anywhere = searches[-1]
     by_image = anywhere.by_image if by_lines is None or _has_faces(anywhere) else by_lines.gains
     worst = int(by_image.argmin())
     raise ValueError(
@@ -110,13 +112,13 @@ def _find_doubted(gains: np.ndarray, is_same_g: np.ndarray) -> np.ndarray:
     return is_partner.any(axis=1) & (gains < MIN_GAIN_FRACTION * expected)
 
 
-def _has_all_images(by_texture: TextureRegistration, is_doubted: np.ndarray) -> bool:
-    """Return whether each image correlates well, and not much less than the others."""
+def _is_sure(by_texture: TextureRegistration, is_doubted: np.ndarray) -> bool:
+    """Return whether the faces show, and each image correlates about as well as the others."""
     fractions = np.where(is_doubted, MIN_DOUBTED_FRACTION, MIN_IMAGE_FRACTION)
     limits = np.maximum(
         _limit(MIN_IMAGE_SIGMAS, by_texture), fractions * np.median(by_texture.by_image)
     )
-    return bool((by_texture.by_image > limits).all())
+    return _has_faces(by_texture) and bool((by_texture.by_image > limits).all())
 
 
 def _of_texture(
