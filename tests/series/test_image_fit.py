@@ -1,18 +1,25 @@
 """The moves and the check of a fit of images, on images that the model itself has made."""
 
+from copy import copy
 from dataclasses import replace
 
 import numpy as np
 import pytest
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.series.images.matched_pairs import MatchedPair
 from hyperspy_stereo.series.images.parallax_lines import find_unexplained
 from hyperspy_stereo.series.images.quality import measure_coverage
 from hyperspy_stereo.series.images.search import ImageSearch
+from hyperspy_stereo.series.joint.arms import Arm
+from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.moves.geometry import fit_geometry
 from hyperspy_stereo.series.moves.imaging_search import search_imaging
+from hyperspy_stereo.series.moves.indexing_choice import choose_indexing
 from hyperspy_stereo.series.registration import Pose
 from hyperspy_stereo.series.result.prediction_check import check_by_prediction
 from tests.series.fitted_images import junction_in_images
@@ -45,8 +52,28 @@ def test_a_matched_line_is_kept_only_if_no_arm_explains_it(state):
 
 def test_the_deviation_of_an_image_is_found_from_the_middle_of_its_band(state):
     model = state.scans[0].model
-    found = search_imaging(with_scan(state, 0, model=model.with_tilt_from_band(0.0)))
-    assert found.scans[0].model.tilt_from_band == pytest.approx(model.tilt_from_band, abs=2.5e-3)
+    in_middle = with_scan(state, 0, model=model.with_tilt_from_band(0.0))
+    searched = search_imaging(in_middle).scans[0].model
+    assert searched.tilt_from_band == pytest.approx(model.tilt_from_band, abs=2.5e-3)
+    kept = search_imaging(in_middle, with_deviation=False).scans[0].model
+    assert kept.tilt_from_band == pytest.approx(0, abs=1e-9)
+
+
+def test_an_image_in_the_middle_of_its_band_is_recognised(state):
+    scan = state.scans[0]
+    in_middle = with_scan(state, 0, model=scan.model.with_tilt_from_band(0.0))
+    measurement = copy(scan.measurement)
+    measurement.data = in_middle.simulations[0].fit.simulated
+    searched = search_imaging(with_scan(state, 0, measurement=measurement)).scans[0].model
+    assert searched.tilt_from_band == pytest.approx(0, abs=1e-3)
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_a_pose_follows_the_lines_unless_it_is_held(state, is_held):
+    misplaced = state.scans[3].pose.after(Pose(np.eye(3), np.array([1.0, -1.0, 0.0])))
+    start = with_scan(state, 3, pose=misplaced, is_pose_held=is_held).with_faces(state.faces)
+    move_nm = np.linalg.norm(fit_geometry(start).scans[3].pose.shift - misplaced.shift)
+    assert move_nm < 1e-3 if is_held else move_nm > 0.3
 
 
 def test_a_matched_line_gets_its_signed_vector(state):
@@ -54,10 +81,10 @@ def test_a_matched_line_gets_its_signed_vector(state):
     search = ImageSearch(state.with_arms(state.arms[1:]), [true.points], np.ones(2, bool))
     search.adopt_courses()
     tree = cKDTree(evenly(true.points, 1.0))
-    found = min(search.state.arms, key=lambda arm: np.median(tree.query(arm.points)[0]))
-    sense = np.sign(found.tangents.mean(axis=0) @ true.tangents.mean(axis=0))
+    adopted = min(search.state.arms, key=lambda arm: np.median(tree.query(arm.points)[0]))
+    sense = np.sign(adopted.tangents.mean(axis=0) @ true.tangents.mean(axis=0))
     uvw = state.vectors.uvw
-    np.testing.assert_allclose(sense * uvw[found.vector], uvw[true.vector])
+    np.testing.assert_allclose(sense * uvw[adopted.vector], uvw[true.vector])
 
 
 def test_left_out_images_confirm_the_true_network(state):
@@ -72,3 +99,36 @@ def test_the_prediction_fails_for_a_misplaced_image_and_names_it(state):
     prediction = check_by_prediction(with_scan(state, 3, pose=moved).with_faces(state.faces))
     assert prediction.passed is False
     assert prediction.worst_image == 3
+
+
+def iron_along_111(sign):
+    """Return the orientations of three reflections; the other sign gives those of the twin."""
+    first = FoilOrientation("Fe", (1, 1, 1), (1, -1, 0))
+    foils = []
+    for g in [(1, -1, 0), (0, 1, -1), (1, 0, -1)]:
+        x, y, _ = first.g_vector(g)
+        signed = tuple(sign * index for index in g)
+        foils.append(FoilOrientation("Fe", (1, 1, 1), signed, np.degrees(np.arctan2(y, x))))
+    return foils
+
+
+@pytest.mark.parametrize("true_sign", [1, -1])
+@pytest.mark.parametrize("starts_right", [True, False])
+def test_screws_tell_a_crystal_from_its_twin(state, true_sign, starts_right):
+    true, twin = iron_along_111(true_sign), iron_along_111(-true_sign)
+    foils, rival = (true, twin) if starts_right else (twin, true)
+    first = state.scans[0]
+    scans = [
+        replace(
+            first, vectors=VectorSet(foil), model=replace(first.model, row=Row.of_foil(foil, 200))
+        )
+        for foil in foils
+    ]
+    middle, arms = np.append(first.model.views.size / 2, 0), []
+    for uvw in [(-1, 1, 1), (1, -1, 1), (1, 1, -1)]:
+        burgers = true[0].burgers(np.divide(uvw, 2).tolist())
+        points = middle + np.outer(np.linspace(-40, 40, 11), burgers / np.linalg.norm(burgers))
+        in_image = np.linalg.norm((scans[0].vectors.vectors - burgers)[:, :2], axis=1)
+        arms.append(Arm(points, int(in_image.argmin())))
+    start = replace(state, scans=scans, vectors=scans[0].vectors, arms=arms)
+    assert choose_indexing(start, [rival]).vectors.orientation is true[0]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import cached_property
 
 import numpy as np
 from scipy.spatial import cKDTree
@@ -11,15 +12,15 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm, with_fine_steps
 from hyperspy_stereo.series.joint.state import JointState
-from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.joint_search import JointSearch, name_vectors
 from hyperspy_stereo.series.moves.ends import choose_relaxation, settle_ends
 from hyperspy_stereo.series.moves.face_search import enclose_points, search_face
 from hyperspy_stereo.series.moves.geometry import fit_geometry
 from hyperspy_stereo.series.moves.imaging_search import search_imaging, with_fitted_gains
+from hyperspy_stereo.series.moves.indexing_choice import choose_indexing
 from hyperspy_stereo.series.moves.shift_search import search_shifts
 from hyperspy_stereo.series.moves.splitting import choose_split_width
-from hyperspy_stereo.series.topology.pieces import arm_log_odds
+from hyperspy_stereo.series.seeking.image_seeker import ImageSeeker
 
 SAME_COURSE_NM = np.array([7.0, 7.0, 18.0])  # along x, y and z, from a matched line to its arm
 MIN_NEW_FRACTION = 0.2  # of a matched line that is tried again
@@ -49,26 +50,39 @@ class ImageSearch(JointSearch):
         has_face: np.ndarray,
         rivals: Sequence[Sequence[FoilOrientation]] = (),
     ) -> None:
-        super().__init__(state)
+        # While lines have a wrong sign or depth, a pose would follow them, and keep them so.
+        scans = [replace(scan, is_pose_held=bool(has_face.all())) for scan in state.scans]
+        super().__init__(replace(state, scans=scans))
         self._courses, self._has_face, self._rivals = courses, has_face, rivals
+        # Between wrong faces, a deviation is preferred that hides their wrong fringes.
+        self._knows_faces = bool(has_face.all())
 
     @property
     def stages(self) -> list[Callable[[], None]]:
         rough = [self.sketch_lines, self.adopt_courses, self.find_imaging]
         if not self._has_face.all():
             rough += [self.enclose_lines, self.find_faces, self.begin_again, self.find_imaging]
-            rough += [self.find_faces]
+            rough += [self.find_faces, self.begin_again, self.accept_faces]
+        seeking = self.adopt_courses, self.seek_lines, self.move_lines, self.choose_topology
         return [
-            *rough,
-            *(self.begin_again, self.seek_lines, self.choose_topology, self.find_imaging),
-            *(self.choose_indexing, self.settle_cores, self.redraw_lines, self.choose_topology),
-            *(self.adopt_courses, self.seek_lines, self.choose_topology),
+            *(*rough, *seeking),
+            *(self.find_imaging, self.choose_indexing, self.settle_cores),
+            *(self.redraw_lines, self.move_lines, self.choose_indexing, self.choose_topology),
+            *(*seeking, self.move_lines),
         ]
+
+    def move_lines(self) -> None:
+        """Take a further step of the geometry; new lines are too far off for a single one."""
+        self.state = fit_geometry(self.state)
+
+    def accept_faces(self) -> None:
+        """Let the deviations be searched from now on."""
+        self._knows_faces = True
 
     def sketch_lines(self) -> None:
         """Find a first imaging under all matched lines, and leave the foil empty."""
         sketch = self.state.with_arms(self._seeker.sketch(self.state, self._courses))
-        self.state = search_imaging(sketch).with_arms([])
+        self.state = search_imaging(sketch, self._knows_faces).with_arms([])
         self._seeker.renew_templates(self.state)
 
     def adopt_courses(self) -> None:
@@ -85,7 +99,7 @@ class ImageSearch(JointSearch):
     def find_imaging(self) -> None:
         """Search the deviation and the blur of each image, and let the geometry follow."""
         state = self.state if self._has_face.any() else search_shifts(self.state)
-        self.state = fit_geometry(search_imaging(state), with_imaging=True)
+        self.state = fit_geometry(search_imaging(state, self._knows_faces), with_imaging=True)
         self._weighed = []
         self._seeker.renew_templates(self.state)
 
@@ -111,19 +125,14 @@ class ImageSearch(JointSearch):
 
     def choose_indexing(self) -> None:
         """Take the indexing whose vectors and glide planes suit the lines best."""
-        if not self._rivals or not self.state.arms:
-            return
-        states = [self.state, *(_reindexed(self.state, foils) for foils in self._rivals)]
-        evidence = [self.weigh_arms(), *(JointSearch(each).weigh_arms() for each in states[1:])]
-        scores = [
-            sum(
-                arm_log_odds(*pair, each.vectors).max()
-                for pair in zip(each.arms, tables, strict=True)
-            )
-            for each, tables in zip(states, evidence, strict=True)
-        ]
-        best = int(np.argmax(scores))
-        self.state, self._weighed = name_vectors(states[best], evidence[best]), []
+        chosen = choose_indexing(self.state, self._rivals)
+        if chosen is not self.state:
+            self.state, self._weighed = chosen, []
+            self.state = name_vectors(chosen, self.weigh_arms())
+
+    @cached_property
+    def _seeker(self) -> ImageSeeker:
+        return ImageSeeker(self.state)
 
 
 def _away_from(courses: Sequence[np.ndarray], arms: Sequence[Arm]) -> list[np.ndarray]:
@@ -153,18 +162,3 @@ def _seen_points(state: JointState) -> tuple[np.ndarray, np.ndarray]:
             if is_seen[:: 1 - 2 * side][:END_POINTS].any():
                 ends.append(arm.points[[-side]])
     return np.vstack(points), np.vstack(ends)
-
-
-def _reindexed(state: JointState, foils: Sequence[FoilOrientation]) -> JointState:
-    """Return a state with other orientations; each arm gets a vector with the same g.b."""
-    scans = [
-        replace(scan, vectors=VectorSet(foil))
-        for scan, foil in zip(state.scans, foils, strict=True)
-    ]
-    before = np.array([scan.orders for scan in state.scans]).T
-    after = np.array([scan.orders for scan in scans]).T
-    arms = [
-        replace(arm, vector=int(np.abs(after - before[arm.vector]).sum(axis=1).argmin()))
-        for arm in state.arms
-    ]
-    return replace(state, scans=scans, vectors=scans[0].vectors, arms=arms)

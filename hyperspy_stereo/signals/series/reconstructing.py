@@ -243,9 +243,8 @@ def _check_scans(
             scan_state.check_scan(scan)
             scan_state.beam_energy(scan)
             refining.step_nm(scan)
-            if convergence_angle is None and not scan.metadata.has_item(
-                scan_state.CONVERGENCE_ANGLE
-            ):
+            has_angle = scan.metadata.has_item(scan_state.CONVERGENCE_ANGLE)
+            if convergence_angle is None and not has_angle:
                 raise ValueError("It lacks the convergence semi-angle: give convergence_angle.")
         except ValueError as refusal:
             raise ValueError(f"{_name(number, scan)}: {refusal}") from None

@@ -62,7 +62,9 @@ def common_convergence_angle(
     angle = next(iter(stated.values())) if typed is None else typed
     angle = checks.real_number(angle, "convergence_angle", "mrad")
     others = {
-        name: own for name, own in stated.items() if abs(own - angle) > CONVERGENCE_TOLERANCE * own
+        name: of_file
+        for name, of_file in stated.items()
+        if abs(of_file - angle) > CONVERGENCE_TOLERANCE * of_file
     }
     if others and typed is None:
         raise ValueError(

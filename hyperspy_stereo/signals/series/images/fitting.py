@@ -41,9 +41,10 @@ THICKNESS_ERRORS, LENGTH_ERROR = {True: 0.06, False: 0.4}, 0.24
 # if less of it is seen in three images.
 MIN_EXPLAINED, MIN_COVERAGE, MIN_CONFIRMATION = 0.3, 0.7, 0.5
 TWIN_WARNING = (
-    "The notes fit the crystal and its twin about the zone axis alike, and the contrast hardly "
-    "tells them apart, so the indices of vectors and planes may be the twin's. A reflection from a "
-    "second zone decides, and so do indices with the signs of the Kikuchi pattern."
+    "The notes fit the crystal and its twin about the zone axis alike. The one was chosen in which "
+    "more lines are screws or lie in glide planes, but the indices of vectors and planes may be "
+    "the twin's. A reflection from a second zone decides, and so do indices with the signs of the "
+    "Kikuchi pattern."
 )
 
 
