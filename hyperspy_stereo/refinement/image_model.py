@@ -22,9 +22,11 @@ from hyperspy_stereo.refinement.rays import Rays, shift_taps
 from hyperspy_stereo.refinement.views import FADE_PX, BandViews, measure_noise
 
 USUAL_W = 0.6  # the deviation s times the extinction distance, from which a fit begins
-# Far smaller than deviation and bending can be: while lines are misplaced, both would run off to
-# where the simulation has least detail. The deviation is searched, and the first only damps a step.
-DEVIATION_STEP_MRAD, BENDING_MRAD, UNEVEN_BENDING_MRAD = 0.2, 0.5, 0.1
+# While lines are misplaced, deviation and bending would run off to where the simulation has least
+# detail. So the deviation is searched and then moves only in small steps, and the standard
+# deviations of the bending are smaller than those of real foils.
+DEVIATION_STEP_MRAD = 0.2
+BENDING_MRAD, UNEVEN_BENDING_MRAD = 0.5, 0.1
 GAIN_RANGE = (0.85, 1.15)  # relative to the expected gain
 APERTURE_RIM_RAD, DETECTOR_RIM_RAD = 0.4e-3, 0.8e-3  # softness of their edges
 MAX_NARROW_BLUR_PX2 = 0.35

@@ -118,12 +118,10 @@ def test_screws_tell_a_crystal_from_its_twin(state, true_sign, starts_right):
     true, twin = iron_along_111(true_sign), iron_along_111(-true_sign)
     foils, rival = (true, twin) if starts_right else (twin, true)
     first = state.scans[0]
-    scans = [
-        replace(
-            first, vectors=VectorSet(foil), model=replace(first.model, row=Row.of_foil(foil, 200))
-        )
-        for foil in foils
-    ]
+    scans = []
+    for foil in foils:
+        model = replace(first.model, row=Row.of_foil(foil, 200))
+        scans.append(replace(first, vectors=VectorSet(foil), model=model))
     middle, arms = np.append(first.model.views.size / 2, 0), []
     for uvw in [(-1, 1, 1), (1, -1, 1), (1, 1, -1)]:
         burgers = true[0].burgers(np.divide(uvw, 2).tolist())

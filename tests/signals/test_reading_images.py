@@ -119,10 +119,8 @@ def test_the_files_complete_the_notes_and_typed_values_win():
         signal.metadata.set_item(f"{TEM}.convergence_angle", 12)
     recorded = read(signals, convergence_angle=None, holder_angles=None)
     assert recorded.notes.holder_angles.tolist() == [[-6, 2.5], [9, 2.5]]
-    assert (recorded.convergence_angle, recorded.record["holder_angles_source"]) == (
-        12,
-        ["file"] * 2,
-    )
+    assert recorded.convergence_angle == 12
+    assert recorded.record["holder_angles_source"] == ["file"] * 2
     with pytest.warns(CalibrationWarning, match=r"α of images\[1\] is 9°, not 7°"):
         recorded = read(signals, convergence_angle=12, holder_angles=[None, 7])
     assert recorded.notes.holder_angles.tolist() == [[-6, 2.5], [7, 2.5]]

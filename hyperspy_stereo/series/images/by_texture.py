@@ -125,10 +125,8 @@ def _with_clearest_faces(
     is_apart = (gaps >= thicknesses[0]) & (gaps <= thicknesses[-1])
     second = depths[np.where(is_apart, sharpness, -np.inf).argmax()]
     faces = placement.step * np.sort([first, second])
-    if (
-        np.abs(faces - placement.faces[:, 0]).max() * placement.max_parallax
-        < SAME_SHIFT_PX * placement.step
-    ):
+    parallax_nm = np.abs(faces - placement.faces[:, 0]).max() * placement.max_parallax
+    if parallax_nm < SAME_SHIFT_PX * placement.step:
         return placement
     return level.shifted(np.zeros((len(textures), 2)), faces / placement.step)
 

@@ -115,9 +115,8 @@ def _find_doubted(gains: np.ndarray, is_same_g: np.ndarray) -> np.ndarray:
 def _is_sure(by_texture: TextureRegistration, is_doubted: np.ndarray) -> bool:
     """Return whether the faces show, and each image correlates about as well as the others."""
     fractions = np.where(is_doubted, MIN_DOUBTED_FRACTION, MIN_IMAGE_FRACTION)
-    limits = np.maximum(
-        _limit(MIN_IMAGE_SIGMAS, by_texture), fractions * np.median(by_texture.by_image)
-    )
+    of_usual_image = np.median(by_texture.by_image)
+    limits = np.maximum(_limit(MIN_IMAGE_SIGMAS, by_texture), fractions * of_usual_image)
     return _has_faces(by_texture) and bool((by_texture.by_image > limits).all())
 
 
@@ -125,10 +124,8 @@ def _of_texture(
     by_texture: TextureRegistration, centre: np.ndarray, depth_of_lines: float
 ) -> Registration:
     """Return a registration by texture; a face that it does not show lies behind the lines."""
-    placement, has_face = (
-        by_texture.placement,
-        by_texture.by_face > _limit(MIN_FACE_SIGMAS, by_texture),
-    )
+    placement = by_texture.placement
+    has_face = by_texture.by_face > _limit(MIN_FACE_SIGMAS, by_texture)
     if not has_face.all():
         excess = max(depth_of_lines - placement.thickness, 0)
         placement = placement.lowered(excess * ~has_face * np.array([-1, 1]))
