@@ -2,8 +2,8 @@
 
 Images 0 to 2 are three reflections, and 3 to 5 the same further along their bands. A third of the
 areas have little or no texture on their faces, a third lie far from the usual deviation, and half
-have the noise, blur, shading and defocus of measured images. Between images the foil moves by up to
-a quarter of the field, and brightness and offset change. An area is kept as AREA.npz with its
+have the blur, shading and defocus of measured images. Between images the foil moves by up to a
+quarter of the field, and brightness and offset change. An area is kept as AREA.npz with its
 `images`, and AREA.json with the operator's `notes` and the truths of `series_ground`.
 """
 
@@ -40,10 +40,6 @@ LINE_PER_AREA = (0.016, 0.03)  # 1/nm: the density times the thickness
 HOLDER_ERROR_DEG, ARROW_ERROR_DEG, AXIS_ERROR_DEG, MAX_INCLINATION_DEG = 0.5, 2.0, 2.0, 5.0
 USUAL_W, FAR_MRAD = (0.3, 0.9), (5.0, 10.0)  # the deviation s xi, and that of distant images
 DAMAGE_SPACING_NM = 28.0
-# An operator exposes until the lines stand out, which under a wide probe takes ten times the dose.
-# So the noise is a fraction of their darkness: as in measured images, or up to three times that.
-MEASURED_NOISE, OTHER_NOISE = (0.07, 0.09), (0.08, 0.24)
-LINE_PIXEL_FRACTION, BACKGROUND_PX = 0.025, 15  # of the pixels that are darker than a usual line
 
 
 class Kind(NamedTuple):
@@ -160,11 +156,9 @@ def simulate_area(seed: int, plan: Plan) -> tuple[np.ndarray, dict]:
         image, path = record_bright_field(
             rng, tilted, texture, focused, collection_angle, (side, side)
         )
-        images.append(image)
+        images.append(_as_detected(rng, image, plan, microscope.pixel_size))
         foils.append(tilted)
         truths.append(_describe(tilted, foils[0], setting, focused, side, path.rows))
-    dose = _draw_dose(rng, images, plan)
-    images = [_as_detected(rng, image, dose, plan, microscope.pixel_size) for image in images]
     given = {
         "crystal": material.name,
         "convergence_angle": microscope.convergence_angle,
@@ -184,7 +178,7 @@ def _draw_microscope(rng: np.random.Generator, plan: Plan) -> Microscope:
         pixel_size=step,
         spherical_aberration=rng.choice([0.0, 0.6, 1.2]),
         source_size=2.355 * blur_px * step,
-        dose=np.inf,  # the electrons are counted when the contrast is known
+        dose=log_uniform(rng, 5_000, 15_000) * (1 if plan.is_like_measured else 2.5),
         scan=ScanNoise(row_jitter=rng.uniform(0.03, 0.15), drift=rng.choice([0.5, 0.5, 4.0])),
     )
 
@@ -253,19 +247,10 @@ def _draw_damage(rng: np.random.Generator, foil: PreparedFoil) -> tuple[Inclusio
     return tuple(Inclusion(centre, rng.uniform(1.2, 2.5), 0.02) for centre in centres)
 
 
-def _draw_dose(rng: np.random.Generator, images: list[np.ndarray], plan: Plan) -> float:
-    """Return the electrons per pixel for some images without noise, in which vacuum is 1."""
-    details = [image - ndimage.median_filter(image, BACKGROUND_PX) for image in images]
-    darkness = -np.median(np.quantile(details, LINE_PIXEL_FRACTION, axis=(1, 2)))
-    fraction = log_uniform(rng, *(MEASURED_NOISE if plan.is_like_measured else OTHER_NOISE))
-    return float(np.mean(images) / (fraction * darkness) ** 2)
-
-
 def _as_detected(
-    rng: np.random.Generator, image: np.ndarray, dose: float, plan: Plan, step: float
+    rng: np.random.Generator, image: np.ndarray, plan: Plan, step: float
 ) -> np.ndarray:
-    """Return an image with noise, the shading of measured ones, and any brightness and offset."""
-    image = rng.poisson(dose * image) / dose
+    """Return an image with the shading of measured ones, and any brightness and offset."""
     if plan.is_like_measured:
         image = image * (1 + 0.04 * smooth_noise(rng, image.shape, 60 / step))
         image = ndimage.gaussian_filter1d(image, 0.5, axis=1)  # the response of the amplifier

@@ -22,11 +22,7 @@ from hyperspy_stereo.refinement.rays import Rays, shift_taps
 from hyperspy_stereo.refinement.views import FADE_PX, BandViews, measure_noise
 
 USUAL_W = 0.6  # the deviation s times the extinction distance, from which a fit begins
-# While lines are misplaced, deviation and bending would run off to where the simulation has least
-# detail. So the deviation is searched and then moves only in small steps, and the standard
-# deviations of the bending are smaller than those of real foils.
-DEVIATION_STEP_MRAD = 0.2
-BENDING_MRAD, UNEVEN_BENDING_MRAD = 0.5, 0.1
+DEVIATION_SIGMA_MRAD, BENDING_MRAD, UNEVEN_BENDING_MRAD = 6.0, 1.5, 0.3
 GAIN_RANGE = (0.85, 1.15)  # relative to the expected gain
 APERTURE_RIM_RAD, DETECTOR_RIM_RAD = 0.4e-3, 0.8e-3  # softness of their edges
 MAX_NARROW_BLUR_PX2 = 0.35
@@ -61,10 +57,10 @@ class ImageModel(Model):
     }
 
     @property
-    def bending_prior(self) -> tuple[np.ndarray, np.ndarray]:
+    def bending_sigmas(self) -> np.ndarray:
         sigmas = np.where(self.foil.degrees < 2, BENDING_MRAD, UNEVEN_BENDING_MRAD)
-        sigmas[0] = DEVIATION_STEP_MRAD
-        return self.foil.bending * (self.foil.degrees > 0), sigmas
+        sigmas[0] = DEVIATION_SIGMA_MRAD
+        return sigmas
 
     @property
     def gain_limits(self) -> tuple[float, float]:

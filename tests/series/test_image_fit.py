@@ -17,7 +17,6 @@ from hyperspy_stereo.series.images.search import ImageSearch
 from hyperspy_stereo.series.joint.arms import Arm
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.matching import Copies
-from hyperspy_stereo.series.moves.geometry import fit_geometry
 from hyperspy_stereo.series.moves.imaging_search import search_imaging
 from hyperspy_stereo.series.moves.indexing_choice import choose_indexing
 from hyperspy_stereo.series.registration import Pose
@@ -55,8 +54,6 @@ def test_the_deviation_of_an_image_is_found_from_the_middle_of_its_band(state):
     in_middle = with_scan(state, 0, model=model.with_tilt_from_band(0.0))
     searched = search_imaging(in_middle).scans[0].model
     assert searched.tilt_from_band == pytest.approx(model.tilt_from_band, abs=2.5e-3)
-    kept = search_imaging(in_middle, with_deviation=False).scans[0].model
-    assert kept.tilt_from_band == pytest.approx(0, abs=1e-9)
 
 
 def test_an_image_in_the_middle_of_its_band_is_recognised(state):
@@ -66,14 +63,6 @@ def test_an_image_in_the_middle_of_its_band_is_recognised(state):
     measurement.data = in_middle.simulations[0].fit.simulated
     searched = search_imaging(with_scan(state, 0, measurement=measurement)).scans[0].model
     assert searched.tilt_from_band == pytest.approx(0, abs=1e-3)
-
-
-@pytest.mark.parametrize("is_held", [False, True])
-def test_a_pose_follows_the_lines_unless_it_is_held(state, is_held):
-    misplaced = state.scans[3].pose.after(Pose(np.eye(3), np.array([1.0, -1.0, 0.0])))
-    start = with_scan(state, 3, pose=misplaced, is_pose_held=is_held).with_faces(state.faces)
-    move_nm = np.linalg.norm(fit_geometry(start).scans[3].pose.shift - misplaced.shift)
-    assert move_nm < 1e-3 if is_held else move_nm > 0.3
 
 
 def test_a_matched_line_gets_its_signed_vector(state):

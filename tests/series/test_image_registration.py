@@ -12,7 +12,7 @@ from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.series.images import registering
 from hyperspy_stereo.series.images.by_lines import LineRegistration
 from hyperspy_stereo.series.images.detecting import Detection
-from hyperspy_stereo.series.images.face_layers import remove_face_texture, remove_streaks
+from hyperspy_stereo.series.images.face_layers import remove_face_texture
 from hyperspy_stereo.series.images.placement import Placement
 from hyperspy_stereo.series.images.recorded import RecordedImage
 from hyperspy_stereo.series.images.registering import register_images
@@ -127,14 +127,3 @@ def test_the_texture_is_removed_and_the_lines_stay():
         np.std((each[0].intensity - clean[0].intensity)[middle]) for each in (images, cleaned)
     )
     assert after < 0.8 * before
-
-
-def test_streaks_are_removed_and_a_line_along_the_rows_stays():
-    (image, *_), (detection, *_) = area(texture=0.0)
-    along_rows = np.exp(-0.5 * (np.indices((SIDE, SIDE))[0] - 30) ** 2)
-    clean = image.intensity - 0.3 * along_rows
-    streaks = np.random.default_rng(1).normal(0, 0.02, (SIDE, 1))
-    detection = detection._replace(lines=np.maximum(detection.lines, along_rows))
-    levelled = remove_streaks(replace(image, intensity=clean + streaks), detection).intensity
-    assert np.std(np.diff(levelled - clean, axis=0)) < 0.6 * np.std(np.diff(streaks, axis=0))
-    np.testing.assert_allclose(levelled[30], clean[30] + streaks[30], atol=0.01)

@@ -87,8 +87,6 @@ def test_a_deleted_line_is_drawn_again_and_refined_to_its_vector(editor, network
     assert np.median(distances(editor.lines.lines[-1], network.lines[0])) < 2 * STEP
     assert editor.lines.contrast_table().burgers[2] == ""
 
-    # A line with two open ends is doubted, however well it fits.
-    editor.join(traces_of(editor._seen)[2].points[0], points[0])
     refined = editor.refine().lines
     assert np.median(distances(refined.lines[-1], network.lines[0])) < STEP / 2
     assert refined.contrast_table().burgers[2] == network.contrast_table().burgers[0] != ""

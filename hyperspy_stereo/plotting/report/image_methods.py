@@ -56,7 +56,6 @@ def describe_images(network: DislocationNetwork) -> list[str]:
             f"The noted indices of {len(reindexed)} of the images were replaced by equivalent "
             "ones, so that one indexing fits all angles."
         )
-    sentences.append("Changes of brightness from row to row were removed.")
     sentences.append(f"The images were registered by {REGISTRATIONS[record['registered_by']]}.")
     if record.get("is_texture_removed"):
         sentences.append("The texture that the other images show was subtracted from each image.")
@@ -77,8 +76,8 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
     ]
     if record["courses"] == "contrast":
         sentences.append(
-            "One network in one foil was fitted to the contrast of all images, including those "
-            "with g·b = 0; missing lines were sought in the residual."
+            "One network, one foil and the pose of each image were fitted to the contrast of all "
+            "images, including those with g·b = 0; missing lines were sought in the residual."
         )
     else:
         reason = "the model could not be relied on for this foil"
@@ -91,9 +90,8 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
     explained = ", ".join(map(format_explained, record["explained"]))
     return [
         *sentences,
-        f"The model had deviations from the Bragg condition of {_span(record['deviation_mrad'])} "
-        "mrad, where negative values are within the Kikuchi band; a usual deviation was assumed "
-        "unless the contrast clearly preferred another.",
+        f"The fitted deviations from the Bragg condition were {_span(record['deviation_mrad'])} "
+        "mrad, where negative values are within the Kikuchi band.",
         f"Of the contrast above the noise in each image, the model explained: {explained}.",
         "Errors are one standard deviation.",
     ]

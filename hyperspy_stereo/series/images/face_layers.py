@@ -1,7 +1,7 @@
-"""Removes what hides faint lines: streaks along the rows, and the texture of the faces.
+"""Removes the texture of the faces from registered images, where it hides faint lines.
 
-Each registered image loses what the *other* images show on the two faces, so that its own lines and
-its own noise stay as they are.
+Each image loses what the *other* images show on the two faces, so that its own lines and its own
+noise stay as they are.
 """
 
 from __future__ import annotations
@@ -22,15 +22,6 @@ LINE_PROBABILITY, LINE_MARGIN_PX = 0.3, 2  # of the pixels that tell nothing of 
 SLOW_PX = 4.0  # standard deviation of the changes of brightness that are left alone
 MAX_SIGMAS = 3.0  # stronger detail is that of lines
 DAMPING, N_ITERATIONS = 0.55, 12  # of the least squares for the layers
-MIN_ROW_PX = 10  # with so many clear pixels, a row loses half of its streak
-
-
-def remove_streaks(image: RecordedImage, detection: Detection) -> RecordedImage:
-    """Return an image without the changes of the beam current from row to row."""
-    is_clear = _find_clear(image, detection)
-    sums = np.sum(_detail(image, is_clear), axis=1, where=is_clear)
-    streaks = sums / (is_clear.sum(axis=1) + MIN_ROW_PX)
-    return replace(image, intensity=(image.intensity - streaks[:, None]).astype(np.float32))
 
 
 def remove_face_texture(

@@ -82,7 +82,6 @@ def fit_images(
 
     begin(STAGES[0])
     detections = [detect_lines(image, device) for image in images]
-    images = [face_layers.remove_streaks(*each) for each in zip(images, detections, strict=True)]
     unshifted = Placement.unshifted(
         np.array([foils[0].matrix @ foil.matrix.T for foil in foils]),
         orientations.normal,
@@ -97,7 +96,7 @@ def fit_images(
     if removes_texture:
         images = face_layers.remove_face_texture(images, detections, placement)
         detections = [detect_lines(image, device) for image in images]
-    recorded = replace(recorded, images=images)
+        recorded = replace(recorded, images=images)
     outwards = ~has_face * np.array([-1, 1])
     placement = placement.lowered(MATCHED_SPARE_NM * outwards)
 

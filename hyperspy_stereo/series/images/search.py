@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from functools import cached_property
 
 import numpy as np
@@ -50,39 +49,27 @@ class ImageSearch(JointSearch):
         has_face: np.ndarray,
         rivals: Sequence[Sequence[FoilOrientation]] = (),
     ) -> None:
-        # While lines have a wrong sign or depth, a pose would follow them, and keep them so.
-        scans = [replace(scan, is_pose_held=bool(has_face.all())) for scan in state.scans]
-        super().__init__(replace(state, scans=scans))
+        super().__init__(state)
         self._courses, self._has_face, self._rivals = courses, has_face, rivals
-        # Between wrong faces, a deviation is preferred that hides their wrong fringes.
-        self._knows_faces = bool(has_face.all())
 
     @property
     def stages(self) -> list[Callable[[], None]]:
         rough = [self.sketch_lines, self.adopt_courses, self.find_imaging]
         if not self._has_face.all():
             rough += [self.enclose_lines, self.find_faces, self.begin_again, self.find_imaging]
-            rough += [self.find_faces, self.begin_again, self.accept_faces]
-        seeking = self.adopt_courses, self.seek_lines, self.move_lines, self.choose_topology
+            rough += [self.find_faces]
         return [
-            *(*rough, *seeking),
-            *(self.find_imaging, self.choose_indexing, self.settle_cores),
-            *(self.redraw_lines, self.move_lines, self.choose_indexing, self.choose_topology),
-            *(*seeking, self.move_lines),
+            *rough,
+            *(self.begin_again, self.seek_lines, self.choose_topology, self.find_imaging),
+            *(self.choose_indexing, self.settle_cores, self.redraw_lines),
+            *(self.choose_indexing, self.choose_topology),
+            *(self.adopt_courses, self.seek_lines, self.choose_topology),
         ]
-
-    def move_lines(self) -> None:
-        """Take a further step of the geometry; new lines are too far off for a single one."""
-        self.state = fit_geometry(self.state)
-
-    def accept_faces(self) -> None:
-        """Let the deviations be searched from now on."""
-        self._knows_faces = True
 
     def sketch_lines(self) -> None:
         """Find a first imaging under all matched lines, and leave the foil empty."""
         sketch = self.state.with_arms(self._seeker.sketch(self.state, self._courses))
-        self.state = search_imaging(sketch, self._knows_faces).with_arms([])
+        self.state = search_imaging(sketch).with_arms([])
         self._seeker.renew_templates(self.state)
 
     def adopt_courses(self) -> None:
@@ -99,7 +86,7 @@ class ImageSearch(JointSearch):
     def find_imaging(self) -> None:
         """Search the deviation and the blur of each image, and let the geometry follow."""
         state = self.state if self._has_face.any() else search_shifts(self.state)
-        self.state = fit_geometry(search_imaging(state, self._knows_faces), with_imaging=True)
+        self.state = fit_geometry(search_imaging(state), with_imaging=True)
         self._weighed = []
         self._seeker.renew_templates(self.state)
 

@@ -50,8 +50,6 @@ class PlacedScan:
         Error of that rotation about each axis, degrees.
     line_map : LineMap or None
         What the detector of lines sees in a plain image.
-    is_pose_held : bool
-        Whether the pose is known better than the lines can tell it, and so is not fitted.
     """
 
     measurement: Measurement
@@ -62,7 +60,6 @@ class PlacedScan:
     indexed_rotation: np.ndarray
     tilt_sigma: float = TILT_SIGMA_DEG
     line_map: LineMap | None = None
-    is_pose_held: bool = False
 
     @property
     def beam(self) -> np.ndarray:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import partial
 
 import numpy as np
 from scipy import ndimage
@@ -18,9 +17,9 @@ from hyperspy_stereo.threads import in_threads
 
 MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD = 11e-3, 2.5e-3
 BLURS_PX2 = (0.1, 0.3, 0.7, 1.2)
-# While some lines are wrong, deviations whose images have less detail fit too well. So up to the
-# first number is taken off the correlation coefficient, the further a tilt is from the usual one.
-MAX_HANDICAP, UNUSUAL_RAD = 0.04, 3e-3
+# While some lines have the wrong sign, the symmetric images of the band's middle fit too well. So
+# the correlation counts less, by up to a fraction, the further a tilt is from the usual one.
+MAX_HANDICAP, UNUSUAL_RAD = 0.05, 5e-3
 MIN_LINE_PROBABILITY, MIN_LINE_PX = 0.5, 20  # of the lines whose darkness is measured
 NEAR_LINE_PX = 2.0  # standard deviation of the surroundings of a simulated line
 # A line that is a little misplaced lowers the regression of the image on its simulation, but not
@@ -57,33 +56,31 @@ def _with_measured_gain(scan: PlacedScan) -> PlacedScan:
     return replace(scan, model=replace(scan.model, expected_gain=float(gain))) if gain > 0 else scan
 
 
-def search_imaging(state: JointState, with_deviation: bool = True) -> JointState:
-    """Give each image the blur and the deviation under which its lines are simulated best."""
+def search_imaging(state: JointState) -> JointState:
+    """Give each image the deviation and the blur under which its lines are simulated best."""
     if not state.arms:
         return state
-    search = partial(_with_best_imaging, with_deviation=with_deviation)
-    return replace(state, scans=state.side_by_side(search, range(len(state.scans))))
+    return replace(state, scans=state.side_by_side(_with_best_imaging, range(len(state.scans))))
 
 
-def _with_best_imaging(state: JointState, number: int, with_deviation: bool) -> PlacedScan:
+def _with_best_imaging(state: JointState, number: int) -> PlacedScan:
     scan, fit = state.scans[number], state.simulations[number].fit
     model, measurement = scan.model, scan.measurement
     assert isinstance(model, ImageModel)
-    data, usual_tilt = (fit.weights * measurement.data).ravel(), -model.views.across[0]
+    data = (fit.weights * measurement.data).ravel()
 
     def simulate(trial: ImageModel, intensities: np.ndarray) -> np.ndarray:
         image = measurement.comparable(measurement.add_up(trial, intensities))
         return (fit.weights * image).ravel()
 
     def likeness(trial: ImageModel, simulated: np.ndarray) -> float:
-        correlation = simulated @ data / (np.linalg.norm(simulated) * np.linalg.norm(data) + 1e-12)
-        unusual = abs(trial.tilt_from_band - usual_tilt) / UNUSUAL_RAD
-        return float(correlation - MAX_HANDICAP * min(unusual, 1))
+        unusual = abs(trial.tilt_from_band + model.views.across[0]) / UNUSUAL_RAD
+        handicap = 1 - MAX_HANDICAP * min(unusual, 1)
+        return float(handicap * simulated @ data / (np.linalg.norm(simulated) + 1e-9))
 
     tilts = np.arange(0, scan.bragg_angle + MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD)
-    others = [*tilts, usual_tilt] if with_deviation else []
     best = -np.inf, model, data
-    for tilted in (model, *map(model.with_tilt_from_band, others)):
+    for tilted in (model, *map(model.with_tilt_from_band, tilts)):
         intensities = measurement.propagate(tilted, fit.phases)
         for blurred in (tilted, *(tilted.with_blur(blur) for blur in BLURS_PX2)):
             simulated = simulate(blurred, intensities)
