@@ -111,7 +111,7 @@ class ImageSearch(JointSearch):
         self.state = choose_split_width(choose_relaxation(self.state))
 
     def choose_indexing(self) -> None:
-        """Take the indexing that suits the courses of the lines best, and name their vectors."""
+        """Take the indexing that suits the lines' courses best; a new one needs new vectors."""
         chosen = choose_indexing(self.state, self._rivals)
         if chosen is not self.state:
             self.state, self._weighed = chosen, []

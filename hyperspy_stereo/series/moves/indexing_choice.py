@@ -28,6 +28,8 @@ CORRELATED_POINTS = 5  # that count as one measurement of a direction
 
 def choose_indexing(state: JointState, rivals: Sequence[Sequence[FoilOrientation]]) -> JointState:
     """Return the state, or its like under the orientations of the images of a likelier rival."""
+    if not rivals:
+        return state
     states = [state, *(_reindexed(state, foils) for foils in rivals)]
     return max(states, key=lambda each: sum(_log_likelihood(each, arm) for arm in each.arms))
 
