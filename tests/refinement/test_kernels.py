@@ -128,9 +128,11 @@ def test_no_chord_joins_lines_that_are_apart_or_differ_in_contrast(arc):
     np.testing.assert_allclose(summed_phase(lines, x, y), one_by_one, atol=1e-5)
 
 
-def test_a_small_loop_is_not_joined_into_a_chord_without_length(arc, monkeypatch):
+def test_a_hairpin_of_two_lines_is_not_joined_into_a_chord_without_length(arc, monkeypatch):
     _, x, y, _ = arc
-    loop = np.array([(0, -50, 50), (6, -50, 52), (6, -55, 57), (0, -56, 54), (0, -50, 50)], float)
-    with_chords = summed_phase([(loop, BURGERS)], x, y)
+    outwards = np.array([(0, -50, 50), (6, -50, 52), (6, -55, 57)], float)
+    with_same_g_dot_b = BURGERS + 0.05 * np.cross(G, (0, 0, 1))
+    lines = [(outwards, BURGERS), (outwards[::-1], with_same_g_dot_b)]
+    with_chords = summed_phase(lines, x, y)
     monkeypatch.setattr(displacement, "CHORD_FRACTION", 0.0)
-    np.testing.assert_allclose(with_chords, summed_phase([(loop, BURGERS)], x, y), atol=0.005)
+    np.testing.assert_allclose(with_chords, summed_phase(lines, x, y), atol=0.005)
