@@ -2,9 +2,10 @@
 
 Images 0 to 2 are three reflections, and 3 to 5 the same further along their bands. A third of the
 areas have little or no texture on their faces, a third lie far from the usual deviation, and half
-have the blur, shading and defocus of measured images. Between images the foil moves by up to a
-quarter of the field, and brightness and offset change. An area is kept as AREA.npz with its
-`images`, and AREA.json with the operator's `notes` and the truths of `series_ground`.
+have the noise, blur, shading and defocus of measured images; the others are sharper and noisier.
+Between images the foil moves by up to a quarter of the field, and brightness and offset change.
+An area is kept as AREA.npz with its `images`, and AREA.json with the operator's `notes` and the
+truths of `series_ground`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,12 @@ from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.simulation import Microscope, ScanNoise
 from hyperspy_stereo.simulation.beam import TwoBeam
 from hyperspy_stereo.simulation.contrast.strain_volume import smooth_noise
-from hyperspy_stereo.simulation.imaging.bright_field import FaceTexture, record_bright_field
+from hyperspy_stereo.simulation.imaging.bright_field import (
+    FaceTexture,
+    record_bright_field,
+    simulate_bright_field,
+)
+from hyperspy_stereo.simulation.imaging.microscope import ScanPath
 from hyperspy_stereo.simulation.specimens.deformed import deformed_foil, log_uniform
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, Setting, mount_crystal
 from hyperspy_stereo.simulation.specimens.foil import random_bend
@@ -39,7 +45,13 @@ MAX_SHIFT_FRACTION = 0.25  # of the field, between two images
 LINE_PER_AREA = (0.016, 0.03)  # 1/nm: the density times the thickness
 HOLDER_ERROR_DEG, ARROW_ERROR_DEG, AXIS_ERROR_DEG, MAX_INCLINATION_DEG = 0.5, 2.0, 2.0, 5.0
 USUAL_W, FAR_MRAD = (0.3, 0.9), (5.0, 10.0)  # the deviation s xi, and that of distant images
-DAMAGE_SPACING_NM = 28.0
+DAMAGE_SPACING_NM, SHADING_NM = 28.0, 60.0
+# An operator cleans the foil and exposes until the lines stand out. So noise and texture are
+# fractions of their darkness, which changes tenfold with the probe, the detector and the voltage.
+MEASURED_NOISE, OTHER_NOISE = (0.07, 0.09), (0.08, 0.2)
+USUAL_TEXTURE, CLEAN_TEXTURES = (0.2, 0.35), (0.0, 0.05)  # of both faces, fine and coarse together
+SHADING, ROW_STREAKS = 0.2, 0.02
+LINE_PIXEL_FRACTION, BACKGROUND_PX = 0.025, 15  # of the pixels that are darker than a usual line
 
 
 class Kind(NamedTuple):
@@ -141,10 +153,9 @@ def simulate_area(seed: int, plan: Plan) -> tuple[np.ndarray, dict]:
     level, settings = mount_crystal(material, conditions, microscope.voltage, holder_axis, azimuth)
     field = side * microscope.pixel_size
     foil = _draw_foil(rng, plan, level, FOIL_PER_FIELD * field, microscope.voltage)
-    texture = FaceTexture.of_foil(foil)
     bends = [random_bend(rng, each.orientation.two_beam(0).xi_g) for each in settings[:3]]
 
-    images, foils, truths = [], [], []
+    bare_images, foils, microscopes = [], [], []
     for number, setting in enumerate(settings):
         shift = rng.uniform(-0.5, 0.5, 2) * MAX_SHIFT_FRACTION * field
         tilted = remount_foil(
@@ -153,12 +164,15 @@ def simulate_area(seed: int, plan: Plan) -> tuple[np.ndarray, dict]:
         tilted = replace(tilted, specimen=replace(tilted.specimen, bend=bends[number % 3]))
         defocus = rng.normal(0, 150 if plan.is_like_measured else 50)
         focused = replace(microscope, focus_depth=foil.specimen.thickness / 2 + defocus)
-        image, path = record_bright_field(
-            rng, tilted, texture, focused, collection_angle, (side, side)
-        )
-        images.append(_as_detected(rng, image, plan, microscope.pixel_size))
+        bare_images.append(simulate_bright_field(tilted, focused, collection_angle, (side, side)))
         foils.append(tilted)
-        truths.append(_describe(tilted, foils[0], setting, focused, side, path.rows))
+        microscopes.append(focused)
+
+    images, paths = _record_images(rng, plan, np.array(bare_images), foil, foils, microscopes)
+    truths = [
+        _describe(tilted, foils[0], setting, microscope, side, path.rows)
+        for tilted, setting, path in zip(foils, settings, paths, strict=True)
+    ]
     given = {
         "crystal": material.name,
         "convergence_angle": microscope.convergence_angle,
@@ -178,7 +192,6 @@ def _draw_microscope(rng: np.random.Generator, plan: Plan) -> Microscope:
         pixel_size=step,
         spherical_aberration=rng.choice([0.0, 0.6, 1.2]),
         source_size=2.355 * blur_px * step,
-        dose=log_uniform(rng, 5_000, 15_000) * (1 if plan.is_like_measured else 2.5),
         scan=ScanNoise(row_jitter=rng.uniform(0.03, 0.15), drift=rng.choice([0.5, 0.5, 4.0])),
     )
 
@@ -216,13 +229,11 @@ def _draw_foil(
     foil = deformed_foil(rng, *drawn)
     while _line_in_middle(foil) < LINE_PER_AREA[0]:  # an operator looks for an area with lines
         foil = deformed_foil(rng, *drawn)
-    dirt = rng.choice([0.0, 0.004]) if plan.is_clean else log_uniform(rng, 0.01, 0.025)
     return replace(
         foil,
         specimen=replace(foil.specimen, spots=()),
         split_width=rng.uniform(*plan.kind.split_width),
         is_relaxed=bool(rng.random() < 0.5),
-        dirt=float(dirt),
         seed=int(rng.integers(2**31)),
         inclusions=_draw_damage(rng, foil) if plan.kind.is_damaged and not plan.is_clean else (),
     )
@@ -247,14 +258,41 @@ def _draw_damage(rng: np.random.Generator, foil: PreparedFoil) -> tuple[Inclusio
     return tuple(Inclusion(centre, rng.uniform(1.2, 2.5), 0.02) for centre in centres)
 
 
-def _as_detected(
-    rng: np.random.Generator, image: np.ndarray, plan: Plan, step: float
-) -> np.ndarray:
-    """Return an image with the shading of measured ones, and any brightness and offset."""
-    if plan.is_like_measured:
-        image = image * (1 + 0.04 * smooth_noise(rng, image.shape, 60 / step))
-        image = ndimage.gaussian_filter1d(image, 0.5, axis=1)  # the response of the amplifier
-    return rng.uniform(5_000, 30_000) * (image + rng.uniform(-0.4, 0.6) * image.mean())
+def _record_images(
+    rng: np.random.Generator,
+    plan: Plan,
+    bare_images: np.ndarray,
+    level_foil: PreparedFoil,
+    foils: list[RemountedFoil],
+    microscopes: list[Microscope],
+) -> tuple[list[np.ndarray], list[ScanPath]]:
+    """Return the images of an area with texture and noise, and the paths of their probes."""
+    darkness = _measure_darkness(bare_images)
+    noise = darkness * log_uniform(rng, *(MEASURED_NOISE if plan.is_like_measured else OTHER_NOISE))
+    dose = float(1 / (bare_images.mean() * noise**2))
+    fraction = rng.choice(CLEAN_TEXTURES) if plan.is_clean else log_uniform(rng, *USUAL_TEXTURE)
+    texture = FaceTexture.of_foil(replace(level_foil, dirt=darkness * fraction / np.sqrt(2)))
+
+    images, paths = [], []
+    for bare, foil, microscope in zip(bare_images, foils, microscopes, strict=True):
+        scan = replace(microscope.scan, row_gain=ROW_STREAKS * darkness)
+        exposing = replace(microscope, dose=dose, scan=scan)
+        image, path = record_bright_field(rng, bare, foil, texture, exposing)
+        if plan.is_like_measured:
+            shading = smooth_noise(rng, image.shape, SHADING_NM / microscope.pixel_size)
+            image = image * (1 + SHADING * darkness * shading)
+            image = ndimage.gaussian_filter1d(image, 0.5, axis=1)  # the response of the amplifier
+        brightness, offset = rng.uniform(5_000, 30_000), rng.uniform(-0.4, 0.6) * image.mean()
+        images.append(brightness * (image + offset))
+        paths.append(path)
+    return images, paths
+
+
+def _measure_darkness(images: np.ndarray) -> float:
+    """Return the fraction of the intensity that a usual line takes in some images (n, H, W)."""
+    relative = images / images.mean(axis=(1, 2), keepdims=True)
+    details = relative - ndimage.median_filter(relative, (1, BACKGROUND_PX, BACKGROUND_PX))
+    return float(-np.median(np.quantile(details, LINE_PIXEL_FRACTION, axis=(1, 2))))
 
 
 def _take_notes(
@@ -295,7 +333,6 @@ def _describe(
         "g_hkl": list(orientation.g),
         "deviation_mrad": 1e3 * setting.excitation_error / np.linalg.norm(specimen.beam.g),
         "crystal_to_scan": orientation.matrix.tolist(),
-        "dirt": foil.dirt,
         "series": {"to_a": to_first.tolist()},
     }
     if foil is first:

@@ -24,7 +24,11 @@ from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.checks import wanted
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 from hyperspy_stereo.simulation.checks import bounded, require
-from hyperspy_stereo.simulation.imaging.bright_field import FaceTexture, record_bright_field
+from hyperspy_stereo.simulation.imaging.bright_field import (
+    FaceTexture,
+    record_bright_field,
+    simulate_bright_field,
+)
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.scoring import TrueFoil
 from hyperspy_stereo.simulation.specimens.deformed import BODY_CENTRED_GROUP, deformed_foil
@@ -133,9 +137,10 @@ def simulate_image_trial(
             job.begin(name)
             shift = MAX_SHIFT_FRACTION * rng.uniform(-1, 1, 2) * field
             mounted.append(remount_foil(foil, orientation, excitation_error, shift, field))
-            counts, _ = record_bright_field(
-                rng, mounted[-1], texture, microscope, convergence_angle, (rows, columns)
+            bare = simulate_bright_field(
+                mounted[-1], microscope, convergence_angle, (rows, columns)
             )
+            counts, _ = record_bright_field(rng, bare, mounted[-1], texture, microscope)
             title = f"simulated {lattice.name} foil, g = {orientation.g}"
             images.append(_as_signal(counts, title, microscope))
     notes = _take_notes(conditions, settings)

@@ -23,7 +23,8 @@ from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil
 
 # The detector is simulated as a camera, whose pixels are then added up.
 DISC_RADIUS_PX, EDGE_WIDTH_PX, MARGIN_PX = 3.5, 0.42, 3
-INCIDENCES_PER_FRINGE = 1.0  # of the rocking curve, along g
+# Along g. With fewer, the fringes of the higher orders alias to stripes where the foil is bent.
+INCIDENCES_PER_FRINGE = 2.0  # of the rocking curve
 SLICE_THICKNESS_NM = 3.0
 LAYER_PIXEL_NM = 2.0
 GRAIN_SIGMAS_NM = (2.5, 5.0), (5.0, 30.0)  # ranges of the two correlation lengths of a layer
@@ -65,15 +66,10 @@ class FaceTexture:
         return np.exp(total)
 
 
-def record_bright_field(
-    rng: np.random.Generator,
-    foil: RemountedFoil,
-    texture: FaceTexture,
-    microscope: Microscope,
-    collection_angle: float,
-    shape: tuple[int, int],
-) -> tuple[np.ndarray, ScanPath]:
-    """Return a many-beam image in which vacuum is 1, and the path of its probe.
+def simulate_bright_field(
+    foil: RemountedFoil, microscope: Microscope, collection_angle: float, shape: tuple[int, int]
+) -> np.ndarray:
+    """Return the many-beam image of the bare crystal, in which vacuum is 1.
 
     The `collection_angle` is the semi-angle of the detector in mrad.
     """
@@ -91,8 +87,19 @@ def record_bright_field(
 
     distances_px = np.hypot(*camera.rays.T) / camera.rad_per_px
     detector = np.clip(detector_px + 0.5 - distances_px, 0, 1)
-    image = np.tensordot(detector, planes, 1) / (detector @ camera.aperture)
-    image *= texture.transmission(foil, microscope, shape)
+    return np.tensordot(detector, planes, 1) / (detector @ camera.aperture)
+
+
+def record_bright_field(
+    rng: np.random.Generator,
+    bare_image: np.ndarray,
+    foil: RemountedFoil,
+    texture: FaceTexture,
+    microscope: Microscope,
+) -> tuple[np.ndarray, ScanPath]:
+    """Return an image of `simulate_bright_field` with texture, blur and noise, and its path."""
+    shape = bare_image.shape[0], bare_image.shape[1]
+    image = bare_image * texture.transmission(foil, microscope, shape)
     path = scan_path(microscope.scan, shape, microscope.pixel_size, rng)
     distorted = scanned(blurred(image[None], microscope), path)
     return counted(distorted, microscope.dose, microscope.counter, rng, path.gain)[0], path
