@@ -6,9 +6,10 @@ brightness and offset, and most of its power is in dirt and in slow changes of t
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from statistics import fmean
 from typing import ClassVar, Self
 
 import numpy as np
@@ -22,7 +23,10 @@ from hyperspy_stereo.refinement.rays import Rays, shift_taps
 from hyperspy_stereo.refinement.views import FADE_PX, BandViews, measure_noise
 
 USUAL_W = 0.6  # the deviation s times the extinction distance, from which a fit begins
-DEVIATION_SIGMA_MRAD, BENDING_MRAD, UNEVEN_BENDING_MRAD = 6.0, 1.5, 0.3
+# While lines are misplaced, the deviation would run off to where the simulation has least detail.
+# So it is searched, and then moves only in small steps.
+DEVIATION_STEP_MRAD = 0.3
+BENDING_MRAD, UNEVEN_BENDING_MRAD = 1.0, 0.2
 GAIN_RANGE = (0.85, 1.15)  # relative to the expected gain
 APERTURE_RIM_RAD, DETECTOR_RIM_RAD = 0.4e-3, 0.8e-3  # softness of their edges
 MAX_NARROW_BLUR_PX2 = 0.35
@@ -33,6 +37,9 @@ STEP_PER_FRINGE, STEP_LIMITS_RAD = 0.85, (0.55e-3, 1.3e-3)
 # is that of a line's image, which follows the extinction distance.
 BACKGROUND_FRACTION, SLOW_NM = 0.9, 25.0  # what is slower than the second goes entirely
 WIDTH_PER_EXTINCTION, WIDTH_LIMITS_NM, MIN_WIDTH_PX = 0.14, (6.0, 10.0), 1.7
+# Of the pixels over which an image is correlated, this fraction shares one error. With fewer, false
+# lines patch the errors of the model; with more, the faint lines of noisy images are missed.
+SHARING_FRACTION, MIN_CORRELATED_PX = 0.8, 1.5
 
 
 @dataclass(frozen=True, eq=False)
@@ -57,10 +64,10 @@ class ImageModel(Model):
     }
 
     @property
-    def bending_sigmas(self) -> np.ndarray:
+    def bending_prior(self) -> tuple[np.ndarray, np.ndarray]:
         sigmas = np.where(self.foil.degrees < 2, BENDING_MRAD, UNEVEN_BENDING_MRAD)
-        sigmas[0] = DEVIATION_SIGMA_MRAD
-        return sigmas
+        sigmas[0] = DEVIATION_STEP_MRAD
+        return self.foil.bending * (self.foil.degrees > 0), sigmas
 
     @property
     def gain_limits(self) -> tuple[float, float]:
@@ -163,7 +170,6 @@ class HighPass(Background):
 class ImageMeasurement(Measurement):
     """An image without its background; `line_width` is the scale of that background in nm."""
 
-    correlated_positions = 1.4
     excess_factor = 0.1  # with one row, a larger one would hide the missing lines
 
     def __init__(self, views: BandViews, row: Row) -> None:
@@ -174,6 +180,21 @@ class ImageMeasurement(Measurement):
 
     def comparable(self, image: np.ndarray) -> np.ndarray:
         return self.views.coverage * self.background.removed(image / image.mean(axis=0) - 1)
+
+
+def measure_images(views: Sequence[BandViews], rows: Sequence[Row]) -> list[ImageMeasurement]:
+    """Return the measurements of the images of one fit, with common `correlated_positions`."""
+    measurements = [ImageMeasurement(*each) for each in zip(views, rows, strict=True)]
+    areas = [_correlated_area(each.data.reshape(each.views.shape)) for each in measurements]
+    for measurement in measurements:
+        measurement.correlated_positions = max(SHARING_FRACTION * fmean(areas), MIN_CORRELATED_PX)
+    return measurements
+
+
+def _correlated_area(image: np.ndarray) -> float:
+    """Return the sum of an image's autocorrelation over 3 x 3 px, which is 1 for white noise."""
+    sums = ndimage.convolve(image, np.ones((3, 3)))
+    return float(np.vdot(image, sums) / (np.vdot(image, image) + 1e-12))
 
 
 def image_views(

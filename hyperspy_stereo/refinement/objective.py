@@ -36,7 +36,7 @@ UNEVENNESS_NM = 2.0  # of each curved term of the exit face
 def imaging_prior(model: Model) -> dict[str, tuple[np.ndarray, np.ndarray]]:
     """Return the departures of bending and settings from their defaults, and their sigmas."""
     foil = model.foil
-    prior = {"bending": (foil.bending, model.bending_sigmas)}
+    prior = {"bending": model.bending_prior}
     for name, (sigma, _, _) in model.settings.items():
         prior[name] = np.array([getattr(foil, name) - getattr(Foil, name)]), np.array([sigma])
     return prior

@@ -17,10 +17,10 @@ from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.image_model import (
-    ImageMeasurement,
     ImageModel,
     choose_direction_step,
     image_views,
+    measure_images,
 )
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm
 from hyperspy_stereo.series.joint.faces import Faces
@@ -106,7 +106,7 @@ def _placed(number, intensity):
     model = ImageModel(views, row, foil, 0.3, choose_direction_step(row, THICKNESS), APERTURE_RAD)
     rotation = FOILS[0].matrix @ orientation.matrix.T
     pose = Pose(rotation, MIDDLE - rotation @ MIDDLE)
-    measurement = ImageMeasurement(views, row)
+    (measurement,) = measure_images([views], [row])
     return PlacedScan(measurement, model, VectorSet(orientation), None, pose, rotation)
 
 

@@ -5,11 +5,13 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
+from scipy import ndimage
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.refinement.beams import Row
+from hyperspy_stereo.refinement.image_model import measure_images
 from hyperspy_stereo.series.images.matched_pairs import MatchedPair
 from hyperspy_stereo.series.images.parallax_lines import find_unexplained
 from hyperspy_stereo.series.images.quality import measure_coverage
@@ -17,6 +19,7 @@ from hyperspy_stereo.series.images.search import ImageSearch
 from hyperspy_stereo.series.joint.arms import Arm
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.moves.geometry import fit_courses
 from hyperspy_stereo.series.moves.imaging_search import search_imaging
 from hyperspy_stereo.series.moves.indexing_choice import choose_indexing
 from hyperspy_stereo.series.registration import Pose
@@ -65,15 +68,41 @@ def test_an_image_in_the_middle_of_its_band_is_recognised(state):
     assert searched.tilt_from_band == pytest.approx(0, abs=1e-3)
 
 
+def vector_along(state, true):
+    """Return the indices of the arm that is nearest to a true one, in the sense of that."""
+    tree = cKDTree(evenly(true.points, 1.0))
+    nearest = min(state.arms, key=lambda arm: np.median(tree.query(arm.points)[0]))
+    sense = np.sign(nearest.tangents.mean(axis=0) @ true.tangents.mean(axis=0))
+    return sense * state.vectors.uvw[nearest.vector]
+
+
 def test_a_matched_line_gets_its_signed_vector(state):
     true = state.arms[0]
     search = ImageSearch(state.with_arms(state.arms[1:]), [true.points], np.ones(2, bool))
-    search.adopt_courses()
-    tree = cKDTree(evenly(true.points, 1.0))
-    adopted = min(search.state.arms, key=lambda arm: np.median(tree.query(arm.points)[0]))
-    sense = np.sign(adopted.tangents.mean(axis=0) @ true.tangents.mean(axis=0))
-    uvw = state.vectors.uvw
-    np.testing.assert_allclose(sense * uvw[adopted.vector], uvw[true.vector])
+    search.seek_lines()
+    np.testing.assert_allclose(vector_along(search.state, true), state.vectors.uvw[true.vector])
+
+
+def test_a_line_that_was_fitted_with_the_wrong_sign_is_redrawn(state):
+    true = state.arms[0]
+    wrong = replace(true, vector=int(state.vectors.opposite[true.vector]))
+    adapted = fit_courses(fit_courses(state.with_arms([wrong, *state.arms[1:]])))
+    search = ImageSearch(adapted, [], np.ones(2, bool))
+    search.redraw_lines()
+    np.testing.assert_allclose(vector_along(search.state, true), state.vectors.uvw[true.vector])
+
+
+def test_blurred_images_count_as_fewer_measurements_than_noisy_ones(state):
+    model = state.scans[0].model
+    noise = np.random.default_rng(0).normal(0, 0.01, model.views.shape)
+
+    def correlated_positions(*blurs):
+        images = [ndimage.gaussian_filter(noise, blur).reshape(-1, 1) for blur in blurs]
+        views = [replace(model.views, contrast=image) for image in images]
+        return [each.correlated_positions for each in measure_images(views, 2 * [model.row])]
+
+    noisy, mixed, blurred = (correlated_positions(*blurs) for blurs in [(0, 0), (0, 1), (1, 1)])
+    assert noisy[0] < 2 < mixed[0] == mixed[1] < 4 < blurred[0]
 
 
 def test_left_out_images_confirm_the_true_network(state):

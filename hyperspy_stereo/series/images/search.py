@@ -13,13 +13,14 @@ from hyperspy_stereo.series.joint.arms import LOOSE, Arm, with_fine_steps
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint_search import JointSearch, name_vectors
 from hyperspy_stereo.series.moves.ends import choose_relaxation, settle_ends
-from hyperspy_stereo.series.moves.face_search import enclose_points, search_face
-from hyperspy_stereo.series.moves.geometry import fit_geometry
+from hyperspy_stereo.series.moves.face_search import enclose_points
+from hyperspy_stereo.series.moves.geometry import fit_courses, fit_geometry
 from hyperspy_stereo.series.moves.imaging_search import search_imaging, with_fitted_gains
 from hyperspy_stereo.series.moves.indexing_choice import choose_indexing
 from hyperspy_stereo.series.moves.shift_search import search_shifts
 from hyperspy_stereo.series.moves.splitting import choose_split_width
 from hyperspy_stereo.series.seeking.image_seeker import ImageSeeker
+from hyperspy_stereo.series.seeking.vector_trials import KnownCourse
 
 SAME_COURSE_NM = np.array([7.0, 7.0, 18.0])  # along x, y and z, from a matched line to its arm
 MIN_NEW_FRACTION = 0.2  # of a matched line that is tried again
@@ -54,16 +55,12 @@ class ImageSearch(JointSearch):
 
     @property
     def stages(self) -> list[Callable[[], None]]:
-        rough = [self.sketch_lines, self.adopt_courses, self.find_imaging]
-        if not self._has_face.all():
-            rough += [self.enclose_lines, self.find_faces, self.begin_again, self.find_imaging]
-            rough += [self.find_faces]
+        enclosing = [] if self._has_face.all() else [self.enclose_lines]
         return [
-            *rough,
-            *(self.begin_again, self.seek_lines, self.choose_topology, self.find_imaging),
-            *(self.choose_indexing, self.settle_cores, self.redraw_lines),
-            *(self.choose_indexing, self.choose_topology),
-            *(self.adopt_courses, self.seek_lines, self.choose_topology),
+            *(self.sketch_lines, self.seek_lines, self.find_imaging),
+            *(self.redraw_lines, self.seek_lines, *enclosing, self.choose_topology),
+            *(self.find_imaging, self.choose_indexing, self.settle_cores),
+            *(self.redraw_lines, self.seek_lines, self.choose_indexing, self.choose_topology),
         ]
 
     def sketch_lines(self) -> None:
@@ -72,16 +69,14 @@ class ImageSearch(JointSearch):
         self.state = search_imaging(sketch).with_arms([])
         self._seeker.renew_templates(self.state)
 
-    def adopt_courses(self) -> None:
-        """Add the matched lines that explain further contrast, each with its best vector."""
-        courses = _away_from(self._courses, self.state.arms)
-        self.state = self.state.with_arms(self._seeker.adopt(self.state, courses))
+    def seek_lines(self) -> None:
+        """Look for the lines that are missing, also along the matched ones."""
+        seeds = [KnownCourse(course) for course in _away_from(self._courses, self.state.arms)]
+        self._take_arms(self._seeker.seek(self.state, seeds))
 
-    def begin_again(self) -> None:
-        """Choose all lines anew among the present and the matched ones, under the present foil."""
-        arms, empty = self.state.arms, self.state.with_arms([])
-        courses = [*(arm.points for arm in arms), *_away_from(self._courses, arms)]
-        self.state = empty.with_arms(self._seeker.adopt(empty, courses))
+    def redraw_lines(self) -> None:
+        """Try all lines at other depths, and with other vectors."""
+        self._take_arms(self._seeker.redraw(self.state))
 
     def find_imaging(self) -> None:
         """Search the deviation and the blur of each image, and let the geometry follow."""
@@ -93,21 +88,11 @@ class ImageSearch(JointSearch):
     def enclose_lines(self) -> None:
         """Move the faces to where the lines that the images show end."""
         state = enclose_points(self.state, *_seen_points(self.state), ~self._has_face)
-        self.state = with_fitted_gains(state)
-
-    def find_faces(self) -> None:
-        """Search the faces that no texture shows, by the contrast of the lines that end on them."""
-        state = self.state
         state = state.with_arms(settle_ends(state, state.arms))
-        for side in np.flatnonzero(~self._has_face).tolist():
-            state = search_face(state, side)
-        self.state = state.with_arms(settle_ends(state, state.arms))
-        self._seeker.renew_templates(self.state)
+        self.state = fit_geometry(with_fitted_gains(state))
 
     def settle_cores(self) -> None:
         """Find whether the faces relax the lines, and the distance of their partials."""
-        if not self._has_face.all():
-            self.find_faces()
         self.state = choose_split_width(choose_relaxation(self.state))
 
     def choose_indexing(self) -> None:
@@ -116,6 +101,10 @@ class ImageSearch(JointSearch):
         if chosen is not self.state:
             self.state, self._weighed = chosen, []
             self.state = name_vectors(chosen, self.weigh_arms())
+
+    def _take_arms(self, arms: Sequence[Arm]) -> None:
+        # Poses and faces stay: they would follow lines with a wrong sign, and keep them so.
+        self.state = fit_courses(self.state.with_arms(arms))
 
     @cached_property
     def _seeker(self) -> ImageSeeker:

@@ -12,10 +12,10 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil, legendre_degrees
 from hyperspy_stereo.refinement.image_model import (
-    ImageMeasurement,
     ImageModel,
     choose_direction_step,
     image_views,
+    measure_images,
 )
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.placement import Placement
@@ -101,11 +101,15 @@ def empty_state(
 ) -> JointState:
     """Return the state without lines, in the frame of the first part."""
     to_foil = frame_of_fit(placement, parts)
-    to_fit, scans = to_foil[0].inverse, []
-    for number, (image, part, foil) in enumerate(zip(recorded.images, parts, foils, strict=True)):
-        row = Row.of_foil(foil, recorded.beam_energy)
-        aperture = 1e-3 * recorded.convergence_angle
-        views = image_views(image.intensity[part.box], part.is_fitted, image.step, aperture, row)
+    to_fit, aperture = to_foil[0].inverse, 1e-3 * recorded.convergence_angle
+    rows = [Row.of_foil(foil, recorded.beam_energy) for foil in foils]
+    all_views = [
+        image_views(image.intensity[part.box], part.is_fitted, image.step, aperture, row)
+        for image, part, row in zip(recorded.images, parts, rows, strict=True)
+    ]
+    scans = []
+    for number, measurement in enumerate(measure_images(all_views, rows)):
+        views, row, foil = measurement.views, rows[number], foils[number]
         zeros = np.zeros(len(legendre_degrees(views.size)))
         path = placement.thickness / to_foil[number].rotation[2, 2]
         model = ImageModel(
@@ -117,14 +121,14 @@ def empty_state(
             detector=1e-3 * recorded.collection_angle,
         )
         scan = PlacedScan(
-            measurement=ImageMeasurement(views, row),
+            measurement=measurement,
             model=model,
             vectors=VectorSet(foil),
             cores=None,
             pose=to_fit.after(to_foil[number]),
             indexed_rotation=foils[0].matrix @ foil.matrix.T,
             tilt_sigma=TILT_SIGMA_DEG,
-            line_map=LineMap(detections[number].lines[part.box], image.step),
+            line_map=LineMap(detections[number].lines[parts[number].box], views.step),
         )
         scans.append(scan)
     corners = placement.sizes.max() * np.array([(-1, -1), (1, -1), (1, 1), (-1, 1)])

@@ -17,9 +17,9 @@ from hyperspy_stereo.threads import in_threads
 
 MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD = 11e-3, 2.5e-3
 BLURS_PX2 = (0.1, 0.3, 0.7, 1.2)
-# While some lines have the wrong sign, the symmetric images of the band's middle fit too well. So
-# the correlation counts less, by up to a fraction, the further a tilt is from the usual one.
-MAX_HANDICAP, UNUSUAL_RAD = 0.05, 5e-3
+# While some lines are wrong, deviations whose images have less detail fit too well. So up to the
+# first number is taken off the correlation coefficient, the further a tilt is from the usual one.
+MAX_HANDICAP, UNUSUAL_RAD = 0.05, 4e-3
 MIN_LINE_PROBABILITY, MIN_LINE_PX = 0.5, 20  # of the lines whose darkness is measured
 NEAR_LINE_PX = 2.0  # standard deviation of the surroundings of a simulated line
 # A line that is a little misplaced lowers the regression of the image on its simulation, but not
@@ -68,17 +68,19 @@ def _with_best_imaging(state: JointState, number: int) -> PlacedScan:
     model, measurement = scan.model, scan.measurement
     assert isinstance(model, ImageModel)
     data = (fit.weights * measurement.data).ravel()
+    usual_tilt = -model.views.across[0]
 
     def simulate(trial: ImageModel, intensities: np.ndarray) -> np.ndarray:
         image = measurement.comparable(measurement.add_up(trial, intensities))
         return (fit.weights * image).ravel()
 
     def likeness(trial: ImageModel, simulated: np.ndarray) -> float:
-        unusual = abs(trial.tilt_from_band + model.views.across[0]) / UNUSUAL_RAD
-        handicap = 1 - MAX_HANDICAP * min(unusual, 1)
-        return float(handicap * simulated @ data / (np.linalg.norm(simulated) + 1e-9))
+        correlation = simulated @ data / (np.linalg.norm(simulated) * np.linalg.norm(data) + 1e-12)
+        unusual = abs(trial.tilt_from_band - usual_tilt) / UNUSUAL_RAD
+        return float(correlation - MAX_HANDICAP * min(unusual, 1))
 
     tilts = np.arange(0, scan.bragg_angle + MAX_BEYOND_BRAGG_RAD, TILT_STEP_RAD)
+    tilts[np.abs(tilts - usual_tilt).argmin()] = usual_tilt
     best = -np.inf, model, data
     for tilted in (model, *map(model.with_tilt_from_band, tilts)):
         intensities = measurement.propagate(tilted, fit.phases)

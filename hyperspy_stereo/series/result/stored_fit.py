@@ -18,7 +18,7 @@ from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil
-from hyperspy_stereo.refinement.image_model import ImageMeasurement, ImageModel
+from hyperspy_stereo.refinement.image_model import ImageModel, measure_images
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.views import BandViews
@@ -94,19 +94,21 @@ class StoredFit:
         """Return the state without lines; scans need their volumes, in nm from their focus."""
         vectors, scans = self._restore_vectors("orientation"), []
         poisson_ratio = vectors.orientation.crystal.poisson_ratio
-        for number, views in enumerate(self.views):
-            row = self._restore(Row, f"row{number}")
+        all_views = self.views
+        rows = [self._restore(Row, f"row{number}") for number in range(len(all_views))]
+        of_images = measure_images(all_views, rows) if "image0_settings" in self.arrays else []
+        for number, (views, row) in enumerate(zip(all_views, rows, strict=True)):
             foil = self._restore(Foil, f"foil{number}")
             place: dict[str, Any] = {
                 "vectors": self._restore_vectors(f"orientation{number}"),
                 "pose": self._restore(Pose, f"pose{number}"),
                 "indexed_rotation": self.arrays["indexed_rotations"][number],
             }
-            if f"image{number}_settings" in self.arrays:
+            if of_images:
                 settings = self.arrays[f"image{number}_settings"].tolist()
                 model: Model = ImageModel(views, row, foil, poisson_ratio, *settings)
                 lines = LineMap(self.arrays[f"image{number}_lines"].astype(np.float32), views.step)
-                measurement = ImageMeasurement(views, row)
+                measurement = of_images[number]
                 scans.append(PlacedScan(measurement, model, cores=None, line_map=lines, **place))
                 continue
             model = Model(views, row, foil, poisson_ratio, DIRECTION_STEP_RAD)

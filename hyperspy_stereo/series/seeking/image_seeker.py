@@ -9,20 +9,19 @@ import numpy as np
 from hyperspy_stereo.series.joint.arms import Arm
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
-from hyperspy_stereo.series.seeking.competition import Competition
 from hyperspy_stereo.series.seeking.following import Follower, Paths
 from hyperspy_stereo.series.seeking.profiles import ProfileLibrary
 from hyperspy_stereo.series.seeking.pursuit import find_rivals, keep_distinct, pursue_lines
-from hyperspy_stereo.series.seeking.seeker import RANDOM_SEED, Seeker, compete
+from hyperspy_stereo.series.seeking.seeker import RANDOM_SEED, Seeker
 from hyperspy_stereo.series.seeking.trials import Seed, Trial
-from hyperspy_stereo.series.seeking.vector_trials import KnownCourse, try_vectors
+from hyperspy_stereo.series.seeking.vector_trials import try_vectors
 from hyperspy_stereo.threads import in_threads
 
-AREA_PER_SPOT_NM2 = 55.0**2  # of the field, for each spot that a round tries
+AREA_PER_SPOT_NM2 = 40.0**2  # of the field, for each spot that a round tries
 
 
 class ImageSeeker(Seeker):
-    """A seeker with the profiles of images as its templates, which also tries known courses."""
+    """A seeker with the profiles of images as its templates."""
 
     may_turn_back = False
 
@@ -36,11 +35,6 @@ class ImageSeeker(Seeker):
         follower = Follower(state, templates, residuals, np.random.default_rng(RANDOM_SEED))
         lines = in_threads(lambda course: try_vectors(follower, course).best(1), courses)
         return list(keep_distinct(follower, lines))
-
-    def adopt(self, state: JointState, courses: Sequence[np.ndarray]) -> list[Arm]:
-        """Return the arms of a state with those lines along some courses that fit."""
-        competition, seeds = Competition(state), list(map(KnownCourse, courses))
-        return compete(state, competition, self._suggest(state, competition, seeds))
 
     def _library_of(self, scan: PlacedScan) -> ProfileLibrary:
         return ProfileLibrary(scan)

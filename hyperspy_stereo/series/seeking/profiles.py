@@ -27,9 +27,9 @@ from hyperspy_stereo.series.seeking.templates import (
 from hyperspy_stereo.simulation.contrast.row_propagation import VECTORISED
 
 SLICE_LIMITS = (6, 100)  # of the table
-HALF_WIDTH = 2.0  # of the strip along a segment that is compared, in line widths
+HALF_WIDTH = 2.5  # of the strip along a segment that is compared, in line widths
 PLACEMENT_SIGMA_NM = 0.8  # a blur for the coarse steps of the search
-AMPLITUDE, MIN_AMPLITUDE = 0.9, 0.6  # the second is the fraction that a misplaced line may show
+AMPLITUDE, MIN_AMPLITUDE = 1.1, 0.6  # the second is the fraction that a misplaced line may show
 RESIDUAL_AMPLITUDE = 0.6  # of lines with g.b = 0, whose contrast the linear tables overrate
 N_DIPS, DIP_STEP = 8, 0.25  # the second in the logarithm of the secant
 

@@ -20,7 +20,8 @@ from hyperspy_stereo.series.seeking.trials import BONUSES, MIN_SCORE, Seed, Tria
 from hyperspy_stereo.series.seeking.vector_trials import KnownCourse, try_vectors
 
 MIN_UNCLAIMED = 0.4  # fraction of a line's score that the better lines must leave it
-MIN_RIVAL = 0.8  # fraction of an arm's score, for a line that is simulated in its place
+MIN_RIVAL = 0.7  # fraction of an arm's score, for a line that is simulated in its place
+N_OTHER_VECTORS = 3  # that are tried for an arm: the profiles often put the true one second
 
 
 def pursue_lines(follower: Follower, suggestions: Sequence[tuple[Seed, Paths]]) -> Iterator[Trial]:
@@ -66,11 +67,23 @@ def find_rivals(follower: Follower, seed: Seed) -> list[Trial]:
     arm = state.arms[seed.opened[0]]
     lines = [seed.find_line(follower)]
     if isinstance(seed, DoubtedArm):
-        others = try_vectors(follower, arm.points)
-        lines.append(follower.follow_both_ways(others.pick(others.vectors != arm.vector).best(1)))
+        lines += _with_other_vectors(follower, arm)
     min_score = max(MIN_RIVAL * follower.score(arm.points, arm.vector), MIN_SCORE)
     rivals = [each for line in lines if line.scores[0] > min_score for each in arms_of(state, line)]
     return [Trial(each, seed.opened, 0.0) for each in rivals if _is_new_with_sign(state, each)]
+
+
+def _with_other_vectors(follower: Follower, arm: Arm) -> list[Paths]:
+    """Return a line along an arm for each of the best other vectors, and for the opposite one."""
+    paths = try_vectors(follower, arm.points)
+    best_others = paths.pick(paths.vectors != arm.vector).best(N_OTHER_VECTORS).vectors
+    opposite = follower.state.vectors.opposite[arm.vector]
+    vectors = dict.fromkeys([*best_others, opposite])
+    return [
+        follower.follow_both_ways(paths.pick(paths.vectors == vector))
+        for vector in vectors
+        if vector in paths.vectors
+    ]
 
 
 def _is_new_with_sign(state: JointState, arm: Arm) -> bool:
