@@ -119,6 +119,17 @@ def test_the_prediction_fails_for_a_misplaced_image_and_names_it(state):
     assert prediction.worst_image == 3
 
 
+def test_the_prediction_fails_for_an_image_of_which_nothing_is_explained(state):
+    scan = state.scans[3]
+    measurement = copy(scan.measurement)
+    turned = np.rot90(measurement.data.reshape(scan.model.views.shape))
+    measurement.data = turned.reshape(-1, 1)
+    faint = replace(scan.model, expected_gain=0.02)
+    prediction = check_by_prediction(with_scan(state, 3, measurement=measurement, model=faint))
+    assert prediction.passed is False
+    assert prediction.worst_image == 3
+
+
 def iron_along_111(sign):
     """Return the orientations of three reflections; the other sign gives those of the twin."""
     first = FoilOrientation("Fe", (1, 1, 1), (1, -1, 0))

@@ -49,13 +49,13 @@ def _compare(
     for arm, course in zip(state.arms, courses, strict=True):
         if scan.orders[arm.vector] == 0:
             continue
-        xy = scan.pose.backward(arm.points)[:, :2]
-        along = (arm.tangents @ scan.pose.rotation)[:, :2]
+        xy, along = _project(state, number, arm)
         across = unit(along[:, ::-1] * (-1, 1))
-        seen, amplitude = _find_offsets(state, number, xy, across)
-        is_compared = _is_witnessed(state, number, arm) & (amplitude > MIN_AMPLITUDE)
+        is_compared = _is_witnessed(state, number, arm)
+        is_compared &= _expect_amplitudes(state, number, arm) > MIN_AMPLITUDE
         is_compared &= np.linalg.norm(along, axis=1) > MIN_FLATNESS
 
+        seen = _find_offsets(state, number, arm)
         predicted, flat = (
             np.sum((scan.pose.backward(points)[:, :2] - xy) * across, axis=1)
             for points in (course, _flatten(state, number, arm.points))
@@ -86,27 +86,51 @@ def _flatten(state: JointState, number: int, points: np.ndarray) -> np.ndarray:
     return state.faces.intersect(points, beam).mean(axis=0)
 
 
-def _find_offsets(
-    state: JointState, number: int, xy: np.ndarray, across: np.ndarray
-) -> tuple[np.ndarray, np.ndarray]:
-    """Return how far across a line (n,) an image shows it, and the amplitude of its simulation."""
+def _project(state: JointState, number: int, arm: Arm) -> tuple[np.ndarray, np.ndarray]:
+    """Return the points (m, 2) of an arm in an image in nm, and its projected tangents."""
+    pose = state.scans[number].pose
+    return pose.backward(arm.points)[:, :2], (arm.tangents @ pose.rotation)[:, :2]
+
+
+def _read_profiles(
+    state: JointState, number: int, arm: Arm, image: np.ndarray, half_width: float
+) -> np.ndarray:
+    """Return the profiles (m, along, across) of an image across an arm, in units of its noise."""
     views, fit = state.scans[number].model.views, state.simulations[number].fit
+    xy, tangents = _project(state, number, arm)
+    along = unit(tangents)
+    across = along[:, ::-1] * (-1, 1)
+    distances = np.arange(-half_width, half_width + OFFSET_STEP_NM / 2, OFFSET_STEP_NM)
+    points = xy[:, None, None] + distances[:, None] * across[:, None, None]
+    points = points + np.reshape(ALONG_NM, (-1, 1, 1)) * along[:, None, None]
+    rows_and_columns = np.moveaxis(points[..., ::-1], -1, 0) / views.step
+    whitened = (image @ fit.whitening).reshape(views.shape)
+    return ndimage.map_coordinates(whitened, rows_and_columns, order=1)
 
-    def profiles(image: np.ndarray, half_width: float) -> np.ndarray:
-        distances = np.arange(-half_width, half_width + OFFSET_STEP_NM / 2, OFFSET_STEP_NM)
-        along = across[:, ::-1] * (-1, 1)
-        points = xy[:, None, None] + distances[:, None] * across[:, None, None]
-        points = points + np.reshape(ALONG_NM, (-1, 1, 1)) * along[:, None, None]
-        rows_and_columns = np.moveaxis(points[..., ::-1], -1, 0) / views.step
-        whitened = (image @ fit.whitening).reshape(views.shape)
-        return ndimage.map_coordinates(whitened, rows_and_columns, order=1)
 
-    simulated = profiles(fit.simulated, HALF_WIDTH_NM)
-    measured = profiles(fit.measurement.data, HALF_WIDTH_NM + MAX_OFFSET_NM)
+def _expect_amplitudes(state: JointState, number: int, arm: Arm) -> np.ndarray:
+    """Return the largest simulated amplitudes (m,) of an arm under the reflection of an image.
+
+    A wrong image is fitted with next to no gain, or with false lines. Its own simulation would
+    choose no points, or only those.
+    """
+    reflections, amplitudes = state.reflections, []
+    for other in np.flatnonzero(~np.cross(reflections, reflections[number]).any(axis=1)).tolist():
+        simulated = state.simulations[other].fit.simulated
+        profiles = _read_profiles(state, other, arm, simulated, HALF_WIDTH_NM)
+        amplitudes.append(np.sqrt(np.square(profiles).mean(axis=(1, 2))))
+    return np.max(amplitudes, axis=0)
+
+
+def _find_offsets(state: JointState, number: int, arm: Arm) -> np.ndarray:
+    """Return how far across an arm (m,) an image shows it, in nm."""
+    fit = state.simulations[number].fit
+    simulated = _read_profiles(state, number, arm, fit.simulated, HALF_WIDTH_NM)
+    reach = HALF_WIDTH_NM + MAX_OFFSET_NM
+    measured = _read_profiles(state, number, arm, fit.measurement.data, reach)
     shifted = np.lib.stride_tricks.sliding_window_view(measured, simulated.shape[2], axis=2)
     misfits = np.square(shifted - simulated[:, :, None]).sum(axis=(1, 3))
     # An empty place is no better than a wrong one.
     misfits -= np.square(shifted).sum(axis=(1, 3)) / 2
     misfits = ndimage.gaussian_filter1d(misfits, SMOOTHING_POINTS, axis=0)
-    offsets = OFFSET_STEP_NM * misfits.argmin(axis=1) - MAX_OFFSET_NM
-    return offsets, np.sqrt(np.square(simulated).mean(axis=(1, 2)))
+    return OFFSET_STEP_NM * misfits.argmin(axis=1) - MAX_OFFSET_NM
