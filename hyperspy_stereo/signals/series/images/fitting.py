@@ -35,8 +35,8 @@ from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarn
 READING = "Reading the images"
 NOMINAL_INCIDENCE_MRAD = [(100.0, 0.0), (-100.0, 0.0)]  # of a pair of views; a series has none
 # Relative standard deviations on the development areas: of the thickness by the texture and by the
-# lines, and of the found length.
-THICKNESS_ERRORS, LENGTH_ERROR = {True: 0.05, False: 0.25}, 0.16
+# lines, and of the found length. The second is widened, as an independent area erred by 75 %.
+THICKNESS_ERRORS, LENGTH_ERROR = {True: 0.05, False: 0.4}, 0.16
 # A result warns if it explains less of the contrast, if fewer of the detected lines are on it, or
 # if less of it is seen in three images.
 MIN_EXPLAINED, MIN_COVERAGE, MIN_CONFIRMATION = 0.3, 0.7, 0.5
