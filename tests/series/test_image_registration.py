@@ -119,6 +119,13 @@ def test_an_image_of_another_area_is_refused_by_its_name():
         register(images, detections)
 
 
+def test_exchanged_tilts_of_a_reflection_are_refused_by_their_names():
+    order = [0, 4, 2, 3, 1, 5]
+    images, detections = ([each[number] for number in order] for each in area(texture=0.02))
+    with pytest.raises(ValueError, match="image e and image b seem to be exchanged"):
+        register(images, detections)
+
+
 def test_the_texture_is_removed_and_the_lines_stay():
     (images, detections), (clean, _) = area(texture=0.03), area(texture=0.0)
     cleaned = remove_face_texture(images, detections, TRUE)

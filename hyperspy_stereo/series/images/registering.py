@@ -7,6 +7,7 @@ gives them to a nm, and the faces too.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
@@ -31,6 +32,9 @@ MIN_COHESION = 0.6  # below it, the lines may have misled a group of images
 MIN_GAIN_FRACTION = 0.5  # of the score of a like image, below which the lines of one do not fit
 PAIR_FACTOR = 0.7  # on those for two images, which leave a search less freedom
 MIN_LINE_MARGIN = 1.5  # logarithm of the odds against the next best shift of an image
+# Exchanged files are looked for among so many images, of which the others must be the majority, in
+# a pair with less than a fraction of their correlation. An exchange must raise it by the factor.
+MIN_EXCHANGE_IMAGES, SUSPECT_FRACTION, MIN_EXCHANGE_FACTOR = 5, 0.9, 1.15
 
 
 class Registration(NamedTuple):
@@ -55,7 +59,8 @@ def register_images(
     Raises
     ------
     ValueError
-        If neither the texture nor the lines are sure of the position of an image.
+        If neither the texture nor the lines are sure of the position of an image, or if the texture
+        shows that the two tilts of a reflection are exchanged.
     """
     textures = [_texture_between_lines(*each) for each in zip(images, detections, strict=True)]
     by_lines = register_by_lines([each.lines for each in detections], is_same_g, unshifted)
@@ -72,6 +77,12 @@ def register_images(
         searches.append(register_by_texture(textures, unshifted, max_shift))
     if sure := [each for each in searches if _is_sure(each, is_doubted)]:
         clearest = max(sure, key=lambda each: each.by_face.sum())
+        if pair := _find_exchanged(textures, clearest, is_same_g, unshifted):
+            raise ValueError(
+                f"{images[pair[0]].name} and {images[pair[1]].name} seem to be exchanged: the "
+                "texture of the foil fits much better if each has the holder angles of the other. "
+                "Check the order of the files, and that of their notes."
+            )
         return _of_texture(clearest, centre, 0.0 if by_lines is None else start.thickness)
     if by_lines is not None and by_lines.margins.min() > MIN_LINE_MARGIN and not is_doubted.any():
         return Registration(start, np.zeros(2, bool))
@@ -118,6 +129,34 @@ def _is_sure(by_texture: TextureRegistration, is_doubted: np.ndarray) -> bool:
     of_usual_image = np.median(by_texture.by_image)
     limits = np.maximum(_limit(MIN_IMAGE_SIGMAS, by_texture), fractions * of_usual_image)
     return _has_faces(by_texture) and bool((by_texture.by_image > limits).all())
+
+
+def _find_exchanged(
+    textures: Sequence[np.ndarray],
+    given: TextureRegistration,
+    is_same_g: np.ndarray,
+    unshifted: Placement,
+) -> list[int] | None:
+    """Return two images of one reflection that fit clearly better at each other's tilt, if any.
+
+    Their parallax is reversed, so that only one of their faces can be in register with the others.
+    """
+    if len(textures) < MIN_EXCHANGE_IMAGES:
+        return None
+    lacks_face = given.by_face.min() < _limit(MIN_FACE_SIGMAS, given)
+    max_shift = int(MAX_SHIFT_FRACTION * unshifted.field_px)
+    for pair in np.argwhere(np.triu(is_same_g, 1)).tolist():
+        of_others = np.delete(given.by_image, pair).mean()
+        if not lacks_face and given.by_image[pair].mean() > SUSPECT_FRACTION * of_others:
+            continue
+        rotations = unshifted.rotations.copy()
+        rotations[pair] = rotations[pair[::-1]]
+        trial = register_by_texture(textures, replace(unshifted, rotations=rotations), max_shift)
+        has_both_faces = trial.by_face.min() > _limit(MIN_FACE_SIGMAS, trial)
+        is_better = trial.by_image.sum() > MIN_EXCHANGE_FACTOR * given.by_image.sum()
+        if has_both_faces and is_better and _is_sure(trial, np.ones(len(textures), bool)):
+            return pair
+    return None
 
 
 def _of_texture(
