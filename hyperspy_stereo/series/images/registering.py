@@ -32,9 +32,9 @@ MIN_COHESION = 0.6  # below it, the lines may have misled a group of images
 MIN_GAIN_FRACTION = 0.5  # of the score of a like image, below which the lines of one do not fit
 PAIR_FACTOR = 0.7  # on those for two images, which leave a search less freedom
 MIN_LINE_MARGIN = 1.5  # logarithm of the odds against the next best shift of an image
-# Exchanged files are looked for among so many images, of which the others must be the majority, in
-# a pair with less than a fraction of their correlation. An exchange must raise it by the factor.
-MIN_EXCHANGE_IMAGES, SUSPECT_FRACTION, MIN_EXCHANGE_FACTOR = 5, 0.9, 1.15
+MIN_EXCHANGE_IMAGES = 5  # so that the other images outnumber an exchanged pair
+SUSPECT_FRACTION = 0.9  # of the other images' correlation, below which a pair is tried exchanged
+MIN_EXCHANGE_FACTOR = 1.15  # by which that exchange must raise the correlation of all images
 
 
 class Registration(NamedTuple):

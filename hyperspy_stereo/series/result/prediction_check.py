@@ -126,8 +126,8 @@ def _find_offsets(state: JointState, number: int, arm: Arm) -> np.ndarray:
     """Return how far across an arm (m,) an image shows it, in nm."""
     fit = state.simulations[number].fit
     simulated = _read_profiles(state, number, arm, fit.simulated, HALF_WIDTH_NM)
-    reach = HALF_WIDTH_NM + MAX_OFFSET_NM
-    measured = _read_profiles(state, number, arm, fit.measurement.data, reach)
+    half_width = HALF_WIDTH_NM + MAX_OFFSET_NM
+    measured = _read_profiles(state, number, arm, fit.measurement.data, half_width)
     shifted = np.lib.stride_tricks.sliding_window_view(measured, simulated.shape[2], axis=2)
     misfits = np.square(shifted - simulated[:, :, None]).sum(axis=(1, 3))
     # An empty place is no better than a wrong one.
