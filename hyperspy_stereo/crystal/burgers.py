@@ -35,7 +35,7 @@ class BurgersVector:
     uvw: Direction
     # nm, in the Cartesian frame of the crystal (x along a, z along c*).
     cartesian: tuple[float, float, float]
-    # True if it is not a translation of the lattice.
+    # True if it bounds a stacking fault.
     partial: bool
     # Such as "1/2[110]"; four indices if the lattice is hexagonal.
     label: str

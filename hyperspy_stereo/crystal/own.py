@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterable, Sequence
-from copy import copy
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import lru_cache
@@ -14,17 +13,21 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.crystal.assumed_vectors import with_burgers_vectors
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.structure import (
-    PRESETS,
     SAME,
-    BurgersFamily,
     Crystal,
     Site,
     coincide,
-    face_centred_families,
 )
-from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, transformed
+from hyperspy_stereo.crystal.structure_types import (
+    L1_0_AXES,
+    MIN_L1_0_RATIO,
+    MIN_OCCUPANCY,
+    find_symmetry,
+)
+from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     RecordedWarning,
@@ -39,27 +42,21 @@ if TYPE_CHECKING:
 class CellLimits:
     """Tolerances, and defaults for what a file or a phase leaves out."""
 
-    # Angstrom: above the rounding of coordinates, below what atoms move in a phase
-    tolerance: float = 0.01
     # Of the cell: images of an atom that differ by less are one atom, typed with two decimals
     rounding: float = 0.015
-    l1_0_ratio: float = 1.2
     assumed_b: float = 0.005  # nm^2, between those of most metals at room temperature
+    max_b: float = 0.1  # nm^2; a larger Debye-Waller factor is the placeholder of a program
+    max_occupancy: float = 1.05  # a refinement may leave a full site so much above 1
+    min_bond_nm: float = 0.1
     likely_angstrom: float = 1.5  # nm; nearly every cell has a shorter edge
     min_edge: float = 1.8  # Angstrom; no crystal has a shorter one, so that such a cell is in nm
     max_b_in_nm2: float = 0.05  # in a cell in nm, a larger Debye-Waller factor is in Angstrom^2
 
 
 LIMITS = CellLimits()
-N_HALL_SYMBOLS = 530  # the settings of all space groups
 
 
-#: L1_0 crystals are indexed as f.c.c. ones, in a cell twice as large as that of their space group;
-#: with a ratio c/a of 1, not of 1.41, their smaller cell would be that of B2.
-L1_0_AXES = np.array([[1, -1, 0], [1, 1, 0], [0, 0, 1]])
-
-
-def _found_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
+def _found_symmetry(listed: Crystal) -> tuple[Crystal, str]:
     """Find the space group of a crystal from its atoms."""
     import spglib
 
@@ -75,18 +72,14 @@ def _found_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
     keys = [tuple(sorted((e, round(share, 2)) for e, share in here)) for here in mixed.values()]
     mixtures = dict(zip(keys, mixed.values(), strict=True))
     numbers = [list(mixtures).index(key) for key in keys]
-    cell = ((10 * listed.direct).tolist(), positions[list(mixed)].tolist(), numbers)
-    try:
-        found = spglib.get_symmetry_dataset(cell, symprec=LIMITS.tolerance)
-    except getattr(spglib, "SpglibError", ()):  # versions that do not return None
-        found = None
+    found = find_symmetry(listed, positions[list(mixed)], numbers)
     if found is None or found.number == 1:
         note = (
             f"{listed.name} lists its {len(mixed)} atoms in P 1, and they show no symmetry: "
             "Burgers vectors are translations of that cell. If it stands for a disordered crystal, "
             "take crystal_from_lattice(lattice, space_group) with that crystal's cell."
         )
-        return listed, [np.zeros(3)], note
+        return listed, note
 
     # A position in the conventional cell is axes @ position + origin, with those of another cell.
     listed_axes = np.round(12 * found.transformation_matrix) / 12
@@ -98,7 +91,7 @@ def _found_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
     axes, origin = listed_axes / multiple, found.origin_shift
     made = _with_cell(listed, found.std_lattice.T @ axes, found.number)
     a, c = np.linalg.norm(found.std_lattice[[0, 2]], axis=1)
-    layered = found.number == 123 and len(found.std_types) == 2 and c > LIMITS.l1_0_ratio * a
+    layered = found.number == 123 and len(found.std_types) == 2 and c > MIN_L1_0_RATIO * a
     usual = L1_0_AXES if layered else np.eye(3)
     small = np.linalg.det(axes) < np.linalg.det(usual) - SAME
     if small or not _has_axes(made, np.linalg.inv(axes) @ rotations @ axes):
@@ -122,7 +115,7 @@ def _found_symmetry(listed: Crystal) -> tuple[Crystal, list[np.ndarray], str]:
             f"{', '.join(sizes[:3])} nm and {', '.join(sizes[3:])} degrees, whose a, b and c are "
             f"{', '.join(labels)} of the listed cell."
         )
-    return made, list(_repeated(conventional, axes)), note
+    return made, note
 
 
 def _repeated(positions: np.ndarray, axes: np.ndarray) -> np.ndarray:
@@ -156,18 +149,11 @@ def _has_axes(bare: Crystal, rotations: np.ndarray) -> bool:
         return False
 
 
-GLIDE_PLANES: dict[str | None, tuple] = {"rock salt": (1, 1, 0), "fluorite": (1, 0, 0)}
-#: Where a, c and a + c glide in hexagonal metals: basal, prism and pyramidal planes.
-HEXAGONAL_PLANES = {
-    (1, 1, 0): ((0, 0, 1), (1, 0, 0), (1, 0, 1)),
-    (0, 0, 1): ((1, 0, 0),),
-    (1, 1, 1): ((1, 0, 1), (1, 1, 2)),
-}
-
-
 def crystal_from_phase(phase: Phase) -> Crystal:
-    """Make a crystal from an orix phase, with Burgers vectors as in `crystal_from_lattice`.
+    """Make a crystal from an orix phase.
 
+    The common structure types are recognised from the atoms, and get their known slip systems.
+    Other crystals get Burgers vectors as in `crystal_from_lattice`.
     Debye-Waller factors that are not given are taken as 0.005 nm^2.
 
     Parameters
@@ -301,58 +287,54 @@ def crystal_from_lattice(
             stacklevel=2,
         )
     made = _bare(name, lattice, group)
-    return _with_burgers(made, _centres(fitting_setting(made, group)))
+    return with_burgers_vectors(made, fitting_setting(made, group))
 
 
 @lru_cache(maxsize=16)
 def _read_cif(path: Path, _changed: int) -> tuple[Crystal, str]:
-    from diffpy.structure.parsers.p_cif import P_cif, getSymOp
-    from diffpy.structure.spacegroups import GetSpaceGroup, IsSpaceGroupIdentifier
-    from diffpy.structure.structureerrors import StructureFormatError
+    from diffpy.structure.spacegroups import GetSpaceGroup
 
-    parser = P_cif()
-    try:
-        structure = parser.parseFile(str(path))
-    except (StructureFormatError, UnicodeDecodeError) as error:
-        raise ValueError(f"{path.name} cannot be read as a .cif file: {error}.") from error
-    if structure is None or parser.spacegroup is None or parser.spacegroup.number is None:
-        raise ValueError(
-            f"{path.name} does not name its cell, atoms and space group: it needs "
-            "_space_group_IT_number, the number in the International Tables."
+    from hyperspy_stereo.crystal.cif import read_cif
+
+    atoms, settings, lists_identity_only = read_cif(path)
+
+    def build(group: SpaceGroup) -> tuple[Crystal, str]:
+        try:
+            return _crystal(path.stem, atoms.lattice.abcABG(), group, atoms, list(atoms.xyz))
+        except ValueError as error:
+            raise ValueError(f"{path.name}: {error}") from None
+
+    if lists_identity_only:
+        made, note = build(GetSpaceGroup(1))
+        if settings[0].number % 1000 in (1, made.space_group):  # else it lacks some atoms
+            return made, note
+    options = [build(group) for group in settings]
+    distances = [round(_closest_approach(option), 4) for option, _ in options]
+    choice = int(np.argmax(distances))
+    made, note = options[choice]
+    if distances[choice] < LIMITS.min_bond_nm:
+        note += (
+            f" In {path.name}, atoms are too close, at {distances[choice]:.3f} nm: their "
+            f"positions seem to be of another setting than {settings[0].pdb_name}. Export the "
+            "file with its operations of symmetry."
         )
-    atoms = parser.asymmetric_unit
-    positions = [atom.xyz for atom in atoms]
-    cell = structure.lattice.abcABG()
-    block = next(block for block in parser.ciffile if "_atom_site_label" in block)
-
-    # The operations that the file lists give the setting; some files list the identity alone.
-    keys = ["_space_group_symop_operation_xyz", "_symmetry_equiv_pos_as_xyz"]
-    listed = next((np.atleast_1d(block[key]) for key in keys if key in block), ())
-    group = copy(parser.spacegroup)
-    if len(listed) == len(group.symop_list):
-        group.symop_list = [getSymOp(str(operation)) for operation in listed]
-    elif choice := _origin_choice(block):
-        group = _with_origin(group, choice)
-    made, note = _crystal(path.stem, cell, group, atoms, positions)
-
-    keys = ["_space_group_IT_number", "_symmetry_Int_Tables_number"]
-    keys += ["_space_group_name_H-M_alt", "_symmetry_space_group_name_H-M"]
-    given = [block[key] for key in keys if key in block]
-    groups = [GetSpaceGroup(name) for name in given if IsSpaceGroupIdentifier(name)]
-    named = next((other for other in groups if other.number != 1), None)
-    if named and parser.spacegroup.number == 1 and named.number % 1000 != made.space_group:
-        # The file lists one operation, the identity, but not all atoms.
-        return _crystal(path.stem, cell, named, atoms, positions)
-    return made, note
+    elif choice > 0:
+        note += (
+            f" {path.name} does not name the origin of its setting. The second is taken, which "
+            "keeps the atoms further apart."
+        )
+    return made, note.strip()
 
 
-def _origin_choice(block: Any) -> str | None:
-    """Return the origin choice that a .cif block names, as in "F d -3 m :2"."""
-    keys = ["_space_group_name_H-M_alt", "_symmetry_space_group_name_H-M"]
-    symbols = [str(block[key]).partition(":")[2] for key in keys if key in block]
-    key = "_space_group_IT_coordinate_system_code"
-    choices = [text.strip() for text in symbols + ([str(block[key])] if key in block else [])]
-    return next((choice for choice in choices if choice in ("1", "2")), None)
+def _closest_approach(material: Crystal) -> float:
+    """Return the shortest distance in nm between well-filled sites, hydrogen apart."""
+    sites = [s for s in material.sites if s.occupancy > MIN_OCCUPANCY and s.element != "H"]
+    if len(sites) < 2:
+        return np.inf
+    positions = np.array([site.position for site in sites])
+    first, second = np.triu_indices(len(positions), 1)
+    steps = (positions[first] - positions[second] + 0.5) % 1 - 0.5
+    return float(np.linalg.norm(steps @ material.direct, axis=1).min())
 
 
 def _crystal(
@@ -370,18 +352,28 @@ def _crystal(
         b = float(atom.Bisoequiv)
         is_b_in_nm2 = is_in_nm and b < LIMITS.max_b_in_nm2
         factors.setdefault(element, []).append(b if is_b_in_nm2 else b / 100)
-        site = Site(element, tuple(_on_its_symmetry(position, group)), float(atom.occupancy))
-        sites += _images(site, group, sites)
+        occupancy = float(atom.occupancy)
+        if 1 < occupancy <= LIMITS.max_occupancy:
+            occupancy = 1.0
+        if occupancy != 0:
+            site = Site(element, tuple(_on_its_symmetry(position, group)), occupancy)
+            sites += _images(site, group, sites)
     mean = {element: float(np.mean(values)) for element, values in factors.items()}
-    debye_waller = {element: b if b > 0 else LIMITS.assumed_b for element, b in mean.items()}
-    source = (
-        "of the phase" if all(mean.values()) else f"{LIMITS.assumed_b} nm^2 where none is given"
-    )
+    usable = {element: b for element, b in mean.items() if 0 < b <= LIMITS.max_b}
+    debye_waller = dict.fromkeys(mean, LIMITS.assumed_b) | usable
+    source = "of the phase" if usable == mean else f"{LIMITS.assumed_b} nm^2 where none is given"
     made = Crystal(name, bare.lattice, sites, bare.space_group, debye_waller, source)
-    centres, note = _centres(group), ""
+    note = ""
     if made.space_group == 1 and sites:
-        made, centres, note = _found_symmetry(made)
-    return _with_burgers(made, centres), note
+        made, note = _found_symmetry(made)
+    for element, b in mean.items():
+        if b > LIMITS.max_b:
+            note += (
+                f" {name} gives {element} the displacement U = {100 * b / (8 * np.pi**2):.3g} Å² "
+                f"(B = {100 * b:.3g} Å²), which is too large for a crystal. A usual Debye-Waller "
+                f"factor of B = {100 * LIMITS.assumed_b:g} Å² is taken."
+            )
+    return with_burgers_vectors(made, group), note.strip()
 
 
 def _is_in_nanometres(name: str, edges: Sequence[float]) -> bool:
@@ -406,21 +398,6 @@ def _on_its_symmetry(position: Sequence[float], group: SpaceGroup) -> np.ndarray
     return position + offsets[np.abs(offsets).max(axis=1) < LIMITS.rounding].mean(axis=0)
 
 
-def _with_origin(group: SpaceGroup, choice: str) -> SpaceGroup:
-    """Return a space group with the operations of its origin choice "1" or "2", if it has two."""
-    import spglib
-    from diffpy.structure.spacegroupmod import SymOp
-
-    wanted = group.number % 1000, choice
-    for hall_number in range(1, N_HALL_SYMBOLS + 1):
-        setting = spglib.get_spacegroup_type(hall_number)
-        if setting is not None and (setting.number, setting.choice) == wanted:
-            operations = spglib.get_symmetry_from_database(hall_number) or {}
-            group = copy(group)
-            group.symop_list = list(map(SymOp, operations["rotations"], operations["translations"]))
-    return group
-
-
 def _images(site: Site, group: SpaceGroup, known: list[Site]) -> list[Site]:
     """An atom and its symmetry images, except those that are known already."""
     same = [other.position for other in known if other.element == site.element]
@@ -433,61 +410,3 @@ def _images(site: Site, group: SpaceGroup, known: list[Site]) -> list[Site]:
             taken = np.vstack([taken, position])
             new.append(Site(site.element, tuple(position.round(6).tolist()), site.occupancy))
     return new
-
-
-def _centres(group: SpaceGroup) -> list[np.ndarray]:
-    """Translations of the lattice within its cell."""
-    return [op.t for op in group.iter_symops() if np.allclose(op.R, np.eye(3))]
-
-
-def _with_burgers(crystal: Crystal, centres: list[np.ndarray]) -> Crystal:
-    operations = laue_operations(crystal)
-    if len(centres) == 4 and len(operations) in (24, 48):
-        # The partials and planes of f.c.c. metals need their stacking.
-        if not crystal.sites or crystal.face_centred:
-            return replace(crystal, burgers=face_centred_families())
-        plane = GLIDE_PLANES.get(crystal.packing, (1, 1, 1))
-        return replace(crystal, burgers=(BurgersFamily("perfect", (0.5, 0.5, 0), (plane,)),))
-    if len(centres) == 2 and len(operations) == 16 and crystal.packing == "f.c.c.":  # L1_0
-        return replace(crystal, burgers=PRESETS["tial"].burgers)
-    return replace(crystal, burgers=_stable_translations(crystal, centres, operations))
-
-
-def _stable_translations(
-    crystal: Crystal, centres: list[np.ndarray], operations: Sequence
-) -> tuple[BurgersFamily, ...]:
-    """Families of lattice translations that satisfy Frank's rule, shortest first."""
-    whole = np.array(list(product((-2, -1, 0, 1), repeat=3)))
-    steps = np.vstack([whole + centre for centre in centres])
-    steps = steps[np.abs(steps).max(axis=1).round(6) <= 1]
-    steps = steps[np.abs(steps).max(axis=1) > SAME]
-    vectors = steps @ crystal.direct
-    products = vectors @ vectors.T
-    squares = np.diag(products)
-    # b = b1 + b2 gains by splitting if b1 . b2 = b1 . b - b1^2 is positive.
-    stable = (products - squares[None, :] <= 1e-6 * squares[:, None]).all(axis=1)
-    families: dict[tuple, float] = {}
-    for step, square in zip(steps[stable], squares[stable], strict=True):
-        u, v, w = (Fraction(float(index)).limit_denominator(6) for index in step)
-        families[max(transformed(operation, (u, v, w)) for operation in operations)] = float(square)
-    simple = crystal.hexagonal and len(centres) == 1
-    return tuple(
-        BurgersFamily(
-            direction_label(uvw, crystal.hexagonal).replace("[", "<").replace("]", ">"),
-            uvw,
-            (simple and HEXAGONAL_PLANES.get(uvw)) or (_densest_plane(crystal, centres, uvw),),
-        )
-        for uvw in sorted(families, key=lambda uvw: (round(families[uvw], 8), uvw))
-    )
-
-
-def _densest_plane(crystal: Crystal, centres: list[np.ndarray], uvw: tuple) -> tuple[int, ...]:
-    """The lattice planes that hold a direction and lie furthest apart, and so are densest."""
-    planes = np.array([hkl for hkl in product(range(3, -4, -1), repeat=3) if any(hkl)])
-    planes = planes[np.abs(planes @ np.array(uvw, dtype=float)) < SAME]
-    # Only whole multiples of the reciprocal lattice stand for planes: (100) of b.c.c. is (200).
-    phases = planes @ np.transpose(centres)
-    planes = planes[(np.abs(phases - np.round(phases)) < SAME).all(axis=1)]
-    lengths = np.linalg.norm(planes @ crystal.reciprocal, axis=1)
-    plane = planes[np.argmin(lengths.round(9))]
-    return tuple((plane // np.gcd.reduce(plane)).tolist())

@@ -21,7 +21,7 @@ def other_packings(material: Crystal) -> list[Crystal]:
     for name, model in PACKINGS.items():
         if name == _packing(material):
             continue
-        factor = _bond_length(material) / _bond_length(model)
+        factor = bond_length(material) / bond_length(model)
         lattice = (*np.multiply(model.lattice[:3], factor), *model.lattice[3:])
         sites = tuple(replace(site, element=element) for site in model.sites)
         others.append(Crystal(name, lattice, sites, model.space_group, debye_waller))
@@ -46,7 +46,7 @@ def _n_atoms(material: Crystal, element: str) -> float:
     return sum(site.occupancy for site in material.sites if site.element == element)
 
 
-def _bond_length(material: Crystal) -> float:
+def bond_length(material: Crystal) -> float:
     """Return the distance between the nearest atoms, nm."""
     positions = np.array([site.position for site in material.sites])
     cells = np.array(list(product((-1, 0, 1), repeat=3)))

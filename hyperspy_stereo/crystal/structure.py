@@ -63,7 +63,7 @@ class BurgersFamily:
     planes : sequence of (h, k, l)
         One plane of each family on which it glides; may be empty.
     partial : bool, default False
-        True if the vector is not a translation of the lattice.
+        True if the vector bounds a stacking fault; such vectors are not fitted.
 
     Examples
     --------
