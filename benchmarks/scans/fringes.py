@@ -1,6 +1,7 @@
 """Lattice fringes: what they cost after their removal, false alarms, and how strong they are.
 
-    python -m benchmarks scans fringes [strength removal alarms] [--half frozen] [--scenes N]
+    python -m benchmarks scans fringes [strength removal alarms regular] [--half frozen]
+        [--scenes N]
 
 strength  Rms of a pixel in %, by the focus, in a perfect foil of nickel under 111: 110 nm, 200 kV,
           42 mrad, a disc of 15 px radius. Under a point source, and one of 0.08 nm.
@@ -8,6 +9,7 @@ removal   `depth` of the study light-field for foils near the focus: without fri
           removed, and with them left in. Each scan has noise of its own, and is calibrated from
           its own data.
 alarms    In how many scans without fringes the cleaning finds some.
+regular   The same for the scans of `regular_ground`, and in how many it changes the dose.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ import pandas as pd
 
 from benchmarks.scans.line_scores import line_scores
 from benchmarks.scans.proving_ground import FOLDER, KINDS, load_scan, scan_paths
+from benchmarks.scans.regular_ground import regular_paths
 from hyperspy_stereo.signals.scan_state import FRINGES
 from hyperspy_stereo.simulation import FoilOrientation, Microscope, Specimen, simulate_4dstem
 
@@ -93,6 +96,18 @@ def print_alarms(paths: list[Path]) -> None:
     print(f"{n_changed} of {len(paths)} scans without fringes are changed", flush=True)
 
 
+def print_regular(paths: list[Path]) -> None:
+    """Print which scans of regular structures the cleaning changes in any way."""
+    n_changed = 0
+    for path in paths:
+        scan, truth = load_scan(path)
+        stereo = scan.calibrate_disc(truth["alpha_mrad"]).metadata.Stereo
+        if "Fringes" in stereo or (stereo.Cleaning.dose != 1).any():
+            n_changed += 1
+            print(path.stem, *stereo.Cleaning.notes, flush=True)
+    print(f"{n_changed} of {len(paths)} scans of regular structures are changed", flush=True)
+
+
 def main() -> None:
     import hyperspy.api as hs
 
@@ -112,6 +127,8 @@ def main() -> None:
         print_strength()
     if "removal" in options.subjects:
         print_removal(paths_of("-near-focus"), paths_of("-fringes"))
+    if "regular" in options.subjects:
+        print_regular(regular_paths(options.half, options.folder, options.scenes))
     if "alarms" in options.subjects:
         others = paths_of("", len(KINDS)) + paths_of("-alloys", N_ALLOYS)
         print_alarms(paths_of("-near-focus") + others)

@@ -33,11 +33,11 @@ def plain():
     return load_demo_scan()[0].data[60 : 60 + SIDE, 16 : 16 + SIDE].astype(np.float32)
 
 
-def with_fringes(counts, turns=TURNS["jitter"], tilt=0.0):
-    """Add stripes to the patterns; over a tilted foil their spacing changes."""
+def with_fringes(counts, turns=TURNS["jitter"], tilt=0.0, frequency=0.25):
+    """Add stripes along the band, in cycles per px; over a tilted foil their spacing changes."""
     y, x = np.indices(counts.shape[2:]) - counts.shape[2] / 2
-    spacing = 0.08 + tilt * (X + Y)[..., None, None]
-    stripes = np.cos(2 * np.pi * (turns[..., None, None] + spacing * (x + 0.4 * y)))
+    spacing = frequency + tilt * (X + Y)[..., None, None]
+    stripes = np.cos(2 * np.pi * (turns[..., None, None] + spacing * (y - 0.4 * x)))
     return (counts + 0.2 * counts.mean(axis=(0, 1)) * stripes).astype(np.float32)
 
 
@@ -115,6 +115,13 @@ def test_what_is_no_moire_stays_as_it_is(plain):
         "switched off": calibrated(with_fringes(plain), clean=False),
     }
     assert [name for name, scan in scans.items() if "Fringes" in scan.metadata.Stereo] == []
+
+
+def test_stripes_that_a_wall_could_give_stay_unless_their_rows_jump(plain):
+    with pytest.warns(ImageQualityWarning, match="regular stripes.*left as they are"):
+        wall = calibrated(with_fringes(plain, 0.2 * X + 0.1 * Y, frequency=0.06))
+    assert "Fringes" not in wall.metadata.Stereo
+    assert remaining_fraction(calibrated(with_fringes(plain, frequency=0.06)), plain) < 0.3
 
 
 @pytest.mark.parametrize("layout", ["light field", "band"])

@@ -15,6 +15,7 @@ from hyperspy_stereo.scan.cleaning.positions import STACKLEVEL, SWITCH_OFF
 from hyperspy_stereo.scan.cleaning.record import CleanScan, Fringes
 from hyperspy_stereo.scan.dead_pixels import lost_frames
 from hyperspy_stereo.scan.fringes.carrier import SLOW_SIGMA_PX, find_carrier
+from hyperspy_stereo.scan.fringes.evidence import Evidence, measure_evidence
 from hyperspy_stereo.scan.fringes.separation import fringes_of_wave, separate_fringes, tiles_of
 from hyperspy_stereo.threads import in_threads, one_blas_thread
 from hyperspy_stereo.warning_classes import ImageQualityWarning
@@ -113,22 +114,35 @@ def _recognise(tiles: np.ndarray, noise: np.ndarray, frames: DiscFrames) -> floa
     """Return how slow a carrier of a scan may be; None if its sampled tiles have no fringes."""
     weights = _Components.of(tiles, noise, *TO_RECOGNISE).weights
 
-    def slowness_in(tile: np.ndarray) -> float | None:
+    def evidence_in(tile: np.ndarray) -> Evidence | None:
         images = np.tensordot(tile, weights)
         carrier = find_carrier(images)
         if carrier.margin < MIN_MARGIN:
             return None
         fringes = fringes_of_wave(images, carrier.followed())
         contrast = np.sqrt(np.sum(fringes**2, axis=2).mean() / np.sum(noise**2))
-        # By its parallax, a regular array of particles has a carrier too, but no Kikuchi band.
         mean = frames.correction.applied_to(tile.mean(axis=(0, 1), dtype=np.float32))
-        is_fringed = contrast > MIN_CONTRAST and find_bands(mean, frames.disc, frames.dead)
-        return carrier.slowness if is_fringed else None
+        bands = find_bands(mean, frames.disc, frames.dead) if contrast > MIN_CONTRAST else []
+        if not bands:
+            return None
+        patterns = tile * _inverse(noise)
+        return measure_evidence(patterns, carrier, bands[0].azimuth, frames.disc.radius)
 
-    slowness = [value for value in in_threads(slowness_in, tiles) if value is not None]
-    if len(slowness) < MIN_TILE_FRACTION * len(tiles):
+    by_tile = [each for each in in_threads(evidence_in, tiles) if each is not None]
+    if len(by_tile) < MIN_TILE_FRACTION * len(tiles):
         return None
-    return float(np.median(slowness)) + SLOWNESS_TOLERANCE
+    evidence = Evidence(*np.median(by_tile, axis=0).tolist())
+    if evidence.proves_fringes:
+        return evidence.slowness + SLOWNESS_TOLERANCE
+    if evidence.is_wave:
+        warnings.warn(
+            "The scan shows regular stripes, which are taken for the specimen's and left as they "
+            "are. If it has no wall or lamellae, they may be a moiré of the lattice, which "
+            "changes entirely if you change the scan step by one per cent.",
+            ImageQualityWarning,
+            stacklevel=STACKLEVEL + 2,
+        )
+    return None
 
 
 def _shot_noise(frames: DiscFrames) -> np.ndarray:

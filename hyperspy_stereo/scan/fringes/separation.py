@@ -66,16 +66,14 @@ def separate_fringes(images: np.ndarray, max_slowness: float) -> np.ndarray:
 
 def fringes_of_wave(images: np.ndarray, wave: np.ndarray) -> np.ndarray:
     """Return the part of a tile's images (ny, nx, K) that is a `wave` times an envelope."""
-    even_part = _with_even_envelope(images, wave)
+    even_part = np.dstack([wave.real, wave.imag]) @ fit_quadratures(images, wave)
     return even_part + _with_varying_envelope(images - even_part, wave)
 
 
-def _with_even_envelope(images: np.ndarray, wave: np.ndarray) -> np.ndarray:
-    """Fit cosine and sine to each image, by the detail in which the specimen shows least."""
-    quadratures = np.stack([wave.real, wave.imag], axis=2)
-    design = _detail(quadratures).reshape(wave.size, 2)
-    amplitudes = np.linalg.pinv(design) @ _detail(images).reshape(wave.size, -1)
-    return quadratures @ amplitudes
+def fit_quadratures(images: np.ndarray, wave: np.ndarray) -> np.ndarray:
+    """Fit cosine and sine (2, K) to each image, by the detail in which the specimen shows least."""
+    design = _detail(np.dstack([wave.real, wave.imag])).reshape(wave.size, 2)
+    return np.linalg.pinv(design) @ _detail(images).reshape(wave.size, -1)
 
 
 def _with_varying_envelope(images: np.ndarray, wave: np.ndarray) -> np.ndarray:
