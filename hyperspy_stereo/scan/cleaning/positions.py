@@ -8,6 +8,7 @@ from dataclasses import replace
 import numpy as np
 
 from hyperspy_stereo.scan.cleaning import dose, scan_faults
+from hyperspy_stereo.scan.cleaning.hum import find_hum
 from hyperspy_stereo.scan.cleaning.record import Cleaning
 from hyperspy_stereo.scan.cleaning.survey import Survey
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames
@@ -44,10 +45,11 @@ def with_scan_faults(
         return cleaning
 
     views = np.moveaxis(thumbnails, 2, 0)
-    cleaning = replace(cleaning, dose=_dose_by_row(thumbnails, notes))
+    scattered = counts_in(beyond).sum(axis=2) if beyond.any() else None
+    hum = _dose_by_hum(thumbnails, scattered, notes)
+    cleaning = replace(cleaning, dose=hum * _dose_by_row(thumbnails / hum[..., None], notes))
     cleaning = _with_order(cleaning, cleaning.corrected(views), notes)
     cleaning = _without_stray_frames(cleaning, views, notes)
-    scattered = counts_in(beyond).sum(axis=2) if beyond.any() else None
     cleaning = _with_dose_by_position(cleaning, views, scattered, notes)
     even_bright_field = cleaning.corrected(bright_field)
     if streaks := dose.streak_contrast(even_bright_field):
@@ -61,6 +63,27 @@ def with_scan_faults(
         return cleaning
     notes.append(f"{vacuum.mean():.0%} of the scan is vacuum, which does not count in a density.")
     return replace(cleaning, vacuum=cleaning.in_order(vacuum))
+
+
+def _dose_by_hum(
+    thumbnails: np.ndarray, scattered: np.ndarray | None, notes: list[str]
+) -> np.ndarray:
+    """Return the dose (Ny, Nx) that hum gives; ones if there is none, or it is in doubt."""
+    hum, steady = find_hum(thumbnails, scattered), np.ones(thumbnails.shape[:2], np.float32)
+    if hum is None:
+        return steady
+    swing = f"by {np.sqrt(2) * hum.dose.std():.1%} every {hum.period:.1f} positions"
+    if hum.is_confirmed:
+        notes.append(f"The dose swings {swing}, like mains hum in the current; it is divided out.")
+        return hum.dose.astype(np.float32)
+    notes.append(f"The whole disc swings {swing}, which is left as it is.")
+    warnings.warn(
+        f"{notes[-1]} It may be a regular specimen, or mains hum in the current, which hides "
+        "lines. Electrons beyond the disc would tell: record with a shorter camera length.",
+        ImageQualityWarning,
+        stacklevel=STACKLEVEL + 1,
+    )
+    return steady
 
 
 def _dose_by_row(thumbnails: np.ndarray, notes: list[str]) -> np.ndarray:
