@@ -18,6 +18,7 @@ from hyperspy_stereo.particles.profile import ParticleShape
 from hyperspy_stereo.threads import in_threads
 
 GATE = 4.5  # standard deviations between a detection and where it is expected, at most
+MAX_NODES = 200  # of the branching; a limit of time would make results depend on the load
 FEW_PARTICLES = 20  # in a view; so few do not show the range of their depths
 
 
@@ -402,10 +403,10 @@ def assign(groups: Hypotheses, scores: NDArray) -> NDArray[np.int64]:
         constraints=optimize.LinearConstraint(shared, -np.inf, 1.0),
         bounds=optimize.Bounds(0, 1),
         integrality=np.ones(len(value)),
-        options={"time_limit": 3.0, "mip_rel_gap": 1e-4},
+        options={"node_limit": MAX_NODES, "mip_rel_gap": 1e-4},
     )
     picked = np.zeros(len(value), bool) if found.x is None else found.x > 0.5
-    if found.x is None:  # out of time without a solution: choose greedily
+    if found.x is None:  # at the limit without a solution: choose greedily
         taken = np.zeros(shared.shape[0], dtype=bool)
         for k in np.argsort(-value):
             rows = shared.indices[shared.indptr[k] : shared.indptr[k + 1]]
