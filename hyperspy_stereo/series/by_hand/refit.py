@@ -176,7 +176,9 @@ def _describe_arms(
     for number, arm in enumerate(state.arms):
         # The series has chosen one vector on both sides of a touch; here each side stands alone.
         earlier = series.probability[stretches[number].points[0]]
-        if earlier[arm.vector] >= min_probability and earlier.argmax() == arm.vector:
+        if (earlier[arm.vector] >= min_probability and earlier.argmax() == arm.vector) or (
+            is_fixed[number] and earlier.max() > probability[number].max()
+        ):
             probability[number] = earlier
     certainty = np.where(is_fixed, 1.0, probability.max(axis=1))
     is_given = is_fixed | find_given(state.arms, state.vectors.uvw, certainty, min_probability)
