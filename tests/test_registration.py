@@ -33,8 +33,8 @@ def wheel_python(tmp_path_factory) -> Path:
     (wheel,) = folder.glob("*.whl")
     environment = folder / "environment"
     _run([sys.executable, "-m", "venv", "--without-pip", environment])
-    python = environment / "bin" / "python"
-    (site,) = environment.glob("lib/python*/site-packages")
+    python = environment / ("Scripts/python.exe" if sys.platform == "win32" else "bin/python")
+    site = Path(sysconfig.get_path("purelib", "venv", {"base": environment}))
     # A line in a .pth adds the dependencies without running the .pth files next to them, so the
     # checkout's editable install stays unseen.
     (site / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")

@@ -1,6 +1,7 @@
 """A file that was copied only in part is refused when it is loaded, by its name and that cause."""
 
 import gc
+import sys
 
 import h5py
 import hyperspy.api as hs
@@ -47,7 +48,8 @@ WRITERS = {
 
 
 def cut(path, fraction):
-    gc.collect()  # Windows does not shorten a file that an unused signal still maps
+    if sys.platform == "win32":  # it does not shorten a file that an unused signal still maps
+        gc.collect()
     raw = path.read_bytes()
     path.write_bytes(raw[: int(fraction * len(raw))])
 

@@ -1,6 +1,5 @@
 import csv
 import math
-import os
 import signal
 from dataclasses import replace
 from functools import partial
@@ -43,7 +42,7 @@ def stopping(after, kind=signal.SIGTERM):
     def wrapped(model, data):
         calls.append(1)
         if len(calls) == after:
-            os.kill(os.getpid(), kind)
+            signal.raise_signal(kind)
         return loss(model, data)
 
     return wrapped
