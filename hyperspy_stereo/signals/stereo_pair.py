@@ -15,6 +15,7 @@ from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks
+from hyperspy_stereo.signals.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, detected
 from hyperspy_stereo.signals.steps.segments import (
@@ -99,7 +100,8 @@ class StereoPair(ViewStack):
             settings = stereo_angle, geometry, pixel_size, units
             return over_time(lambda a, b: cls.from_images(a, b, *settings), (left, right))
         incidence = incidence_pair(*checks.stereo_angles([stereo_angle], stacklevel=3))
-        check_geometry(geometry)
+        if check_geometry(geometry) == "tilt":
+            warn_of_other_tilt(left, right, float(stereo_angle))
         pair = StereoPair(**stacked({"left": left, "right": right}, pixel_size, units))
         return log.recorded_in(pair.set_incidence(incidence, geometry), "from_images")
 

@@ -12,17 +12,16 @@ import numpy as np
 
 from hyperspy_stereo.series.images.notes import one_per_image
 from hyperspy_stereo.signals import checks, scan_state
+from hyperspy_stereo.signals.stage import TILT_TOLERANCE_DEG, read_number, read_stage
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-STAGE = "Acquisition_instrument.TEM.Stage"  # RosettaSciIO gives its tilts in degrees
 MODE = "Acquisition_instrument.TEM.acquisition_mode"
 GATAN_TAGS = "ImageList.TagGroup0.ImageTags"
 ENERGY_TOLERANCE = 0.01  # relative
 CONVERGENCE_TOLERANCE = 0.05  # relative
-TILT_TOLERANCE_DEG = 0.5  # a typed angle may be rounded
 MIN_CONVERGENCE_MRAD = 2.0
 MAX_ANGLE_MRAD = 200.0
 DARK_FIELD = re.compile(r"(?<![a-z])((ha|ma|la)?adf|(wb)?df|dark[ _-]?field)(?![a-z])", re.I)
@@ -52,7 +51,7 @@ def common_convergence_angle(
     """Return the semi-angle in mrad: the typed one, or else the one of the files."""
     stated = {}
     for signal, name in zip(signals, names, strict=True):
-        if angle := _number(signal, scan_state.CONVERGENCE_ANGLE):  # 0 stands for "unknown"
+        if angle := read_number(signal, scan_state.CONVERGENCE_ANGLE):  # 0 stands for "unknown"
             stated[name] = angle
     if typed is None and not stated:
         raise ValueError(
@@ -107,7 +106,7 @@ def completed_holder_angles(
     entries, origins, contradictions = [], [], []
     given = one_per_image(typed, "holder_angles", len(signals))
     for signal, name, entry in zip(signals, names, given, strict=True):
-        stated = [_number(signal, f"{STAGE}.tilt_{angle}") for angle in ("alpha", "beta")]
+        stated = read_stage(signal)
         angles = np.array(entry, object).ravel().tolist()
         are_numbers = all(each is None or isinstance(each, Real) for each in angles)
         if len(angles) not in (1, 2) or not are_numbers:
@@ -167,15 +166,6 @@ def _energy(signal: Signal2D, name: str) -> float:
         return scan_state.beam_energy(signal)
     except ValueError as refusal:
         raise ValueError(f"{name}: {refusal}") from None
-
-
-def _number(signal: Signal2D, path: str) -> float | None:
-    """Return an entry of the metadata if it is a finite number."""
-    try:
-        value = float(signal.metadata.get_item(path))
-    except (TypeError, ValueError):
-        return None
-    return value if np.isfinite(value) else None
 
 
 def _listed(values: dict[str, float], unit: str) -> str:
