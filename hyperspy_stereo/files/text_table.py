@@ -9,6 +9,7 @@ import json
 import re
 import warnings
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -90,6 +91,18 @@ class TextTable:
             RecordedWarning,
             stacklevel=5,
         )
+
+    def optional_columns(self, names: Sequence[str]) -> np.ndarray:
+        """Return the numbers of some columns; NaN where a column or a number is missing."""
+        table = np.full((len(self._rows), len(names)), np.nan)
+        for column, name in enumerate(names):
+            if name not in self._names:
+                continue
+            index = self._names.index(name)
+            for row, (_, cells) in enumerate(self._rows):
+                with suppress(IndexError, ValueError):
+                    table[row, column] = float(cells[index].replace(",", "."))
+        return table
 
     def columns(self, names: Sequence[str]) -> np.ndarray:
         """Numbers of some columns by their names, whatever their order in the file."""

@@ -40,7 +40,7 @@ FORMAT = "hyperspy_stereo dislocation network"
 # 10 the map of the field in .npz only, no saved points in .csv, no vectors at the points of .vtp,
 # and no probability of g.b, 11 neither the open places nor the matches of a series,
 # 12 neither its check by tilting, its vectors by hand, nor what it takes to fit it again,
-# 13 no series of images with its check by prediction.
+# 13 no series of images with its check by prediction, and no flags of doubts.
 VERSION = 14
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 ROW_ARRAYS = ("points", "sigma", "confidence", "line")
@@ -230,7 +230,7 @@ def _to_csv(network: DislocationNetwork) -> str:
         treatment = "They have 1 in sign_is_open and the likelier sign in b_u b_v b_w."
         meta["burgers_signs"] = _describe_vectors(network, treatment)
     blob = ""
-    if arrays:  # the saved rows tell which of these values an edited row has
+    if arrays or "scan_x" in columns:  # the saved rows tell what was edited
         arrays |= {SAVED + name: array for name, array in rows.items()}
         blob = base64.b64encode(_compress(arrays)).decode("ascii")
     return table_text(meta, columns, blob, "all that has no column (base64 of an .npz)")
@@ -249,9 +249,14 @@ def _from_csv(cls: type[DislocationNetwork], path: Path) -> DislocationNetwork:
     }
     arrays = _arrays_of(base64.b64decode(text.blob)) if text.blob else {}
     saved_rows = {name: arrays.get(SAVED + name, rows[name]) for name in ROW_ARRAYS}
+    saved = _from_state(cls, arrays | saved_rows, text.description)
+    if SAVED + "points" in arrays:
+        in_scan = text.optional_columns(("scan_x", "scan_y"))
+        rows["points"] = edited_table.merge_scan_columns(saved, rows["points"], in_scan, path.name)
     rounding = edited_table.MAX_ROUNDING_PX * text.description["pixel_size"]
     has_same_lines = np.array_equal(rows["line"], saved_rows["line"])
     if has_same_lines and np.allclose(rows["points"], saved_rows["points"], atol=rounding):
+        vectors = text.optional_columns(("b_u", "b_v", "b_w"))
+        edited_table.warn_of_edited_vectors(saved, vectors, path.name)
         return _from_state(cls, arrays | rows, text.description)
-    saved = _from_state(cls, arrays | saved_rows, text.description)
     return edited_table.apply_edited_rows(saved, rows, path.name)

@@ -6,17 +6,24 @@ import warnings
 from typing import TYPE_CHECKING
 
 import numpy as np
+from scipy.spatial import cKDTree
 
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels
 from hyperspy_stereo.lines.record.parts import Basis, hand_on_point_values, parts_of
 from hyperspy_stereo.lines.record.point_values import UNKNOWN, find_sources
 from hyperspy_stereo.lines.selection import selected_part
-from hyperspy_stereo.warning_classes import RecordedWarning
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.warning_classes import (
+    RecordedWarning,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 MAX_ROUNDING_PX = 0.05  # by which a spreadsheet may have changed a point that was not edited
+MAX_DISAGREEMENT_PX = 3 * MAX_ROUNDING_PX  # of the two pairs of columns, which are rounded apart
+MAX_INDEX_ROUNDING = 0.05
 
 
 def renumber_lines(numbers: np.ndarray) -> np.ndarray:
@@ -31,6 +38,45 @@ def renumber_lines(numbers: np.ndarray) -> np.ndarray:
             "the rows of each line together, in their order along it"
         )
     return np.cumsum(is_first_row) - 1
+
+
+def merge_scan_columns(
+    saved: DislocationNetwork, points: np.ndarray, in_scan: np.ndarray, file_name: str
+) -> np.ndarray:
+    """Return the points (N, 3) of a table, moved where only scan_x, scan_y (N, 2) were edited."""
+    geometry = saved.view_geometry
+    in_views = apply_affine(invert_affine(saved.to_scan), in_scan / geometry.scan_step)
+    in_views *= saved.pixel_size
+    tolerance = MAX_DISAGREEMENT_PX * saved.pixel_size
+    rows = np.flatnonzero(np.hypot(*(in_views - points[:, :2]).T) > tolerance)
+
+    # The pair of columns that is nearer to a saved point is the one that was left alone.
+    tree = cKDTree(saved.points[:, :2])
+    change_of_xy = tree.query(points[rows, :2])[0]
+    change_in_scan = tree.query(in_views[rows])[0]
+    is_conflict = np.minimum(change_of_xy, change_in_scan) > tolerance
+    if is_conflict.any():
+        warnings.warn(
+            f"In {is_conflict.sum()} rows of {file_name}, x and y were changed otherwise than "
+            "scan_x and scan_y. x and y are used: change only one pair of these columns.",
+            RecordedWarning,
+            stacklevel=5,
+        )
+    moved = rows[~is_conflict & (change_of_xy < change_in_scan)]
+    points = points.copy()
+    points[moved, :2] = in_views[moved]
+    return points
+
+
+def warn_of_edited_vectors(network: DislocationNetwork, listed: np.ndarray, file_name: str) -> None:
+    """Warn if the vectors (N, 3) that a table lists are not those of its network."""
+    if (np.abs(listed - np.nan_to_num(vectors_up_to_sign(network))) > MAX_INDEX_ROUNDING).any():
+        warnings.warn(
+            f"Changes to b_u, b_v and b_w of {file_name} are not read. Set a Burgers vector by "
+            "network.inspect(images).set_vector().",
+            RecordedWarning,
+            stacklevel=5,
+        )
 
 
 def apply_edited_rows(
@@ -49,10 +95,10 @@ def apply_edited_rows(
     rounded = known[shifts <= MAX_ROUNDING_PX * saved.pixel_size]
     edited.points[rounded] = saved.points[sources[rounded]]
 
+    set_labels(edited, _inherit_labels(saved, edited, sources))
     hand_on_point_values(saved, edited, sources)
     is_kept = np.isin(np.arange(len(saved.points)), sources)
     edited._rejected = selected_part(saved, is_kept)._rejected
-    set_labels(edited, _inherit_labels(saved, edited, sources))
     edited.note_edit(f"{file_name} was edited: {edited.n_lines} lines for {saved.n_lines}")
 
     new_lines = np.unique(edited.line_index[sources == UNKNOWN])
