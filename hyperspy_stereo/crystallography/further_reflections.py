@@ -9,6 +9,9 @@ import numpy as np
 from hyperspy_stereo.crystal.extinction import is_allowed
 from hyperspy_stereo.crystal.indices import is_positive, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.strong_reflections import (
+    strong_reflections,
+)
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystallography.likelihood import Candidate
 
@@ -25,14 +28,14 @@ def low_index_reflections(crystal: Crystal) -> list[tuple[int, int, int]]:
 
 
 class FurtherReflections:
-    """The low-index reflections that a holder can reach, the most convenient first."""
+    """The low-index or strong reflections that a holder can reach, the most convenient first."""
 
     def __init__(self, foils: list[FoilOrientation], candidates: list[Candidate]) -> None:
         foil, crystal = foils[0], foils[0].crystal
         used = {each.g for each in foils} | {tuple(-np.array(each.g)) for each in foils}
         shortest = min(np.linalg.norm(each.g_vector()) for each in foils)
         costs = {}
-        for hkl in low_index_reflections(crystal):
+        for hkl in [*low_index_reflections(crystal), *strong_reflections(crystal)]:
             if hkl not in used:
                 tilt = np.degrees(np.arcsin(abs(foil.plane_normal(hkl)[2])))
                 # Reflections shorter than all that were used are those of a superlattice, and weak.

@@ -11,6 +11,7 @@ import numpy as np
 from hyperspy.signals import Signal2D
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.strong_reflections import is_faint, strongest_zone, warn_if_faint
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.datasets.trial import (
     DIRT,
@@ -154,9 +155,13 @@ def _list_conditions(
     if reflections is None:
         cubic = BODY_CENTRED if lattice.space_group == BODY_CENTRED_GROUP else FACE_CENTRED
         reflections = HEXAGONAL if lattice.hexagonal else cubic
+        if any(is_faint(lattice, g) for _, g in reflections):
+            reflections = strongest_zone(lattice)
     are_pairs = len(reflections) > 0 and all(len(each) == 2 for each in reflections)
     example = "pairs of a zone axis and a g, such as [((0, 1, 1), (2, 0, 0))]"
     require(are_pairs, "reflections", example, reflections)
+    for _, g in reflections:
+        warn_if_faint(lattice, g)
     conditions = []
     for off_zone in (-tilt / 2, tilt / 2):
         for zone_axis, g in reflections:

@@ -9,6 +9,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystal.strong_reflections import (
+    warn_if_faint,
+)
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.datasets.demo_scan import uncalibrated_scan
 from hyperspy_stereo.signals.checks import wanted
@@ -104,6 +107,7 @@ def simulate_trial(
     rng = np.random.default_rng(seed)
     if not isinstance(material, FoilOrientation):
         material = usual_orientation(rng, crystal(material), OFF_ZONE_DEG, rng.uniform(-180, 180))
+    warn_if_faint(material.crystal, material.g)
     size = columns * step, rows * step
     foil = deformed_foil(rng, material, size, thickness, beam_energy, 0.0, per_nm2, FOIL_TILT_DEG)
     foil = replace(foil, dirt=DIRT, roughness=ROUGHNESS_NM, is_relaxed=True, seed=seed)

@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-from math import gcd
-
 import numpy as np
 import pandas as pd
+from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.burgers import LONG_VECTOR_WEIGHT
-from hyperspy_stereo.crystal.extinction import extinction_parameters
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystallography.further_reflections import low_index_reflections
+from hyperspy_stereo.crystal.strong_reflections import (
+    strong_reflections,
+)
 from hyperspy_stereo.crystallography.likelihood import candidates_of
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.network import DislocationNetwork
 
-MAX_EXTINCTION_RATIO = 1.9  # to that of the strongest reflection; weaker ones show lines poorly
+CLEARANCE_DEG = 3.0  # from the beam to other strong bands, which then stay outside the disc
+SLIDES_DEG = np.arange(-15, 15.1, 0.25)  # along a band, from its point nearest to the beam
 DECIDING_FRACTION = 0.8  # of the probability that is left once a line's g.b are known
 EQUALLY_GOOD = 0.03  # fraction of the lines that is not worth a larger tilt
 COLUMNS = ("g", "tilt", "tilt_x", "tilt_y", "decided", "then", "decided_by_both")
@@ -85,27 +86,34 @@ def _decided_fraction(population: np.ndarray, g_dot_b: np.ndarray) -> float:
 def _within_reach(
     foil: FoilOrientation, beam_energy: float, max_tilt: float
 ) -> tuple[list[tuple[int, int, int]], np.ndarray]:
-    """Return the strong reflections of other bands, and the least tilt (n, 2) to each, degrees."""
-    strongest_of_row: dict[tuple[int, ...], tuple[float, tuple[int, int, int]]] = {}
-    for hkl in low_index_reflections(foil.crystal):
-        row = tuple(index // gcd(*hkl) for index in hkl)
-        entry = extinction_parameters(foil.crystal, hkl, beam_energy).xi_g, hkl
-        strongest_of_row[row] = min(entry, strongest_of_row.get(row, entry))
-    limit = MAX_EXTINCTION_RATIO * min(strongest_of_row.values())[0]
-
+    """Return the strong reflections of other bands, and the tilt (n, 2) to each, degrees."""
+    strong = strong_reflections(foil.crystal, beam_energy)
+    normals = np.array([foil.plane_normal(hkl) for hkl in strong])
     reflections, tilts = [], []
-    for extinction, hkl in strongest_of_row.values():
-        x, y, z = foil.plane_normal(hkl)
-        angle = np.degrees(np.arcsin(np.clip(z, -1, 1)))
-        if extinction <= limit and abs(angle) <= max_tilt and np.cross(hkl, foil.g).any():
+    for number, hkl in enumerate(strong):
+        tilt = _tilt_to_band(normals[number], np.delete(normals, number, axis=0))
+        if np.linalg.norm(tilt) <= max_tilt and np.cross(hkl, foil.g).any():
             reflections.append(hkl)
-            tilts.append(angle * np.array([-y, x]) / np.hypot(x, y))
+            tilts.append(tilt)
     if not reflections:
         raise ValueError(
             f"No other strong reflection of {foil.crystal.name} is within {max_tilt:g}° of this "
             "orientation: give a larger max_tilt."
         )
     return reflections, np.array(tilts)
+
+
+def _tilt_to_band(normal: np.ndarray, other_normals: np.ndarray) -> np.ndarray:
+    """Return the least tilt (2,) in degrees to a band, off the zone axes where others cross it."""
+    azimuth = np.arctan2(normal[1], normal[0])
+    along_band = np.array([-np.sin(azimuth), np.cos(azimuth), 0])
+    slides = np.radians(SLIDES_DEG)[:, None]
+    beams = np.cos(slides) * np.cross(normal, along_band) + np.sin(slides) * along_band
+    clearance = np.abs(beams @ other_normals.T).min(axis=1, initial=1)
+    # A large cell may have so many bands that no point is clear; then the clearest is taken.
+    is_clear = clearance >= min(np.sin(np.radians(CLEARANCE_DEG)), clearance.max())
+    beam = beams[np.where(is_clear, np.abs(SLIDES_DEG), np.inf).argmin()]
+    return Rotation.align_vectors([0, 0, 1], beam)[0].as_rotvec(degrees=True)[:2]
 
 
 def _with_doubt(match: Match, points: np.ndarray, uvw: np.ndarray) -> np.ndarray:

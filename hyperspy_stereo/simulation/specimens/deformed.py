@@ -7,8 +7,12 @@ from dataclasses import replace
 import numpy as np
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo.crystal.extinction import is_allowed
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystal.strong_reflections import (
+    is_faint,
+    relative_strength,
+    strongest_zone,
+)
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.specimens.foil import random_bend, random_spots, random_wedge
@@ -50,10 +54,11 @@ def usual_orientation(
     conditions: tuple = _FACE_CENTRED
     if material.hexagonal:
         conditions = _HEXAGONAL
-    elif material.space_group == BODY_CENTRED_GROUP:
+    elif relative_strength(material, (1, 1, 0)) > relative_strength(material, (1, 1, 1)):
         conditions = _BODY_CENTRED
-    allowed = [each for each in conditions if is_allowed(material, material.plane_indices(each[1]))]
-    zone_axis, g = allowed[rng.integers(len(allowed))]
+    strong = [(zone_axis, g) for zone_axis, g in conditions if not is_faint(material, g)]
+    strong = strong or strongest_zone(material)[:1]
+    zone_axis, g = strong[rng.integers(len(strong))]
     on_axis = FoilOrientation(material, zone_axis, g, azimuth)
     about_g = np.radians(off_zone * rng.choice([-1, 1])) * on_axis.plane_normal(g)
     return rotated_foil(on_axis, Rotation.from_rotvec(about_g).as_matrix())
