@@ -14,6 +14,7 @@ import numpy as np
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import proper_rotations
 
+MAX_TILT_DEG, MAX_TWIST_DEG = 45.0, 20.0  # from the first scan, within one grain
 TILT_SIGMA_DEG, TWIST_SIGMA_DEG = 20.0, 5.0  # between two recordings; the twist is about the beam
 
 
@@ -42,7 +43,7 @@ def index_alike(material: Crystal, options: Sequence[Sequence[Option]]) -> list[
     angles, costs = [], []
     for of_pattern in options:
         settings = np.array([option.matrix @ symmetries for option in of_pattern])
-        angles.append(_tilt_and_twist(np.einsum("osij,fkj->fosik", settings, firsts)))
+        angles.append(tilt_and_twist(np.einsum("osij,fkj->fosik", settings, firsts)))
         of_holder = np.square(angles[-1] / (TILT_SIGMA_DEG, TWIST_SIGMA_DEG)).sum(axis=-1) / 2
         costs.append(of_holder + np.array([[option.cost] for option in of_pattern]))
     costs[0][~np.eye(len(firsts), dtype=bool)] = np.inf
@@ -59,7 +60,7 @@ def index_alike(material: Crystal, options: Sequence[Sequence[Option]]) -> list[
     return indexings
 
 
-def _tilt_and_twist(rotations: np.ndarray) -> np.ndarray:
+def tilt_and_twist(rotations: np.ndarray) -> np.ndarray:
     """Return by how many degrees (..., 2) rotations (..., 3, 3) tilt the beam and turn about it."""
     tilt = np.arccos(np.clip(rotations[..., 2, 2], -1, 1))
     sine = rotations[..., 1, 0] - rotations[..., 0, 1]

@@ -15,7 +15,7 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.crystal.bloch_waves import STRAINS, THICKNESS_NM
-from hyperspy_stereo.crystal.reflectors import Reflectors
+from hyperspy_stereo.crystal.reflectors import MAX_LENGTH, Reflectors
 from hyperspy_stereo.crystal.symmetry import proper_rotations
 from hyperspy_stereo.scan.bands.in_pattern import Band
 from hyperspy_stereo.scan.indexing.pattern import Background, Pattern
@@ -66,8 +66,9 @@ class LineIntegrals:
     absorbed_power: np.ndarray
 
     @classmethod
-    def of(cls, pattern: Pattern, background: Background, max_shift: float) -> LineIntegrals:
-        """Tabulate them for reflections that deflect by up to `max_shift` px."""
+    def of(cls, pattern: Pattern, background: Background, reflectors: Reflectors) -> LineIntegrals:
+        """Tabulate them for the deflections of all reflectors."""
+        max_shift = reflectors.wavelength * MAX_LENGTH / (SCALES[0] * pattern.rad_per_px)
         weights, precision = np.zeros((2, *pattern.image.shape))
         weights[pattern.used] = background.matched_weights(pattern.detail)
         precision[pattern.used] = pattern.noise**-2
@@ -110,9 +111,11 @@ def search_along_band(
     reflectors: Reflectors,
     band: Band,
     leader: int,
+    scales: np.ndarray = SCALES,
+    band_errors: np.ndarray = BAND_ERRORS_PX,
 ) -> list[Candidate]:
     """Return the best orientations in which a band is that of the reflector number `leader`."""
-    azimuth, centres = np.radians(band.azimuth + 90), band.centre + BAND_ERRORS_PX
+    azimuth, centres = np.radians(band.azimuth + 90), band.centre + band_errors
     g = reflectors.vectors[leader] / reflectors.lengths[leader]
     across_g = np.linalg.svd(g[None])[2][1]
     upright = np.array([g, np.cross(across_g, g), across_g])
@@ -133,7 +136,7 @@ def search_along_band(
             normals,
             lines,
             tilts,
-            SCALES * pattern.rad_per_px,
+            scales * pattern.rad_per_px,
             centres,
             azimuth,
             integrals.moved,
@@ -142,12 +145,12 @@ def search_along_band(
             integrals.absorbed_power,
         )
         # A peak at the given scale must not hide behind one at a scale that is far from it.
-        near_given = np.where(is_usual_scale(SCALES)[:, None], scores, -np.inf)
+        near_given = np.where(is_usual_scale(scales)[:, None], scores, -np.inf)
         tilt, scale, centre = np.unique(np.hstack([_peaks(scores), _peaks(near_given)]), axis=1)
-        leans = centres[centre] * SCALES[scale] * pattern.rad_per_px
+        leans = centres[centre] * scales[scale] * pattern.rad_per_px
         angles = np.column_stack([tilts[tilt], leans, np.full(len(leans), azimuth)])
         matrices = Rotation.from_euler("xyz", angles).as_matrix() @ start
-        candidates += map(Candidate, matrices, SCALES[scale], scores[tilt, scale, centre])
+        candidates += map(Candidate, matrices, scales[scale], scores[tilt, scale, centre])
     return candidates
 
 
@@ -198,31 +201,32 @@ def _correlate(
     max_angle = (len(absorbed_power) * OFFSET_STEP_PX / 2 + np.abs(centres).max()) * pixels.max()
     sums = np.zeros((len(tilts), len(pixels), len(centres)))
     powers = np.full(sums.shape, 1e-9)
+    x, y, z = normals.T
+    cos, sin = np.cos(tilts), np.sin(tilts)
+    angles = -np.column_stack([sin, cos]) @ np.array([y, z]) - lines[:, 0] / 2
+    tilt, near = np.nonzero(np.abs(angles) <= max_angle)
+    directions = azimuth + np.arctan2(y[near] * cos[tilt] - z[near] * sin[tilt], x[near])
+    turns = np.rint(directions / (2 * np.pi) * N_AZIMUTHS).astype(int) % N_AZIMUTHS
+    crossing = lines[near], angles[tilt, near], turns, x[near], np.ascontiguousarray(tilt)
     tables = moved, moved_power, absorbed, absorbed_power
-    for number, tilt in enumerate(tilts):
-        x, y, z = normals.T
-        angles = -(y * np.sin(tilt) + z * np.cos(tilt)) - lines[:, 0] / 2
-        near = np.flatnonzero(np.abs(angles) <= max_angle)
-        directions = azimuth + np.arctan2(y[near] * np.cos(tilt) - z[near] * np.sin(tilt), x[near])
-        turns = np.rint(directions / (2 * np.pi) * N_AZIMUTHS).astype(int) % N_AZIMUTHS
-        crossing = lines[near], angles[near], turns, x[near]
-        _add_lines(*crossing, pixels, centres, tables, sums[number], powers[number])
+    _add_lines(*crossing, pixels, centres, tables, sums, powers)
     return sums / np.sqrt(powers)
 
 
 @compiled(nogil=True, _nrt=False, fastmath=True, error_model="numpy")
-def _add_lines(lines, angles, turns, along_g, pixels, centres, tables, sums, powers):
-    """Add what the lines that cross the pattern give at each pixel size and centre."""
+def _add_lines(lines, angles, turns, along_g, tilts, pixels, centres, tables, sums, powers):
+    """Add what the lines that cross the pattern give at each tilt, pixel size and centre."""
     moved, moved_power, absorbed, absorbed_power = tables
     n_offsets = len(absorbed_power)
     for line in range(len(lines)):
         deflection, even, odd, turn = lines[line, 0], lines[line, 1], lines[line, 2], turns[line]
+        tilt = tilts[line]
         for i in range(len(pixels)):
             shift = max(int(deflection / pixels[i] / SHIFT_STEP_PX + 0.5), 1)
             middle = angles[line] / pixels[i] / OFFSET_STEP_PX + n_offsets / 2
             for j in range(len(centres)):
                 row = int(middle + along_g[line] * centres[j] / OFFSET_STEP_PX)
                 if 0 < row < n_offsets:
-                    powers[i, j] += even * even * moved_power[shift, row]
-                    powers[i, j] += odd * odd * absorbed_power[row]
-                    sums[i, j] += even * moved[shift, turn, row] + odd * absorbed[turn, row]
+                    powers[tilt, i, j] += even * even * moved_power[shift, row]
+                    powers[tilt, i, j] += odd * odd * absorbed_power[row]
+                    sums[tilt, i, j] += even * moved[shift, turn, row] + odd * absorbed[turn, row]

@@ -9,14 +9,13 @@ from typing import TypeVar
 
 import numpy as np
 
-from hyperspy_stereo.crystal.reflectors import MAX_LENGTH, Reflectors
+from hyperspy_stereo.crystal.reflectors import Reflectors
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.scan.bands.in_pattern import Band
 from hyperspy_stereo.scan.indexing.fit import Fit, cauchy_losses, fit_orientation
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.pattern import Background, Pattern
 from hyperspy_stereo.scan.indexing.search import (
-    SCALES,
     Candidate,
     LineIntegrals,
     is_usual_scale,
@@ -38,6 +37,8 @@ ROUGH, FINE = (2200, 2, False), (6000, 5, True)
 BLOCK_PX = 4  # pixels of the pattern that err together
 ERROR_RANGE_PX, VARIANCE_FLOOR = 2.5, 0.3  # of the local error of the model; the floor is relative
 OUTLIER_MEDIANS = 5.0  # of the absolute residual
+# The grid of directions samples narrow lines unevenly, which changes a misfit by some per cent.
+CLOSE_MISFIT_RATIO = 1.12
 # Both were chosen on the development half of the proving ground.
 MIN_SIGNIFICANCE = 2.3  # standard errors by which a fit must beat a rival
 MIN_PROMINENCE = 1.2  # misfit of the median candidate over that of the best
@@ -66,6 +67,8 @@ class Solution:
         Whether the hints do not admit `best`.
     line_shifts : (Ny, Nx, 2) ndarray or None
         `Bending.shifts` of the scan; None if it is uniform.
+    is_as_noted : bool
+        Whether `best` is where the hints, the holder and a sure pattern of its series put it.
     """
 
     pattern: Pattern
@@ -76,6 +79,7 @@ class Solution:
     prominence: float
     contradicts_hints: bool
     line_shifts: np.ndarray | None = None
+    is_as_noted: bool = False
 
     @property
     def rivals(self) -> list[Fit]:
@@ -111,8 +115,8 @@ class Solution:
 
     @property
     def is_explained(self) -> bool:
-        """Whether the best fit stands out from the wrong ones."""
-        return self.prominence >= MIN_PROMINENCE
+        """Whether the best fit stands out from the wrong ones, or the notes vouch for it."""
+        return self.prominence >= MIN_PROMINENCE or self.is_as_noted
 
     @property
     def images(self) -> np.ndarray:
@@ -128,12 +132,11 @@ def search_orientations(
     pattern: Pattern, reflectors: Reflectors, bands: Sequence[Band], hints: Hints
 ) -> list[Candidate]:
     """Return the orientations whose lines correlate with the pattern, best first."""
-    max_shift = reflectors.wavelength * MAX_LENGTH / (SCALES[0] * pattern.rad_per_px)
     leaders = reflectors.row_leaders(hints.g)
     candidates: list[Candidate] = []
     for band in bands[:MAX_BANDS]:
         background = Background.of(pattern, band.azimuth, band.centre)
-        integrals = LineIntegrals.of(pattern, background, max_shift)
+        integrals = LineIntegrals.of(pattern, background, reflectors)
         search = partial(search_along_band, pattern, integrals, reflectors, band)
         for peaks in in_threads(search, leaders):
             candidates += peaks
@@ -149,15 +152,15 @@ def index_pattern(
     def is_admitted(oriented: Candidate | Fit) -> bool:
         return hints.admit(reflectors.crystal, oriented.matrix, pattern.cone)
 
-    fitted = partial(_fitted, pattern, background, reflectors)
+    fitted = partial(fit_starts, pattern, background, reflectors)
     candidates = search_orientations(pattern, reflectors, bands, hints)
     expected = (each for each in candidates if is_usual_scale(each.scale) and is_admitted(each))
-    starts = _add_distinct([], expected, N_EXPECTED, reflectors, SAME_START_DEG)
-    starts = _add_distinct(starts, candidates, N_UNEXPECTED, reflectors, SAME_START_DEG)
+    starts = add_distinct([], expected, N_EXPECTED, reflectors, SAME_START_DEG)
+    starts = add_distinct(starts, candidates, N_UNEXPECTED, reflectors, SAME_START_DEG)
     rough = fitted(starts, ROUGH)
-    finalists = _add_distinct([], filter(is_admitted, rough), N_FINALISTS, reflectors)
-    finalists = _add_distinct(finalists, rough, 1, reflectors)
-    fits = _add_distinct([], fitted(finalists, FINE), len(finalists), reflectors)
+    finalists = add_distinct([], filter(is_admitted, rough), N_FINALISTS, reflectors)
+    finalists = add_distinct(finalists, rough, 1, reflectors)
+    fits = add_distinct([], fitted(finalists, FINE), len(finalists), reflectors)
 
     admitted = [fit for fit in fits if is_admitted(fit)]
     if admitted and admitted[0] is not fits[0]:
@@ -169,7 +172,7 @@ def index_pattern(
         reflectors,
         bands,
         best,
-        [(other, significance(pattern, best, other)) for other in others],
+        judge_rivals(pattern, background, reflectors, best, others),
         rough[len(rough) // 2].misfit / rough[0].misfit,
         not admitted,
     )
@@ -187,15 +190,15 @@ def better_lattice(
     winner, to_beat = None, solution.best
     for reflectors in lattices:
         candidates = search_orientations(pattern, reflectors, bands, Hints())
-        starts = _add_distinct([], candidates, N_OTHER_LATTICE, reflectors, SAME_START_DEG)
-        rough = _fitted(pattern, background, reflectors, starts, ROUGH)
-        for fit in _fitted(pattern, background, reflectors, rough[:1], FINE):
+        starts = add_distinct([], candidates, N_OTHER_LATTICE, reflectors, SAME_START_DEG)
+        rough = fit_starts(pattern, background, reflectors, starts, ROUGH)
+        for fit in fit_starts(pattern, background, reflectors, rough[:1], FINE):
             if significance(pattern, fit, to_beat) > MIN_SIGNIFICANCE:
                 winner, to_beat = (reflectors, fit), fit
     return winner
 
 
-def _fitted(
+def fit_starts(
     pattern: Pattern,
     background: Background,
     reflectors: Reflectors,
@@ -208,6 +211,28 @@ def _fitted(
         return fit_orientation(pattern, background, reflectors, start, *effort)
 
     return sorted(in_threads(fit, starts), key=lambda each: each.misfit)
+
+
+def judge_rivals(
+    pattern: Pattern,
+    background: Background,
+    reflectors: Reflectors,
+    best: Fit,
+    others: Sequence[Fit],
+) -> list[tuple[Fit, float]]:
+    """Return each of the other fits with the standard errors by which the best one beats it.
+
+    A close win, as over a twin with nearly the same lines, must hold on a second grid.
+    """
+    judged = []
+    for other in others:
+        margin = significance(pattern, best, other)
+        if margin >= MIN_SIGNIFICANCE and other.misfit < CLOSE_MISFIT_RATIO * best.misfit:
+            best_again = fit_orientation(pattern, background, reflectors, best, *FINE)
+            other_again = fit_orientation(pattern, background, reflectors, other, *FINE)
+            margin = min(margin, max(significance(pattern, best_again, other_again), 0.0))
+        judged.append((other, margin))
+    return judged
 
 
 def significance(pattern: Pattern, better: Fit, worse: Fit) -> float:
@@ -230,7 +255,7 @@ def significance(pattern: Pattern, better: Fit, worse: Fit) -> float:
     return float(gain.sum() / (2 * np.linalg.norm(errors) + 1e-30))
 
 
-def _add_distinct(
+def add_distinct(
     chosen: list[Oriented],
     offered: Iterable[Oriented],
     count: int,

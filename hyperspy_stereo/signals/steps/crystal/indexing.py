@@ -83,6 +83,13 @@ def accept_solution(
 
 def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
     """Index the patterns that `calibrate_disc` has kept; refuse a scan that cannot be indexed."""
+    solution = search_pattern(scan, material, hints)
+    check_solution(solution, hints)
+    return solution
+
+
+def search_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
+    """Return the best orientation of the patterns, even if it does not stand out."""
     reflectors = reflectors_of(material, scan_state.beam_energy(scan))
     clean = scan_state.clean_scan(scan)
     angle = float(scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
@@ -114,8 +121,14 @@ def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
     if solution.line_shifts is not None and (solution.rivals or not solution.is_explained):
         part = _pattern_of_uniform_part(scan, mean.cone * solution.line_shifts, angle)
         solution = confirm_by_part(solution, None if part is None else index(part))
+    return solution
+
+
+def check_solution(solution: Solution, hints: Hints) -> None:
+    """Refuse an orientation that does not explain its pattern."""
     if not solution.is_explained:
-        lowest, highest = angle * SCALES[[0, -1]]
+        material = solution.reflectors.crystal
+        lowest, highest = 1e3 * solution.pattern.cone * SCALES[[0, -1]]
         advice = (
             "" if hints.g and hints.zone_axis else " Giving g and zone_axis narrows the search."
         )
@@ -127,7 +140,6 @@ def solve_pattern(scan: Signal2D, material: Crystal, hints: Hints) -> Solution:
             f"in a thin foil without dislocations, and if the scan has several grains: crop it to "
             f"one.{advice}"
         )
-    return solution
 
 
 def _measure_bending(scan: Signal2D, mean: Pattern) -> Bending | None:
