@@ -12,7 +12,10 @@ import numpy as np
 
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.geometry.views import stereo_angle
-from hyperspy_stereo.warning_classes import warnings_in
+from hyperspy_stereo.warning_classes import (
+    record_warnings,
+    warnings_in,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.geometry.rescaling import Rescaling
@@ -50,6 +53,7 @@ NOT_SETTINGS = (
     "Particles",
     "Table",
     "Warnings",
+    "Doubts",
     "contours",
     "images",
     "boundary",
@@ -126,8 +130,8 @@ def record_of(
         version=__version__,
         sources=source_files(metadata),
         Reconstruction=plain(settings),
-        warnings=list(dict.fromkeys([*warnings_in(metadata), *new_warnings])),
     )
+    record_warnings(tree["Stereo"], [*warnings_in(metadata), *new_warnings])
     return tree
 
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import weakref
+from collections.abc import Iterable, Mapping
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
+from hyperspy_stereo.doubts import Doubt, doubt_of, restore_flags, reword, store_flags
+
 Recorded = TypeVar("Recorded")
-WARNINGS = "Stereo.Warnings"
+WARNINGS, DOUBTS = "Stereo.Warnings", "Stereo.Doubts"
 
 # dask hands the context on to its threads, and jobs that run side by side have one each.
 _open_logs: ContextVar[tuple[weakref.ref[WarningLog], ...]] = ContextVar("logs", default=())
@@ -37,7 +40,7 @@ class WarningLog:
         """
         by_step = _by_step(signal.metadata)  # type: ignore[attr-defined]  # a signal
         of_others = {text for name in by_step.keys() - {step} for text in by_step[name]}
-        _write(signal, step, [text for text in self.messages if text not in of_others])
+        write_warnings(signal, step, [text for text in self.messages if text not in of_others])
         return signal
 
     def added_to(self, result: Recorded, step: str) -> Recorded:
@@ -45,17 +48,16 @@ class WarningLog:
         if not self.messages:
             return result
         if hasattr(result, "provenance"):
-            messages = list(dict.fromkeys([*warnings_of(result), *self.messages]))
-            result.note(warnings=messages)  # type: ignore[attr-defined]  # a `WithProvenance`
+            set_warnings(result, [*warnings_of(result), *self.messages])
         elif hasattr(result, "metadata"):
-            _write(result, step, [*_by_step(result.metadata).get(step, []), *self.messages])
+            write_warnings(result, step, [*_by_step(result.metadata).get(step, []), *self.messages])
         return result
 
 
 def warnings_of(source: Any) -> list[str]:
     """Return the warnings of all steps that led to a signal or a result; an array has none."""
     if hasattr(source, "provenance"):
-        return list(source.provenance.get("Stereo", {}).get("warnings", []))
+        return _warnings_in_record(source.provenance.get("Stereo", {}))
     return warnings_in(source.metadata) if hasattr(source, "axes_manager") else []
 
 
@@ -64,24 +66,72 @@ def warnings_in(metadata: Any) -> list[str]:
     return list(dict.fromkeys(text for texts in _by_step(metadata).values() for text in texts))
 
 
-def withdraw_warnings(signal: Any, step: str, message: str | None = None) -> None:
-    """Remove the warnings of a step whose work is undone, or only one that was settled."""
-    recorded = _by_step(signal.metadata).get(step, [])
-    _write(signal, step, [] if message is None else [text for text in recorded if text != message])
+def doubts_of(source: Any) -> set[str]:
+    """Return the flags of a signal or a result; see `Doubt`."""
+    if hasattr(source, "provenance"):
+        return doubts_in_record(source.provenance.get("Stereo", {}))
+    return doubts_in(source.metadata)
+
+
+def doubts_in(metadata: Any) -> set[str]:
+    """Return the flags in the metadata of a signal."""
+    return set(store_flags(warnings_in(metadata)))
+
+
+def doubts_in_record(stereo: Mapping[str, Any]) -> set[str]:
+    """Return the flags in the ``Stereo`` record of a result."""
+    return set(stereo.get("doubts") or store_flags(_warnings_in_record(stereo)))
+
+
+def set_warnings(result: Any, messages: Iterable[str]) -> None:
+    """Replace the warnings of a result, and their flags."""
+    record = result.provenance
+    record_warnings(record.setdefault("Stereo", {}), messages)
+    result.provenance = record
+
+
+def record_warnings(stereo: dict[str, Any], messages: Iterable[str]) -> None:
+    """Write warnings, each once, and their flags into the ``Stereo`` record of a result."""
+    distinct = list(dict.fromkeys(messages))
+    stereo["warnings"] = [str(message) for message in distinct]
+    stereo.pop("doubts", None)
+    if flags := store_flags(distinct):
+        stereo["doubts"] = flags
+
+
+def withdraw_warnings(signal: Any, step: str, doubt: Doubt | None = None) -> None:
+    """Remove the warnings of a step whose work is undone, or only those of a settled doubt."""
+    recorded = [] if doubt is None else _by_step(signal.metadata).get(step, [])
+    write_warnings(signal, step, [text for text in recorded if doubt_of(text) != doubt])
+
+
+def write_warnings(signal: Any, step: str, messages: list[str]) -> None:
+    """Replace the warnings of one step of a signal, and their flags."""
+    metadata, distinct = signal.metadata, list(dict.fromkeys(messages))
+    # One text for each step: HyperSpy's formats do not all keep a list of strings.
+    if distinct:
+        metadata.set_item(f"{WARNINGS}.{step}", "\n".join(map(str, distinct)))
+    elif metadata.has_item(f"{WARNINGS}.{step}"):
+        delattr(metadata.get_item(WARNINGS), step)
+    if metadata.has_item(f"{DOUBTS}.{step}"):
+        delattr(metadata.get_item(DOUBTS), step)
+    for flag, text in store_flags(distinct).items():
+        metadata.set_item(f"{DOUBTS}.{step}.{flag}", text)
+
+
+def _warnings_in_record(stereo: Mapping[str, Any]) -> list[str]:
+    return restore_flags(stereo.get("warnings", []), stereo.get("doubts"))
 
 
 def _by_step(metadata: Any) -> dict[str, list[str]]:
-    node = metadata.get_item(WARNINGS)
-    texts = {} if node is None else node.as_dictionary()
-    return {step: str(text).splitlines() for step, text in texts.items()}
+    def read(path: str) -> dict[str, Any]:
+        return metadata.get_item(path).as_dictionary() if metadata.has_item(path) else {}
 
-
-def _write(signal: Any, step: str, messages: list[str]) -> None:
-    # One text for each step: HyperSpy's formats do not all keep a list of strings.
-    if messages:
-        signal.metadata.set_item(f"{WARNINGS}.{step}", "\n".join(dict.fromkeys(messages)))
-    elif signal.metadata.has_item(f"{WARNINGS}.{step}"):
-        delattr(signal.metadata.get_item(WARNINGS), step)
+    flags = read(DOUBTS)
+    return {
+        step: restore_flags(str(text).splitlines(), flags.get(step))
+        for step, text in read(WARNINGS).items()
+    }
 
 
 class RecordedWarning(UserWarning):
@@ -89,9 +139,11 @@ class RecordedWarning(UserWarning):
 
     def __init__(self, *arguments: object) -> None:
         super().__init__(*arguments)
+        #: The text in one row, with its flag if it has one.
+        self.text = reword(arguments[0] if arguments else None, " ".join(str(self).split()))
         for reference in _open_logs.get():
             if (log := reference()) is not None:
-                log.messages.append(" ".join(str(self).split()))
+                log.messages.append(self.text)
 
 
 class CalibrationWarning(RecordedWarning):

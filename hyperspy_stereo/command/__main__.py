@@ -122,7 +122,7 @@ def _series(options: argparse.Namespace) -> int:
             jobs = series_jobs(options.scans, texts, per_scan)
         else:
             jobs = noted.completed(series_jobs(noted.files, texts, per_scan))
-        run_series(jobs, options.out, noted)
+        run_series(jobs, options.out, noted, options.min_probability)
     sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")
     return 0
 
@@ -179,6 +179,11 @@ def _parser() -> argparse.ArgumentParser:
                 )
     series.add_argument(
         "scans", nargs="*", metavar="FILE", help="two or more 4D-STEM scans or bright-field images"
+    )
+    series.add_argument(
+        "--min-probability",
+        type=float,
+        help="from which a line gets its Burgers vector, from 0 to 1; 0.9 for a paper",
     )
     for name, description in NOTES_OPTIONS.items():
         series.add_argument(f"--{name.replace('_', '-')}", help=description)

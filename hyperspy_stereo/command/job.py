@@ -12,6 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.cells import read_indices, read_number
 from hyperspy_stereo.command.outputs import Result
+from hyperspy_stereo.warning_classes import (
+    set_warnings,
+    warnings_of,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
@@ -187,7 +191,7 @@ def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
         result = _reconstruct_pair(job)
     else:
         result = _reconstruct_scan(load_scan(job.scan, job) if scan is None else scan, job)
-    result.network.note(warnings=list(dict.fromkeys([*log.messages, *result.warnings])))
+    set_warnings(result.network, [*log.messages, *warnings_of(result.network)])
     return result
 
 

@@ -11,7 +11,12 @@ from typing import TYPE_CHECKING, Any
 from hyperspy_stereo.command import outputs
 from hyperspy_stereo.command.job import Job, enter_calibration, load_scan
 from hyperspy_stereo.command.noted_series import NotedSeries
-from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog, warnings_of
+from hyperspy_stereo.warning_classes import (
+    RecordedWarning,
+    WarningLog,
+    set_warnings,
+    warnings_of,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -47,20 +52,28 @@ def series_jobs(
     return [Job.of_texts(of_scan, Path()) for of_scan in settings]
 
 
-def run_series(jobs: Sequence[Job], out: Path, noted: NotedSeries | None = None) -> None:
+def run_series(
+    jobs: Sequence[Job],
+    out: Path,
+    noted: NotedSeries | None = None,
+    min_probability: float | None = None,
+) -> None:
     """Reconstruct a series, write its files to the folder `out`, and print what was found."""
     inputs = [path for job in jobs for path in job.inputs]
     if noted is not None:
         inputs.append(noted.table)
     outputs.check_folder(out, inputs, (*outputs.JOB_FILES, *outputs.SERIES_FILES))
-    network = reconstruct_jobs(jobs, noted)
+    network = reconstruct_jobs(jobs, noted, min_probability)
     outputs.write_result(outputs.Result(network), out, interactive_page=True)
     outputs.print_result(outputs.Result(network))
 
 
-def reconstruct_jobs(jobs: Sequence[Job], noted: NotedSeries | None = None) -> DislocationNetwork:
+def reconstruct_jobs(
+    jobs: Sequence[Job], noted: NotedSeries | None = None, min_probability: float | None = None
+) -> DislocationNetwork:
     """Load the scan or the image of each job, and return the network of all."""
     from hyperspy_stereo.geometry.pixel_size import METRES
+    from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
     from hyperspy_stereo.signals.series.reconstructing import reconstruct_series
 
     log, scans, job = WarningLog(), [], jobs[0]
@@ -96,6 +109,7 @@ def reconstruct_jobs(jobs: Sequence[Job], noted: NotedSeries | None = None) -> D
         job.defocus_sign,
         g=[each.g for each in jobs],
         zone_axis=[each.zone_axis for each in jobs],
+        min_probability=MIN_VECTOR_PROBABILITY if min_probability is None else min_probability,
         show_progressbar=False,
         device=job.device,
         weights=job.weights,
@@ -103,7 +117,7 @@ def reconstruct_jobs(jobs: Sequence[Job], noted: NotedSeries | None = None) -> D
     )
     recorded = warnings_of(network)
     further = [text for text in of_loading if not any(each.endswith(text) for each in recorded)]
-    network.note(warnings=list(dict.fromkeys([*further, *recorded])))
+    set_warnings(network, [*further, *recorded])
     if job.thickness is not None:
         network.set_foil_thickness(job.thickness * METRES["nm"] / METRES[network.units])
     return network

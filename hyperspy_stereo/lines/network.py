@@ -13,6 +13,7 @@ from numpy.typing import ArrayLike
 
 from hyperspy_stereo.code_pages import printable
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.doubts import Doubt, doubt_of
 from hyperspy_stereo.files.paths import path_to_read, path_to_write
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, as_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
@@ -30,11 +31,16 @@ from hyperspy_stereo.geometry.views import ViewGeometry, as_incidence, check_geo
 from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.record.labels import set_labels
-from hyperspy_stereo.lines.series.agreement import CHECK, warn_if_failed
+from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.provenance import WithProvenance, note_rescaling, variable_name
-from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog, warnings_of
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+    WarningLog,
+    set_warnings,
+    warnings_of,
+)
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -309,8 +315,10 @@ class DislocationNetwork(Calibrated, WithProvenance):
         if network.series is not None and change.changes_angle:
             log = WarningLog()
             warn_if_failed(network.series.agreement)
-            others = [text for text in warnings_of(network) if not text.startswith(CHECK)]
-            network.note(warnings=[*others, *log.messages])
+            others = [
+                text for text in warnings_of(network) if doubt_of(text) != Doubt.TILT_CHECK_FAILED
+            ]
+            set_warnings(network, [*others, *log.messages])
         return network
 
     # Lines -----------------------------------------------------------------------------------
@@ -389,6 +397,23 @@ class DislocationNetwork(Calibrated, WithProvenance):
         part = selected_part(self, points)
         part.note_edit(f"keep: {len(part.points)} of {len(self.points)} points")
         return part
+
+    def with_min_probability(self, min_probability: float) -> DislocationNetwork:
+        """Return the network of a series with another threshold for its vectors, without a new fit.
+
+        Parameters
+        ----------
+        min_probability : float
+            Probability from which a line is given its Burgers vector, from 0 to 1. Vectors that
+            were set by hand stay.
+
+        Examples
+        --------
+        >>> network.with_min_probability(0.9).slip_table()  # doctest: +SKIP
+        """
+        from hyperspy_stereo.series.by_hand.threshold import with_min_probability
+
+        return with_min_probability(self, min_probability)
 
     def edit(self, pair: ViewStack | None = None, path: str | Path | None = None) -> LineEditor:
         """Correct the lines by hand over the `pair` that they were found in, as ``maps.edit()``.

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.scan.dead_pixels import without_lost_frames
 from hyperspy_stereo.scan.detectors import incidence_of
 from hyperspy_stereo.scan.disc import Disc
@@ -35,7 +36,6 @@ if TYPE_CHECKING:
 
 LIKE = 0.9  # correlation over the band: 0.96 and more if only its strength varies, else below 0.6
 UNCERTAIN, UNKNOWN = 3.5, 20.0  # degrees
-UNCERTAIN_ROTATION = "The rotation is uncertain by"  # with which that warning begins
 # Rows along the Kikuchi line, disc radii: the excitation error is about even over their height.
 N_ROWS, ROW_HEIGHT = 7, 0.12
 # Views along the line, and the part of the disc that they fill, disc radii.
@@ -442,8 +442,10 @@ def _settled(
         )
     if warn and sigma > UNCERTAIN:
         warnings.warn(
-            f"{UNCERTAIN_ROTATION} {sigma:.0f} degrees. Give it from a calibration "
-            "specimen, or record with more defocus, more lines or more counts.",
+            Doubt.ROTATION_UNCERTAIN.flag(
+                f"The rotation is uncertain by {sigma:.0f} degrees. Give it from a calibration "
+                "specimen, or record with more defocus, more lines or more counts."
+            ),
             CalibrationWarning,
             stacklevel=stacklevel,
         )

@@ -13,6 +13,7 @@ import numpy as np
 from hyperspy.signals import BaseSignal, LazySignal2D, Signal2D
 from numpy.typing import ArrayLike
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import record_of, sources_of
 from hyperspy_stereo.scan.cleaning.camera import Camera
@@ -716,7 +717,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         Returns
         -------
         pandas.DataFrame
-            `g`; the least `tilt` to its Kikuchi band in degrees, which is `tilt_x` and `tilt_y`
+            `g`; the least `tilt` in degrees to a part of its Kikuchi band that no other strong band
+            crosses, which is `tilt_x` and `tilt_y`
             right-handed about x (right) and y (down) of this scan; the fraction of all lines, seen
             or not, that would be `decided` if each g·b were read without error; the best reflection
             to record `then`, and the fraction that is `decided_by_both`. With a holder, `alpha` and
@@ -812,7 +814,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         else:
             calibrating.warn_of_other_sign(self, defocus_sign)
             if defocus_sign is not None:
-                withdraw_warnings(self, "calibrate_rotation", calibrating.MAY_BE_MIRRORED)
+                withdraw_warnings(self, "calibrate_rotation", Doubt.FOCUS_SIDE_UNKNOWN)
         return refusal
 
     def virtual_stereo(

@@ -165,3 +165,21 @@ def test_a_join_takes_the_clicked_line_and_not_an_end_near_it():
     network = lines_in_scan([np.linspace(*ends, 21) for ends in chords])
     change = corrections.join_lines(network, cores()[0], np.array([60, 54]), np.array([60, 60]))
     assert list(change.traces) == [1] and change.attached_at.tolist() == [60, 60, 0]
+
+
+def test_another_threshold_gives_the_vectors_of_a_fit_with_it():
+    middle = float(fitted().contrast_table().probability.nsmallest(2).mean())
+    for earlier in (0.0, 1.0):
+        changed = fitted(earlier).with_min_probability(middle)
+        assert labels(changed) == labels(fitted(middle)) and labels(changed).count("") == 1
+        assert changed.metadata.Stereo.Series.min_probability == middle
+    by_hand = set_vector(fitted(), 1, true_vector(1)).with_min_probability(1)
+    assert labels(by_hand) == ["", labels(fitted())[1], ""]
+    with pytest.raises(ValueError, match="from 0 to 1"):
+        fitted().with_min_probability(90)
+
+
+def test_a_contradiction_follows_its_line_and_ends_with_its_junction():
+    wrong = set_vector(fitted(), 2, -true_vector(2))
+    remaining = warnings_of(wrong.keep(wrong.line_index != 0))
+    assert remaining and all("it gives line 1 g·b" in text for text in remaining)

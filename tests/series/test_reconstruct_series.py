@@ -106,6 +106,14 @@ def test_the_scans_share_the_camera_and_the_indices():
     )
 
 
+def test_one_scan_says_that_it_undoes_the_series():
+    network, given, _ = reconstructed()
+    assert any("lie in the zone [011]" in text for text in warnings_of(network))
+    with pytest.warns(ImageQualityWarning, match="of a series are now fitted to one scan"):
+        lines = given[0].refine(network)
+    assert "in 3 scans" not in methods_of(lines, "Dislocations")[0]
+
+
 def test_the_tables_agree_with_the_vectors():
     network = reconstructed()[0]
     contrast, slip = network.contrast_table(), network.slip_table()
@@ -254,10 +262,12 @@ def test_the_command_leaves_out_a_scan_that_cannot_be_used(tmp_path, capsys):
     assert main(["series", *files, *options, "--g", "200", "--out", str(tmp_path)]) == 2
     assert "once for each scan" in capsys.readouterr().err
     options += ["--flip", "yes", "--rotation", str(truth["rotation_deg"])]
+    options += ["--min-probability", "0.8"]
     assert main(["series", *files, *options, "--out", str(tmp_path / "out")]) == 0
     assert "scans[1] (b.hspy) is left out" in capsys.readouterr().err
     network = load(tmp_path / "out" / "network.npz")
     assert network.provenance["Stereo"]["sources"] == ["a.hspy", "c.hspy"]
+    assert network.metadata.Stereo.Series.min_probability == 0.8
     assert network.metadata.Stereo.Series.scan_rotation == [truth["rotation_deg"]] * 2
     assert len(pd.read_csv(tmp_path / "out" / "contrast.csv")) == network.n_lines
     assert (tmp_path / "out" / "scans.png").stat().st_size > 10_000

@@ -78,3 +78,8 @@ def test_a_wrong_angle_fails_the_check_of_a_network_and_a_unit_does_not():
         stretched = network.rescale(stereo_angle=angle / 1.3)
     assert "FAILED" in repr(stretched) and max(map(len, repr(stretched).splitlines())) < 90
     assert warnings_of(stretched.rescale(stereo_angle=angle)) == []
+
+
+def test_an_export_doubts_the_signs_if_depth_runs_the_wrong_way(tmp_path):
+    network = network_of(junction(), 0, check(state_of(), SPOILERS["mirrored"]))
+    assert "Signs of b are not known" in network.save(tmp_path / "network.ca").read_text()

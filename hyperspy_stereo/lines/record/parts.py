@@ -18,6 +18,7 @@ from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.density import has_fitted_thickness
 from hyperspy_stereo.lines.record import encodings, point_values
 from hyperspy_stereo.lines.record.field_map import FieldMap
+from hyperspy_stereo.lines.record.line_warnings import hand_on_warnings
 from hyperspy_stereo.lines.record.point_values import PointChange
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.agreement import rescale_agreement
@@ -238,6 +239,7 @@ def hand_on_point_values(
     for part, value in parts_of(before):
         if part.take is not None:
             setattr(after, part.name, part.take(value, PointChange(before, after, sources)))
+    hand_on_warnings(before, after, sources)
 
 
 def hand_on_rescaled(

@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import is_of_images, series_record
+from hyperspy_stereo.warning_classes import doubts_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-# Files of all versions record these doubts only as warnings: their words, and what they mean.
-DOUBTS = {
-    r"depths? (may be|seem to be|is) mirrored": "the depths may be mirrored",
-    r"whether the detector is mirrored": "the detector may be mirrored",
-    r"given rotation .* does not fit": "the scan rotation does not fit the data",
-    r"If g points the other way": "the direction of g was not checked",
+DOUBTS_OF_SIGNS = {
+    Doubt.FOCUS_SIDE_UNKNOWN: "the depths may be mirrored",
+    Doubt.DEPTHS_MIRRORED: "the depths may be mirrored",
+    Doubt.FLIP_UNKNOWN: "the detector may be mirrored",
+    Doubt.ROTATION_CONTRADICTED: "the scan rotation does not fit the data",
+    Doubt.G_UNCHECKED: "the direction of g was not checked",
 }
 
 
@@ -37,7 +38,7 @@ def describe_signs(network: DislocationNetwork) -> str:
         is_fitted = "Series" in stereo or stereo.get("Refinement", {}).get("applied")
     if not is_fitted:
         return "Signs of b are consistent at junctions; their common sign was not measured."
-    if doubts := _find_doubts(stereo):
+    if doubts := _find_doubts(network):
         return f"Signs of b are not known: {', and '.join(doubts)}."
     return "Signs of b were measured from the contrast of the lines."
 
@@ -65,6 +66,10 @@ def describe_open_signs(network: DislocationNetwork, treatment: str) -> list[str
     return [f"Lines whose b has an open sign (+/-b): {' '.join(map(str, lines))}.", treatment]
 
 
-def _find_doubts(stereo: dict[str, Any]) -> list[str]:
-    recorded = "\n".join(stereo.get("warnings", []))
-    return [doubt for words, doubt in DOUBTS.items() if re.search(words, recorded)]
+def _find_doubts(network: DislocationNetwork) -> list[str]:
+    flags = doubts_of(network)
+    doubts = [meaning for doubt, meaning in DOUBTS_OF_SIGNS.items() if doubt in flags]
+    agreement = None if network.series is None else network.series.agreement
+    if agreement is not None and agreement.slope < 0:
+        doubts.append("depth runs the wrong way in the check by tilting")
+    return list(dict.fromkeys(doubts))

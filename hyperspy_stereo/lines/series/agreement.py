@@ -8,7 +8,10 @@ from functools import cached_property
 
 import numpy as np
 
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+)
 
 CHECK = "The check by tilting"  # begins a warning
 MIN_LINES, MIN_POINTS = 2, 12  # that two scans share, for a check
@@ -164,8 +167,10 @@ def warn_if_failed(agreement: Agreement | None) -> None:
             "the tilt is too small"
         )
     warnings.warn(
-        f"{CHECK} {describe_agreement(agreement)}. {cause}. Look at plot_agreement() "
-        "before you use the result.",
+        Doubt.TILT_CHECK_FAILED.flag(
+            f"{CHECK} {describe_agreement(agreement)}. {cause}. Look at plot_agreement() "
+            "before you use the result."
+        ),
         CalibrationWarning,
         stacklevel=3,
     )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
 from hyperspy_stereo.lines.series.record import is_of_images, recording_noun
@@ -20,6 +21,9 @@ from hyperspy_stereo.plotting.report.series_methods import (
 )
 from hyperspy_stereo.provenance import is_from_light_field
 from hyperspy_stereo.summaries import describe_explained
+from hyperspy_stereo.warning_classes import (
+    doubts_in_record,
+)
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",
@@ -142,7 +146,7 @@ def _assumptions(stereo: dict[str, Any]) -> list[str]:
     """Return sentences on the two things that decide the signs of depths and of vectors."""
     sentences = []
     if defocus := stereo.get("defocus"):
-        is_guessed = any("depth may be mirrored" in text for text in stereo.get("warnings", []))
+        is_guessed = Doubt.FOCUS_SIDE_UNKNOWN in doubts_in_record(stereo)
         sentences.append(
             f"The specimen was taken to lie {'beyond' if defocus > 0 else 'before'} the focus"
             + (

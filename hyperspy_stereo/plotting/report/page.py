@@ -33,7 +33,7 @@ CRYSTAL_COLUMNS = (
     *("direction", "plane", "plane_error", "loop", "next_g", "candidates"),
 )
 HEADS = {"burgers": "Burgers vector", "g_dot_b": "g·b", "g_dot_b_probability": "P(g·b)"}
-UNLISTED_SETTINGS = ("warnings", "edits", "notes", "poses", "fingerprints")
+UNLISTED_SETTINGS = ("warnings", "doubts", "edits", "notes", "poses", "fingerprints")
 STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; color: #1d2433; max-width: 52rem; margin: 2rem auto;
   padding: 0 1rem; background: white }

@@ -9,13 +9,19 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.doubts import Doubt, doubt_of
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import Node, find_nodes
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
 from hyperspy_stereo.refinement.curves import unit
 from hyperspy_stereo.series.result.open_ends import is_unbalanced, mark_open_ends
-from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog, warnings_of
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+    WarningLog,
+    set_warnings,
+    warnings_of,
+)
 
 MIN_COSINE = 0.9999  # between given indices and the vector that they mean
 CONTRADICTION = "A vector that was set by hand is contradicted"  # begins a warning
@@ -119,6 +125,10 @@ def _warn_of_contradictions(network: DislocationNetwork, junctions: list[Node]) 
     earlier, log = warnings_of(network), WarningLog()
     for message in dict.fromkeys(messages):
         if message not in earlier:
-            warnings.warn(message, ImageQualityWarning, stacklevel=5)
-    holding = [text for text in earlier if text in messages or not text.startswith(CONTRADICTION)]
-    network.note(warnings=[*holding, *log.messages])
+            warnings.warn(
+                Doubt.VECTOR_CONTRADICTED.flag(message), ImageQualityWarning, stacklevel=5
+            )
+    holding = [
+        text for text in earlier if text in messages or doubt_of(text) != Doubt.VECTOR_CONTRADICTED
+    ]
+    set_warnings(network, [*holding, *log.messages])

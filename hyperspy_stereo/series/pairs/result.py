@@ -12,6 +12,7 @@ import pandas as pd
 from numpy.typing import ArrayLike
 from scipy.spatial.transform import Rotation
 
+from hyperspy_stereo.crystal.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystallography.conservation import conservation_likelihood, signed_vectors
@@ -42,7 +43,12 @@ from hyperspy_stereo.series.placing import (
     registered,
 )
 from hyperspy_stereo.series.registration import smooth_tangents
-from hyperspy_stereo.warning_classes import ImageQualityWarning, WarningLog
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+    WarningLog,
+    set_warnings,
+    warnings_of,
+)
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -201,6 +207,7 @@ def combine_reflections(
     reflections = _with_refined_foils(placed)
     foils = [reflection.foil for reflection in reflections]
     candidates = candidates_of(foils, kind)
+    warn_of_assumed_vectors(foils[0].crystal)
     network = _joined_network(reflections)
     skeleton = find_skeleton(network)
 
@@ -350,10 +357,10 @@ def _record(
 ) -> None:
     """Write what all reflections contributed to the joined network's metadata."""
     records = [each.network.provenance.get("Stereo", {}) for each in reflections]
-    earlier = [message for record in records for message in record.get("warnings", [])]
+    earlier = [message for each in reflections for message in warnings_of(each.network)]
+    set_warnings(network, [*earlier, *new_warnings])
     network.note(
         sources=[name for record in records for name in record.get("sources", [])],
-        warnings=list(dict.fromkeys([*earlier, *new_warnings])),
         Reflections={
             "crystal": reflections[0].foil.crystal.name,
             "kind": kind,

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.scan.cleaning import validity
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
 from hyperspy_stereo.scan.cleaning.kept_disc import drop
@@ -21,7 +22,11 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
 from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.steps import calibrating
-from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    WarningLog,
+    doubts_in,
+)
 
 if TYPE_CHECKING:
     from hyperspy.misc.utils import DictionaryTreeBrowser
@@ -226,9 +231,8 @@ def _repeat_rotation(signal: Diffraction4DStereo, earlier: DictionaryTreeBrowser
     if not earlier.has_item("Stereo.scan_rotation_sigma"):
         signal.calibrate_rotation(earlier.Stereo.scan_rotation, show_progressbar=False)
         return
-    doubts = earlier.get_item("Stereo.Warnings.calibrate_rotation", default="")
     sign = int(np.sign(earlier.get_item("Stereo.defocus", default=0.0)))
-    is_signed = sign != 0 and calibrating.MAY_BE_MIRRORED not in doubts
+    is_signed = sign != 0 and Doubt.FOCUS_SIDE_UNKNOWN not in doubts_in(earlier)
     signal.calibrate_rotation(defocus_sign=sign if is_signed else None, show_progressbar=False)
 
 

@@ -115,6 +115,7 @@ STORED = {
         Stored("defocus", Basis.DETECTOR | Basis.RECORDING),
         Stored("defocus_step", Basis.DETECTOR | Basis.RECORDING),
         Stored("Warnings.calibrate_rotation", _OF_ROTATION | Basis.RECORDING),
+        Stored("Doubts.calibrate_rotation", _OF_ROTATION | Basis.RECORDING),
     ),
     "calibrate_crystal": (
         Stored("Crystal", _OF_CRYSTAL),

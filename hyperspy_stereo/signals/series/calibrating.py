@@ -10,22 +10,26 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.naming import foil_of_matrix
-from hyperspy_stereo.crystal.one_grain import Option, index_alike
+from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG, MAX_TWIST_DEG, Option, index_alike
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.scan.bands.shared_camera import (
     wrapped,
 )
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.solution import Solution
-from hyperspy_stereo.scan.rotation import UNCERTAIN, UNCERTAIN_ROTATION
+from hyperspy_stereo.scan.rotation import UNCERTAIN
 from hyperspy_stereo.series.camera import OwnCamera, Setup
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps.crystal import indexing, orienting
 from hyperspy_stereo.signals.steps.rollback import Snapshot
-from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of, withdraw_warnings
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    withdraw_warnings,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -33,7 +37,6 @@ if TYPE_CHECKING:
 # A scan keeps its own rotation for its views up to this error, so that lines that were found
 # earlier keep their frame.
 MAX_KEPT_ERROR_DEG = 5.0
-MAX_TILT_DEG, MAX_TWIST_DEG = 45.0, 20.0  # from the first scan, within one grain
 # Minus the logarithm of the odds of an orientation, for the square of the standard errors by which
 # another beats it. It is half that of a Gaussian, as the errors of the model have long tails.
 COST_PER_VARIANCE = 0.25
@@ -50,6 +53,11 @@ class Member:
     solution: Solution
     alone: Snapshot  # of the scan as it was calibrated by itself
 
+    @property
+    def confirms_hinted_g(self) -> bool:
+        """Whether the user has named a reflection, and the pattern has it."""
+        return self.hints.g is not None and not self.solution.contradicts_hints
+
 
 def calibrate_alone(
     scan: Diffraction4DStereo,
@@ -58,7 +66,7 @@ def calibrate_alone(
     convergence_angle: float | None,
     defocus_sign: int | None,
 ) -> Solution:
-    """Calibrate what a scan lacks as `reconstruct` does, and index its pattern."""
+    """Calibrate what a scan lacks as `reconstruct` does, and search its orientation."""
     known = scan.metadata.get_item
     is_other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
     if is_other_angle or known(scan_state.DISC) is None:
@@ -68,7 +76,7 @@ def calibrate_alone(
     refusal = scan._calibrate_missing_angles(defocus_sign)
     if refusal is not None and known("Stereo.kikuchi_azimuth") is None:
         raise refusal  # a missing rotation is that of the other scans
-    return indexing.solve_pattern(scan, material, hints)
+    return indexing.search_pattern(scan, material, hints)
 
 
 def read_camera(scan: Diffraction4DStereo) -> OwnCamera:
@@ -92,11 +100,9 @@ def share_calibration(
         member.alone.restore()
         _write_camera(member.scan, setup, index)
     if len(members) > 1 and sigma <= UNCERTAIN and not setup.offsets.any():
-        remarks.withdraw(UNCERTAIN_ROTATION)
+        remarks.withdraw(Doubt.ROTATION_UNCERTAIN)
         for member in members:
-            for text in warnings_of(member.scan):
-                if text.startswith(UNCERTAIN_ROTATION):
-                    withdraw_warnings(member.scan, "calibrate_rotation", text)
+            withdraw_warnings(member.scan, "calibrate_rotation", Doubt.ROTATION_UNCERTAIN)
     return _share_crystal(members, rotations.tolist(), setup.flip, remarks)
 
 

@@ -19,6 +19,7 @@ from hyperspy_stereo.lines.orientation_frames import in_views
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.refinement.misfit import Measurement
+from hyperspy_stereo.refinement.result import POOR_MATCH
 from hyperspy_stereo.series.camera_check import ROTATION_SIGMA_DEG
 from hyperspy_stereo.series.inputs import reflection_label
 from hyperspy_stereo.series.joint.evidence import Evidence
@@ -46,6 +47,7 @@ from hyperspy_stereo.threads import one_blas_thread
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
+MAX_UNEXPLAINED = 0.005  # fraction of the contrast; a scan with less prints 0 %
 ADVICE = (
     "All scans must show one area, with the same side of the focus: check that, or leave this one "
     "out."
@@ -104,6 +106,18 @@ def fit_jointly(members: Sequence[RefinedMember], reflections: Sequence[Reflecti
     for stage in counted(search.stages if copies else [], "Fitting", show=False):
         stage()
     return JointFit(search.state, search.weigh_arms(), loops)
+
+
+def find_unexplained(fit: JointFit) -> list[int]:
+    """Return the scans of whose contrast a fit explains nothing, although it matches another."""
+    fits = [simulation.fit for simulation in fit.state.simulations]
+    if max(each.explained for each in fits) < POOR_MATCH:
+        return []
+    return [
+        number
+        for number, each in enumerate(fits)
+        if each.measurement.has_contrast and each.explained < MAX_UNEXPLAINED
+    ]
 
 
 def as_network(

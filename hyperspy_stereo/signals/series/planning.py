@@ -8,11 +8,14 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pandas as pd
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.series.holder import Holder
 from hyperspy_stereo.series.planning import plan_reflections
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.signals.steps.calibrating import MAY_BE_MIRRORED
-from hyperspy_stereo.warning_classes import CalibrationWarning, warnings_of
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    doubts_of,
+)
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -44,7 +47,7 @@ def next_reflections(
     foil = scan._calibrated_orientation()
     table = plan_reflections(lines, foil, scan_state.beam_energy(scan), max_tilt)
 
-    if MAY_BE_MIRRORED in warnings_of(scan):
+    if Doubt.FOCUS_SIDE_UNKNOWN in doubts_of(scan):
         if holder is not None:
             raise ValueError(SIDE_UNKNOWN)
         table[["tilt_x", "tilt_y"]] = np.nan

@@ -5,29 +5,36 @@ from __future__ import annotations
 import os
 import warnings
 from collections.abc import Sequence
-from numbers import Real
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.crystal.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
 from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.series.by_hand.threshold import check_probability
+from hyperspy_stereo.series.one_zone import warn_of_one_zone
 from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
-from hyperspy_stereo.signals.series import calibrating, joining
+from hyperspy_stereo.signals.series import calibrating, common_indexing, joining
 from hyperspy_stereo.signals.series.images.fitting import reconstruct_images
 from hyperspy_stereo.signals.series.images.reading import is_image
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.series.tracing import Tracer
 from hyperspy_stereo.signals.steps import refining
-from hyperspy_stereo.signals.steps.crystal.indexing import checked_hints
+from hyperspy_stereo.signals.steps.crystal.indexing import check_solution, checked_hints
 from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+    set_warnings,
+)
 
 if TYPE_CHECKING:
     from hyperspy.roi import BaseROI
@@ -38,6 +45,11 @@ if TYPE_CHECKING:
 
 JOINT_STAGE = "Fitting all scans"
 MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
+ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi")
+UNEXPLAINED = (
+    "The network that fits the other scans explains nothing of its contrast. Its reflection may be "
+    "wrong, or too faint: give g, zone_axis and holder_angles."
+)
 ASK_FOR_NOTES = (
     "Scans whose disc is too narrow, or cannot be indexed, can be fitted as bright-field images: "
     "give g, zone_axis, g_azimuth and holder_angles for each of them, and holder_axis."
@@ -94,10 +106,11 @@ def reconstruct_series(
         For each image, the direction of the excited g in degrees clockwise from the right. The
         signs of all Burgers vectors rest on it.
     holder_angles : sequence of (float, float), optional
-        For each image, the holder's α and β in degrees; by default those in its file.
+        For each recording, the holder's α and β in degrees; by default those in its file. Images
+        need them, and they help to index scans.
     holder_axis : float or (float, float), optional
         Direction of the axis of α in the images, or of the axes of α and β, in degrees clockwise
-        from the right, as for ``next_reflections``.
+        from the right, as for ``next_reflections``. Scans do not need it.
     collection_angle : float, optional
         Semi-angle of the bright-field detector in mrad; by default that of the probe.
     roi : RectangularROI, CircleROI or PolygonROI, optional
@@ -133,10 +146,7 @@ def reconstruct_series(
     >>> network = reconstruct_series(images, "Ni", **notes)  # doctest: +SKIP
     """
     scans = _checked_sequence(scans)
-    if not (isinstance(min_probability, Real) and 0 <= min_probability <= 1):
-        raise ValueError(
-            f"min_probability must be a number from 0 to 1, such as 0.8; got {min_probability!r}."
-        )
+    check_probability(min_probability)
     of_images = {
         "g_azimuth": g_azimuth,
         "holder_angles": holder_angles,
@@ -170,15 +180,15 @@ def reconstruct_series(
             restore_on_failure(*scans),
             stages([*names, JOINT_STAGE], "Reconstructed", show) as job,
         ):
-            known = material, hints, convergence_angle, defocus_sign
+            known = material, hints, holder_angles, convergence_angle, defocus_sign
             members = _calibrated(scans, *known, job, remarks, needs_all=has_notes)
             network = _join(members, Tracer(defocus_sign, options, job), remarks, min_probability)
         if network.series is not None:
             # They name the lines of single scans, which are now merged and numbered anew.
-            remarks.withdraw(refining.REFUTED_LINES)
+            remarks.withdraw(Doubt.LINES_REFUTED)
             with remarks.of():
                 warn_if_failed(network.series.agreement)
-        if unused := [name for name, value in of_images.items() if value is not None]:
+        if unused := [name for name in ONLY_FOR_IMAGES if of_images[name] is not None]:
             remarks.add(
                 f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning
             )
@@ -196,11 +206,13 @@ def reconstruct_series(
                 remarks = Remarks()
                 remarks.add(f"The scans are summed to images. {refusal}", CalibrationWarning)
                 network = from_images()
+        with remarks.of():
+            warn_of_assumed_vectors(material)
     finally:
         for text, category in remarks.messages:
             if category is not None:
                 warnings.warn(text, category, stacklevel=2)
-    network.note(warnings=[text for text, _ in remarks.messages])
+    set_warnings(network, [text for text, _ in remarks.messages])
     return network
 
 
@@ -270,6 +282,7 @@ def _calibrated(
     scans: list[Diffraction4DStereo],
     material: Crystal,
     hints: list[Hints],
+    holder_angles: Any,
     convergence_angle: float | None,
     defocus_sign: int | None,
     job: Stages,
@@ -277,17 +290,30 @@ def _calibrated(
     needs_all: bool,
 ) -> list[calibrating.Member]:
     """Return the scans whose patterns can be indexed, if they are any, or all that it needs."""
-    members, refusals = [], []
-    for number, (scan, own) in enumerate(zip(scans, hints, strict=True)):
+    names = [_name(number, scan) for number, scan in enumerate(scans)]
+    with remarks.of():
+        tilts = common_indexing.read_holder_tilts(scans, names, holder_angles)
+    as_given = [Snapshot(scan) for scan in scans]
+    searched, members, refusals = [], [], []
+    for number, (scan, name, own) in enumerate(zip(scans, names, hints, strict=True)):
         job.begin(f"Calibrating scan {number + 1}")
-        name = _name(number, scan)
         try:
             with restore_on_failure(scan), remarks.of(name):
                 given = material, own, convergence_angle, defocus_sign
                 solution = calibrating.calibrate_alone(scan, *given)
-            members.append(calibrating.Member(number, name, scan, own, solution, Snapshot(scan)))
+            searched.append(calibrating.Member(number, name, scan, own, solution, Snapshot(scan)))
         except ValueError as refusal:
             refusals.append((number, name, str(refusal)))
+    with remarks.of():
+        searched = common_indexing.index_together(searched, tilts)
+    for member in searched:
+        try:
+            check_solution(member.solution, member.hints)
+            with remarks.of(member.name):
+                members.append(common_indexing.with_band_of_lattice(member))
+        except ValueError as refusal:
+            as_given[member.number].restore()
+            refusals.append((member.number, member.name, str(refusal)))
     if not members or (refusals and needs_all):
         reasons = " ".join(f"{name}: {reason}" for _, name, reason in refusals)
         raise UnindexedError(reasons if members else f"None of the scans can be used. {reasons}")
@@ -303,17 +329,12 @@ def _join(
     """Return the network of the scans that can be registered, or the lines of the only one."""
     refined, setup = tracer.trace(members, remarks)
     tracer.job.begin(JOINT_STAGE)
-    with remarks.of():
-        reflections = joining.place_members(list(refined.values()))
-    placed = [list(refined)[reflection.number] for reflection in reflections]
+    placed, network = _fit_explained(members, refined, remarks, min_probability)
     for member in members:  # no lines confirm what the series has told a scan that is left out
         if not any(member.scan is members[index].scan for index in placed):
             member.alone.restore()
-    if len(placed) > 1:
-        used = [refined[index] for index in placed]
-        fit = joining.fit_jointly(used, reflections)
-        calibration = used[0].fit.cores.cores.calibration
-        return joining.as_network(fit, used, reflections, calibration, min_probability)
+    if network is not None:
+        return network
 
     (index,) = placed
     remarks.add(
@@ -328,3 +349,32 @@ def _join(
     members[index].alone.restore()
     alone, _ = tracer.trace([members[index]], remarks)
     return alone[0].lines
+
+
+def _fit_explained(
+    members: list[calibrating.Member],
+    refined: dict[int, joining.RefinedMember],
+    remarks: Remarks,
+    min_probability: float,
+) -> tuple[list[int], DislocationNetwork | None]:
+    """Return the indices of the scans that one network explains, and that network if several do."""
+    with remarks.of():
+        reflections = joining.place_members(list(refined.values()))
+    placed = [list(refined)[reflection.number] for reflection in reflections]
+    if len(placed) == 1:
+        return placed, None
+    used = [refined[index] for index in placed]
+    fit = joining.fit_jointly(used, reflections)
+    unexplained = [placed[number] for number in joining.find_unexplained(fit)]
+    # Under a reflection that is beyond doubt, the traced lines of a faint scan still help.
+    unexplained = [index for index in unexplained if not members[index].confirms_hinted_g]
+    if unexplained:
+        kept = {index: refined[index] for index in placed if index not in unexplained}
+        refusals = [(members[n].number, members[n].name, UNEXPLAINED) for n in unexplained]
+        remarks.leave_out(refusals, len(kept))
+        return _fit_explained(members, kept, remarks, min_probability)
+
+    with remarks.of():
+        warn_of_one_zone([member.foil for member in used])
+    calibration = used[0].fit.cores.cores.calibration
+    return placed, joining.as_network(fit, used, reflections, calibration, min_probability)

@@ -6,7 +6,11 @@ import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from hyperspy_stereo.warning_classes import ImageQualityWarning, RecordedWarning
+from hyperspy_stereo.doubts import Doubt, doubt_of, reword
+from hyperspy_stereo.warning_classes import (
+    ImageQualityWarning,
+    RecordedWarning,
+)
 
 
 class Remarks:
@@ -26,23 +30,23 @@ class Remarks:
                 yield
         finally:
             for each in caught:
-                if issubclass(each.category, RecordedWarning):
-                    self.add(str(each.message), each.category, name)
+                if isinstance(each.message, RecordedWarning):
+                    self.add(each.message.text, each.category, name)
                 else:
                     warnings.warn_explicit(each.message, each.category, each.filename, each.lineno)
 
     def add(self, text: str, category: type[Warning] | None, name: str = "") -> None:
         """Add a warning; one without a `category` was given earlier, and is only recorded."""
-        text = " ".join(text.split())
+        text = reword(text, " ".join(text.split()))
         names = self._names.setdefault(text, [])
         if name and name not in names:
             names.append(name)
         if category is not None:
             self._categories[text] = category
 
-    def withdraw(self, beginning: str) -> None:
-        """Drop the warnings that begin with some words, as the series has settled them."""
-        for text in [text for text in self._names if text.startswith(beginning)]:
+    def withdraw(self, doubt: Doubt) -> None:
+        """Drop the warnings of a doubt that the series has settled."""
+        for text in [text for text in self._names if doubt_of(text) == doubt]:
             del self._names[text]
 
     def extend(self, other: Remarks) -> None:
@@ -64,6 +68,9 @@ class Remarks:
     def messages(self) -> list[tuple[str, type[Warning] | None]]:
         """Text and category of each warning."""
         return [
-            (f"{', '.join(names)}: {text}" if names else text, self._categories.get(text))
+            (
+                reword(text, f"{', '.join(names)}: {text}") if names else text,
+                self._categories.get(text),
+            )
             for text, names in self._names.items()
         ]

@@ -10,6 +10,7 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.series.camera import Setup, guess_setup
@@ -20,9 +21,11 @@ from hyperspy_stereo.signals.series.calibrating import Member
 from hyperspy_stereo.signals.series.joining import RefinedMember
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps import refining
-from hyperspy_stereo.signals.steps.crystal.orienting import FLIP_UNKNOWN
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.warning_classes import WarningLog, warnings_of
+from hyperspy_stereo.warning_classes import (
+    WarningLog,
+    warnings_of,
+)
 
 MIN_TILT_DEG = 3.0  # between two scans under one reflection
 
@@ -58,7 +61,7 @@ class Tracer:
             remarks.extend(of_tracing)
 
         if setup.flip_source != "assumed":
-            remarks.withdraw(FLIP_UNKNOWN)
+            remarks.withdraw(Doubt.FLIP_UNKNOWN)
         for index, each in refined.items():
             each.lines.note(scan_flip_source=setup.flip_source)
             refined[index] = each._replace(foil=foils[index])

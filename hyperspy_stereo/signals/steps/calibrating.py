@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.scan.bands.in_pattern import EDGES_PER_BAND_WIDTH, band_along, find_bands
 from hyperspy_stereo.scan.bands.over_scan import Cells, local_band
 from hyperspy_stereo.scan.cleaning.disc_frames import DiscFrames
@@ -17,7 +18,10 @@ from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, sc
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
-from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    WarningLog,
+)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -37,7 +41,7 @@ MAX_BAND_ERROR_MRAD = 3.0
 MIN_CHECKED_SIDE = 24  # positions
 MIN_ANGLE_MRAD = 3.0
 MAX_ANGLE_ERROR = 0.1  # relative, against the scale of the detector axes
-MAY_BE_MIRRORED = (
+MAY_BE_MIRRORED = Doubt.FOCUS_SIDE_UNKNOWN.flag(
     "The depth may be mirrored: the data fit this scan rotation and the opposite one alike. Give "
     "defocus_sign=1 if the specimen lies beyond the focus of the probe (overfocus), -1 if before "
     "it, or rotation=... from a calibration specimen."
@@ -314,10 +318,12 @@ def check_rotation(
     if is_other_flip or error > max(MAX_ROTATION_ERROR_DEG, MAX_ROTATION_SIGMAS * fit.sigma):
         mirrored = f" with scan_flip={measured_flip}" if is_other_flip else ""
         warnings.warn(
-            f"The given rotation of {rotation:g} degrees does not fit the data, whose parallax "
-            f"shows {fit.angle:.0f} ± {fit.sigma:.0f} degrees or the opposite{mirrored}; depths "
-            "will be wrong. Programs differ in the sign of the rotation: check it and "
-            "scan_flip, or measure it by calibrate_rotation(defocus_sign=...).",
+            Doubt.ROTATION_CONTRADICTED.flag(
+                f"The given rotation of {rotation:g} degrees does not fit the data, whose parallax "
+                f"shows {fit.angle:.0f} ± {fit.sigma:.0f} degrees or the opposite{mirrored}; "
+                "depths will be wrong. Programs differ in the sign of the rotation: check it and "
+                "scan_flip, or measure it by calibrate_rotation(defocus_sign=...)."
+            ),
             CalibrationWarning,
             stacklevel=3,
         )
@@ -331,10 +337,12 @@ def warn_of_other_sign(signal: Signal2D, defocus_sign: int | None) -> None:
     stereo = signal.metadata.Stereo
     if (defocus_sign or 0) * stereo.get_item("defocus", default=0.0) < 0:
         warnings.warn(
-            f"With the given rotation of {stereo.scan_rotation:g} degrees the defocus is "
-            f"{stereo.defocus:.3g}, but defocus_sign is {defocus_sign}. The rotation is used; if "
-            "it is wrong by 180 degrees, the depth is mirrored. Check both, or measure it by "
-            f"calibrate_rotation(defocus_sign={defocus_sign}).",
+            Doubt.DEPTHS_MIRRORED.flag(
+                f"With the given rotation of {stereo.scan_rotation:g} degrees the defocus is "
+                f"{stereo.defocus:.3g}, but defocus_sign is {defocus_sign}. The rotation is used; "
+                "if it is wrong by 180 degrees, the depth is mirrored. Check both, or measure it "
+                f"by calibrate_rotation(defocus_sign={defocus_sign})."
+            ),
             CalibrationWarning,
             stacklevel=4,
         )

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.sampling import shifted_linearly
@@ -215,8 +216,11 @@ def traced_network(
         )
     if cores.is_mirrored:
         warnings.warn(
-            "The depths may be mirrored: by their contrast, the lines nearest to the source lie at "
-            "the exit face. Reconstruct with the other defocus_sign, or rotate by 180° more.",
+            Doubt.DEPTHS_MIRRORED.flag(
+                "The depths may be mirrored: by their contrast, the lines nearest to the source "
+                "lie at the exit face. Reconstruct with the other defocus_sign, or rotate by 180° "
+                "more."
+            ),
             CalibrationWarning,
             stacklevel=3,
         )

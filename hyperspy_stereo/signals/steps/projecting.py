@@ -40,7 +40,12 @@ from hyperspy_stereo.signals.steps.calibrating import (
 )
 from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
-from hyperspy_stereo.warning_classes import WARNINGS, ImageQualityWarning, withdraw_warnings
+from hyperspy_stereo.warning_classes import (
+    DOUBTS,
+    WARNINGS,
+    ImageQualityWarning,
+    withdraw_warnings,
+)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -318,7 +323,14 @@ def _as_signal(
 
 def hand_on_description(signal, result) -> None:
     """Give an image of a scan its files, microscope and specimen, and the record so far."""
-    for name in ("General", "Acquisition_instrument", "Sample", "Stereo.Denoising", WARNINGS):
+    for name in (
+        "General",
+        "Acquisition_instrument",
+        "Sample",
+        "Stereo.Denoising",
+        WARNINGS,
+        DOUBTS,
+    ):
         if signal.metadata.has_item(name):
             result.metadata.add_node(name)
             entries = signal.metadata.get_item(name).as_dictionary()

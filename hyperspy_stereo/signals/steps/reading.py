@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.affine import as_affine
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.light_field.scan_cores import ScanCores
@@ -16,10 +17,10 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.steps import calibrating, light_field
 from hyperspy_stereo.warning_classes import (
-    WARNINGS,
     CalibrationWarning,
-    warnings_of,
+    doubts_of,
     withdraw_warnings,
+    write_warnings,
 )
 
 if TYPE_CHECKING:
@@ -101,7 +102,7 @@ def _restore_rotation(
 ) -> None:
     """Take the rotation of the lines, unless the scan has one that is known up to its sign."""
     stereo, flip = scan.metadata.Stereo, bool(record.get("scan_flip"))
-    if stereo.has_item("scan_rotation") and calibrating.MAY_BE_MIRRORED not in warnings_of(scan):
+    if stereo.has_item("scan_rotation") and Doubt.FOCUS_SIDE_UNKNOWN not in doubts_of(scan):
         _check_rotation(scan, record)
         return
     rotation, source = record["scan_rotation"], record.get("scan_flip_source")
@@ -117,8 +118,8 @@ def _restore_rotation(
         scan, record["defocus"] * to_scan_units if "defocus" in record else None
     )
     withdraw_warnings(scan, "calibrate_rotation")
-    if calibrating.MAY_BE_MIRRORED in warnings_of(lines):
-        scan_state.write(scan, WARNINGS, calibrate_rotation=calibrating.MAY_BE_MIRRORED)
+    if Doubt.FOCUS_SIDE_UNKNOWN in doubts_of(lines):
+        write_warnings(scan, "calibrate_rotation", [calibrating.MAY_BE_MIRRORED])
 
 
 def _check_rotation(scan: Diffraction4DStereo, record: dict[str, Any]) -> None:

@@ -8,10 +8,12 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.crystal.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.burgers import visible_fraction
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.doubts import Doubt, doubt_of
 from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import digest_of
@@ -39,7 +41,13 @@ from hyperspy_stereo.signals.steps.band_views import (
 )
 from hyperspy_stereo.signals.steps.crystal import orienting
 from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, warnings_of
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+    ImageQualityWarning,
+    doubts_of,
+    set_warnings,
+    warnings_of,
+)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -55,7 +63,6 @@ MIN_SCAN_PX = 16
 ANGULAR_SCALE_LIMITS = (0.84, 1.1)
 MAX_THICKNESS_RATIO = 3.0  # between a given thickness and the one that the U-Net sees
 SAME_EDGES_MRAD = 0.1  # lines that were traced after a correction of the band record its edges
-REFUTED_LINES = "The scan refutes line"  # begins a warning
 
 
 class ScanFit(NamedTuple):
@@ -82,6 +89,7 @@ def refined_network(
     step, energy = step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
     foil, is_checked = _orientation(scan, lines, foil)
+    warn_of_assumed_vectors(foil.crystal)
     _warn_of_moved_band(scan, lines)
     job.begin("Reading the light field")
     nm_per_px = _nm_per_px(lines, step)
@@ -125,6 +133,8 @@ def refined_network(
     set_labels(network, with_new_labels(labels_of(lines), network.n_lines))
     close_junctions(lines, network, result.origins)
     _warn_of_refuted_lines(network)
+    if lines.series is not None:
+        _leave_series(network)
     network.crystal_frame = CrystalFrame.of_foil(foil).rotated(-lines.view_geometry.scan_angle)
     if is_calibrated:
         orienting.describe_crystal(scan, network, *projecting.scan_rotation(scan, None))
@@ -161,6 +171,22 @@ def refined_network(
     return network, ScanFit(result.state.model, foil, cores, defocus + offset)
 
 
+def _leave_series(network: DislocationNetwork) -> None:
+    """Take the joint fit out of the record of lines that one scan has fitted since, and warn."""
+    record = network.provenance
+    record["Stereo"].pop("Series", None)
+    network.provenance = record
+    ended = Doubt.VECTOR_CONTRADICTED, Doubt.ONE_ZONE
+    set_warnings(network, [text for text in warnings_of(network) if doubt_of(text) not in ended])
+    warnings.warn(
+        "These lines of a series are now fitted to one scan alone. The result lacks the vectors "
+        "of the series, also those set by hand, and its tables. To fit all scans again, call "
+        "network.inspect(scans).refine().",
+        ImageQualityWarning,
+        stacklevel=4,
+    )
+
+
 def _slab_thickness(given_nm: float, cores: ScanCores) -> float | None:
     """Return a given thickness for the fit; None, with a warning, if the scan rules it out."""
     seen_nm = cores.bin_height * cores.cores.thickness / cores.cores.bin_depth
@@ -188,7 +214,7 @@ def _orientation(
 ) -> tuple[FoilOrientation, bool]:
     """Return the orientation in the scan, and whether its mean pattern confirms that."""
     foil = scan._calibrated_orientation() if typed is None else in_scan(typed, lines)
-    if orienting.FLIP_UNKNOWN not in warnings_of(lines):  # else the user has been told
+    if Doubt.FLIP_UNKNOWN not in doubts_of(lines):  # else the user has been told
         orienting.warn_of_unknown_flip(scan)
     if typed is None:
         return foil, True
@@ -296,7 +322,7 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
             "record with a higher dose."
         )
     elif is_mirrored and not result.applied:
-        message = (
+        message = Doubt.DEPTHS_MIRRORED.flag(
             f"{fact}, and their depths seem to be mirrored: they are left as they were. "
             "Reconstruct with the other defocus_sign, and refine again."
         )
@@ -317,9 +343,11 @@ def _warn_of_poor_match(result: Refinement, has_lines: bool, is_mirrored: bool) 
 def _warn_of_doubted_joins(result: Refinement, labels: list[int]) -> None:
     if doubted := [str(labels[number]) for number in result.doubted_joins]:
         warnings.warn(
-            "The scan contradicts a join that was made by hand, in line "
-            f"{' and '.join(doubted)}: its depth or its g·b jumps there. "
-            "The join is kept; undo it if the image shows two lines.",
+            Doubt.JOINS_CONTRADICTED.flag(
+                "The scan contradicts a join that was made by hand, in line "
+                f"{' and '.join(doubted)}: its depth or its g·b jumps there. "
+                "The join is kept; undo it if the image shows two lines."
+            ),
             ImageQualityWarning,
             stacklevel=4,
         )
@@ -333,8 +361,10 @@ def _warn_of_refuted_lines(network: DislocationNetwork) -> None:
     ]
     if refuted:
         warnings.warn(
-            f"{REFUTED_LINES} {', '.join(refuted)}: false, or at a wrong depth. Such lines "
-            "get no g·b, and still count in the density. Check them with s.inspect().",
+            Doubt.LINES_REFUTED.flag(
+                f"The scan refutes line {', '.join(refuted)}: false, or at a wrong depth. Such "
+                "lines get no g·b, and still count in the density. Check them with s.inspect()."
+            ),
             ImageQualityWarning,
             stacklevel=4,
         )

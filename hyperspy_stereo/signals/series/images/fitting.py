@@ -24,6 +24,7 @@ from hyperspy_stereo.series.images.quality import measure_confirmation, measure_
 from hyperspy_stereo.series.images.recorded import ImageSet
 from hyperspy_stereo.series.inputs import reflection_label
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
+from hyperspy_stereo.series.one_zone import warn_of_one_zone
 from hyperspy_stereo.series.result.assembly import assemble_network
 from hyperspy_stereo.series.result.image_calibration import ImageCalibration, image_calibration
 from hyperspy_stereo.series.result.prediction_check import check_by_prediction
@@ -65,6 +66,8 @@ def reconstruct_images(
     assert network.series is not None
     warn_if_mispredicted(network.series.prediction, recorded.notes.names)
     _warn_of_doubts(fit, network.provenance["Stereo"]["Series"])
+    if fit.is_by_contrast:
+        warn_of_one_zone([scan.vectors.orientation for scan in fit.state.scans])
     if orientations.open_rivals:
         warnings.warn(TWIN_WARNING, CalibrationWarning, stacklevel=2)
     return network

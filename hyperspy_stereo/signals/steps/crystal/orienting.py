@@ -20,6 +20,7 @@ from hyperspy_stereo.crystal.naming import foil_of_matrix, named_setting
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.scan.indexing.hints import MAX_LINE_DISTANCE_RAD, band_reflection, unit
 from hyperspy_stereo.scan.indexing.picture import IndexedPattern
 from hyperspy_stereo.scan.indexing.search import is_usual_scale
@@ -27,7 +28,9 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal import indexing
 from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
-from hyperspy_stereo.warning_classes import CalibrationWarning
+from hyperspy_stereo.warning_classes import (
+    CalibrationWarning,
+)
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -38,7 +41,7 @@ if TYPE_CHECKING:
 # error of the scan rotation.
 MAX_TILT_ERROR_DEG, MAX_AZIMUTH_ERROR_DEG = 4.0, 12.0
 MAX_MISTAKE_ERROR_DEG = 20.0  # that is left once a usual mistake is undone
-FLIP_UNKNOWN = (
+FLIP_UNKNOWN = Doubt.FLIP_UNKNOWN.flag(
     "It is not known whether the detector is mirrored against the scan, and this scan does not "
     "show it. If it is, every sign of b is reversed, and Miller indices are those of a mirror "
     "image. Measure it once on a calibration specimen, and give calibrate_rotation(scan_flip=...)."
@@ -137,8 +140,11 @@ def checked_foil(
     if lattice is None:
         if typed.azimuth == 0 and typed.tilt == (0, 0):
             warnings.warn(
-                "The azimuth of g is 0, which is its default, and the mean pattern could not be "
-                "indexed to check it. If g points the other way, every sign of b is reversed.",
+                Doubt.G_UNCHECKED.flag(
+                    "The azimuth of g is 0, which is its default, and the mean pattern could not "
+                    "be indexed to check it. If g points the other way, every sign of b is "
+                    "reversed."
+                ),
                 CalibrationWarning,
                 stacklevel=4,
             )
