@@ -25,6 +25,7 @@ SUBJECTS = {
         "bent-fields",
         "refinement",
         "series",
+        "series-indexing",
         "images",
         "measured-images",
         "junctions",

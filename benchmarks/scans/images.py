@@ -10,6 +10,7 @@ frozen     For each area of a half of `image_ground`, the figures of `series_sco
 mistakes   What becomes of a reversed holder, two exchanged files, and an image of another area.
 calibrate  Fits `series/result/image_calibration.json` on the development half.
 speed      The processor time and the memory of six images of 72 x 72 px, and of ten times the area.
+           With --against, also beside three scans of that size in an earlier checkout.
 
 Each fit is kept in the folder --fits, and one that is there already is only scored: delete them
 after a change of the search. Several runs may share that folder, and so the work.
@@ -44,7 +45,7 @@ from benchmarks.scans.image_ground import (
 )
 from benchmarks.scans.proving_ground import FOLDER
 from benchmarks.scans.refinement import crystal_name
-from benchmarks.scans.series import read_truth
+from benchmarks.scans.series import read_truth, time_series, write_timed_scans
 from benchmarks.scans.series_scores import (
     describe_verdicts,
     junction_verdicts,
@@ -55,6 +56,7 @@ from benchmarks.scans.series_scores import (
 )
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo.doubts import Doubt, doubt_of
 from hyperspy_stereo.series.images import fitting
 from hyperspy_stereo.series.result.image_calibration import FILE
 from hyperspy_stereo.warning_classes import warnings_of
@@ -139,7 +141,8 @@ def accuracy(areas: list[Area], fits: Path) -> None:
             scores, record = series_scores(network, truths), network.metadata.Stereo.Series
             vectors += list(vector_verdicts(network, truths))
             junctions += list(junction_verdicts(network, truths))
-            prediction, has_warning = network.series.prediction, bool(warnings_of(network))
+            prediction = network.series.prediction
+            has_warning = any(doubt_of(text) != Doubt.ONE_ZONE for text in warnings_of(network))
             verdicts.append((scores["depth"], prediction.passed, has_warning))
             thickness.append(network.foil_thickness / truths[0]["thickness_nm"] - 1)
             print(
@@ -190,7 +193,7 @@ def mistakes(paths: list[Path], fits: Path) -> None:
             print(f"{path.stem:14s} {case:26s} {outcome}", flush=True)
 
 
-def speed(folder: Path) -> None:
+def speed(folder: Path, earlier: Path | None) -> None:
     """Print the processor time of a small area, and of a large one against it."""
     seconds = []
     for path in (area_paths("frozen", folder, 1)[0], large_area_path(folder)):
@@ -204,6 +207,11 @@ def speed(folder: Path) -> None:
         f"{seconds[0]:.0f} s of the processor; ten times the area takes "
         f"{seconds[1] / seconds[0]:.1f} times as long, in {peak_gigabytes():.1f} GB"
     )
+    if earlier is not None:
+        side = Plan.of_area(0).kind.side
+        scans = write_timed_scans(folder / "small-series", side)
+        of_scans = min(time_series(scans, side, earlier)["cpu_seconds"] for _ in range(2))
+        print(f"the small area takes {seconds[0] / of_scans:.2f} of the time of three scans")
 
 
 def calibrate(areas: list[Area], fits: Path) -> None:
@@ -231,6 +239,7 @@ def main() -> None:
     parser.add_argument("--folder", type=Path, default=FOLDER, help="where images are kept")
     parser.add_argument("--fits", type=Path, default=FOLDER / "image-fits", help="and their fits")
     parser.add_argument("--recorded", type=Path, help="score the images in this folder")
+    parser.add_argument("--against", type=Path, help="a checkout whose scans are timed too")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
@@ -241,7 +250,7 @@ def main() -> None:
         return
     for subject in options.subjects:
         if subject == "speed":
-            speed(options.folder)
+            speed(options.folder, options.against)
         elif subject == "mistakes":
             mistakes(area_paths("frozen", options.folder, options.areas or 3), fits / subject)
         elif subject == "calibrate":

@@ -167,21 +167,21 @@ def accuracy(
     print(f"the 90 % interval of the density holds for {sum(is_covered)} of {len(is_covered)}")
 
 
-def _timed(folder: Path, side: int, checkout: Path = ROOT) -> dict[str, float]:
+def time_series(folder: Path, side: int, checkout: Path = ROOT) -> dict[str, float]:
     """Return the figures of `series_timing` for the package of some checkout."""
     command = [sys.executable, "-P", series_timing.__file__, str(folder), str(side)]
     environment = os.environ | {"PYTHONPATH": str(checkout)}
     return json.loads(subprocess.check_output(command, env=environment).splitlines()[-1])
 
 
-def speed(folder: Path, earlier: Path | None) -> None:
-    """Print the cost of a large series, against a tenth of it and against an `earlier` checkout."""
+def write_timed_scans(folder: Path, side: int) -> Path:
+    """Return a folder with a series for `time_series`, which is simulated if it is missing."""
     kind, route = ROUTES["two_zones"]
     kind = replace(kind, crystals=("Ni",), density=(1e-4, 1e-4))
-    paths = [folder / "large-series" / f"area_{letter}.json" for letter in "abc"]
+    paths = [folder / f"area_{letter}.json" for letter in "abc"]
     if not all(path.with_suffix(".mib").exists() for path in paths):
         paths[0].parent.mkdir(parents=True, exist_ok=True)
-        scans = simulated_series(SPEED_SEED, kind, route, False, (SPEED_SIDE, SPEED_SIDE))
+        scans = simulated_series(SPEED_SEED, kind, route, False, (side, side))
         for path, (counts, truth) in zip(paths, scans, strict=True):
             path.write_text(json.dumps(truth), encoding="utf-8")
             write_mib(
@@ -190,7 +190,13 @@ def speed(folder: Path, earlier: Path | None) -> None:
                 counts.shape[:2],
                 counter_depth=12,
             )
-    small, large = (_timed(paths[0].parent, side) for side in (TENTH_SIDE, SPEED_SIDE))
+    return folder
+
+
+def speed(folder: Path, earlier: Path | None) -> None:
+    """Print the cost of a large series, against a tenth of it and against an `earlier` checkout."""
+    scans = write_timed_scans(folder / "large-series", SPEED_SIDE)
+    small, large = (time_series(scans, side) for side in (TENTH_SIDE, SPEED_SIDE))
     print(
         f"three lazy scans of {SPEED_SIDE} x {SPEED_SIDE}: each read {large['reads']:.2f} times, "
         f"{large['gigabytes']:.1f} GB, {large['cpu_seconds'] / large['seconds']:.1f} cores busy, "
@@ -200,7 +206,7 @@ def speed(folder: Path, earlier: Path | None) -> None:
         fraction = figures["refining_seconds"] / figures["seconds"]
         print(f"refine after one edit, {side} x {side}: {fraction:.2f} of the time of the series")
     if earlier is not None:
-        ratio = large["seconds"] / _timed(paths[0].parent, SPEED_SIDE, earlier)["seconds"]
+        ratio = large["seconds"] / time_series(scans, SPEED_SIDE, earlier)["seconds"]
         print(f"{ratio:.2f} times the time of the earlier version")
 
 
