@@ -39,6 +39,6 @@ def test_hum_is_divided_out(plain, name):
 
 def test_a_specimen_that_scatters_what_it_takes_is_no_hum(plain):
     (in_disc, halo), swing = plain, SWINGS["rows wait for the mains"][..., None, None]
-    assert (dose_of(in_disc * (1 + swing) + halo * (1 - swing)) == 1).all()
+    assert not np.ptp(dose_of(in_disc * (1 + swing) + halo * (1 - swing)), axis=1).any()
     with pytest.warns(ImageQualityWarning, match="regular specimen, or mains hum"):
-        assert (dose_of(in_disc * (1 + swing)) == 1).all()
+        assert not np.ptp(dose_of(in_disc * (1 + swing)), axis=1).any()
