@@ -2,9 +2,10 @@
 
 import gc
 import os
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from pathlib import Path
 
+import joblib
 import numpy as np
 import pytest
 
@@ -53,6 +54,25 @@ def pytest_xdist_make_scheduler(config, log):
             return "/".join(nodeid.partition("::")[0].split("/")[:2])
 
     return ByFolder(config, log)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def patterns_indexed_once():
+    """Many tests begin with the same few scans, and the indexing of each takes seconds."""
+    from hyperspy_stereo.signals.steps.crystal import indexing
+
+    index_pattern, solutions = indexing.index_pattern, {}
+
+    def index_once(pattern, reflectors, bands, hints):
+        contents = joblib.hash((astuple(pattern), bands))
+        key = contents, reflectors.crystal, reflectors.wavelength, hints
+        if key not in solutions:
+            solutions[key] = index_pattern(pattern, reflectors, bands, hints)
+        return solutions[key]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(indexing, "index_pattern", index_once)
+        yield
 
 
 @pytest.fixture
