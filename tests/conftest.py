@@ -59,13 +59,14 @@ def pytest_xdist_make_scheduler(config, log):
 @pytest.fixture(scope="session", autouse=True)
 def patterns_indexed_once():
     """Many tests begin with the same few scans, and the indexing of each takes seconds."""
+    from hyperspy_stereo.scan.indexing import solution
     from hyperspy_stereo.signals.steps.crystal import indexing
 
     index_pattern, solutions = indexing.index_pattern, {}
 
     def index_once(pattern, reflectors, bands, hints):
         contents = joblib.hash((astuple(pattern), bands))
-        key = contents, reflectors.crystal, reflectors.wavelength, hints
+        key = contents, reflectors.crystal, reflectors.wavelength, hints, solution.MIN_SIGNIFICANCE
         if key not in solutions:
             solutions[key] = index_pattern(pattern, reflectors, bands, hints)
         return solutions[key]
