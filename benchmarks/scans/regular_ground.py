@@ -1,4 +1,4 @@
-"""Scans of regular structures without lattice fringes, which the cleaning must leave alone.
+"""Scans of regular structures without fringes or flicker, which the cleaning must leave alone.
 
 They are kept like those of `proving_ground`. In every second round of the kinds, the lines run
 nearly along the Kikuchi band, where they resemble lattice fringes most.
@@ -62,6 +62,7 @@ def simulate_regular(seed: int, name: str, is_along_band: bool) -> tuple[np.ndar
     """Return the counts of a scan of one of the `KINDS`, and its truth."""
     rng, kind = np.random.default_rng(seed), KINDS[name]
     microscope = drawn_microscope(rng, kind)
+    microscope = replace(microscope, scan=replace(microscope.scan, row_gain=0.0))
     material, off_zone = str(rng.choice(kind.crystals)), rng.uniform(*kind.off_zone)
     orientation = usual_orientation(rng, material, off_zone, rng.uniform(-180, 180))
     foil = drawn_foil(rng, kind, microscope, orientation, SHAPE)
