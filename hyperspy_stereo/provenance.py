@@ -12,10 +12,7 @@ import numpy as np
 
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.geometry.views import stereo_angle
-from hyperspy_stereo.warning_classes import (
-    record_warnings,
-    warnings_in,
-)
+from hyperspy_stereo.warning_classes import record_warnings, warnings_in
 
 if TYPE_CHECKING:
     from hyperspy_stereo.geometry.rescaling import Rescaling

@@ -12,10 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.cells import read_indices, read_number
 from hyperspy_stereo.command.outputs import Result
-from hyperspy_stereo.warning_classes import (
-    set_warnings,
-    warnings_of,
-)
+from hyperspy_stereo.warning_classes import set_warnings, warnings_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation

@@ -15,12 +15,7 @@ import numpy as np
 
 from hyperspy_stereo.crystal.assumed_vectors import with_burgers_vectors
 from hyperspy_stereo.crystal.indices import direction_label
-from hyperspy_stereo.crystal.structure import (
-    SAME,
-    Crystal,
-    Site,
-    coincide,
-)
+from hyperspy_stereo.crystal.structure import SAME, Crystal, Site, coincide
 from hyperspy_stereo.crystal.structure_types import (
     L1_0_AXES,
     MIN_L1_0_RATIO,
@@ -28,10 +23,7 @@ from hyperspy_stereo.crystal.structure_types import (
     find_symmetry,
 )
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    RecordedWarning,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning, RecordedWarning
 
 if TYPE_CHECKING:
     from diffpy.structure.spacegroupmod import SpaceGroup

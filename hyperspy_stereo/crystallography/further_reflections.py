@@ -9,9 +9,7 @@ import numpy as np
 from hyperspy_stereo.crystal.extinction import is_allowed
 from hyperspy_stereo.crystal.indices import is_positive, plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystal.strong_reflections import (
-    strong_reflections,
-)
+from hyperspy_stereo.crystal.strong_reflections import strong_reflections
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystallography.likelihood import Candidate
 

@@ -9,9 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystal.strong_reflections import (
-    warn_if_faint,
-)
+from hyperspy_stereo.crystal.strong_reflections import warn_if_faint
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.datasets.demo_scan import uncalibrated_scan
 from hyperspy_stereo.signals.checks import wanted

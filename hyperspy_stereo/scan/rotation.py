@@ -26,9 +26,7 @@ from hyperspy_stereo.scan.line_shifts import (
 from hyperspy_stereo.scan.parallax import parallax_direction
 from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.scan.refocusing.disc_parallax import disc_parallax
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from dask.array import Array

@@ -9,9 +9,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.crystal.burgers import LONG_VECTOR_WEIGHT
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystal.strong_reflections import (
-    strong_reflections,
-)
+from hyperspy_stereo.crystal.strong_reflections import strong_reflections
 from hyperspy_stereo.crystallography.likelihood import candidates_of
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.network import DislocationNetwork

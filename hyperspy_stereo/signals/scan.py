@@ -718,11 +718,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         -------
         pandas.DataFrame
             `g`; the least `tilt` in degrees to a part of its Kikuchi band that no other strong band
-            crosses, which is `tilt_x` and `tilt_y`
-            right-handed about x (right) and y (down) of this scan; the fraction of all lines, seen
-            or not, that would be `decided` if each g·b were read without error; the best reflection
-            to record `then`, and the fraction that is `decided_by_both`. With a holder, `alpha` and
-            `beta` are the angles to set.
+            crosses, which is `tilt_x` and `tilt_y` right-handed about x (right) and y (down) of
+            this scan; the fraction of all lines, seen or not, that would be `decided` if each g·b
+            were read without error; the best reflection to record `then`, and the fraction that is
+            `decided_by_both`. With a holder, `alpha` and `beta` are the angles to set.
 
         Raises
         ------

@@ -13,6 +13,7 @@ from hyperspy_stereo import CalibrationWarning
 from hyperspy_stereo.crystal import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.refinement.misfit import Measurement
+from hyperspy_stereo.scan.indexing import in_grain
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.signals.series.calibrating import Member, calibrate_alone
 from hyperspy_stereo.signals.series.common_indexing import (
@@ -58,6 +59,20 @@ def test_an_orientation_under_a_false_angle_is_sought_again(indexed):
     misled = replace(second.solution, best=false, others=[], prominence=1.25)
     _, mended = index_together([first, replace(second, solution=misled)], np.full((2, 2), tilt))
     assert nearest_setting(COPPER, mended.solution.best.matrix, true.matrix)[1] < 1
+
+
+@pytest.mark.slow
+def test_the_holder_decides_between_twins_if_no_pattern_is_sure(indexed, monkeypatch):
+    members, tilt = indexed
+    monkeypatch.setattr(in_grain, "_search_widely", lambda *_: [])
+    doubtful = []
+    for member, degrees in zip(members, (40, -40), strict=True):
+        true = member.solution.best
+        rotated = Rotation.from_euler("z", degrees, degrees=True).as_matrix() @ true.matrix
+        solution = replace(member.solution, best=replace(true, matrix=rotated), others=[(true, 0)])
+        doubtful.append(replace(member, solution=solution))
+    decided = index_together(doubtful, np.full((2, 2), tilt))
+    assert [each.solution.best for each in decided] == [each.solution.best for each in members]
 
 
 @pytest.mark.slow

@@ -9,9 +9,7 @@ from functools import cached_property
 import numpy as np
 
 from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 CHECK = "The check by tilting"  # begins a warning
 MIN_LINES, MIN_POINTS = 2, 12  # that two scans share, for a check

@@ -21,9 +21,7 @@ from hyperspy_stereo.plotting.report.series_methods import (
 )
 from hyperspy_stereo.provenance import is_from_light_field
 from hyperspy_stereo.summaries import describe_explained
-from hyperspy_stereo.warning_classes import (
-    doubts_in_record,
-)
+from hyperspy_stereo.warning_classes import doubts_in_record
 
 WORKS = {
     "hyperspy": "F. de la Peña et al., HyperSpy, Zenodo, doi:10.5281/zenodo.592838.",

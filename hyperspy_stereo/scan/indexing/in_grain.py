@@ -16,6 +16,7 @@ import numpy as np
 from hyperspy_stereo.crystal.one_grain import MAX_TILT_DEG, MAX_TWIST_DEG, tilt_and_twist
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import proper_rotations
+from hyperspy_stereo.scan.indexing.fit import Fit
 from hyperspy_stereo.scan.indexing.hints import Hints
 from hyperspy_stereo.scan.indexing.pattern import Background
 from hyperspy_stereo.scan.indexing.search import (
@@ -39,10 +40,11 @@ from hyperspy_stereo.scan.indexing.solution import (
 )
 from hyperspy_stereo.threads import in_threads
 
-HOLDER_TOLERANCE_DEG = 2.5  # of the tilt between two scans, with backlash and bending
+HOLDER_TOLERANCE_DEG = 3.5  # of the tilt between two scans, with backlash and bending
 # By these a faint band may lie elsewhere than it was found: one edge may pass for its middle.
 BAND_ERRORS_PX, AZIMUTH_ERRORS_DEG = np.arange(-8.4, 8.5, 0.6), (-3.0, 0.0, 3.0)
 N_STARTS = 24
+MAX_SCALE_ERROR = 0.1  # relative; the few lines of a doubtful pattern give its angle poorly
 
 
 @dataclass(frozen=True, eq=False)
@@ -67,9 +69,9 @@ class Grain:
         """Return whether the holder leads from each sure pattern to an orientation (3, 3)."""
         rotations = np.einsum("sij,nkj->snik", matrix @ proper_rotations(material), self.matrices)
         tilt, twist = np.moveaxis(tilt_and_twist(rotations), -1, 0)
-        # Two scans may lie on opposite sides of the first, so the limit holds for one of them.
         is_as_noted = np.isnan(self.tilts) | (np.abs(tilt - self.tilts) < HOLDER_TOLERANCE_DEG)
         is_reached = is_as_noted & (twist < MAX_TWIST_DEG)
+        # Two scans may lie on opposite sides of a third, so one of them is to be near.
         is_near = len(self.matrices) == 0 or (is_reached & (tilt < MAX_TILT_DEG)).any()
         return bool(is_near and is_reached.any(axis=0).all())
 
@@ -81,12 +83,42 @@ def index_as_one_grain(
 
     `tilts` (n, n) are the degrees between any two by the holder, or NaN.
     """
-    solutions = list(solutions)
-    order = sorted(
-        range(len(solutions)), key=lambda n: (not _is_sure(solutions[n]), -solutions[n].prominence)
-    )
-    sure: list[int] = []
-    for number in order:
+    solutions = _index_in_turn(solutions, hints, tilts, sure=[])
+    if np.isnan(tilts).all() or any(map(_is_sure, solutions)):
+        return solutions
+    # No pattern is sure by itself, so the others judge each orientation of the clearest.
+    clearest = int(np.argmax([each.explained * each.is_explained for each in solutions]))
+    if not solutions[clearest].is_explained:
+        return solutions
+    fits, outcomes = [solutions[clearest].best, *solutions[clearest].rivals], []
+    for fit in fits:
+        rivals = [(other, 0.0) for other in fits if other is not fit]
+        supposed = list(solutions)
+        supposed[clearest] = replace(solutions[clearest], best=fit, others=rivals)
+        outcomes.append(_index_in_turn(supposed, hints, tilts, sure=[clearest]))
+    return min(outcomes, key=_rank)
+
+
+def _rank(solutions: Sequence[Solution]) -> tuple[int, float]:
+    """Return what orders the indexings of a series: first by the notes, then by the misfit."""
+    n_as_noted = sum(each.is_as_noted for each in solutions)
+    return -n_as_noted, float(np.prod([each.best.misfit for each in solutions]))
+
+
+def _index_in_turn(
+    solutions: Sequence[Solution], hints: Sequence[Hints], tilts: np.ndarray, sure: list[int]
+) -> list[Solution]:
+    """Go from the surest pattern to the least sure; those numbered in `sure` are taken as given."""
+    solutions, sure = list(solutions), list(sure)
+    pending = [number for number in range(len(solutions)) if number not in sure]
+    pending.sort(key=lambda n: (_is_sure(solutions[n]), solutions[n].prominence), reverse=True)
+    n_sure_at_search: dict[int, int] = {}
+    # With the holder's angles, a pattern that has become sure may decide an earlier one.
+    n_passes = 1 if np.isnan(tilts).all() else 2
+    for number in n_passes * pending:
+        if number in sure or n_sure_at_search.get(number) == len(sure):
+            continue
+        n_sure_at_search[number] = len(sure)
         solution = solutions[number]
         grain = Grain(
             scale=solutions[sure[0]].best.scale if sure else 1.0,
@@ -119,17 +151,17 @@ def _index_again(earlier: Solution, hints: Hints, grain: Grain) -> Solution:
     background = Background.of(pattern, band.azimuth, band.centre)
     fitted = partial(fit_starts, pattern, background, reflectors)
 
-    fits = [earlier.best, *earlier.rivals]
-    candidates = [Candidate(fit.matrix, grain.scale, np.inf) for fit in fits]
-    candidates += _search_widely(earlier, background, hints, grain.scale)
-    admitted = (
-        each
-        for each in candidates
-        if hints.admit(material, each.matrix, pattern.cone) and grain.admits(material, each.matrix)
-    )
-    rough = fitted(add_distinct([], admitted, N_STARTS, reflectors, SAME_START_DEG), ROUGH)
+    def is_admitted(oriented: Candidate | Fit) -> bool:
+        is_hinted = hints.admit(material, oriented.matrix, pattern.cone)
+        return is_hinted and grain.admits(material, oriented.matrix)
+
+    candidates = filter(is_admitted, _search_widely(earlier, background, hints, grain.scale))
+    rough = fitted(add_distinct([], candidates, N_STARTS, reflectors, SAME_START_DEG), ROUGH)
     fine = fitted(add_distinct([], rough, N_FINALISTS, reflectors), FINE)
-    fine = [fit for fit in fine if is_usual_scale(fit.scale / grain.scale)]
+    # An earlier rival stays one, even if this search misses it.
+    fine += filter(is_admitted, [earlier.best, *earlier.rivals])
+    fine = [fit for fit in fine if abs(np.log(fit.scale / grain.scale)) < MAX_SCALE_ERROR]
+    fine.sort(key=lambda fit: fit.misfit)
     has_same_angle = len(grain.matrices) == 0 or is_usual_scale(earlier.best.scale / grain.scale)
     if not fine:
         return earlier if has_same_angle else replace(earlier, prominence=1.0)

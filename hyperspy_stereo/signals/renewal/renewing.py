@@ -22,11 +22,7 @@ from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
 from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.steps import calibrating
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-    doubts_in,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog, doubts_in
 
 if TYPE_CHECKING:
     from hyperspy.misc.utils import DictionaryTreeBrowser

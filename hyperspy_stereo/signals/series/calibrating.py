@@ -26,10 +26,7 @@ from hyperspy_stereo.signals.renewal import renewing
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps.crystal import indexing, orienting
 from hyperspy_stereo.signals.steps.rollback import Snapshot
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    withdraw_warnings,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning, withdraw_warnings
 
 if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo

@@ -61,9 +61,10 @@ def with_band_of_lattice(member: Member) -> Member:
     stereo, material = scan.metadata.Stereo, reflectors.crystal
     if not stereo.has_item("kikuchi_width"):  # the user has given the band
         return member
-    hkl = band_reflection(reflectors, matrix, member.hints.g, stereo.kikuchi_azimuth)
+    hinted = member.hints.g if member.confirms_hinted_g else None
+    hkl = band_reflection(reflectors, matrix, hinted, stereo.kikuchi_azimuth)
     if is_faint(material, hkl.tolist()):
-        hkl = band_reflection(reflectors, matrix, member.hints.g, None)
+        hkl = band_reflection(reflectors, matrix, hinted, None)
     normal = (matrix @ (hkl @ material.reciprocal))[:2]
     azimuth = float(np.degrees(np.arctan2(normal[1], normal[0])) + 90) % 180
     if abs((azimuth - stereo.kikuchi_azimuth + 90) % 180 - 90) <= MAX_OFF_BAND_DEG:

@@ -12,10 +12,7 @@ from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.series.holder import Holder
 from hyperspy_stereo.series.planning import plan_reflections
 from hyperspy_stereo.signals import scan_state
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    doubts_of,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork

@@ -30,11 +30,7 @@ from hyperspy_stereo.signals.series.tracing import Tracer
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.crystal.indexing import check_solution, checked_hints
 from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-    set_warnings,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, set_warnings
 
 if TYPE_CHECKING:
     from hyperspy.roi import BaseROI

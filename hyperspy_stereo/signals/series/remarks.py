@@ -7,10 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from hyperspy_stereo.doubts import Doubt, doubt_of, reword
-from hyperspy_stereo.warning_classes import (
-    ImageQualityWarning,
-    RecordedWarning,
-)
+from hyperspy_stereo.warning_classes import ImageQualityWarning, RecordedWarning
 
 
 class Remarks:

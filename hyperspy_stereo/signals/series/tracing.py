@@ -22,10 +22,7 @@ from hyperspy_stereo.signals.series.joining import RefinedMember
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.reading import ScanReading
-from hyperspy_stereo.warning_classes import (
-    WarningLog,
-    warnings_of,
-)
+from hyperspy_stereo.warning_classes import WarningLog, warnings_of
 
 MIN_TILT_DEG = 3.0  # between two scans under one reflection
 

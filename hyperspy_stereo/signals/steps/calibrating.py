@@ -18,10 +18,7 @@ from hyperspy_stereo.scan.rotation import RotationFit, rotation_without_band, sc
 from hyperspy_stereo.scan.slit import Slit, clearest_slit
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.renewal import scan_basis
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    WarningLog,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning, WarningLog
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

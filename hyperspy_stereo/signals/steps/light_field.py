@@ -40,10 +40,7 @@ from hyperspy_stereo.signals.scan_state import (
 from hyperspy_stereo.signals.steps import projecting
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-    ImageQualityWarning,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -40,12 +40,7 @@ from hyperspy_stereo.signals.steps.calibrating import (
 )
 from hyperspy_stereo.signals.steps.stacking import length_unit
 from hyperspy_stereo.signals.stereo_pair import LazyStereoPair, StereoPair
-from hyperspy_stereo.warning_classes import (
-    DOUBTS,
-    WARNINGS,
-    ImageQualityWarning,
-    withdraw_warnings,
-)
+from hyperspy_stereo.warning_classes import DOUBTS, WARNINGS, ImageQualityWarning, withdraw_warnings
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D

@@ -8,11 +8,7 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
-from hyperspy_stereo.crystal.strong_reflections import (
-    is_faint,
-    relative_strength,
-    strongest_zone,
-)
+from hyperspy_stereo.crystal.strong_reflections import is_faint, relative_strength, strongest_zone
 from hyperspy_stereo.crystal.structure import Crystal, crystal
 from hyperspy_stereo.simulation.specimen import Specimen
 from hyperspy_stereo.simulation.specimens.foil import random_bend, random_spots, random_wedge

@@ -28,9 +28,7 @@ from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.signals.steps import calibrating
 from hyperspy_stereo.signals.steps.crystal import indexing
 from hyperspy_stereo.signals.steps.crystal.lattice import MeasuredLattice
-from hyperspy_stereo.warning_classes import (
-    CalibrationWarning,
-)
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
