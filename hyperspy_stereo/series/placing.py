@@ -100,6 +100,14 @@ def registered(
     ]
 
 
+class NoOverlapError(ValueError):
+    """The lines of the network with some `number` fit those of no other."""
+
+    def __init__(self, message: str, number: int = 0) -> None:
+        super().__init__(message)
+        self.number = number
+
+
 class _Placing:
     """The poses so far, in the frame of the network that the others were first tried on."""
 
@@ -188,9 +196,10 @@ class _Placing:
         """Leave the waiting networks out if they are sparse, and else refuse them."""
         is_sparse = all(self._networks[each].n_lines <= MAX_SPARSE_LINES for each in self.waiting)
         if not (is_sparse and 0 in self.poses and len(self.poses) >= self._origin.min_placed):
-            raise ValueError(
+            raise NoOverlapError(
                 f"{self.name(number)} does not overlap with the others: {_figures(best)}. "
-                f"{self._origin.advice}"
+                f"{self._origin.advice}",
+                number,
             )
         names = " and ".join(self._origin.names[each] for each in self.waiting)
         self._warn(

@@ -5,6 +5,7 @@ import warnings
 from copy import copy, deepcopy
 from dataclasses import replace
 from functools import cache
+from unittest.mock import Mock
 
 import numpy as np
 import pandas as pd
@@ -25,6 +26,8 @@ from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.planning import plan_reflections
 from hyperspy_stereo.series.seeking import seeker
 from hyperspy_stereo.signals.series import joining
+from hyperspy_stereo.signals.series.reconstructing import _fit_explained
+from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.warning_classes import warnings_of
 from hyperspy_stereo.widgets import edit_file
 
@@ -224,6 +227,12 @@ def test_another_area_is_refused_by_name_even_if_it_is_the_first():
     foreign = first._replace(lines=first.lines.replaced(points=points))
     with pytest.raises(ValueError, match=r"scans\[0\], g = \(200\), does not overlap"):
         joining.place_members([foreign, *others])
+
+    # One that only the notes have indexed is left out instead.
+    noted = [Mock(number=n, solution=Mock(is_as_noted=True)) for n in range(2)]
+    remarks = Remarks()
+    assert _fit_explained(noted, {0: others[0], 1: foreign}, remarks, 0.5) == ([0], None)
+    assert any("is left out" in text for text, _ in remarks.messages)
 
 
 def test_another_grain_is_refused_by_name_and_no_scan_is_changed():

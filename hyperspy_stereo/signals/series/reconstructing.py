@@ -19,6 +19,7 @@ from hyperspy_stereo.progress import Stages, stages
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.by_hand.threshold import check_probability
 from hyperspy_stereo.series.one_zone import warn_of_one_zone
+from hyperspy_stereo.series.placing import NoOverlapError
 from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
@@ -354,8 +355,23 @@ def _fit_explained(
     min_probability: float,
 ) -> tuple[list[int], DislocationNetwork | None]:
     """Return the indices of the scans that one network explains, and that network if several do."""
-    with remarks.of():
-        reflections = joining.place_members(list(refined.values()))
+
+    def fit_without(indices: list[int], reason: str) -> tuple[list[int], DislocationNetwork | None]:
+        kept = {index: each for index, each in refined.items() if index not in indices}
+        remarks.leave_out(
+            [(members[n].number, members[n].name, reason) for n in indices], len(kept)
+        )
+        return _fit_explained(members, kept, remarks, min_probability)
+
+    try:
+        with remarks.of():
+            reflections = joining.place_members(list(refined.values()))
+    except NoOverlapError as refusal:
+        # A scan that needed the others to be indexed is rather faint than of another area.
+        index = list(refined)[refusal.number]
+        if not members[index].solution.is_as_noted:
+            raise
+        return fit_without([index], str(refusal))
     placed = [list(refined)[reflection.number] for reflection in reflections]
     if len(placed) == 1:
         return placed, None
@@ -365,10 +381,7 @@ def _fit_explained(
     # Under a reflection that is beyond doubt, the traced lines of a faint scan still help.
     unexplained = [index for index in unexplained if not members[index].confirms_hinted_g]
     if unexplained:
-        kept = {index: refined[index] for index in placed if index not in unexplained}
-        refusals = [(members[n].number, members[n].name, UNEXPLAINED) for n in unexplained]
-        remarks.leave_out(refusals, len(kept))
-        return _fit_explained(members, kept, remarks, min_probability)
+        return fit_without(unexplained, UNEXPLAINED)
 
     with remarks.of():
         warn_of_one_zone([member.foil for member in used])
