@@ -43,10 +43,13 @@ def merge_scan_columns(
 ) -> np.ndarray:
     """Return the points (N, 3) of a table, moved where only scan_x, scan_y (N, 2) were edited."""
     geometry = saved.view_geometry
+    tolerance = MAX_DISAGREEMENT_PX * saved.pixel_size
+    disagreement = in_scan - geometry.upright(points)[:, :2]
+    rows = np.flatnonzero(np.hypot(*disagreement.T) > tolerance)
+    if len(rows) == 0:
+        return points
     in_views = apply_affine(invert_affine(saved.to_scan), in_scan / geometry.scan_step)
     in_views *= saved.pixel_size
-    tolerance = MAX_DISAGREEMENT_PX * saved.pixel_size
-    rows = np.flatnonzero(np.hypot(*(in_views - points[:, :2]).T) > tolerance)
 
     # The pair of columns that is nearer to a saved point is the one that was left alone.
     tree = cKDTree(saved.points[:, :2])
