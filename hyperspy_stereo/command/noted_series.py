@@ -83,7 +83,7 @@ class NotedSeries:
     def load(self, jobs: Sequence[Job]) -> list[Any]:
         """Load the image or scan of each job, and say in the words of the table what it lacks."""
         from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
-        from hyperspy_stereo.signals.stage import STAGE
+        from hyperspy_stereo.signals.series.stage import STAGE
 
         signals = [_load(row, job) for row, job in zip(self.rows, jobs, strict=True)]
         if not any(signal.metadata.has_item(BEAM_ENERGY) for signal in signals):

@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.crystal.assumed_vectors import with_burgers_vectors
 from hyperspy_stereo.crystal.indices import direction_label
-from hyperspy_stereo.crystal.structure import SAME, Crystal, Site, coincide
-from hyperspy_stereo.crystal.structure_types import (
+from hyperspy_stereo.crystal.slip.assumed_vectors import with_burgers_vectors
+from hyperspy_stereo.crystal.slip.structure_types import (
     L1_0_AXES,
     MIN_L1_0_RATIO,
     MIN_OCCUPANCY,
     find_symmetry,
 )
+from hyperspy_stereo.crystal.structure import SAME, Crystal, Site, coincide
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations
 from hyperspy_stereo.warning_classes import CalibrationWarning, RecordedWarning
 

@@ -991,7 +991,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         ValueError
             If the lines are not those of ``reconstruct_series``, or were saved by version 0.4.
         """
-        from hyperspy_stereo.plotting.report.agreement import plot_agreement
+        from hyperspy_stereo.plotting.annotated import plot_agreement
 
         return plot_agreement(self, ax)
 

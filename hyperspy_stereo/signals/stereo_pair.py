@@ -15,7 +15,7 @@ from hyperspy_stereo.geometry.affine import compose_affine
 from hyperspy_stereo.geometry.views import check_geometry, incidence_pair
 from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks
-from hyperspy_stereo.signals.stage import warn_of_other_tilt
+from hyperspy_stereo.signals.series.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.steps import tomograms
 from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, detected
 from hyperspy_stereo.signals.steps.segments import (

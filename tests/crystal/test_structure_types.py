@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from hyperspy_stereo.crystal.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.burgers import burgers_vectors, slip_systems
+from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
 from hyperspy_stereo.crystal.structure import BurgersFamily, crystal
 from tests.crystal.cif_files import FILES, write_cif
 

@@ -7,8 +7,9 @@ from dataclasses import replace
 
 import numpy as np
 
-from hyperspy_stereo.scan.cleaning import dose, scan_faults
-from hyperspy_stereo.scan.cleaning.hum import find_hum
+from hyperspy_stereo.scan.cleaning import scan_faults
+from hyperspy_stereo.scan.cleaning.current import dose
+from hyperspy_stereo.scan.cleaning.current.hum import find_hum
 from hyperspy_stereo.scan.cleaning.record import Cleaning
 from hyperspy_stereo.scan.cleaning.survey import Survey
 from hyperspy_stereo.scan.dead_pixels import describe_lost_frames, lost_frames

@@ -16,7 +16,7 @@ from hyperspy_stereo.scan.indexing.hints import MAX_OFF_BAND_DEG, band_reflectio
 from hyperspy_stereo.scan.indexing.in_grain import Grain, index_as_one_grain
 from hyperspy_stereo.signals.series.calibrating import Member
 from hyperspy_stereo.signals.series.images.conditions import completed_holder_angles
-from hyperspy_stereo.signals.stage import angle_between
+from hyperspy_stereo.signals.series.stage import angle_between
 from hyperspy_stereo.signals.steps.rollback import Snapshot
 from hyperspy_stereo.warning_classes import CalibrationWarning
 

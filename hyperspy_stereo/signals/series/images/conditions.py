@@ -12,7 +12,7 @@ import numpy as np
 
 from hyperspy_stereo.series.images.notes import one_per_image
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.stage import TILT_TOLERANCE_DEG, read_number, read_stage
+from hyperspy_stereo.signals.series.stage import TILT_TOLERANCE_DEG, read_number, read_stage
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:

@@ -12,6 +12,10 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.indices import direction_label
+from hyperspy_stereo.crystal.slip.structure_types import (
+    symmetry_of_atoms,
+    vectors_of_structure_type,
+)
 from hyperspy_stereo.crystal.structure import (
     OCTAHEDRAL,
     PRESETS,
@@ -20,7 +24,6 @@ from hyperspy_stereo.crystal.structure import (
     Crystal,
     face_centred_families,
 )
-from hyperspy_stereo.crystal.structure_types import symmetry_of_atoms, vectors_of_structure_type
 from hyperspy_stereo.crystal.symmetry import fitting_setting, laue_operations, transformed
 from hyperspy_stereo.warning_classes import CalibrationWarning
 

@@ -1,0 +1,1 @@
+"""Changes of the probe current during a scan: flicker, jumps and hum."""
