@@ -126,8 +126,17 @@ class Page:
         return result["result"].get("value")
 
     def until(self, script: str, seconds: float = 40.0):
-        """Wait until an expression is true."""
-        return wait_for(lambda: self.ask(f"!!({script})"), seconds, script)
+        """Wait until an expression is true, also while the page is still being replaced."""
+
+        def is_true():
+            try:
+                return self.ask(f"!!({script})")
+            except RuntimeError as error:
+                if "target navigated" not in str(error):
+                    raise
+                return False
+
+        return wait_for(is_true, seconds, script)
 
     def box(self, element: str) -> tuple[float, float, float, float]:
         """Left, top, width and height of an element (an expression), scrolled into sight."""
