@@ -6,7 +6,9 @@ import gc
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
+from itertools import accumulate
+from threading import Event, Thread
 from typing import Any, TypeVar
 
 from numba.core import event
@@ -14,6 +16,9 @@ from tqdm import tqdm
 
 Item = TypeVar("Item")
 BAR_FORMAT = "{desc:<28}{percentage:3.0f} % |{bar:24}| {elapsed}"
+ESTIMATING_FORMAT = BAR_FORMAT + ", about {remaining} left"
+MIN_ESTIMATING_FRACTION = 0.2  # of a job; before that, imports and compiling decide its pace
+REDRAW_SECONDS = 0.5
 COMPILING = "Compiling (first call only)"
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
 
@@ -22,30 +27,40 @@ _watcher: ContextVar[Callable[[str, float], None] | None] = ContextVar("watcher"
 
 
 class Stages:
-    """The bar of a job, which names the stage that is running."""
+    """The bar of a job, which names the stage that is running.
 
-    def __init__(self, names: Sequence[str], show: bool) -> None:
+    With the relative `durations` of the stages, it also estimates the time that is left.
+    """
+
+    def __init__(
+        self, names: Sequence[str], show: bool, durations: Sequence[float] | None = None
+    ) -> None:
         self._names, self._stage, self._done = names, 0, 0.0
+        self._starts = [0.0, *accumulate(durations or [1.0] * len(names))]
+        self._has_durations = durations is not None
         self._watch = _watcher.get()
         # Notebooks show the standard error in red, as if something had failed.
         self._bar = tqdm(
-            total=len(names),
+            total=self._starts[-1],
             desc=names[0],
             bar_format=BAR_FORMAT,
             file=sys.stdout,
             disable=not show,
+            smoothing=0,
         )
 
     def begin(self, name: str) -> None:
         """Go on to the stage of a name."""
         self._stage = self._names.index(name)
-        self._bar.n = self._done = self._stage
+        self._bar.n = self._done = self._starts[self._stage]
         self.describe()
 
     def advance(self, fraction: float) -> None:
         """Show that a fraction of the running stage is done, unless more was shown already."""
-        self._done = max(self._stage + fraction, self._done)
-        self._bar.update(self._done - self._bar.n)
+        start, stop = self._starts[self._stage : self._stage + 2]
+        self._bar.n = self._done = max(min(start + fraction * (stop - start), stop), self._done)
+        if self._has_durations and self._done > MIN_ESTIMATING_FRACTION * self._starts[-1]:
+            self._bar.bar_format = ESTIMATING_FORMAT
         self._tell_watcher(self._names[self._stage])
 
     def describe(self, activity: str | None = None) -> None:
@@ -56,7 +71,28 @@ class Stages:
 
     def _tell_watcher(self, activity: str) -> None:
         if self._watch is not None:
-            self._watch(activity, self._done / len(self._names))
+            self._watch(activity, self._done / self._starts[-1])
+
+
+@contextmanager
+def _running_clock(bar: tqdm) -> Iterator[None]:
+    """Redraw a bar regularly, also while one long step gives no news."""
+    if bar.disable:
+        yield
+        return
+    has_ended = Event()
+
+    def redraw() -> None:
+        while not has_ended.wait(REDRAW_SECONDS):
+            bar.refresh()
+
+    clock = Thread(target=copy_context().run, args=[redraw], daemon=True)
+    clock.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+        clock.join()
 
 
 class _WhileCompiling(event.Listener):
@@ -87,14 +123,17 @@ class _WhileCompiling(event.Listener):
 
 
 @contextmanager
-def stages(names: Sequence[str], result: str, show: bool) -> Iterator[Stages]:
+def stages(
+    names: Sequence[str], result: str, show: bool, durations: Sequence[float] | None = None
+) -> Iterator[Stages]:
     """Show a bar for the stages of some names, which ends with the name of their `result`."""
-    job = Stages(names, show)
+    job = Stages(names, show, durations)
     token, listener = _running.set(job), _WhileCompiling(job)
     try:
-        with event.install_listener("numba:compile", listener):
+        with event.install_listener("numba:compile", listener), _running_clock(job._bar):
             yield job
-        job._bar.n = len(names)
+        job._bar.n = job._starts[-1]
+        job._bar.bar_format = BAR_FORMAT
         job._bar.set_description_str(result, refresh=False)
     finally:
         listener.let_collect()

@@ -30,6 +30,8 @@ class WarningLog:
 
     def __init__(self, *inputs: object) -> None:
         self.messages = [message for each in inputs for message in warnings_of(each)]
+        #: The class of each message that was given while the log existed.
+        self.categories: dict[str, type[Warning]] = {}
         still_open = [log for log in _open_logs.get() if log() is not None]
         _open_logs.set((*still_open, weakref.ref(self)))
 
@@ -144,6 +146,7 @@ class RecordedWarning(UserWarning):
         for reference in _open_logs.get():
             if (log := reference()) is not None:
                 log.messages.append(self.text)
+                log.categories[self.text] = type(self)
 
 
 class CalibrationWarning(RecordedWarning):

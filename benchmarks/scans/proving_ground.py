@@ -58,6 +58,7 @@ class Kind:
     source_size: Range = (0.2, 1.5)  # nm
     split_width: Range | None = None  # nm between partials; if None, cores are split by chance
     is_coherent: bool = False  # whether lattice fringes are simulated
+    climb: float = 0.0  # nm by which some lines of a series have left their planes
 
 
 KINDS = {

@@ -44,7 +44,7 @@ class Area(NamedTuple):
     """The joint fit of an area, its refined scans with their places, and their truths."""
 
     fit: joining.JointFit
-    members: list[joining.RefinedMember]
+    members: list[joining.TracedMember]
     reflections: list
     truths: list[dict]
 
@@ -93,7 +93,7 @@ def collect_examples(areas: list[Area], calibration: Calibration) -> Examples:
     examples = Examples([], [], [], [])
     for fit, members, reflections, truths in areas:
         network = joining.as_network(fit._replace(loops=[]), members, reflections, calibration, 0.0)
-        zero_depth = members[0].fit.zero_depth
+        zero_depth = members[0].start.zero_depth
         add_examples(examples, network, fit.state, fit.evidence, calibration, truths, zero_depth)
     return examples
 

@@ -25,8 +25,11 @@ from benchmarks.scans.proving_ground import (
 )
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.orientation import rotated_foil
+from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.refinement.curves import unit
+from hyperspy_stereo.series.joint.arms import resample
 from hyperspy_stereo.simulation.specimens.preparation import PreparedFoil
-from hyperspy_stereo.simulation.specimens.remounting import remount_foil
+from hyperspy_stereo.simulation.specimens.remounting import RemountedFoil, remount_foil
 
 SHAPE, BENT_SHAPE = (72, 80), (144, 144)
 OFF_ZONE_DEG, MAX_TILT_DEG = (6.0, 11.0), 30.0  # the second is that from the first scan
@@ -37,6 +40,7 @@ USUAL = Kind(density=(1.3e-4, 2.6e-4), thickness=(120, 180))
 IRON = replace(USUAL, crystals=("Fe",))
 HEXAGONAL = replace(USUAL, crystals=("Ti", "Zr"), dose=(25_000, 50_000))
 STEEL = replace(USUAL, crystals=("austenitic steel",), split_width=(3.0, 7.0))
+CLIMBED = replace(USUAL, climb=25.0)
 # Zone axis and reflection of each scan.
 ONE_ZONE = [((0, 1, 1), g) for g in [(2, 0, 0), (1, 1, -1), (1, -1, 1)]]
 TWO_ZONES = [((0, 1, 1), (2, 0, 0)), ((0, 1, 1), (1, 1, -1)), ((1, 1, 2), (2, -2, 0))]
@@ -58,6 +62,7 @@ ROUTES = {
     "edge": (replace(USUAL, features=("edge",)), ONE_ZONE),
     "loops": (replace(USUAL, features=("loops",)), ONE_ZONE),
     "bent": (replace(USUAL, features=("bent",), bending=(10, 14)), TWO_ZONES),
+    "climbed": (CLIMBED, TWO_ZONES),
 }
 USUAL_ROUTES = list(ROUTES)[:8]
 # The routes of the areas of a half, in their order.
@@ -67,6 +72,9 @@ AREAS = [
     *2 * USUAL_ROUTES,
     *["one_zone", "two_zones", "bent"],
 ]
+N_AREAS = len(AREAS)
+AREAS += 5 * ["climbed"]  # only `metallurgy` scores these
+CLIMB_PERIOD_NM, CLIMB_STEP_NM = 320.0, 15.0
 FIRST_SEEDS = {"development": 96_100, "frozen": 96_200}
 # The networks of a route are open but in this round. There they may have knots, in which most arms
 # are too short to be seen.
@@ -78,7 +86,7 @@ def series_paths(half: str, folder: Path = FOLDER, n_areas: int | None = None) -
     """Return the files of the truth of each area of a half; missing ones are simulated."""
     if half not in FIRST_SEEDS:
         raise ValueError(f"{half!r} is no half of the series: choose from {list(FIRST_SEEDS)}.")
-    return [area_paths(half, number, folder) for number in range(len(AREAS[:n_areas]))]
+    return [area_paths(half, number, folder) for number in range(len(AREAS[:N_AREAS][:n_areas]))]
 
 
 def area_paths(half: str, number: int, folder: Path = FOLDER) -> list[Path]:
@@ -107,11 +115,13 @@ def simulated_series(
     first = drawn_foil(rng, kind, microscope, orientations[0], shape)
     while is_open and not is_open_network(first):
         first = drawn_foil(rng, kind, microscope, orientations[0], shape)
+    if kind.climb:
+        first = _with_climb(first, kind.climb)
     to_scan = rng.uniform(-180, 180), bool(rng.random() < MIRRORED_FRACTION)
 
     scans = []
     for number, (orientation, (zone_axis, g)) in enumerate(zip(orientations, route, strict=True)):
-        foil, to_first = first, np.eye(3, 4)
+        foil, to_first = RemountedFoil.unmoved(first), np.eye(3, 4)
         if number > 0:
             band_offset = rng.uniform(*kind.band_offset) * 1e-3 * microscope.convergence_angle
             foil, to_first = _remounted(rng, first, orientation, band_offset)
@@ -125,6 +135,20 @@ def simulated_series(
         truth["faces_nm"] = np.round(foil.faces_at(x, y), 1).tolist()
         scans.append((counts, truth))
     return scans
+
+
+def _with_climb(foil: PreparedFoil, amplitude: float) -> PreparedFoil:
+    """Let every other line wave out of its plane by up to an amplitude in nm; its ends stay."""
+    lines = list(foil.specimen.dislocations)
+    for number, line in list(enumerate(lines))[::2]:
+        points = resample(line.points, CLIMB_STEP_NM)
+        along = arc_length(points)
+        n_bows = max(round(2 * along[-1] / CLIMB_PERIOD_NM), 1)
+        height = amplitude * min(2 * along[-1] / CLIMB_PERIOD_NM, 1)
+        normal = unit(np.cross(line.burgers, points[-1] - points[0]))
+        offsets = height * np.sin(np.pi * n_bows * along / along[-1])
+        lines[number] = replace(line, points=points + np.outer(offsets, normal))
+    return replace(foil, specimen=replace(foil.specimen, dislocations=tuple(lines)))
 
 
 def _orientations(

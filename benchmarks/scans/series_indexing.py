@@ -87,7 +87,7 @@ def judge_series(paths: list[Path], has_notes: bool, seed: int) -> tuple[list[st
     scans, truths = map(list, zip(*map(load_scan, paths), strict=True))
     verdicts = ["left out"] * len(scans)
 
-    refine_each, n_fitted = Tracer._refine_each, 0
+    trace_each, n_fitted = Tracer._trace_each, 0
 
     def judge_all(tracer: Tracer, members: list, foils: list, remarks: object) -> dict:
         for member, foil in zip(members, foils, strict=True):
@@ -95,7 +95,7 @@ def judge_series(paths: list[Path], has_notes: bool, seed: int) -> tuple[list[st
             verdicts[member.number] = judge_scan(on_detector, foil, truths[member.number])
         if not has_notes:
             raise InterruptedError
-        return refine_each(tracer, members, foils, remarks)
+        return trace_each(tracer, members, foils, remarks)
 
     def count_and_stop(members: list, _reflections: list) -> None:
         nonlocal n_fitted
@@ -104,7 +104,7 @@ def judge_series(paths: list[Path], has_notes: bool, seed: int) -> tuple[list[st
 
     known = truths[0]["setup"]["material"], truths[0]["alpha_mrad"], truths[0]["defocus_sign"]
     with (
-        mock.patch.object(Tracer, "_refine_each", judge_all),
+        mock.patch.object(Tracer, "_trace_each", judge_all),
         mock.patch.object(joining, "fit_jointly", count_and_stop),
         suppress(InterruptedError),
     ):

@@ -680,7 +680,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 self._calibrate_disc_for("refine", False)
             reading = ScanReading.of(self, lines, False)
             log.messages[:0] = warnings_of(self)  # only now that the outdated ones are gone
-            refined, _ = refined_network(reading, lines, foil, job)
+            refined = refined_network(reading, lines, foil, job)
             return log.added_to(refined, "refine")
 
     def next_reflections(

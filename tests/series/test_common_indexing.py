@@ -35,7 +35,7 @@ def indexed():
     recordings = simulated_series(1, Kind(crystals=("Cu",)), ONE_ZONE[:2], False, (32, 32))
     for number, (counts, truth) in enumerate(recordings):
         scan, hints = as_signal(counts, truth), Hints(truth["series"]["g"], (0, 1, 1))
-        solution = calibrate_alone(scan, COPPER, hints, truth["alpha_mrad"], 1)
+        solution = calibrate_alone(scan.calibrate_disc(truth["alpha_mrad"]), COPPER, hints, 1)
         members.append(Member(number, f"scans[{number}]", scan, hints, solution, None))
         beams.append(truth["crystal_to_scan"][2])
     return members, np.degrees(np.arccos(np.dot(*beams)))

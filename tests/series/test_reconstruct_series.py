@@ -73,7 +73,7 @@ def search_again(random_seed):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(seeker, "RANDOM_SEED", random_seed)
         fit = joining.fit_jointly(members, reflections)
-    calibration = members[0].fit.cores.cores.calibration
+    calibration = members[0].start.cores.cores.calibration
     min_probability = network.metadata.Stereo.Series.min_probability
     return joining.as_network(fit, members, reflections, calibration, min_probability)
 

@@ -173,7 +173,8 @@ class Background:
         variances, mixtures = np.linalg.eigh(columns.T @ columns)
         matters = variances > 0.05
         basis = columns @ (mixtures[:, matters] / np.sqrt(variances[matters]))
-        return cls(azimuth, pattern.noise, basis, 1 - 1 / np.sqrt(1 + variances[matters]))
+        damping = 1 - 1 / np.sqrt(1 + variances[matters])
+        return cls(azimuth, pattern.noise, basis.astype(np.float32), damping.astype(np.float32))
 
     def whiten(self, values: np.ndarray) -> np.ndarray:
         """Return values (..., n) in units of noise and background, so that squares add up."""
@@ -184,7 +185,8 @@ class Background:
         return self._damped(self.whiten(values)) / self.noise
 
     def _damped(self, scaled: np.ndarray) -> np.ndarray:
-        return scaled - (scaled @ self.basis * self.damping) @ self.basis.T
+        amounts = scaled.astype(np.float32) @ self.basis
+        return scaled - (amounts * self.damping) @ self.basis.T
 
 
 def _splines(positions: np.ndarray, low: float, high: float, spacing: float) -> np.ndarray:

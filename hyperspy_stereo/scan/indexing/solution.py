@@ -30,6 +30,9 @@ DISTINCT_DEG = 3.0  # orientations that differ by more are rivals
 SAME_START_DEG = 0.5  # the fit finds one minimum from starts that are nearer
 # Candidates that are fitted roughly: those that hints and convergence angle admit, and any others.
 N_EXPECTED, N_UNEXPECTED = 16, 8
+# So many of each are fitted first. They decide if the misfit of their median is this factor above
+# that of the best, which a wrong lattice does not reach.
+N_FIRST_EXPECTED, N_FIRST_UNEXPECTED, DECISIVE_PROMINENCE = 5, 2, 2.0
 N_OTHER_LATTICE = 6  # candidates of each lattice with which the given one is compared
 N_FINALISTS = 3  # of the admitted ones; the best of the others joins them
 # Directions of Bloch waves, steps of the fit, and whether it moves the disc.
@@ -69,6 +72,8 @@ class Solution:
         `Bending.shifts` of the scan; None if it is uniform.
     is_as_noted : bool
         Whether `best` is where the hints, the holder and a sure pattern of its series put it.
+    is_decisive : bool
+        Whether `best` stood so far out of the first candidates that no others were fitted.
     """
 
     pattern: Pattern
@@ -80,6 +85,7 @@ class Solution:
     contradicts_hints: bool
     line_shifts: np.ndarray | None = None
     is_as_noted: bool = False
+    is_decisive: bool = False
 
     @property
     def rivals(self) -> list[Fit]:
@@ -152,14 +158,26 @@ def index_pattern(
     def is_admitted(oriented: Candidate | Fit) -> bool:
         return hints.admit(reflectors.crystal, oriented.matrix, pattern.cone)
 
+    def is_expected(oriented: Candidate | Fit) -> bool:
+        return bool(is_usual_scale(oriented.scale)) and is_admitted(oriented)
+
     fitted = partial(fit_starts, pattern, background, reflectors)
     candidates = search_orientations(pattern, reflectors, bands, hints)
-    expected = (each for each in candidates if is_usual_scale(each.scale) and is_admitted(each))
-    starts = add_distinct([], expected, N_EXPECTED, reflectors, SAME_START_DEG)
-    starts = add_distinct(starts, candidates, N_UNEXPECTED, reflectors, SAME_START_DEG)
-    rough = fitted(starts, ROUGH)
+    usual = (each for each in candidates if is_expected(each))
+    expected = add_distinct([], usual, N_EXPECTED, reflectors, SAME_START_DEG)
+    starts = add_distinct(expected, candidates, N_UNEXPECTED, reflectors, SAME_START_DEG)
+    first = expected[:N_FIRST_EXPECTED] + starts[len(expected) :][:N_FIRST_UNEXPECTED]
+    rough = fitted(first, ROUGH)
+    is_decisive = is_expected(rough[0]) and _prominence(rough) >= DECISIVE_PROMINENCE
+    if not is_decisive:
+        rough += fitted([each for each in starts if each not in first], ROUGH)
+        rough.sort(key=lambda each: each.misfit)
+
     finalists = add_distinct([], filter(is_admitted, rough), N_FINALISTS, reflectors)
     finalists = add_distinct(finalists, rough, 1, reflectors)
+    if is_decisive:  # the second stays, to measure the margin
+        max_misfit = DECISIVE_PROMINENCE * rough[0].misfit
+        finalists[2:] = [each for each in finalists[2:] if each.misfit < max_misfit]
     fits = add_distinct([], fitted(finalists, FINE), len(finalists), reflectors)
 
     admitted = [fit for fit in fits if is_admitted(fit)]
@@ -173,9 +191,15 @@ def index_pattern(
         bands,
         best,
         judge_rivals(pattern, background, reflectors, best, others),
-        rough[len(rough) // 2].misfit / rough[0].misfit,
+        _prominence(rough),
         not admitted,
+        is_decisive=is_decisive,
     )
+
+
+def _prominence(fits: Sequence[Fit]) -> float:
+    """Return the misfit of the median of some sorted fits over that of the best."""
+    return fits[len(fits) // 2].misfit / fits[0].misfit
 
 
 def better_lattice(

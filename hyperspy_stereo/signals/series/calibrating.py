@@ -37,6 +37,7 @@ MAX_KEPT_ERROR_DEG = 5.0
 # Minus the logarithm of the odds of an orientation, for the square of the standard errors by which
 # another beats it. It is half that of a Gaussian, as the errors of the model have long tails.
 COST_PER_VARIANCE = 0.25
+MIN_DECISIVE_PATTERNS = 2  # of one grain, which spare the search of other lattices
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,22 +57,22 @@ class Member:
         return self.hints.g is not None and not self.solution.contradicts_hints
 
 
-def calibrate_alone(
-    scan: Diffraction4DStereo,
-    material: Crystal,
-    hints: Hints,
-    convergence_angle: float | None,
-    defocus_sign: int | None,
-) -> Solution:
-    """Calibrate what a scan lacks as `reconstruct` does, and search its orientation."""
+def read_disc(scan: Diffraction4DStereo, convergence_angle: float | None) -> None:
+    """Calibrate the disc of a scan unless that was done, which reads all its patterns."""
     known = scan.metadata.get_item
     is_other_angle = convergence_angle not in (None, known(scan_state.CONVERGENCE_ANGLE))
     if is_other_angle or known(scan_state.DISC) is None:
         scan.calibrate_disc(convergence_angle, show_progressbar=False)
+
+
+def calibrate_alone(
+    scan: Diffraction4DStereo, material: Crystal, hints: Hints, defocus_sign: int | None
+) -> Solution:
+    """Calibrate what a scan lacks besides its disc, and search its orientation."""
     renewing.renew_crystal(scan, is_replaced=True)
     renewing.renew(scan, False)
     refusal = scan._calibrate_missing_angles(defocus_sign)
-    if refusal is not None and known("Stereo.kikuchi_azimuth") is None:
+    if refusal is not None and scan.metadata.get_item("Stereo.kikuchi_azimuth") is None:
         raise refusal  # a missing rotation is that of the other scans
     return indexing.search_pattern(scan, material, hints)
 
@@ -168,9 +169,7 @@ def _share_crystal(
                 "all scans with one."
             )
 
-    # All scans show one grain: if its lattice holds in the worst pattern, it holds in all.
-    worst = min(members, key=lambda member: member.solution.explained)
-    is_right_lattice = indexing.find_better_lattice(worst.scan, worst.solution) is None
+    is_right_lattice = _is_right_lattice(members)
     foils: list[FoilOrientation] = []
     naming = np.eye(3)
     for member, rotation, chosen, own in zip(members, rotations, indexings, fits, strict=True):
@@ -187,6 +186,14 @@ def _share_crystal(
             naming = matrix.T @ foil.matrix
         foils.append(_renamed(foil, matrix @ naming, member.hints))
     return foils
+
+
+def _is_right_lattice(members: Sequence[Member]) -> bool:
+    """Return whether no other packing of the atoms explains the patterns of one grain better."""
+    if sum(member.solution.is_decisive for member in members) >= MIN_DECISIVE_PATTERNS:
+        return True
+    worst = min(members, key=lambda member: member.solution.explained)
+    return indexing.find_better_lattice(worst.scan, worst.solution) is None
 
 
 def _renamed(foil: FoilOrientation, matrix: np.ndarray, hints: Hints) -> FoilOrientation:

@@ -1,4 +1,4 @@
-"""The refined scans of a series are fitted by one network, in the frame and unit of the first."""
+"""The traced scans of a series are fitted by one network, in the frame and unit of the first."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ from hyperspy_stereo.series.result.segments import Segment, list_segments
 from hyperspy_stereo.series.result.stored_fit import StoredFit
 from hyperspy_stereo.series.result.tilt_check import measure_agreement
 from hyperspy_stereo.series.small_loops import set_loops_aside
-from hyperspy_stereo.signals.steps.refining import ScanFit
+from hyperspy_stereo.signals.series.scan_start import ScanStart
 from hyperspy_stereo.threads import one_blas_thread
 
 if TYPE_CHECKING:
@@ -54,13 +54,13 @@ ADVICE = (
 )
 
 
-class RefinedMember(NamedTuple):
-    """A scan's refined lines, its orientation in the common indices, and what its fit has read."""
+class TracedMember(NamedTuple):
+    """A scan's lines, its orientation in the common indices, and what the fit takes of it."""
 
     name: str
     lines: DislocationNetwork
     foil: FoilOrientation
-    fit: ScanFit
+    start: ScanStart
 
 
 class JointFit(NamedTuple):
@@ -71,7 +71,7 @@ class JointFit(NamedTuple):
     loops: list[Copies]
 
 
-def place_members(members: Sequence[RefinedMember]) -> list[Reflection]:
+def place_members(members: Sequence[TracedMember]) -> list[Reflection]:
     """Register the lines of the scans, in nm; those with too few are left out."""
     networks = [
         member.lines if member.lines.units == "nm" else member.lines.rescale(units="nm")
@@ -83,25 +83,25 @@ def place_members(members: Sequence[RefinedMember]) -> list[Reflection]:
 
 
 @one_blas_thread()
-def fit_jointly(members: Sequence[RefinedMember], reflections: Sequence[Reflection]) -> JointFit:
+def fit_jointly(members: Sequence[TracedMember], reflections: Sequence[Reflection]) -> JointFit:
     """Fit one network to some scans, each with its place."""
     first = members[0]
     to_fit = _pose_of_views(first, reflections[0]).inverse
     scans = []
     for member, reflection in zip(members, reflections, strict=True):
-        model, orientation, cores, _ = member.fit
+        start = member.start
         scan = PlacedScan(
-            measurement=Measurement(model.views),
-            model=replace(model, direction_step=DIRECTION_STEP_RAD),
-            vectors=VectorSet(orientation),
-            cores=cores,
+            measurement=Measurement(start.model.views),
+            model=replace(start.model, direction_step=DIRECTION_STEP_RAD),
+            vectors=VectorSet(start.orientation),
+            cores=start.cores,
             pose=to_fit.after(_pose_of_views(member, reflection)),
             indexed_rotation=first.foil.matrix @ member.foil.matrix.T,
         )
         scans.append(scan)
     lateral = common_lateral(reflections)
     copies = [reflection.copies(lateral).moved(to_fit) for reflection in reflections]
-    copies, loops = set_loops_aside(copies, first.fit.model.views.step)
+    copies, loops = set_loops_aside(copies, first.start.model.views.step)
     search = JointSearch(start_state(scans, VectorSet(first.foil), copies))
     for stage in counted(search.stages if copies else [], "Fitting", show=False):
         stage()
@@ -122,7 +122,7 @@ def find_unexplained(fit: JointFit) -> list[int]:
 
 def as_network(
     fit: JointFit,
-    members: Sequence[RefinedMember],
+    members: Sequence[TracedMember],
     reflections: Sequence[Reflection],
     calibration: Calibration,
     min_probability: float,
@@ -141,7 +141,7 @@ def as_network(
     network = assemble_network(
         own_lines[0],
         state,
-        StoredFit.of_state(state, [member.fit.zero_depth for member in members]),
+        StoredFit.of_state(state, [member.start.zero_depth for member in members]),
         segments,
         [each.refocused_image for each in own_lines if each.refocused_image is not None],
         measure_agreement(state, own_lines),
@@ -176,12 +176,12 @@ def as_network(
     return network
 
 
-def _pose_of_views(member: RefinedMember, reflection: Reflection) -> Pose:
+def _pose_of_views(member: TracedMember, reflection: Reflection) -> Pose:
     """Return the movement from the frame of a scan's model to that of the first scan's lines."""
     to_scan = reflection.network.to_scan
     rotation = np.eye(3)
     rotation[:2, :2] = to_scan[:, :2] / affine_scale(to_scan)
-    shift = np.append(member.fit.model.views.step * to_scan[:, 2], -member.fit.zero_depth)
+    shift = np.append(member.start.model.views.step * to_scan[:, 2], -member.start.zero_depth)
     return reflection.pose.after(Pose(rotation, shift).inverse)
 
 

@@ -23,14 +23,16 @@ from hyperspy_stereo.series.placing import NoOverlapError
 from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
-from hyperspy_stereo.signals.series import calibrating, common_indexing, joining
+from hyperspy_stereo.signals.series import calibrating, common_indexing, joining, tracing
 from hyperspy_stereo.signals.series.images.fitting import reconstruct_images
 from hyperspy_stereo.signals.series.images.reading import is_image
 from hyperspy_stereo.signals.series.remarks import Remarks
+from hyperspy_stereo.signals.series.scan_steps import Step, resumable, run_in_turn, run_side_by_side
 from hyperspy_stereo.signals.series.tracing import Tracer
 from hyperspy_stereo.signals.steps import refining
 from hyperspy_stereo.signals.steps.crystal.indexing import check_solution, checked_hints
 from hyperspy_stereo.signals.steps.rollback import Snapshot, restore_on_failure
+from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, set_warnings
 
 if TYPE_CHECKING:
@@ -40,7 +42,14 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
 
-JOINT_STAGE = "Fitting all scans"
+CALIBRATING_STAGE, JOINT_STAGE = "Calibrating the scans", "Fitting all scans"
+# The time of each stage in any one unit: for each scan, and for each 10,000 of its positions.
+STAGE_COSTS = {
+    "Reading the scans": (0.3, 0.3),
+    CALIBRATING_STAGE: (1.6, 0.4),
+    tracing.STAGE: (0.8, 1.6),
+    JOINT_STAGE: (0.8, 9.0),
+}
 MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
 ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi")
 UNEXPLAINED = (
@@ -171,11 +180,11 @@ def reconstruct_series(
         given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
         hints = [checked_hints(material, *each) for each in given]
         options: dict[str, Any] = {"device": device, "weights": weights, "show_progressbar": False}
-        numbers = range(1, len(scans) + 1)
-        names = [f"{verb} scan {n}" for verb in ("Calibrating", "Reconstructing") for n in numbers]
         with (
+            resumable(scans),
             restore_on_failure(*scans),
-            stages([*names, JOINT_STAGE], "Reconstructed", show) as job,
+            one_blas_thread(),
+            stages(list(STAGE_COSTS), "Reconstructed", show, _estimate_durations(scans)) as job,
         ):
             known = material, hints, holder_angles, convergence_angle, defocus_sign
             members = _calibrated(scans, *known, job, remarks, needs_all=has_notes)
@@ -224,6 +233,14 @@ def _checked_sequence(scans: Sequence[Any]) -> list[Any]:
             "such as [load(name) for name in names]. For one scan, call s.reconstruct()."
         )
     return list(scans)
+
+
+def _estimate_durations(scans: Sequence[Diffraction4DStereo]) -> list[float]:
+    n_positions = sum(scan.axes_manager.navigation_size for scan in scans)
+    return [
+        per_scan * len(scans) + per_area * n_positions / 10_000
+        for per_scan, per_area in STAGE_COSTS.values()
+    ]
 
 
 def _has_narrow_probe(scans: Sequence[Any], convergence_angle: float | None) -> bool:
@@ -292,15 +309,30 @@ def _calibrated(
         tilts = common_indexing.read_holder_tilts(scans, names, holder_angles)
     as_given = [Snapshot(scan) for scan in scans]
     searched, members, refusals = [], [], []
-    for number, (scan, name, own) in enumerate(zip(scans, names, hints, strict=True)):
-        job.begin(f"Calibrating scan {number + 1}")
-        try:
-            with restore_on_failure(scan), remarks.of(name):
-                given = material, own, convergence_angle, defocus_sign
-                solution = calibrating.calibrate_alone(scan, *given)
-            searched.append(calibrating.Member(number, name, scan, own, solution, Snapshot(scan)))
-        except ValueError as refusal:
-            refusals.append((number, name, str(refusal)))
+
+    def refuse(number: int, refusal: ValueError) -> None:
+        as_given[number].restore()
+        refusals.append((number, names[number], str(refusal)))
+
+    steps = {}
+    for number, (scan, name) in enumerate(zip(scans, names, strict=True)):
+        # One file after the other: a disk gains nothing by reading several.
+        reading = Step(scan, name, calibrating.read_disc, (convergence_angle,))
+        if (refusal := run_in_turn(reading, number, len(scans), job, remarks)) is not None:
+            refuse(number, refusal)
+            continue
+        given = material, hints[number], defocus_sign
+        steps[number] = Step(scan, name, calibrating.calibrate_alone, given)
+    job.begin(CALIBRATING_STAGE)
+    solutions = run_side_by_side(list(steps.values()), job, remarks)
+    for (number, step), solution in zip(steps.items(), solutions, strict=True):
+        if isinstance(solution, ValueError):
+            refuse(number, solution)
+            continue
+        scan = step.scan
+        searched.append(
+            calibrating.Member(number, step.name, scan, hints[number], solution, Snapshot(scan))
+        )
     with remarks.of():
         searched = common_indexing.index_together(searched, tilts)
     for member in searched:
@@ -309,8 +341,7 @@ def _calibrated(
             with remarks.of(member.name):
                 members.append(common_indexing.with_band_of_lattice(member))
         except ValueError as refusal:
-            as_given[member.number].restore()
-            refusals.append((member.number, member.name, str(refusal)))
+            refuse(member.number, refusal)
     if not members or (refusals and needs_all):
         reasons = " ".join(f"{name}: {reason}" for _, name, reason in refusals)
         raise UnindexedError(reasons if members else f"None of the scans can be used. {reasons}")
@@ -324,9 +355,9 @@ def _join(
     members: list[calibrating.Member], tracer: Tracer, remarks: Remarks, min_probability: float
 ) -> DislocationNetwork:
     """Return the network of the scans that can be registered, or the lines of the only one."""
-    refined, setup = tracer.trace(members, remarks)
+    traced, setup = tracer.trace(members, remarks)
     tracer.job.begin(JOINT_STAGE)
-    placed, network = _fit_explained(members, refined, remarks, min_probability)
+    placed, network = _fit_explained(members, traced, remarks, min_probability)
     for member in members:  # no lines confirm what the series has told a scan that is left out
         if not any(member.scan is members[index].scan for index in placed):
             member.alone.restore()
@@ -341,23 +372,24 @@ def _join(
     )
     own = setup.cameras[index]
     has_own_flip = (own.flip, own.flip_source) == (setup.flip, setup.flip_source)
-    if own.rotation is None or (has_own_flip and not setup.is_reversed[index]):
-        return refined[index].lines
-    members[index].alone.restore()
-    alone, _ = tracer.trace([members[index]], remarks)
-    return alone[0].lines
+    only = traced[index]
+    if own.rotation is not None and (not has_own_flip or setup.is_reversed[index]):
+        members[index].alone.restore()
+        only = tracer.trace([members[index]], remarks)[0][0]
+    with remarks.of(only.name):
+        return members[index].scan.refine(only.lines, only.foil, show_progressbar=False)
 
 
 def _fit_explained(
     members: list[calibrating.Member],
-    refined: dict[int, joining.RefinedMember],
+    traced: dict[int, joining.TracedMember],
     remarks: Remarks,
     min_probability: float,
 ) -> tuple[list[int], DislocationNetwork | None]:
     """Return the indices of the scans that one network explains, and that network if several do."""
 
     def fit_without(indices: list[int], reason: str) -> tuple[list[int], DislocationNetwork | None]:
-        kept = {index: each for index, each in refined.items() if index not in indices}
+        kept = {index: each for index, each in traced.items() if index not in indices}
         remarks.leave_out(
             [(members[n].number, members[n].name, reason) for n in indices], len(kept)
         )
@@ -365,17 +397,17 @@ def _fit_explained(
 
     try:
         with remarks.of():
-            reflections = joining.place_members(list(refined.values()))
+            reflections = joining.place_members(list(traced.values()))
     except NoOverlapError as refusal:
         # A scan that needed the others to be indexed is rather faint than of another area.
-        index = list(refined)[refusal.number]
+        index = list(traced)[refusal.number]
         if not members[index].solution.is_as_noted:
             raise
         return fit_without([index], str(refusal))
-    placed = [list(refined)[reflection.number] for reflection in reflections]
+    placed = [list(traced)[reflection.number] for reflection in reflections]
     if len(placed) == 1:
         return placed, None
-    used = [refined[index] for index in placed]
+    used = [traced[index] for index in placed]
     fit = joining.fit_jointly(used, reflections)
     unexplained = [placed[number] for number in joining.find_unexplained(fit)]
     # Under a reflection that is beyond doubt, the traced lines of a faint scan still help.
@@ -385,5 +417,5 @@ def _fit_explained(
 
     with remarks.of():
         warn_of_one_zone([member.foil for member in used])
-    calibration = used[0].fit.cores.cores.calibration
+    calibration = used[0].start.cores.cores.calibration
     return placed, joining.as_network(fit, used, reflections, calibration, min_probability)

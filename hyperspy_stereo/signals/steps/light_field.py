@@ -206,8 +206,10 @@ def traced_network(
     record |= {"estimated_recall": quality.recall, "estimated_precision": quality.precision}
     if quality.is_poor:
         warnings.warn(
-            f"Only {quality.recall:.0%} of the visible length is estimated to be found at its "
-            f"depth. {' '.join(causes_of_poor_result(cores, quality))}",
+            Doubt.POORLY_TRACED.flag(
+                f"Only {quality.recall:.0%} of the visible length is estimated to be found at its "
+                f"depth. {' '.join(causes_of_poor_result(cores, quality))}"
+            ),
             ImageQualityWarning,
             stacklevel=3,
         )

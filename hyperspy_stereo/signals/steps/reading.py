@@ -26,6 +26,7 @@ from hyperspy_stereo.warning_classes import (
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
+    from hyperspy_stereo.signals.view_stack import ViewStack
 
 # Beyond these, scan and lines contradict each other: the direction of the parallax, and the
 # convergence angle, relative.
@@ -60,7 +61,10 @@ class ScanReading:
         self, step: float, direction: str | float = "auto", rotation: float | None = None
     ) -> ScanCores:
         """Return the volume of the U-Net, in the unit of `step`; it is computed only once."""
-        views = light_field.views_in_memory(self.scan, direction, rotation)
+        return self.cores_of(light_field.views_in_memory(self.scan, direction, rotation), step)
+
+    def cores_of(self, views: ViewStack, step: float) -> ScanCores:
+        """Return the `cores` in a light field of the scan."""
         cores, _ = light_field.detect_cores(views, self.settings, False, self.scan)
         angle = float(self.scan.metadata.get_item(scan_state.CONVERGENCE_ANGLE))
         return ScanCores.of(cores, as_affine(views.view_geometry.to_scan), step, angle)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -24,7 +24,6 @@ from hyperspy_stereo.lines.orientation_frames import in_scan
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.lines import Line
-from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.result import (
     MIN_VECTOR_PROBABILITY,
     POOR_MATCH,
@@ -65,30 +64,18 @@ MAX_THICKNESS_RATIO = 3.0  # between a given thickness and the one that the U-Ne
 SAME_EDGES_MRAD = 0.1  # lines that were traced after a correction of the band record its edges
 
 
-class ScanFit(NamedTuple):
-    """What a refinement has read and fitted, for a series to go on with; lengths are in nm."""
-
-    model: Model
-    orientation: FoilOrientation  # aligned with the band
-    cores: ScanCores  # with the depths of the model
-    zero_depth: float  # of the model, in the frame of the lines
-
-
 def refined_network(
     reading: ScanReading,
     lines: DislocationNetwork,
     foil: FoilOrientation | None,
     job: Stages,
-) -> tuple[DislocationNetwork, ScanFit | None]:
-    """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`.
-
-    There is no fit if the lines were refined against this scan already.
-    """
+) -> DislocationNetwork:
+    """See `Diffraction4DStereo.refine`; the `job` has the `STAGES`."""
     scan = reading.scan
     warn_if_denoised(scan, "the probabilities of the Burgers vectors do not hold")
     step, energy = step_nm(scan), scan_state.beam_energy(scan)
     is_calibrated = foil is None
-    foil, is_checked = _orientation(scan, lines, foil)
+    foil, is_checked = orientation_in_scan(scan, lines, foil)
     warn_of_assumed_vectors(foil.crystal)
     _warn_of_moved_band(scan, lines)
     job.begin("Reading the light field")
@@ -122,7 +109,7 @@ def refined_network(
         inputs.append(given_thickness)
     is_whole = lines.match is not None and lines.match.measured.size > 0
     if is_whole and last_fit and last_fit.get("digest") == digest_of([*inputs, lines.points]):
-        return lines.replaced(), None
+        return lines.replaced()
     job.begin("Fitting the contrast")
     result = refine_lines(views, start, joins, cores, foil, row, given_thickness)
     _warn_of_poor_match(result, bool(start), cores.cores.is_mirrored)
@@ -168,7 +155,7 @@ def refined_network(
             "min_probability": MIN_VECTOR_PROBABILITY,
         }
     )
-    return network, ScanFit(result.state.model, foil, cores, defocus + offset)
+    return network
 
 
 def _leave_series(network: DislocationNetwork) -> None:
@@ -209,7 +196,7 @@ def _earlier_fits(last_fit: dict | None) -> list[list[float]]:
     return [*last_fit.get("earlier_fits", []), last]
 
 
-def _orientation(
+def orientation_in_scan(
     scan: Signal2D, lines: DislocationNetwork, typed: FoilOrientation | None
 ) -> tuple[FoilOrientation, bool]:
     """Return the orientation in the scan, and whether its mean pattern confirms that."""

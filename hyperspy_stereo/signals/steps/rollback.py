@@ -26,6 +26,22 @@ class Snapshot:
             if axis.is_uniform
         ]
 
+    @property
+    def values(self) -> list[dict[str, Any]]:
+        """The entries of each node of the metadata, and the attributes of each axis."""
+        return [
+            {
+                name: value
+                for name, value in entries.items()
+                if not isinstance(value, DictionaryTreeBrowser)
+            }
+            for _, entries in (*self._nodes, *self._axes)
+        ]
+
+    def is_of(self, signal: Signal2D) -> bool:
+        """Return whether a signal has the very metadata that `restore` writes to."""
+        return self._nodes[0][0] is signal.metadata
+
     def restore(self) -> None:
         """Put the signal back to that moment, in place."""
         for node, entries in self._nodes:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 
 import numpy as np
 from numpy.typing import ArrayLike
@@ -21,6 +21,12 @@ class RemountedFoil(PreparedFoil):
 
     first: PreparedFoil
     to_first: np.ndarray
+
+    @classmethod
+    def unmoved(cls, foil: PreparedFoil) -> RemountedFoil:
+        """Return a foil as the first of its series."""
+        values = {each.name: getattr(foil, each.name) for each in fields(foil)}
+        return cls(**values, first=foil, to_first=np.eye(3, 4))
 
     def faces_at(self, x: ArrayLike, y: ArrayLike) -> tuple[np.ndarray, np.ndarray]:
         faces = []
