@@ -26,6 +26,7 @@ SUBJECTS = {
         "refinement",
         "series",
         "series-indexing",
+        "metallurgy",
         "images",
         "measured-images",
         "junctions",

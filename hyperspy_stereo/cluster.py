@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import warnings
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, nullcontext
 from threading import Lock
 from typing import Any, TypeVar
@@ -82,6 +82,28 @@ def as_finished(
         client.cancel(list(numbers))
 
 
+def share(value: Any, client: Any) -> Any:
+    """Send a value to all workers; it stays there for as long as the returned future lives."""
+    return client.scatter(_Opaque(value), broadcast=True, hash=False)
+
+
+def map_with_shared(
+    function: Callable[..., Result], items: Iterable[Any], shared: Sequence[Any], client: Any
+) -> list[Result]:
+    """Return ``function(item, *values)`` for each item, with the values of some `share` calls."""
+    futures = [
+        client.submit(_on_worker, function, _Opaque(item), *shared, pure=False) for item in items
+    ]
+    try:
+        results = client.gather(futures)
+    finally:
+        client.cancel(futures)
+    for result in results:
+        if isinstance(result, Exception):
+            raise result
+    return results
+
+
 class _Opaque:
     """Hides an item from dask, which would look for tasks in it."""
 
@@ -102,14 +124,14 @@ def worker_number() -> int | None:
     return name if isinstance(name, int) else None
 
 
-def _on_worker(function: Callable[[Any], Result], wrapped: _Opaque) -> Result | Exception:
+def _on_worker(function: Callable[..., Result], *wrapped: _Opaque) -> Result | Exception:
     from distributed import get_worker
 
     # Workers in the client's process share its settings, and must leave them alone.
     is_own_process = not get_worker().address.startswith("inproc")
     try:
         with _settings_of_a_job() if is_own_process else nullcontext():
-            return function(wrapped.item)
+            return function(*(each.item for each in wrapped))
     except Exception as error:  # the caller reports it; the worker would log it as its own
         return error
 

@@ -151,15 +151,18 @@ def watched_by(watch: Callable[[str, float], None]) -> Iterator[None]:
         _watcher.reset(token)
 
 
-def counted(items: Sequence[Item], name: str, show: bool) -> Iterator[Item]:
+def counted(
+    items: Sequence[Item], name: str, show: bool, durations: Sequence[float] | None = None
+) -> Iterator[Item]:
     """Yield items, and advance the bar of the running job; without one, show a bar of a name."""
     job = _running.get()
     if job is None:
         yield from tqdm(items, name, delay=DELAY_SECONDS, disable=not show)
         return
-    for number, item in enumerate(items, start=1):
+    ends = list(accumulate(durations or [1.0] * len(items)))
+    for item, end in zip(items, ends, strict=True):
         yield item
-        job.advance(number / len(items))
+        job.advance(end / ends[-1])
 
 
 def following_dask() -> AbstractContextManager | None:

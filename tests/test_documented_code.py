@@ -34,6 +34,7 @@ FIRST_PAGES = (
     "getting_started.md",
     "files.md",
     "series.md",
+    "metallurgy.md",
     "images.md",
     "inspector.md",
 )

@@ -46,7 +46,8 @@ from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
-MIN_COVERAGE, MIN_RIGHT = 1 / 3, 0.7  # of a true line, and of a reported one
+MIN_RIGHT = 0.7  # of a line, true or reported, that counts as having its vector
+PARTIAL_COVERAGE = 1 / 3  # of a true line by one reported line: it has its vector in part
 PRESETS = {"steel": "CrMnFeCoNi"}
 ORIENTATION_ERROR_DEG = 1.5  # of what the refinement is told
 SPEED_SEED = 66_400
@@ -72,7 +73,7 @@ def nominal_foil(truth: dict) -> FoilOrientation:
 
 
 def vector_counts(network: DislocationNetwork, truth: dict) -> np.ndarray:
-    """Return for g.b and b (2, 4): true lines, those that get their value, values given, right."""
+    """Return for g.b and b (2, 5): true lines, those named, values given, right, named in part."""
     return judged(network, truth, network.match.g_dot_b, network.burgers)[0]
 
 
@@ -113,7 +114,8 @@ def judged(
     vectors, is_near, owner = true_vectors(network, points, truth)
     errors = np.abs(vectors @ truth["g_hkl"] - g_dot_b), np.abs(vectors - given).max(axis=1)
 
-    counts, covered = np.zeros((2, 4)), np.zeros((2, len(true.points)))
+    counts, covered = np.zeros((2, 5)), np.zeros((2, len(true.points)))
+    together = np.zeros_like(covered)
     verdicts = np.zeros((network.n_lines, 2), bool)
     for line, path in enumerate(network.split_by_line(np.arange(len(points)))):
         steps = np.linalg.norm(np.gradient(points[path], axis=0), axis=1)
@@ -121,12 +123,14 @@ def judged(
             if np.isfinite(error[path]).all():
                 is_right = (error[path] < 0.01) & is_near[path]
                 verdicts[line, kind] = is_right.mean() >= MIN_RIGHT
-                counts[kind, 2:] += 1, verdicts[line, kind]
+                counts[kind, 2:4] += 1, verdicts[line, kind]
                 along = np.bincount(owner[path], is_right * steps, len(true.points))
                 covered[kind] = np.maximum(covered[kind], along)
+                together[kind] += along
     lengths = np.array([in_field.sum() for in_field in true.in_field])
     counts[:, 0] = true.is_wanted.sum()
-    counts[:, 1] = (true.is_wanted & (covered >= MIN_COVERAGE * lengths)).sum(axis=1)
+    counts[:, 1] = (true.is_wanted & (together >= MIN_RIGHT * lengths)).sum(axis=1)
+    counts[:, 4] = (true.is_wanted & (covered >= PARTIAL_COVERAGE * lengths)).sum(axis=1)
     return counts, verdicts
 
 
@@ -138,13 +142,15 @@ def print_accuracy(name: str, rows: list[tuple]) -> None:
         total[:, 1] / np.maximum(total[:, 0], 1),
         total[:, 3] / np.maximum(total[:, 2], 1),
     )
+    partly = total[:, 4] / np.maximum(total[:, 0], 1)
     changes = [
         f"{key} {before[key]:.2f} to {after[key]:.2f}" for key in ("depth", "right", "whole")
     ]
     print(
         f"{name:16s} {'  '.join(changes)}  nm {before['nm']:.1f} to {after['nm']:.1f}  2sig "
         f"{after['2sig']:.2f}  explained {np.nanmean(explained):.2f}  g.b {found[0]:.2f} "
-        f"({right[0]:.2f})  b {found[1]:.2f} ({right[1]:.2f})  thickness "
+        f"({right[0]:.2f})  b {found[1]:.2f} ({right[1]:.2f})  "
+        f"in part {partly[0]:.2f}, {partly[1]:.2f}  thickness "
         f"{100 * np.nanmean(np.abs(thickness)):.0f} %",
         flush=True,
     )

@@ -4,11 +4,9 @@
     python -m benchmarks scans series --recorded FOLDER
 
 frozen  For each area of a half of `series_ground`, the figures of `series_scores`; then their means
-        for each route and for all areas, how often vectors and junctions of a stated
-        probability are right, the figures of `series_check`, and how often the interval of the
-        density contains the truth.
-speed   Three lazy scans of 256 x 256 positions: how often each is read, the peak memory, the time
-        against a tenth of the area and against the checkout --against, and that of Refine.
+        for each route and for all areas, and the figures of `series_claims`.
+speed   Three lazy scans of 72 x 72 and of 256 x 256 positions: minutes and memory on one core and
+        on two, how often each is read, the time of Refine, and that of the checkout --against.
 
 Without --hints, nothing is told of g and the zone axes. With --results FOLDER, each network is
 kept there as AREA.npz, and one that is there already is only scored. So a run can be resumed, and
@@ -31,6 +29,8 @@ import subprocess
 import sys
 import warnings
 from collections import defaultdict
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from unittest import mock
@@ -42,23 +42,19 @@ from benchmarks.scans import series_timing
 from benchmarks.scans.line_scores import describe_kinds, lengths_by_kind
 from benchmarks.scans.proving_ground import FOLDER, load_scan
 from benchmarks.scans.refinement import crystal_name
-from benchmarks.scans.series_check import print_checks
+from benchmarks.scans.series_claims import print_claims
 from benchmarks.scans.series_ground import ROUTES, series_paths, simulated_series
 from benchmarks.scans.series_scores import (
-    describe_verdicts,
-    junction_verdicts,
     score_row,
     series_scores,
     shared_truth,
-    true_density,
-    vector_verdicts,
 )
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.signals.series import joining
 from hyperspy_stereo.simulation.files import write_mib
 
-SPEED_SEED, SPEED_SIDE = 84_300, 256
-TENTH_SIDE = 81
+SPEED_SEED = 84_300
+TIMED_FOLDERS = {72: "small-series", 256: "large-series"}
 ROOT = Path(__file__).parents[2]
 
 
@@ -132,8 +128,7 @@ def accuracy(
     areas: list[list[Path]], with_hints: bool, results: Path | None, starts: Path | None
 ) -> None:
     """Print a row for each area, their means, and how the stated probabilities hold."""
-    by_route, vectors, junctions, is_covered, checks = defaultdict(list), [], [], [], []
-    lengths = []
+    by_route, lengths, joint = defaultdict(list), [], []
     for paths in areas:
         name = paths[0].stem.removesuffix("_a")
         truths = [read_truth(path) for path in paths]
@@ -148,29 +143,28 @@ def accuracy(
         n_used = 1 if network.series is None else len(network.series.steps)
         print(score_row(name, [scores]), f" scans {n_used} of {len(paths)}", flush=True)
         if network.series is not None:
-            vectors += list(vector_verdicts(network, truths))
-            junctions += list(junction_verdicts(network, truths))
-            _, low, high = network.density_of_all_lines
-            is_covered.append(low <= true_density(truths) <= high)
-            if network.series.agreement is not None and n_used == len(truths):
-                checks.append((network.series.agreement, truths))
+            joint.append((network, truths, scores))
     for route, rows in by_route.items():
         if len(rows) > 1:
             print(score_row(f"{route} of {len(rows)}", rows))
     joined = [row for rows in by_route.values() for row in rows]
     print(score_row(f"series of {len(joined)}", joined))
     print(describe_kinds(lengths))
-    print(describe_verdicts("b", vectors))
-    print(describe_verdicts("junctions", junctions))
-    if checks:
-        print_checks(checks)
-    print(f"the 90 % interval of the density holds for {sum(is_covered)} of {len(is_covered)}")
+    if joint:
+        print_claims(joint)
 
 
-def time_series(folder: Path, side: int, checkout: Path = ROOT) -> dict[str, float]:
-    """Return the figures of `series_timing` for the package of some checkout."""
+def time_series(
+    folder: Path, side: int, checkout: Path = ROOT, cores: Sequence[int] = ()
+) -> dict[str, float]:
+    """Return the figures of `series_timing` for the package of a checkout, on some cores."""
     command = [sys.executable, "-P", series_timing.__file__, str(folder), str(side)]
     environment = os.environ | {"PYTHONPATH": str(checkout)}
+    if cores:
+        command = ["taskset", "--cpu-list", ",".join(map(str, cores)), *command]
+        environment |= dict.fromkeys(["NUMBA_NUM_THREADS", "OMP_NUM_THREADS"], str(len(cores)))
+    if len(cores) > 1:
+        command.append("--refine")
     return json.loads(subprocess.check_output(command, env=environment).splitlines()[-1])
 
 
@@ -193,24 +187,29 @@ def write_timed_scans(folder: Path, side: int) -> Path:
     return folder
 
 
-def speed(folder: Path, earlier: Path | None) -> None:
-    """Print the cost of a large series, against a tenth of it and against an `earlier` checkout."""
-    scans = write_timed_scans(folder / "large-series", SPEED_SIDE)
-    small, large = (time_series(scans, side) for side in (TENTH_SIDE, SPEED_SIDE))
-    print(
-        f"three lazy scans of {SPEED_SIDE} x {SPEED_SIDE}: each read {large['reads']:.2f} times, "
-        f"{large['gigabytes']:.1f} GB, {large['cpu_seconds'] / large['seconds']:.1f} cores busy, "
-        f"{large['seconds'] / small['seconds']:.1f} times the time of a tenth of the area"
-    )
-    for side, figures in ((TENTH_SIDE, small), (SPEED_SIDE, large)):
-        fraction = figures["refining_seconds"] / figures["seconds"]
-        print(f"refine after one edit, {side} x {side}: {fraction:.2f} of the time of the series")
-    if earlier is not None:
-        ratio = large["seconds"] / time_series(scans, SPEED_SIDE, earlier)["seconds"]
-        print(f"{ratio:.2f} times the time of the earlier version")
+def speed(folder: Path, earlier: Path | None, sides: list[int]) -> None:
+    """Print the cost of series of some sizes, on one core and on two, and of an `earlier` one."""
+    for side in sides:
+        scans = write_timed_scans(folder / TIMED_FOLDERS[side], side)
+        with ThreadPoolExecutor() as pool:  # side by side, they meet the same state of the machine
+            running = (
+                None if earlier is None else pool.submit(time_series, scans, side, earlier, [1])
+            )
+            one = time_series(scans, side, ROOT, [0])
+        two = time_series(scans, side, ROOT, [0, 1])
+        print(
+            f"three lazy scans of {side} x {side}: {one['seconds'] / 60:.1f} minutes on one core, "
+            f"and {two['seconds'] / 60:.1f} on two, {one['seconds'] / two['seconds']:.2f} times as "
+            f"fast; {two['gigabytes']:.1f} GB; each read {two['reads']:.2f} times; Refine takes "
+            f"{two['refining_seconds'] / two['seconds']:.2f} of that; the bar errs by up to "
+            f"{two['bar_error']:.2f}"
+        )
+        if running is not None:
+            ratio = one["cpu_seconds"] / running.result()["cpu_seconds"]
+            print(f"{ratio:.2f} of the processor time of the earlier version", flush=True)
 
 
-def _be_quiet() -> None:
+def be_quiet() -> None:
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
 
@@ -225,15 +224,19 @@ def main() -> None:
     parser.add_argument("--folder", type=Path, default=FOLDER, help="where scans are kept")
     parser.add_argument("--against", type=Path, help="checkout of a version to time as well")
     parser.add_argument("--recorded", type=Path, help="score the series in this folder")
+    sides = list(TIMED_FOLDERS)
+    parser.add_argument(
+        "--sides", type=int, nargs="+", choices=sides, default=sides, help="to time"
+    )
     options = parser.parse_args()
     starts = options.folder / "starts" if options.starts else None
-    _be_quiet()
+    be_quiet()
     if options.recorded:
         accuracy(recorded_paths(options.recorded), options.hints, options.results, starts)
         return
     for subject in options.subjects:
         if subject == "speed":
-            speed(options.folder, options.against)
+            speed(options.folder, options.against, options.sides)
         else:
             areas = series_paths(subject, options.folder, options.areas)
             accuracy(areas, options.hints, options.results, starts)

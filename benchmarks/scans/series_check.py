@@ -7,9 +7,9 @@ from dataclasses import replace
 import numpy as np
 
 from benchmarks.scans.line_scores import TrueLines, depth_differences
-from hyperspy_stereo.lines.series.agreement import Agreement
+from hyperspy_stereo.lines.series.agreement import VERDICTS, Agreement
 
-SLOPE_TOLERANCE = 0.1
+SLOPE_TOLERANCE, MIN_RIGHT = 0.1, 0.85  # of a good network: its true slope, and its right points
 STRETCH = 1.3
 ON_LINE_NM = 6.0  # in the image, from a point to its true line
 
@@ -23,43 +23,46 @@ def true_depths(agreement: Agreement, truths: list[dict]) -> np.ndarray:
         at_zero = np.pad(agreement.positions[is_of_scan], ((0, 0), (0, 1)))
         heights = depth_differences(at_zero, visible, ON_LINE_NM)
         is_clear = np.isfinite(heights).sum(axis=1) == 1
-        depths[is_of_scan] = np.where(is_clear, -heights.min(axis=1), np.nan)
+        depths[is_of_scan] = np.where(is_clear, -heights.min(axis=1, initial=np.inf), np.nan)
     return depths
 
 
 def true_slope(agreement: Agreement, truths: list[dict]) -> float:
-    """Return the slope of the depths of the single scans against the true ones, on all lines."""
+    """Return the slope of the depths of the network against the true ones, on all lines."""
     sigma = np.zeros(len(agreement.scan))
-    return replace(agreement, by_tilt=true_depths(agreement, truths), by_tilt_sigma=sigma).slope
+    true = np.where(agreement.line >= 0, true_depths(agreement, truths), np.nan)
+    return replace(agreement, by_tilt=true, by_tilt_sigma=sigma).slope
 
 
 def spoil_depths(agreement: Agreement) -> dict[str, Agreement]:
     """Return the check of depths that are stretched, mirrored, or shuffled among the lines."""
-    rng, shuffled = np.random.default_rng(0), agreement.by_scan.copy()
+    rng, shuffled = np.random.default_rng(0), agreement.by_fit.copy()
     for is_of_scan in agreement.scan == np.unique(agreement.scan)[:, None]:
-        order = rng.permutation(np.unique(agreement.line[is_of_scan]))
+        order = rng.permutation(np.unique(agreement.line[is_of_scan & (agreement.line >= 0)]))
         members = [is_of_scan & (agreement.line == line) for line in order]
         for own, other in zip(members, np.roll(members, 1, axis=0), strict=True):
-            shuffled[own] += agreement.by_scan[other].mean() - agreement.by_scan[own].mean()
-    sigma = STRETCH * agreement.by_scan_sigma
+            shuffled[own] += agreement.by_fit[other].mean() - agreement.by_fit[own].mean()
     return {
-        "stretched": replace(agreement, by_scan=STRETCH * agreement.by_scan, by_scan_sigma=sigma),
-        "mirrored": replace(agreement, by_scan=-agreement.by_scan),
-        "shuffled": replace(agreement, by_scan=shuffled),
+        "stretched": replace(agreement, by_fit=STRETCH * agreement.by_fit),
+        "mirrored": replace(agreement, by_fit=-agreement.by_fit),
+        "shuffled": replace(agreement, by_fit=shuffled),
     }
 
 
-def print_checks(areas: list[tuple[Agreement, list[dict]]]) -> None:
-    """Print how the checks of some areas, each with the truths of its scans, have come out."""
-    possible = [(check, truths) for check, truths in areas if check.passed is not None]
-    checks = [check for check, _ in possible]
-    errors = np.abs([check.slope - true_slope(check, truths) for check, truths in possible])
-    stated = np.array([check.slope_error for check in checks])
-    print(
-        f"check by tilting: possible in {len(checks)} of {len(areas)}, passed in "
-        f"{sum(check.passed for check in checks)}; slope within {SLOPE_TOLERANCE} of the true one "
-        f"in {np.sum(errors < SLOPE_TOLERANCE)}, within two sigma in {np.sum(errors < 2 * stated)}"
-    )
-    spoilt = [spoil_depths(check) for check in checks]
+def _count_verdicts(checks: list[Agreement]) -> str:
+    verdicts = [check.passed for check in checks]
+    counts = ", ".join(f"{name.lower()} {verdicts.count(key)}" for key, name in VERDICTS.items())
+    return f"{counts} of {len(checks)}"
+
+
+def print_checks(areas: list[tuple[Agreement, list[dict], float]]) -> None:
+    """Print how the checks of some areas, each with its truths and its right fraction, come out."""
+    good, others = [], []
+    for check, truths, right in areas:
+        has_wrong_slope = abs(true_slope(check, truths) - 1) > SLOPE_TOLERANCE
+        (others if has_wrong_slope or right < MIN_RIGHT else good).append(check)
+    print(f"check by tilting, good networks: {_count_verdicts(good)}")
+    print(f"check by tilting, the others: {_count_verdicts(others)}")
+    spoilt = [spoil_depths(check) for check in good + others if np.isfinite(check.slope)]
     for name in spoilt[0] if spoilt else ():
-        print(f"{name}: fails in {sum(not each[name].passed for each in spoilt)} of {len(spoilt)}")
+        print(f"{name}: {_count_verdicts([each[name] for each in spoilt])}")

@@ -35,7 +35,7 @@ from hyperspy_stereo.series.topology.touching import find_contacts
 from hyperspy_stereo.signals.series import joining
 
 RIDGE = 0.5  # on the factors of standardised features
-WITHIN_TWO_SIGMA = 0.95
+WITHIN_TWO_SIGMA = 0.92  # errors have long tails: with 0.95, one sigma would cover far too much
 DEGREES_OF_FREEDOM = 3  # of the errors of depth, which have outliers
 NO_CONTACTS = (-np.inf,)  # as a regression: no arm is cut, so that each is one line
 

@@ -97,7 +97,7 @@ def judge_series(paths: list[Path], has_notes: bool, seed: int) -> tuple[list[st
             raise InterruptedError
         return trace_each(tracer, members, foils, remarks)
 
-    def count_and_stop(members: list, _reflections: list) -> None:
+    def count_and_stop(members: list, *_: object) -> None:
         nonlocal n_fitted
         n_fitted = len(members)
         raise InterruptedError

@@ -1,12 +1,14 @@
 """How well the one network of a series agrees with all true lines, visible or not.
 
 Only the volume that all scans share counts. `depth`, `right`, `whole`, `length`, `2sig` and `nm`
-are those of `line_scores`. A true line of 30 nm or more has its vector if a third of it has the
-right signed one; a given vector is right if it is so for 70 % of its stretch.
+are those of `line_scores`. A true line of 30 nm or more has its vector if 70 % of it has the right
+signed one, and "in part" if one stretch covers a third; a given vector is right if it is so for
+70 % of its stretch.
 
-True junctions are the nodes, and the places at which two lines pass within 3 nm. Those within 15 nm
-of each other count as one, and are found by one within 15 nm and 0.15 of the thickness. A knot from
-which only two branches lead 15 nm away is not asked for. An end dangles if it is in no junction,
+True junctions are the nodes. Those within 15 nm of each other count as one, and are found by one
+within 15 nm and 0.15 of the thickness. A knot from which only two branches lead 15 nm away is not
+asked for. A reported crossing finds none, and is false unless lines there come within 3 nm.
+An end dangles if it is in no junction,
 0.12 of the thickness from both faces, and 3 px within all fields.
 """
 
@@ -32,13 +34,15 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.crystallography.structure.nodes import Skeleton, find_skeleton
+from hyperspy_stereo.crystallography.structure.shapes import MIN_LISTED_PROBABILITY
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 
 FRACTIONS = ("depth", "right", "whole", "length", "2sig", "nm")
 COUNTS = (
-    *("lines", "named", "given", "correct"),
+    *("lines", "named", "given", "correct", "partly"),
     *("junctions", "found", "reported", "false"),
+    *("crossings", "false_crossings"),
     *("ends", "dangling"),
 )
 PROBABILITY_BINS = (0.0, 0.25, 0.5, 0.75, 0.9, 1.0)
@@ -98,8 +102,19 @@ def series_scores(network: DislocationNetwork, truths: list[dict]) -> dict[str, 
     vectors = judged(stretches, truth, np.full(kept.sum(), np.nan), burgers[kept])[0][1]
 
     skeleton = find_skeleton(network)
-    junctions = _junction_counts(points[list(skeleton.probability)], truths)
-    counts = *vectors, *junctions, *_end_counts(skeleton, points, truths)
+    nodes = points[sorted(skeleton.probability)]
+    is_crossing = np.zeros(len(nodes), bool)
+    if network.burgers is not None:
+        is_crossing = (network.junction_table().kind == "crossing").to_numpy()
+    junctions = _junction_counts(nodes[~is_crossing], truths)
+    do_touch = is_true_junction(nodes[is_crossing & is_shared(nodes, truths)], truths).any(axis=1)
+    counts = (
+        *vectors,
+        *junctions,
+        len(do_touch),
+        np.sum(~do_touch),
+        *_end_counts(skeleton, points, truths),
+    )
     return {name: scores[name] for name in FRACTIONS} | dict(zip(COUNTS, counts, strict=True))
 
 
@@ -131,6 +146,27 @@ def vector_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarr
     firsts = np.searchsorted(network.line_index, range(network.n_lines))
     probability = network.series.probability[firsts]
     return np.column_stack([probability.max(axis=1), probability.argmax(axis=1) == true])[counts]
+
+
+def rival_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarray:
+    """Return the same for the second and the third vector, where a table would list them."""
+    true, counts = true_candidates(network, truths)
+    probability = network.series.probability[
+        np.searchsorted(network.line_index, range(network.n_lines))
+    ]
+    rivals = np.argsort(-probability, axis=1)[:, 1:3]
+    verdicts = np.dstack([np.take_along_axis(probability, rivals, 1), rivals == true[:, None]])[
+        counts
+    ]
+    return verdicts[verdicts[..., 0] >= MIN_LISTED_PROBABILITY]
+
+
+def point_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarray:
+    """Return (points, 2): the confidence of each, and whether it is on a true line."""
+    truth = shared_truth(truths)
+    points, _ = aligned_points(network, truth)
+    is_on_line = true_vectors(network, points, truth)[1]
+    return np.column_stack([network.confidence, is_on_line])[is_shared(points, truths)]
 
 
 def junction_verdicts(network: DislocationNetwork, truths: list[dict]) -> np.ndarray:
@@ -200,12 +236,12 @@ def _stretches(
 
 def _junction_counts(reported: np.ndarray, truths: list[dict]) -> tuple[int, int, int, int]:
     """Return the numbers of true, found, reported and false junctions."""
-    true = true_junctions(truths[0])
+    true = np.reshape(truths[0]["junctions_nm"], (-1, 3))
     groups = (
         fclusterdata(true, JUNCTION_RADIUS_NM, "distance") if len(true) > 1 else np.ones(len(true))
     )
     members = groups[:, None] == np.unique(groups)
-    meets = is_true_junction(reported, truths) @ members
+    meets = is_true_junction(reported, truths)[:, : len(true)] @ members
     is_resolved = [_count_branches(true[group], truths[0]) > 2 for group in members.T]
     wanted = meets[:, is_shared(true, truths) @ members & np.array(is_resolved, bool)]
     n_found = wanted[linear_sum_assignment(wanted, maximize=True)].sum()
@@ -222,11 +258,17 @@ def _end_counts(skeleton: Skeleton, points: np.ndarray, truths: list[dict]) -> t
         if segment.start != segment.end
     )
     tips = points[[node for node, arms in skeleton.arms().items() if len(arms) == 1]]
-    tips = tips[is_shared(tips, truths, BORDER_PX)]
-    columns, rows = np.rint(tips[:, :2] / first["step_nm"]).astype(int).T
-    top, bottom = np.array(first["faces_nm"])[:, rows, columns]
-    clearance = np.minimum(tips[:, 2] - top, bottom - tips[:, 2])
-    return n_ends, np.sum(clearance > FACE_FRACTION * first["thickness_nm"])
+    return n_ends, is_interior(tips[is_shared(tips, truths, BORDER_PX)], first).sum()
+
+
+def is_interior(points: np.ndarray, truth: dict) -> np.ndarray:
+    """Return which points (n, 3) within the field of a scan are far from both true faces."""
+    columns, rows = np.rint(points[:, :2] / truth["step_nm"]).astype(int).T
+    top, bottom = np.array(truth["faces_nm"])[:, rows, columns]
+    return (
+        np.minimum(points[:, 2] - top, bottom - points[:, 2])
+        > FACE_FRACTION * truth["thickness_nm"]
+    )
 
 
 def score_row(name: str, rows: list[dict[str, float]]) -> str:
@@ -237,6 +279,8 @@ def score_row(name: str, rows: list[dict[str, float]]) -> str:
     return (
         f"{name:16s} {fractions}  b {total['named'] / max(total['lines'], 1):.2f} of "
         f"{total['lines']} ({total['correct'] / max(total['given'], 1):.2f} of {total['given']})  "
+        f"in part {total['partly'] / max(total['lines'], 1):.2f}  "
+        f"crossings {total['crossings']}, false {total['false_crossings']}  "
         f"junctions {total['found']} of {total['junctions']}, false {total['false']} of "
         f"{total['reported']}  dangling {total['dangling'] / max(total['ends'], 1):.3f}"
     )

@@ -1,9 +1,9 @@
 """Times one series in a process of its own, for `series speed`, and prints the figures as JSON.
 
-    python -m benchmarks.scans.series_timing FOLDER SIDE
+    python -m benchmarks.scans.series_timing FOLDER SIDE [--refine]
 
-It takes the middle SIDE x SIDE positions of the scans in the folder. It needs only the public
-functions of the package, so that it can time an earlier version too.
+It takes the middle SIDE x SIDE positions of the scans in the folder. It can time an earlier
+version too.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ import numpy as np
 from benchmarks.scans.speed import bytes_read
 from benchmarks.sizes import peak_gigabytes
 from hyperspy_stereo import load, reconstruct_series
+from hyperspy_stereo.progress import watched_by
 
 WARM_UP_SIDE, DRAG_NM = 48, 5.0
 
@@ -55,14 +56,18 @@ def main() -> None:
 
     scans = [load_middle(file, truth, side) for file in files]
     n_bytes, start, cpu_start = bytes_read(), time.perf_counter(), time.process_time()
-    network = reconstruct_series(scans, crystal, *known)
+    shown = []
+    with watched_by(lambda _, fraction: shown.append((time.perf_counter() - start, fraction))):
+        network = reconstruct_series(scans, crystal, *known)
+    seconds, fractions = np.transpose(shown)
     figures = {
         "seconds": time.perf_counter() - start,
         "cpu_seconds": time.process_time() - cpu_start,
         "reads": (bytes_read() - n_bytes) / sum(file.stat().st_size for file in files),
+        "bar_error": np.abs(seconds / seconds[-1] - fractions).max(),
         "gigabytes": peak_gigabytes(),
     }
-    if hasattr(network, "inspect"):
+    if "--refine" in sys.argv:
         figures["refining_seconds"] = time_refinement(network, scans)
     print(json.dumps(figures))
 

@@ -37,7 +37,8 @@ NETWORK_FILES = ("network.npz", "network.vtp", "network.csv")
 RESULT_FILES = (*NETWORK_FILES, "report.html")
 OVERLAY, LINE_TABLE = "overlay.png", "lines.csv"
 SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png")
-SCANS_FIGURE, SERIES_TABLES = "scans.png", ("contrast.csv", "slip_systems.csv", "junctions.csv")
+SCANS_FIGURE = "scans.png"
+SERIES_TABLES = ("contrast.csv", "slip_systems.csv", "junctions.csv", "dislocations.csv")
 AGREEMENT_FIGURE = "agreement.png"
 SERIES_FILES = (SCANS_FIGURE, AGREEMENT_FIGURE, *SERIES_TABLES)
 PAGE = "network.html"
@@ -197,7 +198,12 @@ def _write_series_files(network: DislocationNetwork, out: Path) -> None:
     prediction = network.series.prediction
     if prediction is None or prediction.passed is not None:  # two images have no check
         save_figure(network.plot_agreement().figure, out / AGREEMENT_FIGURE)
-    tables = network.contrast_table(), network.slip_table(), network.junction_table()
+    tables = (
+        network.contrast_table(),
+        network.slip_table(),
+        network.junction_table(),
+        network.dislocation_table(),
+    )
     for name, table in zip(SERIES_TABLES, tables, strict=True):
         write_table(table, out / name)
 
@@ -292,7 +298,8 @@ def print_result(result: Result) -> None:
             print_row("tilt check", describe_agreement(network.series.agreement))
         if network.series.prediction is not None:
             print_row("prediction", describe_prediction(network.series.prediction))
-        print_row("junctions", str(len(network.junction_table())))
+        is_crossing = network.junction_table().kind == "crossing"
+        print_row("junctions", f"{(~is_crossing).sum()}, and {is_crossing.sum()} crossings")
         print_row("vectors", f"of {(table.burgers != '').sum()} lines")
     if network.match is not None or network.series is not None:
         for label, count in table.burgers[table.burgers != ""].value_counts().items():

@@ -67,7 +67,6 @@ def reconstruct_jobs(
     jobs: Sequence[Job], noted: NotedSeries | None = None, min_probability: float | None = None
 ) -> DislocationNetwork:
     """Load the scan or the image of each job, and return the network of all."""
-    from hyperspy_stereo.geometry.pixel_size import METRES
     from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
     from hyperspy_stereo.signals.series.reconstructing import reconstruct_series
 
@@ -105,6 +104,7 @@ def reconstruct_jobs(
         g=[each.g for each in jobs],
         zone_axis=[each.zone_axis for each in jobs],
         min_probability=MIN_VECTOR_PROBABILITY if min_probability is None else min_probability,
+        foil_thickness=job.thickness,
         show_progressbar=False,
         device=job.device,
         weights=job.weights,
@@ -113,6 +113,4 @@ def reconstruct_jobs(
     recorded = warnings_of(network)
     further = [text for text in of_loading if not any(each.endswith(text) for each in recorded)]
     set_warnings(network, [*further, *recorded])
-    if job.thickness is not None:
-        network.set_foil_thickness(job.thickness * METRES["nm"] / METRES[network.units])
     return network

@@ -9,6 +9,7 @@ from math import gcd, lcm
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
+from numpy.typing import ArrayLike
 
 from hyperspy_stereo.crystal.burgers import slip_systems
 from hyperspy_stereo.crystal.indices import (
@@ -85,6 +86,18 @@ class CrystalFrame:
         c_star = np.cross(a, b)
         axes = np.array([a, np.cross(c_star, a), c_star])
         return axes / np.linalg.norm(axes, axis=1, keepdims=True)
+
+    def direction(self, uvw: ArrayLike, name: str = "direction") -> np.ndarray:
+        """Return the unit vector of three indices, or of four in a hexagonal crystal."""
+        indices = np.asarray(uvw)
+        shapes = [(3,), (4,)] if self.hexagonal else [(3,)]
+        are_numbers = indices.shape in shapes and indices.dtype.kind in "iuf"
+        if are_numbers and len(indices) == 4:
+            indices = np.append(indices[:2] - indices[2], indices[3])
+        if not (are_numbers and np.isfinite(indices).all() and indices.any()):
+            raise ValueError(f"{name} needs indices [uvw], such as (1, 1, 0); {uvw!s} was given.")
+        vector = indices @ self.cell
+        return vector / np.linalg.norm(vector)
 
     def glide_normals(self, burgers: np.ndarray) -> np.ndarray:
         """Return the unit normals (K, 3) of the slip planes that contain a vector (x, y, z)."""

@@ -17,7 +17,6 @@ from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.series.record import (
     fitted_pixel_size,
     is_in_fields,
-    is_of_images,
     series_record,
 )
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
@@ -39,6 +38,7 @@ class GapLimits:
 
 LIMITS = GapLimits()
 SIGMAS_OF_INTERVAL = 1.645  # on either side, for 90 %
+MISSED_INVISIBLE = 0.5  # of the lines with g.b = 0; a series of scans finds the others
 MIN_VISIBLE_FRACTION = 0.3  # a reflection that hides the usual vectors says little of all lines
 
 
@@ -55,13 +55,23 @@ def density_of_all_lines(network: DislocationNetwork) -> tuple[float, float, flo
     visible = visible_fraction_of(network)
     if visible is None or not is_of_scans(network):
         return np.nan, np.nan, np.nan
-    step = "Series" if is_of_images(network) else "Reconstruction"
-    length_error = network.provenance["Stereo"][step]["length_error"]
+    record = series_record(network)
+    if "length_error" not in record:
+        record = network.provenance["Stereo"]["Reconstruction"]
     found, of_count, of_thickness = _density_with_errors(network)
+    estimate = found / record.get("found_fraction", visible)
     # Among the few lines of a field, the invisible ones are more or fewer by chance.
     of_invisible = of_count * np.sqrt(1 - visible)
-    factor = np.exp(SIGMAS_OF_INTERVAL * np.linalg.norm([of_invisible, length_error, of_thickness]))
-    return found / visible, float(found / visible / factor), float(found / visible * factor)
+    if "found_fraction" in record:
+        of_invisible *= MISSED_INVISIBLE
+    sigma = np.linalg.norm([of_invisible, record["length_error"], of_thickness])
+    factor = float(np.exp(SIGMAS_OF_INTERVAL * sigma))
+    return estimate, estimate / factor, estimate * factor
+
+
+def sampling_error(network: DislocationNetwork) -> float:
+    """Return the relative sigma by which other areas of this size differ, by counting alone."""
+    return _density_with_errors(network)[1]
 
 
 def is_of_scans(network: DislocationNetwork) -> bool:
@@ -150,18 +160,21 @@ def thickness_by_texture(network: DislocationNetwork) -> tuple[float, float] | N
 def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | None:
     """Return the mean thickness that the U-Net has seen where it searched, and its 1-sigma.
 
-    For a series of images it is the thickness between the fitted faces.
+    For a series it is the thickness between the fitted faces.
     """
-    if is_of_images(network):
-        return _thickness_of_images(network)
+    if has_fitted_faces(network):
+        return _thickness_of_series(network)
     record = network.provenance.get("Stereo", {}).get("Reconstruction", {})
     return (record["thickness"], record["thickness_error"]) if "thickness" in record else None
 
 
-def _thickness_of_images(network: DislocationNetwork) -> tuple[float, float] | None:
+def has_fitted_faces(network: DislocationNetwork) -> bool:
+    """Return whether a series has recorded its thickness, which those of version 0.5 have not."""
+    return series_record(network).get("thickness_nm") is not None
+
+
+def _thickness_of_series(network: DislocationNetwork) -> tuple[float, float] | None:
     record = series_record(network)
-    if record.get("thickness_nm") is None:
-        return None
     if network.units in METRES:
         units_per_nm = METRES["nm"] / METRES[network.units]
     elif network.series is not None:

@@ -61,6 +61,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.scan.indexing.picture import IndexedPattern
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack
+    from hyperspy_stereo.topology.result import NetworkTopology
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
     from hyperspy_stereo.widgets.line_editor import LineEditor
 
@@ -475,7 +476,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Thickness for :attr:`density`, in :attr:`units`.
 
         As set by :meth:`set_foil_thickness`; else, for a scan, the mean that the U-Net has seen
-        where it searched, for a series of images that between the fitted faces, and for a tilted
+        where it searched, for a series that between the fitted faces, and for a tilted
         pair that between the textures of both faces, if they are clear; else between the ends of
         the lines that thread the foil, if at least four agree; else the extent in depth without
         outliers, often too small.
@@ -535,7 +536,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         equally frequent. The interval covers chance in that fraction among the few lines of the
         field, missed and false lines, and the thickness. NaN unless the lines were found or refined
         with a known crystal and reflection. For a series, the fraction is that which any of its
-        reflections shows, and the volume that which all its scans share.
+        reflections shows, and the volume that which all its scans share. A series of scans also
+        allows for the length that it usually misses. The interval is that of measuring this area;
+        :attr:`density_error` has the error of sampling the specimen.
         """
         from hyperspy_stereo.lines.density import density_of_all_lines
 
@@ -568,11 +571,45 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return measure_small_loops(self, max_diameter)
 
-    def in_crystal(self, foil: FoilOrientation, lateral: float | None = None) -> CrystalLines:
-        """Directions, habit planes, Burgers vectors: `crystallography.lines.crystal_lines`."""
-        from hyperspy_stereo.crystallography import crystal_lines
+    def in_crystal(
+        self, foil: FoilOrientation | None = None, lateral: float | None = None
+    ) -> CrystalLines:
+        """Directions, habit planes, Burgers vectors: `crystallography.lines.crystal_lines`.
 
-        return crystal_lines(self, foil, lateral)
+        The lines of a series need no `foil`.
+        """
+        from hyperspy_stereo.crystallography import crystal_lines
+        from hyperspy_stereo.lines.orientation_frames import measured_orientation
+
+        return crystal_lines(self, measured_orientation(self) if foil is None else foil, lateral)
+
+    def topology_score(
+        self, reference: DislocationNetwork | Sequence[ArrayLike] | None = None
+    ) -> NetworkTopology:
+        """Compare the persistent homology of the lines in 3D with that of a reference.
+
+        Parameters
+        ----------
+        reference : DislocationNetwork or list of array-like of shape (n, 3), optional
+            The truth, or another result of the same field. Arrays are in :attr:`units`, with x and
+            y as in the images. A common offset in depth does not count.
+
+        Returns
+        -------
+        NetworkTopology
+            Its `similarity` is 1 for the reference itself, and falls as lines are cut, falsely
+            joined or lost. Without a reference it has only `n_pieces`, `n_loops` and `diagram`.
+
+        Examples
+        --------
+        >>> ring = [[0, 0, 0], [9, 0, 2], [9, 9, 4], [0, 0, 0]]
+        >>> score = DislocationNetwork(ring, [0] * 4).topology_score([ring])
+        >>> score.similarity, score.n_loops
+        (1.0, 1)
+        """
+        from hyperspy_stereo.lines.topology_score import score_topology
+
+        return score_topology(self, reference)
 
     def line_table(self, foil: FoilOrientation | None = None) -> pd.DataFrame:
         """Return a row for each line; lengths are in :attr:`units`, and angles in degrees.
@@ -602,11 +639,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Return for each line of a series how each reflection shows it, and its vector.
 
         A column for each g says "visible", "faint", "residual" (seen, but with a measured g·b of
-        0), "invisible" or "not in view". `measured` is the g·b that the contrast of that scan alone
-        gives, and `g·b` is that of the line's vector; either is NaN if it is unsure. `probability`
-        is that of the likeliest vector, which is named in `burgers` if it is probable enough and
-        contradicts no junction; else `candidates` lists the likeliest. Once a vector was set by
-        hand, `chosen_by` says "hand", "conservation" (it follows from that) or "fit".
+        0), "invisible", "overlapped" (by another line) or "not in view". `measured` is the g·b that
+        the contrast of that scan alone gives, and `g·b` is that of the line's vector; either is NaN
+        if it is unsure. `probability` is that of the likeliest vector, which is named in `burgers`
+        if it is probable enough and contradicts no junction; else `candidates` lists the likeliest.
+        `doubt` says what speaks against a line. Once a vector was set by hand, `chosen_by` says
+        "hand", "conservation" (it follows from that) or "fit".
 
         Where scans or images share a g, their columns also have their number, counted from 1. For
         a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
@@ -616,23 +654,51 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return contrast_table(self)
 
-    def slip_table(self) -> pd.DataFrame:
+    def dislocation_table(self) -> pd.DataFrame:
+        """Return a row for each whole dislocation, however often others cross it.
+
+        `lines` are its pieces as the figures number them, and `burgers` holds for that order.
+        `plane` (hkl) contains both the vector and the line; it is "" unless one simple plane fits.
+        `plane_error` is one sigma of its angle about b, and `off_plane` the angle from the nearest
+        glide plane, in degrees. `glide` is "in plane" if that is clearly below 10°, "out of plane"
+        if clearly above, as after climb, cross-slip or locking, and else "unknown", as for screws.
+        `screw` and `edge` are the fractions of the length within 30° of those characters.
+        """
+        from hyperspy_stereo.crystallography import dislocation_table
+
+        return dislocation_table(self)
+
+    def slip_table(
+        self, *others: DislocationNetwork, load: ArrayLike | None = None
+    ) -> pd.DataFrame:
         """Return the `lines`, `length`, `fraction` and `density` of each slip system.
 
-        `burgers` stands for both signs, and is "unknown" in the last row. `plane` is "" for lines
-        that lie in no one glide plane, or in several, as screws do. The rows add up to
-        :attr:`density`. `density_error` is one sigma, from the number of lines and the thickness.
+        `burgers` stands for both signs, and is "unknown" in the last row. `plane` is that of
+        :meth:`dislocation_table`. The rows add up to :attr:`density`. `density_error` is one sigma,
+        from the number of lines and the thickness.
+
+        Parameters
+        ----------
+        *others : DislocationNetwork
+            Further areas. Those whose lattices lie within 5° in their first images are pooled as
+            one `grain`, in the indices of its first area, with the error from their scatter. Each
+            other grain gets rows of its own, and `areas` says which networks it has.
+        load : array-like, optional
+            Direction [uvw] of a uniaxial load, or one for each grain; it adds the `schmid` factor.
         """
         from hyperspy_stereo.crystallography import slip_table
 
-        return slip_table(self)
+        return slip_table([self, *others], load)
 
     def junction_table(self) -> pd.DataFrame:
-        """Return a row for each junction, with the `reaction` between its `lines`.
+        """Return a row for each place at which lines meet, with the `reaction` between them.
 
-        `x`, `y`, `z` and `lines` are those of the figures. The shortest arm is taken for the
-        product, and "?" is an unknown vector. `balanced` says whether the vectors add up, and is
-        missing (``pandas.NA``) unless all are known with their signs.
+        `kind` is "crossing" if all lines go on with their own vectors. Else it is "Lomer", "Hirth",
+        "glissile", "coplanar" or "<100>", or just "junction" if the crystal has no name for it, or
+        vectors or planes are unsure. `x`, `y`, `z` and `lines` are those of the figures. The arm
+        with a longer vector, or else the shortest, is taken for the product, and "?" is an unknown
+        vector. `balanced` says whether the vectors add up, and is missing (``pandas.NA``) unless
+        all are known with their signs.
         """
         from hyperspy_stereo.crystallography import junction_table
 
@@ -898,8 +964,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Parameters
         ----------
-        colour : {"depth", "sigma", "confidence", "line", "burgers", "support"}
-            What the colours mean; "burgers" needs ``crystal``, and "support" refined lines.
+        colour : {"depth", "sigma", "confidence", "line", "burgers", "character", "support"}
+            What the colours mean; "burgers" needs ``crystal``, "character" known vectors, and
+            "support" refined lines.
         backend : {"ipyvolume", "matplotlib", "k3d"}
             Figures for a notebook (k3d is optional), or a static picture.
         **kwargs
@@ -938,7 +1005,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             each point. Or one colour, such as "orange".
         vectors : bool
             Whether a label includes the Burgers vector, or g·b where only that is known. Both hold
-            for the sense of the arrow.
+            for the sense of the arrow. In a crowded figure, the colour "burgers" replaces them.
         figsize : (float, float), optional
             Width and height of a new figure in inches. Lines and labels follow the font size.
 
@@ -972,10 +1039,52 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return plot_scans(self, lines, figsize)
 
+    def plot_character(self, ax: Axes | None = None) -> Axes:
+        """Draw the histogram of the length from screw to edge, stacked by Burgers vector."""
+        from hyperspy_stereo.plotting.annotated import plot_character
+
+        return plot_character(self, ax)
+
+    def plot_stereogram(self, ax: Axes | None = None) -> Axes:
+        """Draw the directions of whole dislocations, their vectors and the traces of glide planes.
+
+        The view is along the beam, with x and y as in the images. A dislocation has the lowest
+        number of its lines; loops and very short lines have no direction, and are left out.
+        """
+        from hyperspy_stereo.plotting.annotated import plot_stereogram
+
+        return plot_stereogram(self, ax)
+
+    def plot_along(
+        self,
+        direction: ArrayLike | None = None,
+        edge_on: ArrayLike | None = None,
+        colour: str = "burgers",
+        ax: Axes | None = None,
+    ) -> Axes:
+        """Project the lines along a direction of the crystal, beside Thompson's tetrahedron.
+
+        A crystal that does not glide on {111} shows its axes instead.
+
+        Parameters
+        ----------
+        direction : array-like, optional
+            Indices [uvw] along which the reader looks; by default as near to the beam as possible.
+        edge_on : array-like, optional
+            Indices (hkl) of a plane that is seen edge-on, so that all lines in it are level.
+        colour : str
+            As in :meth:`plot_overlay`.
+        ax : matplotlib.axes.Axes, optional
+            Axes to draw into; by default those of a new figure as wide as a column.
+        """
+        from hyperspy_stereo.plotting.annotated import plot_along
+
+        return plot_along(self, direction, edge_on, colour, ax)
+
     def plot_agreement(self, ax: Axes | None = None) -> Axes:
         """Draw the check of a series, which tests the depths without a truth.
 
-        For scans it is the check by tilting, ``series.agreement``: the depths of each single scan
+        For scans it is the check by tilting, ``series.agreement``: the depths of the network
         against those by the tilt. For images it is the check by prediction, ``series.prediction``:
         how far each left-out image shows the lines from where the others predict them, and from a
         flat network. A new figure also shows the worst image with both; the axes of the distances

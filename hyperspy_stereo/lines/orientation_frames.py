@@ -9,8 +9,11 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.naming import foil_of_matrix
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.crystal.text import crystal_of_text
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
@@ -85,3 +88,19 @@ def _likelier_frame(errors: dict[str, float], usual: str, scan_angle: float) -> 
             stacklevel=5,
         )
     return usual
+
+
+def measured_orientation(network: DislocationNetwork) -> FoilOrientation:
+    """Return the orientation that a series has measured, in the frame of its points."""
+    series, frame = network.series, network.crystal_frame
+    if series is None or frame is None:
+        raise ValueError(
+            "Only the lines of reconstruct_series() know their whole orientation. Give it: "
+            "in_crystal(s.foil_orientation), or a FoilOrientation(crystal, zone_axis, g, azimuth)."
+        )
+    structure = series._fit_arrays.get("crystal")
+    material = (
+        crystal(frame.name) if structure is None else crystal_of_text(structure.tobytes().decode())
+    )
+    matrix = np.linalg.solve(material.direct, frame.cell).T
+    return foil_of_matrix(material, matrix, series.reflections[0], "views")

@@ -9,8 +9,11 @@ import numpy as np
 
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.lines.density import (
+    has_fitted_faces,
     has_fitted_thickness,
     is_of_scans,
+    sampling_error,
+    searched_volume,
     shows_thickness,
     thickness_by_network,
     thickness_by_texture,
@@ -19,7 +22,7 @@ from hyperspy_stereo.lines.density import (
 from hyperspy_stereo.lines.loops import describe_loops
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.agreement import describe_agreement
-from hyperspy_stereo.lines.series.nodes import find_nodes, find_open_nodes
+from hyperspy_stereo.lines.series.nodes import find_nodes, find_open_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import Choice, choices_of, is_of_images, series_record
@@ -84,14 +87,14 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         if network.foil_thickness_error is not None and not has_fitted_thickness(network):
             source = "set"
         elif has_fitted_thickness(network) or thickness_by_network(network):
-            source = "between the fitted faces" if is_of_images(network) else U_NET_FACES
+            source = "between the fitted faces" if has_fitted_faces(network) else U_NET_FACES
         elif thickness_by_texture(network):
             source = "texture of the faces"
         figures += [
             ("density of found lines", format_with_error(density, error, network.density_units)),
             *small_loops,
             *_density_of_all_lines(network),
-            ("foil thickness", f"{network.foil_thickness:.4g} {units} ({source})"),
+            ("foil thickness", f"{_describe_thickness(network)} ({source})"),
         ]
     else:
         figures += small_loops
@@ -108,6 +111,14 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
             ("visible length found (estimate)", f"{100 * estimates['estimated_recall']:.0f} %"),
             ("points right (estimate)", f"{100 * estimates['estimated_precision']:.0f} %"),
         ]
+    if "estimated_recall" in (of_series := series_record(network)) and not stereo.get("edits"):
+        figures += [
+            (
+                "length found at its depth (estimate)",
+                f"{100 * of_series['estimated_recall']:.0f} %",
+            ),
+            ("points right (estimate)", f"{100 * of_series['estimated_precision']:.0f} %"),
+        ]
     if (agreement := agreement_of_halves(network)) is not None:
         figures.append(("both halves of the electrons show", f"{100 * agreement:.0f} %"))
     table = network.rejected
@@ -115,6 +126,15 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         share = 1 - table.loc[table["reason"].isin([CONFIRMED, UNCONFIRMED]), "share"].sum()
         figures.append(("left out", f"{100 * share:.0f} % of the detected length"))
     return figures
+
+
+def _describe_thickness(network: DislocationNetwork) -> str:
+    thickness = network.foil_thickness
+    error = thickness * searched_volume(network)[1]
+    if network.series is None or not error > 0:
+        return f"{thickness:.4g} {network.units}"
+    decimals = max(-int(np.floor(np.log10(error))), 0)
+    return f"{thickness:.{decimals}f} ± {error:.{decimals}f} {network.units}"
 
 
 def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
@@ -129,7 +149,15 @@ def _density_of_all_lines(network: DislocationNetwork) -> list[tuple[str, str]]:
     assumption = f"if {visible:.0%} of them show, and the others have g·b = 0"
     if visible == 1:
         assumption = "as the reflections show every Burgers vector"
-    return [("density of all lines (90 % interval)", f"{text}, {assumption}")]
+    if found := series_record(network).get("found_fraction"):
+        assumption = f"if {found:.0%} of their length is found"
+    figures = [("density of all lines (90 % interval)", f"{text}, {assumption}")]
+    if network.series is not None:
+        scatter = (
+            f"that is for this area; others differ by {100 * sampling_error(network):.0f} % or more"
+        )
+        figures.append(("sampling", scatter))
+    return figures
 
 
 def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
@@ -141,11 +169,14 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     vectors = f"{n_named}" + f" ({n_by_hand} by hand)" * (n_by_hand > 0)
     if n_open := len(lines_with_open_sign(network)):
         vectors += f", and {n_open} as ±b"
-    junctions = [node for node in find_nodes(network) if series.junctions[node.points].any()]
+    nodes = [node for node in find_nodes(network) if series.junctions[node.points].any()]
+    likeliest = likeliest_vectors(network)
+    are_crossings = [node.is_crossing(likeliest) for node in nodes if node.n_branches > 2]
     figures = [
         ("reflections (contrast explained)", _describe_reflections(network)),
         ("lines with a Burgers vector", vectors),
-        ("junctions", f"{sum(node.n_branches > 2 for node in junctions)}"),
+        ("junctions", f"{are_crossings.count(False)}"),
+        ("crossings", f"{are_crossings.count(True)}"),
     ]
     if series.is_open is not None:
         figures.append(("open places", f"{len(find_open_nodes(network))}"))

@@ -12,6 +12,7 @@ from matplotlib import rcParams
 from numpy.typing import ArrayLike
 from skimage.transform import resize, resize_local_mean
 
+from hyperspy_stereo.crystallography.metallurgy.character import measure_character
 from hyperspy_stereo.geometry.affine import (
     affine_scale,
     apply_affine,
@@ -19,7 +20,7 @@ from hyperspy_stereo.geometry.affine import (
     invert_affine,
 )
 from hyperspy_stereo.geometry.views import projection_matrices
-from hyperspy_stereo.lines.density import thickness_by_network
+from hyperspy_stereo.lines.density import has_fitted_faces
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.poses import scan_poses
@@ -94,7 +95,7 @@ def plot_network(
     ----------
     network : DislocationNetwork
         May be empty.
-    colour : {"depth", "sigma", "confidence", "line", "burgers", "support"}
+    colour : {"depth", "sigma", "confidence", "line", "burgers", "character", "support"}
         What the colours show; "burgers" needs `crystal`, and "support" refined lines.
     backend : {"ipyvolume", "matplotlib", "k3d"}
         An interactive figure for a notebook, vector graphics for print in the style of
@@ -286,6 +287,8 @@ def network_scene(
         scalars["support"] = Scalar(network.match.support, "support", "cividis", (0.0, 1.0))
     if network.burgers is not None and network.crystal_frame is not None:
         scalars["burgers"] = known_burgers(vectors_up_to_sign(network), network.crystal_frame)
+        label = "character (0° screw, 90° edge)"
+        scalars["character"] = Scalar(measure_character(network), label, "plasma", (0, 90))
         if axis_vectors is None and axes == ("x", "y", "z"):
             axes = _crystal_axes(network.crystal_frame.hexagonal)
             axis_vectors = network.crystal_frame.cell
@@ -370,8 +373,7 @@ def network_foil(network: DislocationNetwork) -> Foil:
     slope = _foil_slope(network)
     depths = points[:, 2] - (points[:, :2] - corners.mean(axis=0)) @ slope
     top, bottom = (float(depths.min()), float(depths.max())) if len(depths) else (0.0, 0.0)
-    has_fitted_faces = is_of_images(network) and thickness_by_network(network) is not None
-    if network.foil_thickness_error is not None or has_fitted_faces:
+    if network.foil_thickness_error is not None or has_fitted_faces(network):
         middle, half = (top + bottom) / 2, network.foil_thickness / 2
         top, bottom = min(top, middle - half), max(bottom, middle + half)
     return replace(slab(corners, top, bottom), tilt=(corners - corners.mean(axis=0)) @ slope)

@@ -155,7 +155,9 @@ def rgb_of(values: ArrayLike, cmap: str, limits: tuple[float, float]) -> np.ndar
         return to_rgba_array([*palette, UNNAMED])[number, :3]
     low, high = limits
     fraction = np.full(value.shape, 0.5) if high <= low else (value - low) / (high - low)
-    return colormaps.get_cmap(cmap)(np.clip(fraction, 0, 1))[..., :3]
+    colours = colormaps.get_cmap(cmap)(np.clip(fraction, 0, 1))
+    is_unknown = np.isnan(value) & (np.asarray(colours)[..., 3] == 0)
+    return np.where(is_unknown[..., None], to_rgba_array(UNNAMED)[0], colours)[..., :3]
 
 
 @dataclass(frozen=True)

@@ -31,6 +31,7 @@ OKABE_ITO = {
 # Colours of the left and the right view, as in the glasses: the left eye looks through red.
 EYES = (OKABE_ITO["vermilion"], OKABE_ITO["sky"])
 KIKUCHI = OKABE_ITO["orange"]
+COLUMN_INCH = 3.35  # width of a column of a journal
 SELECTED = "#C8006E"  # in none of the colour maps
 
 
@@ -103,9 +104,9 @@ def png_of(figure: Figure, **options: Any) -> bytes:
     return buffer.getvalue()
 
 
-def chart_axes(ax: Axes | None, width: float, height: float) -> Axes:
+def chart_axes(ax: Axes | None, width: float, height: float, layout: str = "constrained") -> Axes:
     """The given axes, or those of a new pyplot figure; size in inches."""
-    return ax or plt.subplots(figsize=(width, height), layout="constrained")[1]
+    return ax or plt.subplots(figsize=(width, height), layout=layout)[1]
 
 
 def colour_limits(values: np.ndarray, clipped: float = 0.0) -> tuple[float, float]:

@@ -12,14 +12,15 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch, Rectangle
 
 from hyperspy_stereo.plotting.overlay import image_axes, scale_bar, show_grey, stretch
-from hyperspy_stereo.plotting.style import OKABE_ITO, literal
+from hyperspy_stereo.plotting.style import COLUMN_INCH, OKABE_ITO, chart_axes, literal
 
 if TYPE_CHECKING:
-    from hyperspy_stereo.topology.result import TopologyScore
+    from hyperspy_stereo.topology.result import NetworkTopology, TopologyScore
 
 
 #: Found, missed and false lines: distinct for any colour vision, and in grey.
 TINTS = {"found": OKABE_ITO["black"], "missed": OKABE_ITO["sky"], "false": OKABE_ITO["vermilion"]}
+CLASS_STYLES = {"piece": ("o", "blue"), "loop": ("s", "vermilion"), "branch": ("^", "green")}
 
 
 def plot_segmentation(mask: np.ndarray, truth: np.ndarray, ax: Axes | None = None) -> Axes:
@@ -116,3 +117,22 @@ def plot_topology_score(score: TopologyScore) -> Figure:
     patches = [Patch(color=colour, label=f"{name} lines") for name, colour in TINTS.items()]
     figure.legend(handles=patches, loc="outside lower center", ncols=len(patches), frameon=False)
     return figure
+
+
+def plot_network_diagram(topology: NetworkTopology, ax: Axes | None = None) -> Axes:
+    """See `NetworkTopology.plot`."""
+    ax, diagram = chart_axes(ax, COLUMN_INCH, COLUMN_INCH), topology.diagram
+    for (network, kind), classes in diagram.groupby(["network", "kind"], sort=False):
+        marker, colour = CLASS_STYLES[kind]
+        (markers,) = ax.plot(classes.top, classes.bottom, marker, color=OKABE_ITO[colour], ms=4)
+        markers.set_label(kind)
+        if network == "reference":
+            markers.set(markerfacecolor="none", markersize=8, label=f"{kind}, reference")
+    if len(diagram):
+        limits = diagram.top.min(), diagram.bottom.max()
+        ax.plot(limits, limits, color="0.6", lw=0.8, zorder=1)
+        ax.legend(loc="lower right", frameon=False, fontsize="x-small", handletextpad=0.2)
+    units = literal(topology.units)
+    ax.set(xlabel=f"from depth ({units})", ylabel=f"to depth ({units})", aspect="equal")
+    ax.spines[["top", "right"]].set_visible(False)
+    return ax

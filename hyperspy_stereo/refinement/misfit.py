@@ -204,9 +204,12 @@ class Fit:
         """Fraction of the contrast above the noise that the model accounts for."""
         return self.measurement.explained(self.measurement.data - self.simulated)
 
-    def change_by(self, model: Model) -> np.ndarray:
+    def change_by(self, model: Model, changes_waves: bool = True) -> np.ndarray:
         """Return how a foil within the same slices would change the whitened simulation (N, R)."""
-        simulated = self.measurement.comparable(self.measurement.image(model, self.phases))
+        intensities = self._intensities
+        if changes_waves:
+            intensities = self.measurement.propagate(model, self.phases)
+        simulated = self.measurement.comparable(self.measurement.add_up(model, intensities))
         return self.whitened(self.gain * simulated @ self.mixing - self.simulated)
 
     def look_up(self, rays: Rays, slices: Slices) -> tuple[np.ndarray, np.ndarray]:

@@ -33,6 +33,7 @@ RIVAL_MARGIN = 1.5  # by which a rival must explain the contrast better than the
 CLEAR_MODULATION, CONTRAST_MARGIN = 0.6, 4.0
 MIN_BROAD_RADII = 0.12  # width of the contrast in a disc that is hardly wider than the band
 PATTERN_SIGMA_DEG = 0.3  # usual error of an azimuth from the mean pattern
+PIXELS_PER_BATCH = 100_000  # of the images that are filtered in one call
 
 
 def kikuchi_azimuth(
@@ -249,31 +250,36 @@ def contrast_maps(views: np.ndarray) -> np.ndarray:
 
     def band_passed(image):
         """Between blurs of 1 and 4 px of the scan, and the wider blur."""
-        coarse = ndimage.gaussian_filter(image, 2.0, mode="nearest")
-        return ndimage.gaussian_filter(image, 0.5, mode="nearest") - coarse, coarse
+        coarse = ndimage.gaussian_filter(image, 2.0, mode="nearest", axes=(-2, -1))
+        return ndimage.gaussian_filter(image, 0.5, mode="nearest", axes=(-2, -1)) - coarse, coarse
 
     impulse = np.zeros((33, 33))
     impulse[16, 16] = 1
     noise_share = float((band_passed(impulse)[0] ** 2).sum()) / 4
     maps = np.full((len(areas), len(views)), np.nan)
-    for k, view in enumerate(views[:, : 2 * height, : 2 * width]):
-        mean = view.mean(dtype=np.float64)
-        if not mean > 0:
-            continue
-        binned = (view[::2, ::2] + view[1::2, ::2] + view[::2, 1::2] + view[1::2, 1::2]) / 4
-        passed, local = band_passed(binned)
+    views = views[:, : 2 * height, : 2 * width]
+    means = views.mean(axis=(1, 2), dtype=np.float64)
+    lit, n_at_once = np.flatnonzero(means > 0), max(PIXELS_PER_BATCH // views[0].size, 1)
+    for first in range(0, len(lit), n_at_once):
+        batch = lit[first : first + n_at_once]
+        some = views[batch]
+        pairs = some[:, ::2] + some[:, 1::2]
+        passed, local = band_passed((pairs[..., ::2] + pairs[..., 1::2]) / 4)
         # relative to the local mean: a thicker, darker part counts as much as a bright one
-        local = np.maximum(local, 0.05 * mean)
+        local = np.maximum(local, 0.05 * means[batch, None, None], dtype=local.dtype)
         passed /= local
         # second differences along both axes are blind to lines and ramps, not to noise
-        rough = np.diff(np.diff(np.pad(view, 1, mode="edge"), 2, axis=0), 2, axis=1)
-        rough = np.abs(rough.reshape(height, 2, width, 2) / local[:, None, :, None])
+        padded = np.pad(some, ((0, 0), (1, 1), (1, 1)), mode="edge")
+        rough = np.abs(np.diff(np.diff(padded, 2, axis=1), 2, axis=2))
+        rough = (rough / local.repeat(2, axis=1).repeat(2, axis=2)).reshape(-1, height, 2, width, 2)
         for a, (row, column) in enumerate(areas):
             # the middle half, as a median alone jumps by a sixth where a cell holds an electron
-            size = np.sort(rough[row, :, column], axis=None)
-            size = size[size.size // 4 : size.size - size.size // 4]
-            noise = float(size.mean()) / 0.6932 / 6  # of a normal distribution; 6: of the operator
-            maps[a, k] = passed[row, column].var(dtype=np.float64) - noise_share * noise**2
+            sizes = np.sort(rough[:, row, :, column].reshape(len(batch), -1))
+            quarter = sizes.shape[1] // 4
+            middle = sizes[:, quarter : sizes.shape[1] - quarter].mean(axis=1)
+            noise = middle / 0.6932 / 6  # of a normal distribution; 6: of the operator
+            variance = passed[:, row, column].var(axis=(1, 2), dtype=np.float64)
+            maps[a, batch] = variance - noise_share * noise**2
     return maps
 
 

@@ -25,6 +25,7 @@ from hyperspy_stereo.series.registration import (
     best_pose,
     register,
 )
+from hyperspy_stereo.threads import in_threads
 
 ROTATION_SIGMA_DEG = 0.7  # between two indexed patterns; most of it is that of the scan rotation
 TRIAL_ERRORS_DEG = (-10, -5, 0, 5, 10)  # of the offset that two scans have measured
@@ -145,7 +146,8 @@ def check_setup(setup: Setup, scans: Mapping[int, TracedScan], is_signed: bool) 
     suggest it.
     """
     reference, *others = scans
-    trials = {index: _Pair(setup, scans, reference, index).try_hypotheses() for index in others}
+    pairs = [_Pair(setup, scans, reference, index) for index in others]
+    trials = dict(zip(others, in_threads(_Pair.try_hypotheses, pairs), strict=True))
     winners = {index: _find_winner(trials[index]) for index in others}
     flips = {winner.flip for winner in winners.values() if winner is not None}
     if flips == {not setup.flip}:

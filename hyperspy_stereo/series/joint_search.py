@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cached_property
@@ -12,8 +13,9 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm
 from hyperspy_stereo.series.joint.evidence import Evidence, weigh_vectors
 from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.joint.workers import on_workers
 from hyperspy_stereo.series.moves.ends import choose_relaxation
-from hyperspy_stereo.series.moves.face_search import search_face
+from hyperspy_stereo.series.moves.face_search import impose_thickness, search_face
 from hyperspy_stereo.series.moves.geometry import fit_geometry
 from hyperspy_stereo.series.moves.shift_search import search_shifts
 from hyperspy_stereo.series.moves.splitting import choose_split_width
@@ -22,10 +24,14 @@ from hyperspy_stereo.series.topology.linking import relink
 from hyperspy_stereo.series.topology.zipping import zip_arms
 
 ENTRANCE, EXIT = 0, 1
+NO_FACE = np.zeros(2, bool)
 # An arm keeps its evidence if the scans confirm this fraction of its contrast, if no point has
 # moved further than the first distance, and if no other arm has changed within the second.
 MIN_KEPT_SUPPORT = 0.6
 MAX_KEPT_MOVE_NM, NEIGHBOUR_NM = 4.0, 12.0
+# In scans, a doubtful arm keeps it too if its coordinates have hardly changed in the mean, and a
+# fraction of the points may have a new neighbour.
+SETTLED_NM, MAX_DISTURBED_FRACTION = 0.5, 0.25
 
 
 def name_vectors(state: JointState, evidence: Sequence[Evidence]) -> JointState:
@@ -38,10 +44,17 @@ def name_vectors(state: JointState, evidence: Sequence[Evidence]) -> JointState:
 
 
 class JointSearch:
-    """Improves a `state` stage by stage."""
+    """Improves a `state` stage by stage.
 
-    def __init__(self, state: JointState) -> None:
-        self.state = state
+    `has_face` (2,) says which faces their texture has shown, and `thickness` is a measured one, nm.
+    """
+
+    spares_settled_arms = True  # see `SETTLED_NM`
+
+    def __init__(
+        self, state: JointState, has_face: np.ndarray = NO_FACE, thickness: float | None = None
+    ) -> None:
+        self.state, self._has_face, self._thickness = state, has_face, thickness
         self._weighed: list[tuple[Arm, Evidence]] = []
 
     @property
@@ -57,8 +70,8 @@ class JointSearch:
 
     def place_foil(self) -> None:
         """Find the exit face and the shifts of the scans, and a first vector for each line."""
-        state = search_face(search_shifts(self.state), EXIT)
-        evidence = state.side_by_side(weigh_vectors, range(len(state.arms)))
+        state = self._with_thickness(search_face(search_shifts(self.state), EXIT))
+        evidence = on_workers(state, weigh_vectors, range(len(state.arms)))
         self.state = fit_geometry(search_shifts(choose_relaxation(name_vectors(state, evidence))))
 
     def fit_imaging(self) -> None:
@@ -69,9 +82,11 @@ class JointSearch:
         self._weighed = []
 
     def settle_foil(self) -> None:
-        """Find what only good lines show: the distance of the partials, and the entrance face."""
-        state = search_face(choose_split_width(self.state), ENTRANCE)
-        self.state = fit_geometry(state, with_imaging=True)
+        """Find what only good lines show: relaxation, partials, and the entrance face."""
+        state = choose_split_width(choose_relaxation(self.state))
+        if not self._has_face[ENTRANCE] and self._thickness is None:
+            state = search_face(state, ENTRANCE)
+        self.state = fit_geometry(self._with_thickness(state), with_imaging=True)
         self._weighed = []
 
     def redraw_lines(self) -> None:
@@ -90,32 +105,48 @@ class JointSearch:
     def weigh_arms(self) -> list[Evidence]:
         """Return the evidence of each arm; it is simulated anew where something has changed."""
         arms = self.state.arms
-        known = [self._recall(arm) for arm in arms]
+        by_kind = defaultdict(list)
+        for each in self._weighed:
+            by_kind[each[0].vector, len(each[0].points)].append(each)
+        known = [_recall(arm, by_kind[arm.vector, len(arm.points)]) for arm in arms]
         changed = [arm.points for arm, each in zip(arms, known, strict=True) if each is None]
         tree = cKDTree(np.vstack([np.zeros((0, 3)), *changed]))
+        for number, (arm, earlier) in enumerate(zip(arms, known, strict=True)):
+            if earlier is not None and not self._still_holds(arm, *earlier, tree):
+                known[number] = None
 
-        def weigh(state: JointState, number: int) -> tuple[Arm, Evidence]:
-            arm, earlier = arms[number], known[number]
-            is_calm = LOOSE not in arm.ends and tree.query(arm.points)[0].min() > NEIGHBOUR_NM
-            if (
-                earlier is not None
-                and is_calm
-                and earlier[1].support(arm.vector) > MIN_KEPT_SUPPORT
-            ):
-                return earlier
-            return arm, weigh_vectors(state, number)
-
-        self._weighed = self.state.side_by_side(weigh, range(len(arms)))
+        pending = [number for number, earlier in enumerate(known) if earlier is None]
+        pending.sort(key=lambda number: -arms[number].length)  # so that all threads end together
+        new = dict(zip(pending, on_workers(self.state, weigh_vectors, pending), strict=True))
+        self._weighed = [earlier or (arms[n], new[n]) for n, earlier in enumerate(known)]
         return [evidence for _, evidence in self._weighed]
 
-    def _recall(self, arm: Arm) -> tuple[Arm, Evidence] | None:
-        for earlier, evidence in self._weighed:
-            is_alike = earlier.vector == arm.vector and earlier.points.shape == arm.points.shape
-            if is_alike and np.abs(earlier.points - arm.points).max() < MAX_KEPT_MOVE_NM:
-                return earlier, evidence
-        return None
+    def _with_thickness(self, state: JointState) -> JointState:
+        if self._thickness is None:
+            return state
+        return impose_thickness(state, self._thickness, self._is_face_unsure)
+
+    @property
+    def _is_face_unsure(self) -> np.ndarray:
+        """Which faces (2,) yield to a measured thickness; the contrast of scans holds the exit."""
+        return np.array([True, False])
+
+    def _still_holds(self, arm: Arm, earlier: Arm, evidence: Evidence, changed: cKDTree) -> bool:
+        """Return whether the evidence of an arm holds, given the points of arms that are new."""
+        is_disturbed = changed.query(arm.points)[0] < NEIGHBOUR_NM
+        is_sure = LOOSE not in arm.ends and evidence.support(arm.vector) > MIN_KEPT_SUPPORT
+        if not self.spares_settled_arms:
+            return is_sure and not is_disturbed.any()
+        has_settled = np.abs(earlier.points - arm.points).mean() < SETTLED_NM
+        return bool((is_sure or has_settled) and is_disturbed.mean() < MAX_DISTURBED_FRACTION)
 
     @cached_property
     def _seeker(self) -> Seeker:
         """Made when it is first needed, as its templates keep the imaging of that moment."""
         return Seeker(self.state)
+
+
+def _recall(arm: Arm, alike: Sequence[tuple[Arm, Evidence]]) -> tuple[Arm, Evidence] | None:
+    """Return that one of some weighed arms with the same vector and size which an arm was."""
+    near = (each for each in alike if np.abs(each[0].points - arm.points).max() < MAX_KEPT_MOVE_NM)
+    return next(near, None)

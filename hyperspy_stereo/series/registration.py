@@ -13,6 +13,7 @@ from scipy.spatial.transform import Rotation
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.threads import in_threads
 
 # How far the images of one line under two reflections are apart: each lies beside the core.
 MIN_LATERAL_PX, MIN_LATERAL_NM = 1.5, 4.0
@@ -183,12 +184,14 @@ def best_pose(
     """Return the best pose (`near` a shift, if given), and the fraction of `moving` it matches."""
     moving = moving.thinned(MAX_REFINED_POINTS)
     rotated = moving.moved(Pose(rotation, np.zeros(3)))
-    results = []
-    for shift in _voted_shifts(fixed, rotated, sigma, near):
+
+    def try_shift(shift: np.ndarray) -> tuple[Pose, float]:
         pose = _refined(fixed, moving, Pose(rotation, shift), sigma)
         moved = moving.moved(pose)
         distance, _ = fixed.nearest(moved.points, moved.tangents)
-        results.append((pose, float(np.exp(-0.5 * distance**2).mean())))
+        return pose, float(np.exp(-0.5 * distance**2).mean())
+
+    results = in_threads(try_shift, _voted_shifts(fixed, rotated, sigma, near))
     return max(results, key=lambda result: result[1], default=(Pose(rotation, np.zeros(3)), 0.0))
 
 

@@ -1,4 +1,4 @@
-"""The result of a comparison with the truth: which segmentation is closest, and how sure it is."""
+"""The results of a comparison with the truth: of segmentations, and of lines in space."""
 
 from __future__ import annotations
 
@@ -9,9 +9,11 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.topology.filtrations import FAMILIES
+from hyperspy_stereo.topology.networks import LineGraph, compare_graphs
 
 if TYPE_CHECKING:
     import pandas as pd
+    from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
     from hyperspy_stereo.topology.score import MaskScores
@@ -193,3 +195,53 @@ class TopologyScore:
         table = pd.DataFrame(rows).to_html(index=False, border=0)
         caption = "<caption>TopologyScore: best first, 0 is the truth</caption>"
         return table.replace("<thead>", f"{caption}<thead>", 1)
+
+
+class NetworkTopology:
+    """The pieces and loops of lines in space, as ``network.topology_score()`` returns them.
+
+    Attributes
+    ----------
+    similarity : float
+        1 for the reference itself, and 0 if one of the two is empty; NaN without a reference.
+    n_pieces, n_loops : int
+        Numbers of connected pieces, and of independent closed circuits.
+    units : str
+        Unit of the `diagram`.
+    """
+
+    def __init__(self, graph: LineGraph, reference: LineGraph | None, units: str) -> None:
+        self._graphs = {"lines": graph} | ({} if reference is None else {"reference": reference})
+        self.n_pieces, self.n_loops = graph.betti_numbers
+        self.similarity = np.nan if reference is None else 1 - compare_graphs(graph, reference)
+        self.units = units
+
+    @property
+    def final(self) -> float:
+        """The distance from the reference, 1 - `similarity`: lower is closer, as for maps."""
+        return 1 - self.similarity
+
+    @property
+    def diagram(self) -> pd.DataFrame:
+        """The persistence along the beam: each piece, loop and branch, from `top` to `bottom`."""
+        import pandas as pd
+
+        rows = []
+        for name, graph in self._graphs.items():
+            sweep = graph.sweep(np.array([0.0, 0.0, 1.0]))
+            for kind, classes in zip(("piece", "loop", "branch", "branch"), sweep, strict=True):
+                rows += [(name, kind, *depths) for depths in classes]
+        return pd.DataFrame(rows, columns=["network", "kind", "top", "bottom"])
+
+    def plot(self, ax: Axes | None = None) -> Axes:
+        """Draw the `diagram`; the markers of the reference are hollow."""
+        from hyperspy_stereo.plotting.topology_charts import plot_network_diagram
+
+        return plot_network_diagram(self, ax)
+
+    def __repr__(self) -> str:
+        parts = [] if np.isnan(self.similarity) else [f"similarity: {self.similarity:.2f}"]
+        for name, graph in self._graphs.items():
+            n_pieces, n_loops = graph.betti_numbers
+            parts.append(f"{name}: pieces {n_pieces}, loops {n_loops}")
+        return f"<NetworkTopology, {'; '.join(parts)}>"

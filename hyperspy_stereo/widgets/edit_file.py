@@ -5,8 +5,8 @@ from __future__ import annotations
 import base64
 import json
 import zlib
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,7 @@ from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
 # 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, and 5 no series of
-# images.
+# images and no results of their fits.
 VERSION = 6
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
@@ -74,6 +74,8 @@ class Corrections:
         Refinements that followed, and steps that could not be made.
     doubt : str
         What a user has to be told about them.
+    fits : mapping
+        The lines of a series after each refinement, by the number of the steps before it.
     """
 
     start: DislocationNetwork
@@ -81,6 +83,7 @@ class Corrections:
     corrected: DislocationNetwork | None = None
     later: Sequence[Edit] = ()
     doubt: str = ""
+    fits: Mapping[int, DislocationNetwork] = field(default_factory=dict)
 
 
 class EditFile:
@@ -124,13 +127,15 @@ class EditFile:
                 return Corrections(lines, steps, doubt=self._doubt_without_lines(lines, image))
             start = _lines_of(content["start"])
             corrected = _lines_of(content["corrected"])
+            fits = {int(step): _lines_of(text) for step, text in content.get("fits", {}).items()}
             n_made = range(len(steps) + 1)[content["n_made"]]
             is_same_source = last_scan is not None or is_same_image(content["image"], self._image)
         start, change = calibrated_like(start, lines)
         corrected, _ = calibrated_like(corrected, lines)
         if self.source == "scan":
             steps = [step.scaled((change.lateral, change.lateral, change.axial)) for step in steps]
-        saved = Corrections(start, steps[:n_made], corrected, steps[n_made:])
+        fits = {step: calibrated_like(each, lines)[0] for step, each in fits.items()}
+        saved = Corrections(start, steps[:n_made], corrected, steps[n_made:], fits=fits)
         if are_same_lines(start, lines):
             return replace(saved, start=lines)
         if not is_same_source or is_of_images(start) != is_of_images(lines):
@@ -180,6 +185,7 @@ class EditFile:
             "image": self._image,
             "start": _text_of(corrections.start),
             "corrected": _text_of(corrections.corrected),
+            "fits": {step: _text_of(each) for step, each in corrections.fits.items()},
         }
         text = json.dumps(content) + "\n"
         write_file(self.path, text)

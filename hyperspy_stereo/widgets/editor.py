@@ -71,8 +71,9 @@ class Editor(LastingPanel):
         self._made: list[Step] = []  # the edits that this editor has carried out itself
         self._undone: list[tuple[Edit, DislocationNetwork]] = []  # each with the lines after it
         self._start = lines
-        # Refinements that follow are not stored but repeated, so that they follow the crystal.
+        # The refinements of one scan are not stored but repeated, so that they follow the crystal.
         self._corrected_by_hand = lines
+        self._fits: dict[int, DislocationNetwork] = {}  # as in `Corrections`
         self._n_final = 0  # edits whose result is known only from the file
         self._why_final = ""
         self._needs_file = False  # whether the edits would give other lines without it
@@ -86,6 +87,7 @@ class Editor(LastingPanel):
         for edit in [*saved.edits, *saved.later]:
             if len(edit.positions) != self._tools.get(edit.tool, Tool("", -1)).n_positions:
                 raise ValueError(f"{file.path.name} contains {edit.code}, which is no correction.")
+        self._fits = dict(saved.fits)
         if saved.corrected is None:
             refusals = self._repeat(saved.edits)
         else:
@@ -102,6 +104,7 @@ class Editor(LastingPanel):
         for doubt in doubts:
             warnings.warn(doubt, AlignmentWarning, stacklevel=5)
         log.added_to(self.lines, "edit")
+        self._fits = {n: each for n, each in self._fits.items() if n < len(self._edits)}
         self._file = file
         self._needs_file |= saved.start is not given
         if not saved.edits and not saved.later:
@@ -155,6 +158,7 @@ class Editor(LastingPanel):
                 f"cannot be repeated. {self._why_final}"
             )
         self._keep(self._edits[:-1], self._made[-1].by_hand_before)
+        self._fits.pop(len(self._edits), None)
         step = self._made.pop()
         self._undone.append((step.edit, self.lines))
         self.lines = step.before
@@ -192,6 +196,8 @@ class Editor(LastingPanel):
 
     def _go_on(self, edit: Edit, lines: DislocationNetwork) -> None:
         step = Step(edit, self.lines, self._corrected_by_hand)
+        if not edit.positions and lines.series is not None:
+            self._fits[len(self._edits)] = lines
         self._keep([*self._edits, edit], lines if edit.positions else self._corrected_by_hand)
         self._made.append(step)
         self.lines = lines
@@ -201,7 +207,12 @@ class Editor(LastingPanel):
         if self._file is not None:
             n_made = max((n for n, edit in enumerate(edits, 1) if edit.positions), default=0)
             later = [*edits[n_made:], *self._unused]
-            self._file.write(Corrections(self._start, edits[:n_made], by_hand, later))
+            fits = {
+                n: self._fits[n]
+                for n, edit in enumerate(edits)
+                if n in self._fits and not edit.positions
+            }
+            self._file.write(Corrections(self._start, edits[:n_made], by_hand, later, fits=fits))
         self._edits, self._corrected_by_hand = edits, by_hand
 
     def _uses_of(self, tool: str) -> list[tuple[DislocationNetwork, np.ndarray]]:
@@ -250,6 +261,8 @@ class Editor(LastingPanel):
                 state += f"; the last fit {describe_explained(self.lines.match.explained)}"
             elif explained := self.lines.metadata.get_item("Stereo.Series.explained"):
                 state += f"; the last fit explained {', '.join(map(format_explained, explained))}"
+                if before := self.lines.metadata.get_item("Stereo.Series.explained_before"):
+                    state += f", and the one before it {', '.join(map(format_explained, before))}"
             self._status.value = "<br>".join([state, *dict.fromkeys(doubts)])
 
     def _history_buttons(self, width: int) -> list[widgets.Button]:

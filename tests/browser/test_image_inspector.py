@@ -2,15 +2,18 @@
 
 from headless_chromium import settled
 from inspector_page import (
+    AFTER_REDRAWING,
     IMAGE,
     LAPTOP,
     NOTEBOOK,
+    REDRAWN,
     SCENE,
     SECTION,
     WHOLE,
     on_screen,
     places_of_panes,
     press,
+    redraw_from_difference,
     wait_for_text,
 )
 from served_lab import printed, run
@@ -38,7 +41,9 @@ N_CLIPPED = """(below => [...below.querySelectorAll('button, td, .widget-html')]
 
 def test_six_images_fit_and_a_line_is_deleted_by_a_click(lab, browser, pictures):
     page = browser.page(LAPTOP)
-    lab.open(page, [START, ON_LINE], "images.ipynb")
+    cells = [START, ON_LINE, REDRAWN, AFTER_REDRAWING]
+    lab.open(page, cells, "images.ipynb")
+    page.ask("jupyterapp.shell.activateById('filebrowser')")
     run(page, 0, 300)
     page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}")
     wait_for_text(page, "b = ±1/2[110]")
@@ -49,6 +54,7 @@ def test_six_images_fit_and_a_line_is_deleted_by_a_click(lab, browser, pictures)
     assert panes[0][3] < page.ask(f"{NOTEBOOK}.clientHeight")
     assert page.ask(N_CLIPPED) == 0
 
+    redraw_from_difference(page, cells, pictures / "difference_of_images.png")
     on_line = printed(page, 1)
     press(page, "Delete")
     page.click(on_screen(page, IMAGE, on_line))

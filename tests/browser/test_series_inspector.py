@@ -6,8 +6,10 @@ from dataclasses import replace
 import numpy as np
 from headless_chromium import first_coloured, settled
 from inspector_page import (
+    AFTER_REDRAWING,
     LAPTOP,
     NOTEBOOK,
+    REDRAWN,
     SCENE,
     SECTION,
     TABLE,
@@ -15,6 +17,7 @@ from inspector_page import (
     on_screen,
     places_of_panes,
     press,
+    redraw_from_difference,
     wait_for_text,
 )
 from served_lab import CELL, printed, run
@@ -46,7 +49,7 @@ print(json.dumps({
 }))
 """
 REPORT = 'editor.lines.report("series_report.html");'  # it has all tables and figures
-CELLS = [START, STATE, REPORT]
+CELLS = [START, STATE, REPORT, REDRAWN, AFTER_REDRAWING]
 
 
 def save_series(folder):
@@ -81,6 +84,7 @@ def test_a_dragged_line_regains_its_vector_also_after_a_restart(lab, browser, pi
     panes = places_of_panes(page)
     assert panes[0][3] < page.ask(f"{NOTEBOOK}.clientHeight")
 
+    redraw_from_difference(page, CELLS, pictures / "difference_of_scans.png")
     x, y = on_screen(page, SECTION, select(page, dragged)["on_curve"])
     page.drag((x, y), (x, y + 6))
     wait_for_text(page, "not fitted since it was changed")

@@ -197,7 +197,7 @@ def test_the_foil_of_the_refinement_gives_the_same_indices_again(refined):
 
 def test_signed_vectors_are_those_of_the_truth(part, refined):
     truth, table = part[1], refined.line_table()
-    for _, _, n_given, n_right in vector_counts(refined, truth):
+    for _, _, n_given, n_right, _ in vector_counts(refined, truth):
         assert n_right >= max(n_given - 1, 2)
     first_points = np.searchsorted(refined.line_index, table.line)
     g_dot_b = refined.burgers[first_points] @ ORIENTATION.g

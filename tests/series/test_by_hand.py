@@ -183,3 +183,18 @@ def test_a_contradiction_follows_its_line_and_ends_with_its_junction():
     wrong = set_vector(fitted(), 2, -true_vector(2))
     remaining = warnings_of(wrong.keep(wrong.line_index != 0))
     assert remaining and all("it gives line 1 g·b" in text for text in remaining)
+
+
+def test_an_end_that_reaches_its_face_unseen_is_open():
+    network = fitted().replaced()
+    is_beyond_node = np.linalg.norm(network.points - NODE, axis=1) > 12
+    for of_end, n_open in ((0.9, 0), (0.0, 1)):
+        visibility = np.where(is_beyond_node, of_end, 0.9)[:, None] * np.ones(3)
+        network.series = replace(network.series, visibility=visibility)
+        apply_conservation(network)
+        assert len(network.open_places()) == n_open
+
+
+def test_a_series_knows_its_orientation():
+    measured = CrystalFrame.of_foil(fitted().in_crystal().foil)
+    np.testing.assert_allclose(measured.cell, fitted().crystal_frame.cell, atol=1e-6)

@@ -10,6 +10,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo import threads
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.light_field.calibration import calibration_from_text
+from hyperspy_stereo.series.joint import workers
 from hyperspy_stereo.series.joint.arms import LEAVING, LOOSE, Arm, ends_by_node, resample
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.joint_search import EXIT, JointSearch
@@ -232,3 +233,18 @@ def test_a_line_through_a_junction_keeps_its_vector_only_where_that_is_right():
     assert left.probability.max() < 0.5 < right.probability.max()
     assert np.isnan(left.burgers).all()
     assert right.burgers == pytest.approx(VECTORS.uvw[second.vector])
+
+
+@pytest.mark.slow
+def test_processes_of_a_cluster_weigh_as_threads_do(monkeypatch):
+    from distributed import Client
+
+    expected = JointSearch(junction()).weigh_arms()
+    monkeypatch.setattr(workers, "MIN_WORKERS", 1)
+    monkeypatch.setattr(workers, "MIN_ITEMS", 1)
+    monkeypatch.delattr(type(junction()), "side_by_side")
+    with Client(n_workers=1, threads_per_worker=2, dashboard_address=None):
+        found = JointSearch(junction()).weigh_arms()
+    for one, other in zip(found, expected, strict=True):
+        np.testing.assert_allclose(one.overlap, other.overlap, atol=1e-3)
+        np.testing.assert_allclose(one.traced, other.traced)

@@ -14,6 +14,7 @@ from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
 from benchmarks.scans.proving_ground import as_signal
+from benchmarks.scans.series_claims import true_thickness
 from benchmarks.scans.series_ground import ROUTES, simulated_series
 from benchmarks.scans.series_scores import series_scores
 from hyperspy_stereo import DislocationNetwork, ImageQualityWarning, load, reconstruct_series
@@ -24,8 +25,7 @@ from hyperspy_stereo.neural.weights import read_info
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.scan.bands.shared_camera import wrapped
 from hyperspy_stereo.series.planning import plan_reflections
-from hyperspy_stereo.series.seeking import seeker
-from hyperspy_stereo.signals.series import joining
+from hyperspy_stereo.signals.series import joining, scan_steps
 from hyperspy_stereo.signals.series.reconstructing import _fit_explained
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.warning_classes import warnings_of
@@ -67,29 +67,57 @@ def reconstructed():
     return network, given, members
 
 
-def search_again(random_seed):
-    network, _, members = reconstructed()
-    reflections = joining.place_members(members)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(seeker, "RANDOM_SEED", random_seed)
-        fit = joining.fit_jointly(members, reflections)
-    calibration = members[0].start.cores.cores.calibration
-    min_probability = network.metadata.Stereo.Series.min_probability
-    return joining.as_network(fit, members, reflections, calibration, min_probability)
+@cache
+def refined_alone(number):
+    _, given, members = reconstructed()
+    return given[number].refine(members[number].lines, members[number].foil)
 
 
 def test_it_finds_what_the_first_scan_hides_with_signed_vectors():
-    (network, _, members), truths = reconstructed(), recorded()[1]
-    alone = series_scores(members[0].lines, truths)
-    # The search is random, and rounding changes its course. Now and then it draws a false line
-    # through the knot of this area, which has only five true ones.
-    searches = [network, search_again(1), search_again(2)]
-    scores = pd.DataFrame([series_scores(each, truths) for each in searches])
-    joined = scores.median()
+    truths = recorded()[1]
+    joined, alone = (
+        series_scores(reconstructed()[0], truths),
+        series_scores(refined_alone(0), truths),
+    )
     assert joined["depth"] > max(0.9, alone["depth"])
-    assert joined["right"] > 0.9 and 0.8 < joined["length"] < 1.15
     assert joined["named"] >= alone["named"] and joined["correct"] > alone["correct"]
-    assert joined["correct"] >= 2 / 3 * joined["given"] > 2
+
+
+def test_three_areas_get_their_lines_vectors_and_thickness():
+    areas = [(reconstructed()[0], recorded()[1])]
+    for seed, name in enumerate(["two_zones", "bcc"], SEED + 1):
+        kind, route = ROUTES[name]
+        recordings = simulated_series(
+            seed, replace(kind, density=(1.8e-4, 1.8e-4)), route, True, SHAPE
+        )
+        truths, given = (
+            [truth for _, truth in recordings],
+            [as_signal(*each) for each in recordings],
+        )
+        known = truths[0]["setup"]["material"], truths[0]["alpha_mrad"], 1
+        areas.append((reconstruct_series(given, *known), truths))
+    scores = pd.DataFrame([series_scores(*area) for area in areas])
+    assert scores.right.mean() > 0.9 and 0.8 < scores.length.mean() < 1.15
+    assert scores.correct.sum() >= 0.8 * scores.given.sum() > 8
+    errors = [network.foil_thickness / true_thickness(truths[0]) - 1 for network, truths in areas]
+    assert np.median(np.abs(errors)) < 0.05
+
+
+def test_an_interrupted_series_goes_on_and_takes_a_measured_thickness(monkeypatch):
+    given, truth = scans()[:2], recorded()[1][0]
+    monkeypatch.setattr(scan_steps, "thread_count", lambda: 2)
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(joining, "fit_jointly", Mock(side_effect=KeyboardInterrupt))
+        reconstruct_series(given, "Ni", truth["alpha_mrad"], 1)
+    assert not given[0].metadata.has_item("Stereo.Disc")
+
+    for step in ("calibrate_disc", "_calibrate_missing_angles", "reconstruct"):
+        monkeypatch.setattr(type(given[0]), step, Mock(side_effect=AssertionError(step)))
+    thickness = 1.15 * true_thickness(truth)
+    network = reconstruct_series(given, "Ni", truth["alpha_mrad"], 1, foil_thickness=(thickness, 5))
+    assert given[0].metadata.has_item("Stereo.Crystal")
+    assert (network.foil_thickness, network.foil_thickness_error) == (thickness, 5)
+    assert network.metadata.Stereo.Series.thickness_nm == pytest.approx(thickness, rel=0.07)
 
 
 def test_the_scans_share_the_camera_and_the_indices():
@@ -130,9 +158,9 @@ def test_the_tables_agree_with_the_vectors():
     assert slip.density.sum() == pytest.approx(network.density)
     estimate, low, high = network.density_of_all_lines
     assert low < estimate < high
-    assert estimate == pytest.approx(
-        6 / 5 * network.density
-    )  # all three hide the zone's own vector
+    record = network.metadata.Stereo.Series
+    assert record.visible_fraction == pytest.approx(5 / 6)  # all three hide the zone's own vector
+    assert estimate == pytest.approx(network.density / record.found_fraction)
 
 
 def test_the_contrast_table_shows_a_vector_that_contradicts_the_measurement():
@@ -146,15 +174,15 @@ def test_the_contrast_table_shows_a_vector_that_contradicts_the_measurement():
 
 
 def test_each_scan_has_a_match_that_is_better_than_its_own():
-    network, _, members = reconstructed()
+    network = reconstructed()[0]
     explained = [match.explained for match in network.series.matches]
     assert explained == network.metadata.Stereo.Series.explained
-    assert sum(explained) > sum(member.lines.match.explained for member in members)
+    assert sum(explained) > sum(refined_alone(number).match.explained for number in range(3))
     assert network.series.matches[2].plot().axes
 
 
 def test_an_open_place_names_the_vector_that_would_close_it():
-    network = copy(reconstructed()[0])
+    network = reconstructed()[0].keep(reconstructed()[0].line_index == 0)
     is_open = np.arange(len(network.points)) == len(network.lines[0]) - 1
     network.series = replace(network.series, is_open=is_open)
     (place,) = network.open_places().itertuples()
@@ -314,6 +342,8 @@ def test_bad_input_is_refused_before_any_scan_is_read():
         reconstruct_series([a, b], "Ni", 45, g=(2, 0, 0))
     with pytest.raises(ValueError, match="from 0 to 1"):
         reconstruct_series([a, b], "Ni", 45, min_probability=80)
+    with pytest.raises(ValueError, match="foil_thickness is in nm"):
+        reconstruct_series([a, b], "Ni", 45, foil_thickness=0.15)
     assert not a.metadata.has_item("Stereo.Disc")
     plain = DislocationNetwork([[0, 0, 0], [9, 0, 0]], [0, 0])
     for method in (plain.contrast_table, plain.slip_table, plain.junction_table, plain.plot_scans):
@@ -332,8 +362,8 @@ def test_the_next_reflection_leaves_the_zone_and_its_tilt_reaches_it():
 
 
 def test_a_scan_names_its_next_reflections_for_its_refined_lines():
-    _, (first, *_), members = reconstructed()
-    assert first.next_reflections(members[0].lines).decided.iloc[0] > 0.3
+    first = reconstructed()[1][0]
+    assert first.next_reflections(refined_alone(0)).decided.iloc[0] > 0.3
     with pytest.raises(ValueError, match="refine"):
         first.next_reflections(first.reconstruct())
     with pytest.raises(ValueError, match="larger max_tilt"):
@@ -447,8 +477,7 @@ def test_a_later_scan_is_inspected_with_the_weights_of_the_series():
 
 
 def test_a_fit_with_too_little_contrast_is_named_so(tmp_path, reports_without_figures):
-    network, _, members = reconstructed()
-    series, single = copy(network), copy(members[0].lines)
+    series, single = copy(reconstructed()[0]), copy(refined_alone(0))
     series.metadata.Stereo.Series.explained = [0.5, np.nan, 0.5]
     single.metadata.Stereo.Refinement.explained = np.nan
     single.match = replace(single.match, explained=np.nan)

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 from scipy.spatial.transform import Rotation
 
+from benchmarks.scans.series_check import spoil_depths
 from hyperspy_stereo import CalibrationWarning
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
@@ -47,12 +48,31 @@ def test_right_depths_pass():
     assert agreement.slope == pytest.approx(1, abs=0.02) and agreement.slope_error < 0.05
 
 
-@pytest.mark.parametrize("name", SPOILERS)
-def test_spoilt_depths_fail_and_leave_those_by_tilt_alone(name):
+@pytest.mark.parametrize("name", ["mirrored", "shuffled"])
+def test_spoilt_scans_fail_and_leave_the_depths_by_tilt_alone(name):
     agreement = check(state_of(), SPOILERS[name])
     np.testing.assert_array_equal(agreement.by_tilt, check(state_of()).by_tilt)
     with pytest.warns(CalibrationWarning, match="check by tilting FAILED"):
         warn_if_failed(agreement)
+
+
+@pytest.mark.parametrize("name", SPOILERS)
+def test_a_spoilt_network_fails(name):
+    assert spoil_depths(check(state_of()))[name].passed is False
+
+
+def test_the_verdict_is_on_the_network_and_an_old_file_keeps_that_on_its_scans():
+    agreement = check(state_of(), lambda depths: [0.8 * each for each in depths])
+    assert agreement.passed and replace(agreement, by_fit=None).passed is False
+
+
+@pytest.mark.parametrize(
+    ("scale", "verdict"), [(0.82, "FAILED"), (0.88, "undecided"), (0.95, "passed")]
+)
+def test_the_verdict_respects_its_error(scale, verdict, tmp_path):
+    agreement = check(state_of())
+    network = network_of(junction(), 0, replace(agreement, by_fit=scale * agreement.by_fit))
+    assert f"tilting: {verdict}" in repr(type(network).load(network.save(tmp_path / "lines.vtp")))
 
 
 def test_the_tilt_is_that_of_the_patterns_and_not_that_of_the_fit():
@@ -60,7 +80,8 @@ def test_the_tilt_is_that_of_the_patterns_and_not_that_of_the_fit():
     axis = np.cross([0, 0, 1], last.beam)
     further = Rotation.from_rotvec(0.3 * axis).as_matrix()
     last = replace(last, indexed_rotation=further @ last.indexed_rotation)
-    assert check(replace(state_of(), scans=[first, last])).passed is False
+    agreement = check(replace(state_of(), scans=[first, last]))
+    assert not agreement.passed and agreement.slope > 1.1 and agreement.within_two_sigma < 0.75
 
 
 def test_too_few_lines_give_no_verdict():

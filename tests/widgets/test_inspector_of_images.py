@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import cache
 
 import hyperspy.api as hs
+import matplotlib.pyplot as plt
 import numpy as np
 import pytest
 from scipy.spatial import cKDTree
@@ -216,3 +217,83 @@ def test_lines_of_matched_pairs_are_corrected_but_not_refined(network, images):
     with pytest.raises(ValueError, match="matched pairs"):
         editor.delete(middle_of(editor, 0)).refine()
     assert editor.lines.n_lines == 2
+
+
+def test_the_difference_shows_a_line_once_it_is_deleted(editor):
+    x, y = np.rint(in_view(editor, 0)[:, :2] / STEP - editor._evidence.corner).astype(int).T
+    assert editor.widget is not None
+    editor._panel.series_bar.difference.value = True
+    shown = editor._panel.image.ax.images[0]
+    before = shown.get_array()[y, x].mean()
+    editor.delete(middle_of(editor, 0))
+    assert shown.get_array()[y, x].mean() < 0.5 < before
+    with pytest.warns(ImageQualityWarning, match="has fallen from"):
+        editor.refine()
+
+
+def test_a_click_in_a_second_image_gives_the_depth(editor, network):
+    middle = len(network.lines[0]) // 3
+    point, seen = network.lines[0][middle], network.series.positions[middle, 4]
+    assert editor.drag(point, np.add(point, (0, 0, 25))).widget is not None
+    editor._panel.tool.value = "depth"
+    editor._panel._clicked_image(point[:2] / STEP)
+    editor._panel.series_bar.scans.value = 4
+    editor._panel._clicked_image(seen)
+    np.testing.assert_allclose(editor.lines.lines[0][middle], point, atol=0.1)
+    with pytest.raises(ValueError, match="another image"):
+        editor.triangulate(STEP * seen, 4, STEP * seen)
+
+
+def test_the_least_probable_line_is_the_first_doubtful_one(network, images):
+    factors = np.array([0.7, 1.0, 0.2])[network.line_index, None]
+    is_best = network.series.probability == network.series.probability.max(axis=1, keepdims=True)
+    network.series = replace(network.series, probability=factors * is_best)
+    editor = network.inspect(images)
+    assert editor.widget is not None
+    for line in (2, 0):
+        editor._panel.series_bar.next_doubt.click()
+        assert editor.selected == line and "probable" in editor._status.value
+
+
+def test_a_reopened_file_does_not_fit_again(network, images, tmp_path, monkeypatch):
+    editor = network.inspect(images, tmp_path / "edits.json").refine()
+    editor.delete(middle_of(editor, 0)).refine()
+    monkeypatch.delattr("hyperspy_stereo.widgets.inspector.series_inspector.refit_network")
+    again = network.inspect(images, tmp_path / "edits.json")
+    np.testing.assert_array_equal(again.lines.points, editor.lines.points)
+    assert again.history == editor.history and again.lines.series.matches[0].simulated.size
+    assert again.undo().undo().undo().lines is network
+
+
+def _cut(editor):
+    return editor.cut(middle_of(editor, 0))
+
+
+EDITS = {
+    "cut": lambda editor: _cut(editor).lines,
+    "join": lambda editor: _cut(editor).join(*2 * [editor._edits[0].positions[0]]).lines,
+    "extend": lambda editor: _cut(editor).extend(editor._edits[0].positions[0], (70, 130)).lines,
+    "draw": lambda editor: editor.draw((60, 120), (80, 135)).lines,
+    "delete": lambda editor: editor.delete(middle_of(editor, 1)).lines,
+    "drag": lambda editor: editor.drag(middle_of(editor, 0), middle_of(editor, 0) + 9).lines,
+    "set_vector": lambda editor: editor.set_vector(middle_of(editor, 0), (1, -1, 0)).lines,
+    "refine": lambda editor: _cut(editor).refine().lines,
+    "very short": lambda editor: editor.lines.keep(np.arange(len(editor.lines.points)) % 9 < 2),
+    "no lines": lambda editor: editor.lines.keep(editor.lines.line_index < 0),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", EDITS)
+def test_every_table_and_figure_follows_an_edit(editor, name):
+    lines = EDITS[name](editor)
+    assert len(lines.line_table()) == len(lines.contrast_table()) == lines.n_lines
+    assert lines.dislocation_table().length.sum() == pytest.approx(lines.total_length)
+    for table in (lines.slip_table(load=(0, 0, 1)), lines.junction_table(), lines.open_places()):
+        assert "nowrap" in table._repr_html_()
+    drawn = [lines.plot_overlay(colour=colour) for colour in ("burgers", "character")]
+    drawn += [lines.plot_character(), lines.plot_stereogram(), lines.plot_along(edge_on=(1, 1, 1))]
+    drawn += [lines.plot("character", "matplotlib"), lines.topology_score().plot()]
+    for each in (*drawn, lines.plot_scans(), lines.plot_agreement()):
+        each.figure.canvas.draw()
+        plt.close(each.figure)

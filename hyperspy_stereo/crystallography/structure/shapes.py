@@ -8,6 +8,9 @@ import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import plane_label
+from hyperspy_stereo.crystallography.metallurgy.dislocations import Pieces
+from hyperspy_stereo.crystallography.metallurgy.glide import judge_glide
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.contrast_match import Match
@@ -119,8 +122,11 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
 
     rows, geometry = [], network.view_geometry
     diameters, diameter_errors = measure_diameters(network)
+    planes = _planes_with_vectors(network, frame)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         row, points = describe_path(network, path, frame), network.points[path]
+        if not row["plane"] and number in planes:
+            row["plane"], row["plane_error"] = planes[number]
         x, y, z = row["direction"]
         row.update(diameter=diameters[number], diameter_error=diameter_errors[number])
         middle = (points if np.isnan(row["diameter"]) else points[1:]).mean(axis=0)
@@ -163,6 +169,21 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     add_label_column(table, network)
     table.attrs["units"] = network.units
     return table
+
+
+def _planes_with_vectors(
+    network: DislocationNetwork, frame: CrystalFrame | None
+) -> dict[int, tuple[str, float]]:
+    """Return by line the plane of its whole dislocation, with its error."""
+    if network.series is None or frame is None:
+        return {}
+    planes = {}
+    for dislocation in Pieces(network, find_skeleton(network)).dislocations():
+        glide = judge_glide(network, dislocation, frame)
+        if glide.plane is not None:
+            for line in np.unique(network.line_index[dislocation.points]).tolist():
+                planes[line] = plane_label(glide.plane, frame.hexagonal), glide.plane_error
+    return planes
 
 
 def _open_choice(match: Match, point: int, frame: CrystalFrame | None) -> tuple[str, str]:

@@ -1,4 +1,4 @@
-"""The table of lines as a notebook shows it: what matters first, with units, on one row each."""
+"""Tables as a notebook shows them: what matters first, with units, on one row each."""
 
 from __future__ import annotations
 
@@ -45,16 +45,38 @@ class LineTable(pd.DataFrame):
         table = table[[*leading, *table.columns.drop(leading)]]
         units = dict.fromkeys(LENGTHS, self.attrs.get("units")) | dict.fromkeys(ANGLES, "°")
         names = {name: f"{name} ({unit})" for name, unit in units.items() if unit}
-        html = table.rename(columns=names).to_html(
-            index=False,
-            na_rep="",
-            float_format=_short_number,
-            classes="stereo-lines",
-            border=0,
-            max_rows=pd.get_option("display.max_rows"),
-        )
-        return f'<div style="overflow-x: auto">{STYLE}{html}</div>'
+        return _as_html(table.rename(columns=names), has_index=False)
+
+
+class UnbrokenTable(pd.DataFrame):
+    """A DataFrame whose cells a notebook does not wrap: that would break indices."""
+
+    @property
+    def _constructor(self) -> Any:
+        return UnbrokenTable
+
+    def _repr_html_(self) -> str:
+        return _as_html(pd.DataFrame(self), has_index=True)
+
+
+def as_table(table: pd.DataFrame, units: str) -> pd.DataFrame:
+    """Return a table for a user, with the unit of its lengths."""
+    table = UnbrokenTable(table)
+    table.attrs["units"] = units
+    return table
+
+
+def _as_html(table: pd.DataFrame, has_index: bool) -> str:
+    html = table.to_html(
+        index=has_index,
+        na_rep="",
+        float_format=_short_number,
+        classes="stereo-lines",
+        border=0,
+        max_rows=pd.get_option("display.max_rows"),
+    )
+    return f'<div style="overflow-x: auto">{STYLE}{html}</div>'
 
 
 def _short_number(value: float) -> str:
-    return f"{value:.0f}" if abs(value) >= 100 else f"{value:.3g}"
+    return f"{value:.0f}" if 100 <= abs(value) < 1e6 else f"{value:.3g}"

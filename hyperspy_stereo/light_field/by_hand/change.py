@@ -34,6 +34,7 @@ class Change:
         Whether lines only grow at an end, so that they keep their Burgers vectors.
     joined_at, cut_at, attached_at : (3,) ndarray, optional
         Where two lines become one, where one is cut, and where one now ends on another.
+        A drawn line may be attached at both ends, (2, 3).
     """
 
     traces: Mapping[int, Trace | None]
@@ -80,8 +81,9 @@ def changed_network(network: DislocationNetwork, change: Change) -> DislocationN
 
     hand_on_point_values(network, result, sources)
     if result.series is not None and change.attached_at is not None:
-        offsets = result.points - from_scan(result, change.attached_at[None])
-        is_at_junction = np.linalg.norm(offsets, axis=1) < COINCIDENT_PX * result.pixel_size
+        junctions = from_scan(result, np.atleast_2d(change.attached_at))
+        distances, _ = cKDTree(junctions).query(result.points)
+        is_at_junction = distances < COINCIDENT_PX * result.pixel_size
         result.series.junctions[is_at_junction] = 1.0
     return result
 
@@ -128,7 +130,8 @@ def _note_positions(network: DislocationNetwork, change: Change) -> None:
     record, step = network.provenance.get("Stereo", {}), network.view_geometry.scan_step
     for entry, position in ((JOINS, change.joined_at), (JUNCTIONS, change.attached_at)):
         if position is not None:
-            network.note(**{entry: [*record.get(entry, []), (position[:2] / step).tolist()]})
+            pixels = np.atleast_2d(position)[:, :2] / step
+            network.note(**{entry: [*record.get(entry, []), *pixels.tolist()]})
     if change.cut_at is not None and (joins := record.get(JOINS)):
         is_elsewhere = np.hypot(*(joins - change.cut_at[:2] / step).T) > RECORD_RADIUS_PX
         network.note(**{JOINS: np.array(joins)[is_elsewhere]})

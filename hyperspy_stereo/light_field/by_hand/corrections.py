@@ -13,7 +13,7 @@ from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.light_field.by_hand.change import Change
 from hyperspy_stereo.light_field.by_hand.drawing import Trace, connection, continuation, drawn_trace
-from hyperspy_stereo.light_field.by_hand.junctions import DEPTH_WEIGHT, attached
+from hyperspy_stereo.light_field.by_hand.junctions import DEPTH_WEIGHT, attached, with_end_at
 from hyperspy_stereo.light_field.by_hand.picking import (
     RADIUS_PX,
     SNAP_PX,
@@ -36,6 +36,7 @@ from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
 from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
+NO_ANCHORS = np.zeros((0, 3))
 MIN_DRAWN_PX = 3.0
 # A dragged point takes its neighbours along: this far, or further if the line would get steeper.
 DRAG_RADIUS_PX, DRAG_SLOPE = 12.0, 0.7
@@ -183,16 +184,43 @@ def draw_line(
     start: np.ndarray,
     end: np.ndarray,
     deleted: Sequence[Trace] = (),
+    anchors: np.ndarray = NO_ANCHORS,
 ) -> Change:
-    """Add the line between two positions; warn if it is unlike a `deleted` one between them."""
+    """Add the line between two positions; warn if it is unlike a `deleted` one between them.
+
+    Its ends snap onto those of some `anchors` (n, 3) that are near.
+    """
     _check_stretch(network, cores, start[:2], end[:2])
     drawn = drawn_trace(cores, start[:2], end[:2], _other_points(traces_of(network)))
+    radius = SNAP_PX * network.view_geometry.scan_step
+    tips = [_anchor_near(anchors, position, radius) for position in (start, end)]
+    if tips[0] is not None and tips[1] is not None and np.array_equal(tips[0], tips[1]):
+        tips[1] = None
+    drawn = _anchored(cores, drawn, tips)
     _warn_if_doubtful(network, network.n_lines, cores, drawn)
     for earlier in deleted:
         distances, _ = cKDTree(earlier.points[:, :2]).query([start[:2], end[:2]])
         if distances.max() < MEETING_PX * cores.voxel_size:
             _warn_if_elsewhere(network, cores, drawn, earlier)
-    return Change({network.n_lines: drawn})
+    snapped = [tip for tip in tips if tip is not None]
+    return Change({network.n_lines: drawn}, attached_at=np.array(snapped) if snapped else None)
+
+
+def _anchor_near(anchors: np.ndarray, position: np.ndarray, radius: float) -> np.ndarray | None:
+    distances = np.hypot(*(anchors[:, :2] - position[:2]).T)
+    return anchors[distances.argmin()] if distances.min(initial=np.inf) < radius else None
+
+
+def _anchored(cores: ScanCores, drawn: Trace, tips: Sequence[np.ndarray | None]) -> Trace:
+    """Return a line that begins and ends at two points, as far as these are known."""
+    (first, last), points = tips, drawn.points
+    if first is not None and last is not None and drawn.confidence.mean() < MIN_PROBABILITY:
+        return replace(drawn, points=np.linspace(first, last, len(points)))  # no core leads it
+    for tip in tips:
+        points = points[::-1]
+        if tip is not None:
+            points = with_end_at(points, tip, cores.voxel_size)
+    return replace(drawn, points=points)
 
 
 def dragged_depths(

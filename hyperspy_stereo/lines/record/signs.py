@@ -70,6 +70,6 @@ def _find_doubts(network: DislocationNetwork) -> list[str]:
     flags = doubts_of(network)
     doubts = [meaning for doubt, meaning in DOUBTS_OF_SIGNS.items() if doubt in flags]
     agreement = None if network.series is None else network.series.agreement
-    if agreement is not None and agreement.slope < 0:
+    if agreement is not None and agreement.passed is False and agreement._of_single_scans.slope < 0:
         doubts.append("depth runs the wrong way in the check by tilting")
     return list(dict.fromkeys(doubts))

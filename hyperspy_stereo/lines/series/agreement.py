@@ -1,4 +1,4 @@
-"""The check by tilting: the depths of single scans against those from the tilt between them."""
+"""The check by tilting: the depths of a network against those from the tilt between its scans."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 CHECK = "The check by tilting"  # begins a warning
+VERDICTS = {True: "passed", False: "FAILED", None: "undecided"}
 MIN_LINES, MIN_POINTS = 2, 12  # that two scans share, for a check
 MIN_DEPTH_RANGE = 2.0  # standard deviation of the depths by tilt, in units of their error
 OUTLIER_SIGMAS = 2.4  # at which a point has half its weight in the slope
@@ -19,14 +20,17 @@ N_REWEIGHTINGS = 20
 N_GROUPS = 24  # of lines at most, which the jackknife leaves out in turn
 SYSTEMATIC_ERROR = 0.03  # of the slope, by the angle of the tilt and the scan rotation
 MAX_CLEAR_ERROR = 0.12  # relative, of a slope that tells the cause of a failure
-# The check fails beyond these. One scan draws unsure depths towards the middle of the foil, so that
-# its slope against the truth is usually a little below 1.
-MIN_SLOPE, MAX_SLOPE, MIN_WITHIN_TWO_SIGMA = 0.8, 1.12, 0.75
+SLOPE_TOLERANCE = 0.1  # about 1; a slope that is further off by `FAILING_SIGMAS` fails
+FAILING_SIGMAS = 2.0
+MAX_PASSING_ERROR = 0.15  # of a slope that can confirm the depths
+PASSING_FRACTION, FAILING_FRACTION = 0.75, 0.6  # of the depths that agree within two sigma
+MIN_SLOPE_OF_SCANS = 0.5  # the parallax within single scans must at least follow the tilt
+FIT_SIGMA_NM = 2.5  # by which a good network may differ from the tilt, besides the error of that
 
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Agreement:
-    """Two measurements of the depths of N points, which need no truth; lengths are in nm.
+    """Three measurements of the depths of N points, which need no truth; lengths are in nm.
 
     Attributes
     ----------
@@ -42,6 +46,9 @@ class Agreement:
         The same from the position of the line in the other scans, and the tilt that the Kikuchi
         patterns give. NaN where no other scan shows the line clearly, and where the tilt moves the
         line along itself.
+    by_fit : (N,) ndarray or None
+        Depth of the returned network there, which is what the check judges. Results of version 0.5
+        lack it, and judge `by_scan`.
     """
 
     scan: np.ndarray
@@ -51,10 +58,11 @@ class Agreement:
     by_scan_sigma: np.ndarray
     by_tilt: np.ndarray
     by_tilt_sigma: np.ndarray
+    by_fit: np.ndarray | None = None
 
     @cached_property
     def slope(self) -> float:
-        """Of the depths by scan against those by tilt, ideally 1; NaN if they cannot tell."""
+        """Of the judged depths against those by tilt, ideally 1; NaN if they cannot tell."""
         depths = self._compared
         if len(depths.scan) < MIN_POINTS or self.n_lines < MIN_LINES:
             return np.nan
@@ -85,16 +93,40 @@ class Agreement:
 
     @property
     def passed(self) -> bool | None:
-        """Whether the tilt confirms the depths; None if there is no `slope` to judge by."""
+        """Whether the tilt confirms the depths; None if its error leaves that undecided."""
         if np.isnan(self.slope):
             return None
-        has_right_scale = MIN_SLOPE <= self.slope <= MAX_SLOPE
-        return has_right_scale and self.within_two_sigma >= MIN_WITHIN_TWO_SIGMA
+        if (
+            self._has_wrong_slope
+            or self._is_contradicted
+            or self.within_two_sigma < FAILING_FRACTION
+        ):
+            return False
+        is_right = abs(self.slope - 1) <= SLOPE_TOLERANCE and self.slope_error <= MAX_PASSING_ERROR
+        return True if is_right and self.within_two_sigma >= PASSING_FRACTION else None
+
+    @property
+    def _has_wrong_slope(self) -> bool:
+        return abs(self.slope - 1) > SLOPE_TOLERANCE + FAILING_SIGMAS * self.slope_error
+
+    @property
+    def _is_contradicted(self) -> bool:
+        """Whether the single scans, which know nothing of the tilt, give quite other depths."""
+        alone = self._of_single_scans
+        is_flat = alone.slope + FAILING_SIGMAS * alone.slope_error < MIN_SLOPE_OF_SCANS
+        return is_flat or alone.within_two_sigma < FAILING_FRACTION
+
+    @cached_property
+    def _of_single_scans(self) -> Agreement:
+        return replace(self, by_fit=None)
 
     @cached_property
     def _compared(self) -> Agreement:
-        """The points with both depths, which count from the middle of those of their scan."""
+        """The points with both depths, from the middle of their scan; `by_scan` is judged."""
         depths = self._select(np.isfinite(self.by_tilt))
+        if depths.by_fit is not None:
+            sigma = np.full(len(depths.scan), FIT_SIGMA_NM)
+            depths = replace(depths, by_scan=depths.by_fit, by_scan_sigma=sigma, by_fit=None)
         for is_of_scan in depths.scan == np.unique(depths.scan)[:, None]:
             depths.by_tilt[is_of_scan] -= depths.by_tilt[is_of_scan].mean()
             depths.by_scan[is_of_scan] -= np.median((depths.by_scan - depths.by_tilt)[is_of_scan])
@@ -125,7 +157,8 @@ def _fit_slope(depths: Agreement) -> float:
 
 def arrays_of(agreement: Agreement) -> dict[str, np.ndarray]:
     """Return the attributes of an agreement by their names."""
-    return {each.name: getattr(agreement, each.name) for each in fields(agreement)}
+    arrays = {each.name: getattr(agreement, each.name) for each in fields(agreement)}
+    return {name: values for name, values in arrays.items() if values is not None}
 
 
 def rescale_agreement(agreement: Agreement, lateral: float, axial: float) -> Agreement:
@@ -135,6 +168,7 @@ def rescale_agreement(agreement: Agreement, lateral: float, axial: float) -> Agr
         positions=lateral * agreement.positions,
         by_scan=axial * agreement.by_scan,
         by_scan_sigma=axial * agreement.by_scan_sigma,
+        by_fit=None if agreement.by_fit is None else axial * agreement.by_fit,
         by_tilt=lateral * agreement.by_tilt,
         by_tilt_sigma=lateral * agreement.by_tilt_sigma,
     )
@@ -142,10 +176,10 @@ def rescale_agreement(agreement: Agreement, lateral: float, axial: float) -> Agr
 
 def describe_agreement(agreement: Agreement) -> str:
     """Return the verdict with its numbers."""
-    if agreement.passed is None:
-        return "not possible: the scans share too few lines at different depths"
+    if np.isnan(agreement.slope):
+        return "undecided: the scans share too few lines at different depths"
     return (
-        f"{'passed' if agreement.passed else 'FAILED'}: slope {agreement.slope:.2f} ± "
+        f"{VERDICTS[agreement.passed]}: slope {agreement.slope:.2f} ± "
         f"{agreement.slope_error:.2f}, {agreement.within_two_sigma:.0%} within two sigma"
     )
 
@@ -154,16 +188,16 @@ def warn_if_failed(agreement: Agreement | None) -> None:
     """Warn of a check that has failed, with its likeliest cause."""
     if agreement is None or agreement.passed is not False:
         return
-    is_on_a_line = agreement.slope_error < MAX_CLEAR_ERROR * abs(agreement.slope)
-    if is_on_a_line and agreement.slope < 0:
+    witness = agreement._of_single_scans if agreement._is_contradicted else agreement
+    is_on_a_line = witness.slope_error < MAX_CLEAR_ERROR * abs(witness.slope)
+    if is_on_a_line and witness.slope < 0:
         cause = "Depth runs the wrong way: check defocus_sign and the scan rotation"
-    elif is_on_a_line and not MIN_SLOPE <= agreement.slope <= MAX_SLOPE:
+    elif is_on_a_line and witness._has_wrong_slope:
         cause = "The depths have a wrong scale: check the convergence angle"
+    elif witness is not agreement:
+        cause = "The single scans give other depths: the lines may have moved between them"
     else:
-        cause = (
-            "Single scans have lines at wrong depths, the lines have moved between the scans, or "
-            "the tilt is too small"
-        )
+        cause = "Lines are at wrong depths, or have moved between the scans"
     warnings.warn(
         Doubt.TILT_CHECK_FAILED.flag(
             f"{CHECK} {describe_agreement(agreement)}. {cause}. Look at plot_agreement() "

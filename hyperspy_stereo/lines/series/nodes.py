@@ -32,6 +32,11 @@ class Node(NamedTuple):
         """Return the sum of the vectors (N, 3) that lead away, which is 0 if b is conserved."""
         return self.senses @ burgers[self.points]
 
+    def is_crossing(self, burgers: np.ndarray) -> bool:
+        """Return whether every line that comes in goes on with its own vector (N, 3)."""
+        outwards = (self.senses[:, None] * burgers[self.points]).round(3)
+        return np.array_equal(outwards[np.lexsort(outwards.T)], -outwards[np.lexsort(-outwards.T)])
+
 
 def find_nodes(network: DislocationNetwork) -> list[Node]:
     """Return a node for each position at which any line ends."""
@@ -48,6 +53,19 @@ def find_open_nodes(network: DislocationNetwork) -> list[Node]:
     if network.series is None or network.series.is_open is None:
         return []
     return [node for node in find_nodes(network) if network.series.is_open[node.points].any()]
+
+
+def find_incomplete_nodes(network: DislocationNetwork) -> list[Node]:
+    """Return the open nodes of a series, and junctions that have lost an arm, also near a face."""
+    series = network.series
+    if series is None or series.is_open is None:
+        return []
+    return [
+        node
+        for node in find_nodes(network)
+        if series.is_open[node.points].any()
+        or (node.n_branches == 2 and series.junctions[node.points].any())
+    ]
 
 
 def likeliest_vectors(network: DislocationNetwork) -> np.ndarray:

@@ -7,14 +7,15 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-from matplotlib import patheffects
+from matplotlib import patheffects, rcParams
 from matplotlib.axes import Axes
 from matplotlib.cm import ScalarMappable
 from matplotlib.collections import LineCollection
 from matplotlib.colors import Normalize, is_color_like, to_rgba, to_rgba_array
 from matplotlib.lines import Line2D
+from matplotlib.transforms import offset_copy
 
-from hyperspy_stereo.geometry.polyline import tangents
+from hyperspy_stereo.crystallography.metallurgy.character import measure_character
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import known_burgers
@@ -27,7 +28,9 @@ UNSURE, UNSURE_COLOUR = "vector unsure", "#c4c4c4"
 # Added to the width of a line, pt: the white rim sets it off from dark ground, the black one from
 # bright ground.
 WHITE_RIM_PT, BLACK_RIM_PT = 1.0, 1.9
-CHARACTER_POINTS = 5  # before and after a point, which give the direction of its line
+LEGEND_FONT_SCALE = 0.85
+LEGEND_COLUMN_EM = 8.4  # width of an entry, in units of its font size
+MAX_LEGEND_COLUMNS = 4
 
 
 @dataclass(frozen=True, eq=False)
@@ -72,26 +75,12 @@ def _by_vector(network: DislocationNetwork) -> Colouring:
 
 
 def _by_character(network: DislocationNetwork) -> Colouring:
-    assert network.burgers is not None and network.crystal_frame is not None
-    directions = np.vstack([np.zeros((0, 3)), *map(_directions, network.lines)])
-    vectors = vectors_up_to_sign(network) @ network.crystal_frame.cell
-    cosines = np.abs((directions * vectors).sum(axis=1)) / np.linalg.norm(vectors, axis=1)
-    angles = np.degrees(np.arccos(np.minimum(cosines, 1)))
+    angles = measure_character(network)
     scale = ScalarMappable(Normalize(0, 90), "plasma")
     colours, is_unsure = np.asarray(scale.to_rgba(angles)), np.isnan(angles)
     colours[is_unsure] = to_rgba(UNSURE_COLOUR)
     options = {"label": "character: 0° screw, 90° edge", "ticks": [0, 30, 60, 90], "format": "%d°"}
     return Colouring(colours, scale, options, {UNSURE: UNSURE_COLOUR} if is_unsure.any() else {})
-
-
-def _directions(line: np.ndarray) -> np.ndarray:
-    """Return the unit directions (n, 3) of a line, over a length that evens out its noise."""
-    if len(line) <= 2 * CHARACTER_POINTS:
-        return tangents(line)
-    index = np.arange(len(line))
-    after = line[np.minimum(index + CHARACTER_POINTS, len(line) - 1)]
-    chords = after - line[np.maximum(index - CHARACTER_POINTS, 0)]
-    return chords / (np.linalg.norm(chords, axis=1, keepdims=True) + 1e-12)
 
 
 def draw_rimmed_lines(
@@ -116,3 +105,34 @@ def legend_handles(legend: dict[str, str]) -> list[Line2D]:
         Line2D([], [], color=colour, lw=2.6, path_effects=rim, label=text)
         for text, colour in legend.items()
     ]
+
+
+def width_in_em(ax: Axes) -> float:
+    """Return about the width of the room for some axes, in units of the font size."""
+    cell = ax.get_subplotspec()
+    fraction = (
+        ax.get_position().width if cell is None else len(cell.colspan) / cell.get_geometry()[1]
+    )
+    return 72 * fraction * ax.figure.bbox.width / ax.figure.dpi / rcParams["font.size"]
+
+
+def draw_legend(ax: Axes, legend: dict[str, str], gap_em: float = 0.0) -> None:
+    """Draw a legend below some axes, in as many columns as their width allows."""
+    if not legend:
+        return
+    n_columns = int(width_in_em(ax) / LEGEND_FONT_SCALE / LEGEND_COLUMN_EM)
+    gap_pt = gap_em * rcParams["font.size"]
+    ax.legend(
+        handles=legend_handles(legend),
+        loc="upper center",
+        bbox_to_anchor=(0.5, 0),
+        bbox_transform=offset_copy(ax.transAxes, ax.figure.figure, y=-gap_pt, units="points"),
+        ncols=int(np.clip(n_columns, 1, MAX_LEGEND_COLUMNS)),
+        fontsize=LEGEND_FONT_SCALE * rcParams["font.size"],
+        frameon=False,
+        borderaxespad=0.2,
+        columnspacing=1.0,
+        handlelength=1.1,
+        handletextpad=0.6,
+        labelspacing=0.25,
+    )

@@ -21,8 +21,9 @@ from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.record import is_of_images, series_record
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
+    draw_legend,
     draw_rimmed_lines,
-    legend_handles,
+    width_in_em,
 )
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.overlay import (
@@ -40,10 +41,10 @@ ARROW_HEAD = Path([(0.6, 0), (-0.5, 0.42), (-0.2, 0), (-0.5, -0.42), (0.6, 0)], 
 ARROW_FRACTION = 0.7  # of the length of a line, at which its arrow stands
 G_ARROW_PT = 24.0
 LINE_WIDTH = 0.16  # relative to the font size, so that one setting suits a slide or a column
-MAX_LEGEND_COLUMNS = 4
 LEGEND_STYLE: dict[str, Any] = {"frameon": False, "columnspacing": 1.2, "handlelength": 1.4}
 MIN_LOOP_PX = 11.0  # diameter in the image; an arrow would hide a smaller loop
 MANY_LINES = 30  # with more, the labels are smaller
+MIN_ROOM_EM2 = 55.0  # of the image for each line; with less, vectors in the labels would bury it
 
 
 def plot_overlay(
@@ -75,25 +76,15 @@ def plot_overlay(
     if has_scale:
         assert colouring.scale is not None
         ax.figure.colorbar(colouring.scale, ax=ax, shrink=0.85, pad=0.02, **colouring.scale_options)
-    if colouring.legend:
-        _draw_legend(ax, colouring.legend)
+    draw_legend(ax, colouring.legend)
 
-    size = font_size * (0.7 if network.n_lines > MANY_LINES else 0.9)
+    is_crowded = width_in_em(ax) ** 2 < MIN_ROOM_EM2 * network.n_lines
+    size = font_size * (0.7 if is_crowded or network.n_lines > MANY_LINES else 0.9)
+    if is_crowded and colour == "burgers":  # the colours tell the vectors
+        vectors = False
     corners += g_arrow(ax, network, font_size)
     LineLabels(ax, paths, _line_texts(network, vectors), size, corners)
     return ax
-
-
-def _draw_legend(ax: Axes, legend: dict[str, str]) -> None:
-    """Draw a legend below the image, where it covers no line."""
-    ax.legend(
-        handles=legend_handles(legend),
-        loc="upper center",
-        bbox_to_anchor=(0.5, 0),
-        ncols=min(len(legend), MAX_LEGEND_COLUMNS),
-        borderaxespad=0.2,
-        **LEGEND_STYLE,
-    )
 
 
 def sense_arrows(ax: Axes, paths: Sequence[np.ndarray], size: float) -> Collection:

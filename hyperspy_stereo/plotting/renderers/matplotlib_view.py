@@ -19,6 +19,7 @@ from hyperspy_stereo.plotting.scene import Picture, Scene, from_y_up, pixels_of
 from hyperspy_stereo.plotting.style import literal, new_figure, plain_style, png_of
 
 MARGIN_FACTOR = 1.06  # on the distance at which a scene would fill its picture
+LEGEND_INCH = 1.35  # width of a list of Burgers vectors at 10 pt
 LABEL_SIZE_PT = 11
 LETTER_WIDTH = 0.65  # of bold labels, as a fraction of their size
 
@@ -250,13 +251,16 @@ def figure_of(scene: Scene, size: tuple[int, int], scale: float = 1.0, room: int
     bar = bool(scene.scalars) and scene.scalar.has_bar
     names = bool(scene.scalars and scene.scalar.legend)
     share = scene_share(width) if bar or names else 1.0
+    if names:
+        share = 1 - min(LEGEND_INCH / width, 0.28)
     ax = figure.add_axes((0.0, 0.0, part * share, 1.0))
     draw_scene(scene, ax, (int(height * dpi), int(share * width * dpi)))
     rest = 1 - share
     if bar or names:
         left, wide = (share + 0.115 * rest, 0.17 * rest) if bar else (share - 0.01, rest + 0.01)
         below, high = (0.14, 0.72) if bar else (0.1, 0.8)
-        draw_colours(scene, figure.add_axes((part * left, below, part * wide, high)))
+        label_size = 10.0 if bar else 10.0 * rest * width / LEGEND_INCH
+        draw_colours(scene, figure.add_axes((part * left, below, part * wide, high)), label_size)
     return figure
 
 

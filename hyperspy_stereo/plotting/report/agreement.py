@@ -1,15 +1,19 @@
-"""The figure of the check by tilting: the depths of each scan against those by the tilt."""
+"""The figure of the check by tilting: the depths of the network against those by the tilt."""
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import TYPE_CHECKING
 
 import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib.axes import Axes
+from scipy.spatial import cKDTree
 
-from hyperspy_stereo.lines.series.agreement import Agreement
+from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.agreement import VERDICTS, Agreement
 from hyperspy_stereo.lines.series.record import is_of_images, series_of
+from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.report.prediction import plot_prediction
 from hyperspy_stereo.plotting.scene import LINE_COLOURS
@@ -20,6 +24,8 @@ if TYPE_CHECKING:
 FIGURE_INCH = (4.6, 4.6)
 MARKERS = "os^Dv"
 MIN_LIMIT_NM, MARGIN = 20.0, 1.12  # of the axes
+MAX_NUMBERS, MIN_OUTLIERS = 6, 3  # lines that are numbered, and the points that each needs
+SAME_LINE_NM = 6.0
 MANY_POINTS = 600  # from which the markers shrink
 
 
@@ -56,18 +62,41 @@ def plot_agreement(network: DislocationNetwork, ax: Axes | None = None) -> Axes:
         width, label = 2 * np.median(depths._sigma), "equal, ± 2 σ (median)"
         ax.fill_between(limits, limits - width, limits + width, fc="0.5", alpha=0.15, label=label)
     ax.set(xlim=tuple(limits), ylim=tuple(limits), aspect="equal")
-    ax.set(xlabel="depth by tilting (nm)", ylabel="depth from one scan (nm)")
+    judged = "from one scan" if agreement.by_fit is None else "of the network"
+    ax.set(xlabel="depth by tilting (nm)", ylabel=f"depth {judged} (nm)")
     ax.spines[["top", "right"]].set_visible(False)
     ax.text(0.03, 0.98, _describe(agreement), transform=ax.transAxes, va="top", linespacing=1.4)
     ax.legend(loc="lower right", frameon=False, fontsize="small", markerscale=1.6 / shrinking)
+    _number_outliers(ax, network, depths)
     return ax
 
 
+def _number_outliers(ax: Axes, network: DislocationNetwork, depths: Agreement) -> None:
+    """Write the numbers of the lines with the most points beyond two sigma."""
+    series, labels = series_of(network, "plot_agreement"), labels_of(network)
+    outliers = defaultdict(list)
+    is_outlier = np.abs(depths.by_scan - depths.by_tilt) > 2 * depths._sigma
+    for scan, step in enumerate(series.steps):
+        chosen = np.flatnonzero(is_outlier & (depths.scan == scan))
+        distances, nearest = cKDTree(step * series.positions[:, scan]).query(
+            depths.positions[chosen]
+        )
+        is_on_line = distances < SAME_LINE_NM
+        for point, line in zip(
+            chosen[is_on_line], network.line_index[nearest[is_on_line]], strict=True
+        ):
+            outliers[labels[line]].append((depths.by_tilt[point], depths.by_scan[point]))
+    worst = sorted(outliers, key=lambda label: -len(outliers[label]))[:MAX_NUMBERS]
+    worst = [label for label in worst if len(outliers[label]) >= MIN_OUTLIERS]
+    middles = [np.array([outliers[label][len(outliers[label]) // 2]]) for label in worst]
+    LineLabels(ax, middles, list(map(str, worst)), 0.8 * plt.rcParams["font.size"], list(ax.texts))
+
+
 def _describe(agreement: Agreement) -> str:
-    if agreement.passed is None:
+    if np.isnan(agreement.slope):
         return "too few common lines\nat different depths"
     return (
         f"slope {agreement.slope:.2f} ± {agreement.slope_error:.2f}\n"
         f"{agreement.within_two_sigma:.0%} within 2 σ\n"
-        f"{agreement.n_lines} lines{'' if agreement.passed else ': failed'}"
+        f"{agreement.n_lines} lines: {VERDICTS[agreement.passed].lower()}"
     )

@@ -113,7 +113,7 @@ def agreement_html(network: Any) -> str:
         return ""
     caption = (
         f"Check by tilting, {describe_agreement(network.series.agreement)}. Each point is a depth "
-        "that one scan gives by itself, against the depth from the position of the same line in "
+        "of a line, against the depth from the position of the same line in "
         "the other scans. Both count from the middle of the compared lines."
     )
     figure = new_figure(WIDTH_INCH, 3.8, layout="constrained")

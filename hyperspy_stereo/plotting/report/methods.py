@@ -352,7 +352,9 @@ def _density(network: Any) -> list[str]:
     if not density.is_of_scans(network):
         return []
     is_set = network.foil_thickness_error is not None and not density.has_fitted_thickness(network)
-    faces = "fitted faces" if is_of_images(network) else "faces as the U-Net located them"
+    faces = (
+        "fitted faces" if density.has_fitted_faces(network) else "faces as the U-Net located them"
+    )
     source = "that was given" if is_set else f"between the {faces}"
     volume, shown_by = "the searched volume", "g shows"
     if network.series is not None:
@@ -363,6 +365,12 @@ def _density(network: Any) -> list[str]:
         f"of {network.foil_thickness:.3g} {network.units} {source}; its error is that of the "
         "number of lines and of this thickness."
     ]
+    if found := network.metadata.get_item("Stereo.Series.found_fraction"):
+        sentences.append(
+            f"The density of all lines assumes that {found:.0%} of their length was found, as in "
+            "simulated series whose reflections hide as many Burgers vectors."
+        )
+        return sentences
     if density.visible_fraction_of(network) != 1:
         sentences.append("It omits lines with g·b = 0, which are invisible.")
     if (visible := density.visible_fraction_of(network)) is not None and visible < 1:

@@ -10,7 +10,7 @@ from typing import Any
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.lines.series.record import is_of_images, recording_noun
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
@@ -121,6 +121,7 @@ def _series_tables(network: Any) -> dict[str, str]:
     junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
     sections = {
         "Contrast under each reflection": _contrast_section(network),
+        "Whole dislocations": _table(network.dislocation_table(), network.units),
         "Slip systems": _table(slip, network.units),
         "Junctions": _table(junctions, network.units),
     }
@@ -130,11 +131,14 @@ def _series_tables(network: Any) -> dict[str, str]:
 
 
 def _contrast_section(network: Any) -> str:
-    if not is_of_images(network):
-        return _table(network.contrast_table(), network.units)
     by_image, by_reflection = contrast_tables(network)
-    measured = f"Lengths are in {network.units}. In brackets is the g·b that one image alone gives."
-    decided = "The g·b of each line's vector. The probability of ±b is that of both signs together."
+    noun = recording_noun(network)
+    measured = (
+        f"Lengths are in {network.units}. In brackets is the g·b that one {noun} alone gives."
+    )
+    decided = "The g·b of each line's vector."
+    if is_of_images(network):
+        decided += " The probability of ±b is that of both signs together."
     return _table(by_image, network.units, measured) + _table(by_reflection, network.units, decided)
 
 

@@ -30,11 +30,17 @@ def _joint_fit(series: dict[str, Any]) -> list[str]:
     width = series["split_width_nm"]
     cores = f"partials {width:g} nm apart" if width else "undissociated cores"
     faces = "with" if series["relaxed_faces"] else "without"
+    names = np.array(["entrance", "exit"])[series.get("faces_by_texture", [False, False])]
+    listed = " and the ".join(names)
+    by_texture = f"Surface texture, matched between the scans, gave the {listed} face."
     return [
+        *([by_texture] if len(names) else []),
         "The lines of the scans were registered, triangulated and merged. One network, one foil "
         "and the pose of each scan were then fitted to the contrast of all scans, including those "
         f"with g·b = 0, with {cores} and {faces} image dislocations at the faces; missing lines "
         "were sought in the residual.",
+        f"The contrast was that of the systematic row of each g in {series['crystal']}, with many "
+        "beams, isotropic elasticity and the column approximation [contrast].",
         "Signed Burgers vectors (FS/RH) and junctions were chosen together by integer programming, "
         "under conservation of b. A vector is given if its probability, calibrated on simulated "
         f"series, is {series['min_probability']:.0%} or more.",
@@ -58,15 +64,17 @@ def describe_check(result: Any) -> list[str]:
     series = getattr(result, "series", None)
     if series is None or (agreement := series.agreement) is None:
         return []
-    if agreement.passed is None:
+    if np.isnan(agreement.slope):
         return ["The scans shared too few lines at different depths for a check by tilting."]
+    judged = "that each scan gave by itself" if agreement.by_fit is None else "of the network"
+    outcome = {True: "", False: ": the check failed", None: ", which left the check undecided"}
     return [
-        "As a check, the depths that each scan gave by itself, before the joint fit, were compared "
-        "with depths triangulated from the positions of the same lines in the other scans, for the "
-        "tilts that the Kikuchi patterns gave.",
+        f"As a check, the depths {judged} were compared with depths triangulated from the "
+        "positions at which the single scans had traced the same lines, for the tilts that the "
+        "Kikuchi patterns gave.",
         f"On {agreement.n_lines} lines, a robust regression had a slope of {agreement.slope:.2f} ± "
         f"{agreement.slope_error:.2f}, and {agreement.within_two_sigma:.0%} of the depths agreed "
-        f"within two standard deviations{'' if agreement.passed else ': the check failed'}.",
+        f"within two standard deviations{outcome[agreement.passed]}.",
     ]
 
 

@@ -67,7 +67,9 @@ class LinearisedFoil:
             size = PROBE_SIGMAS * sigmas[name][:2].min()
             probe = size if name in model.settings else size * (foil.degrees == 0)
             probed = model.with_foil(**{name: getattr(foil, name) + probe})
-            return fit.change_by(probed) / size, basis[:, : len(sigmas[name])]
+            return fit.change_by(probed, changes_waves=name != "blur") / size, basis[
+                :, : len(sigmas[name])
+            ]
 
         by_gain = fit.whitened(fit.simulated), basis[:, :1]
         #: The derivative by each number is a response (N, R) times one of some functions (N, K).

@@ -78,7 +78,9 @@ class LineIntegrals:
         along = np.arange(-radius, radius + 0.1)
         normals = np.exp(2j * np.pi * np.arange(N_AZIMUTHS) / N_AZIMUTHS)[:, None]
         points = (across[:, None, None] + 1j * along) * normals + complex(*pattern.disc.centre)
-        on_lines = ndimage.map_coordinates(weights, [points.imag, points.real], order=1)
+        half = points[:, : N_AZIMUTHS // 2]  # the other half has the same lines, reversed
+        on_lines = ndimage.map_coordinates(weights, [half.imag, half.real], order=1)
+        on_lines = np.hstack([on_lines, on_lines[::-1, :, ::-1]])
         few = points[:, :: N_AZIMUTHS // 24]
         precision = ndimage.map_coordinates(precision, [few.imag, few.real], order=1).mean(axis=1)
 

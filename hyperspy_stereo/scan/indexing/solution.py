@@ -175,10 +175,10 @@ def index_pattern(
 
     finalists = add_distinct([], filter(is_admitted, rough), N_FINALISTS, reflectors)
     finalists = add_distinct(finalists, rough, 1, reflectors)
-    if is_decisive:  # the second stays, to measure the margin
-        max_misfit = DECISIVE_PROMINENCE * rough[0].misfit
-        finalists[2:] = [each for each in finalists[2:] if each.misfit < max_misfit]
-    fits = add_distinct([], fitted(finalists, FINE), len(finalists), reflectors)
+    max_misfit = DECISIVE_PROMINENCE * rough[0].misfit if is_decisive else np.inf
+    beaten = [each for each in finalists if each.misfit > max_misfit]
+    fine = fitted([each for each in finalists if each not in beaten], FINE)
+    fits = add_distinct([], [*fine, *beaten], len(finalists), reflectors)
 
     admitted = [fit for fit in fits if is_admitted(fit)]
     if admitted and admitted[0] is not fits[0]:

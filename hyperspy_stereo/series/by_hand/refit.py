@@ -6,7 +6,7 @@ fitted. The foil, the poses and the imaging stay as the series has found them.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
@@ -15,6 +15,7 @@ import numpy as np
 
 from hyperspy_stereo.geometry.polyline import loop_diameter
 from hyperspy_stereo.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
@@ -22,11 +23,12 @@ from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
 from hyperspy_stereo.progress import counted
+from hyperspy_stereo.refinement.result import match_of_fit
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm, resample
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.start import suggest_vector
-from hyperspy_stereo.series.joint.state import JointState
+from hyperspy_stereo.series.joint.state import JointState, Simulation
 from hyperspy_stereo.series.joint_search import JointSearch
 from hyperspy_stereo.series.moves.ends import settle_arm
 from hyperspy_stereo.series.moves.geometry import fit_courses
@@ -73,8 +75,6 @@ def stored_fit_of(network: DislocationNetwork) -> StoredFit:
         )
     if is_by_parallax(network):
         raise ValueError(NOT_BY_CONTRAST)
-    if network.n_lines == 0:
-        raise ValueError("There are no lines to refine: draw one, or call undo().")
     return StoredFit(arrays)
 
 
@@ -88,12 +88,15 @@ def refit_network(
     images have none.
     """
     series, stored = series_of(network, "refine"), stored_fit_of(network)
+    if network.n_lines == 0:
+        raise ValueError("There are no lines to refine: draw one, or call undo().")
     points, stretches = stored.points_of(network), _split_at_nodes(network)
     max_diameter = MAX_DIAMETER_PX * stored.views[0].step
     is_loop = [loop_diameter(points[each.points]) < max_diameter for each in stretches]
     fitted = [each for each, is_small in zip(stretches, is_loop, strict=True) if not is_small]
 
     search = JointSearch(_with_arms(stored.restore_state(cores), network, points, fitted))
+    search.spares_settled_arms = False
     is_by_hand = choices_of(series) == Choice.HAND
     is_fixed = is_by_hand[[each.points[0] for each in fitted]]
     for n_steps in counted(STEPS_PER_ROUND, "Fitting", show=False):
@@ -120,9 +123,22 @@ def refit_network(
     set_labels(result, with_new_labels(labels_of(network), result.n_lines))
     record = result.provenance["Stereo"]
     refits = [*record["Series"].get("refits", []), len(record.get("edits", []))]
-    result.note(Series=record["Series"] | {"refits": refits})
+    before = series_record(network)["explained"]
+    result.note(Series=record["Series"] | {"refits": refits, "explained_before": before})
     apply_conservation(result)
     return result
+
+
+@one_blas_thread()
+def simulate_matches(network: DislocationNetwork, indices: Iterable[int]) -> tuple[Match, ...]:
+    """Return the matches with some scans without a fit; lines that have no vector are left out."""
+    stored, vectors = stored_fit_of(network), likeliest_vectors(network)
+    stretches = [
+        each for each in _split_at_nodes(network) if np.isfinite(vectors[each.points[0], 0])
+    ]
+    state = _with_arms(stored.restore_state(), network, stored.points_of(network), stretches)
+    fits = [Simulation(state.scans[index], state.arms).fit for index in indices]
+    return tuple(match_of_fit(fit, state.vectors.uvw) for fit in fits)
 
 
 def _split_at_nodes(network: DislocationNetwork) -> list[_Stretch]:

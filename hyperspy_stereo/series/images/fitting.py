@@ -74,6 +74,7 @@ def fit_images(
     orientations: Orientations,
     begin: Callable[[str], None],
     device: str | None = None,
+    thickness: float | None = None,
 ) -> ImageFit:
     """Register some images and fit one network to them; `begin` is told of each of `STAGES`."""
     images, foils = recorded.images, orientations.foils
@@ -113,7 +114,7 @@ def fit_images(
     if is_modelled:
         start = _with_faces_moved(empty, (FITTED_SPARE_NM - MATCHED_SPARE_NM) * outwards)
         courses = _list_courses(empty, pairs)
-        search = ImageSearch(start, courses, has_face, orientations.open_rivals)
+        search = ImageSearch(start, courses, has_face, orientations.open_rivals, thickness)
         for stage in counted(search.stages, "Fitting", show=False):
             stage()
         state = search.state

@@ -41,7 +41,11 @@ class ImageSearch(JointSearch):
         Which faces of the state are measured; the others lie far beyond all lines.
     rivals : sequence of sequences of FoilOrientation
         The orientations of the images under each other indexing that the notes allow.
+    thickness : float, optional
+        A measured thickness along the first beam, nm.
     """
+
+    spares_settled_arms = False
 
     def __init__(
         self,
@@ -49,13 +53,15 @@ class ImageSearch(JointSearch):
         courses: Sequence[np.ndarray],
         has_face: np.ndarray,
         rivals: Sequence[Sequence[FoilOrientation]] = (),
+        thickness: float | None = None,
     ) -> None:
-        super().__init__(state)
-        self._courses, self._has_face, self._rivals = courses, has_face, rivals
+        super().__init__(state, has_face, thickness)
+        self._courses, self._rivals = courses, rivals
 
     @property
     def stages(self) -> list[Callable[[], None]]:
-        enclosing = [] if self._has_face.all() else [self.enclose_lines]
+        has_foil = self._has_face.all() and self._thickness is None
+        enclosing = [] if has_foil else [self.enclose_lines]
         return [
             *(self.sketch_lines, self.seek_lines, self.find_imaging),
             *(self.redraw_lines, self.seek_lines, *enclosing, self.choose_topology),
@@ -88,6 +94,7 @@ class ImageSearch(JointSearch):
     def enclose_lines(self) -> None:
         """Move the faces to where the lines that the images show end."""
         state = enclose_points(self.state, *_seen_points(self.state), ~self._has_face)
+        state = self._with_thickness(state)
         state = state.with_arms(settle_ends(state, state.arms))
         self.state = fit_geometry(with_fitted_gains(state))
 
@@ -101,6 +108,10 @@ class ImageSearch(JointSearch):
         if chosen is not self.state:
             self.state, self._weighed = chosen, []
             self.state = name_vectors(chosen, self.weigh_arms())
+
+    @property
+    def _is_face_unsure(self) -> np.ndarray:
+        return ~self._has_face | self._has_face.all()
 
     def _take_arms(self, arms: Sequence[Arm]) -> None:
         # Poses and faces stay: they would follow lines with a wrong sign, and keep them so.

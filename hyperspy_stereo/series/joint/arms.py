@@ -48,6 +48,11 @@ class Arm:
         return float(arc_length(self.points)[-1])
 
     @cached_property
+    def bounds(self) -> np.ndarray:
+        """The lowest and the highest coordinates (2, 3)."""
+        return np.array([self.points.min(axis=0), self.points.max(axis=0)])
+
+    @cached_property
     def tangents(self) -> np.ndarray:
         """Unit vectors (m, 3) along the line."""
         return path_tangents(self.points)

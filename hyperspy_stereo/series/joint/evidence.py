@@ -20,6 +20,8 @@ NOISE_ERROR = 0.5  # in the units of the objective: noise is less correlated tha
 ERROR_LENGTH_NM = 40.0  # of a line that shares one error of the model
 TRUSTED_PER_POINT = 0.8  # logarithm of odds by the contrast, beyond which they grow slowly
 N_RIVALS = 3  # vectors that may each move the line to where they fit best
+# In scans, no move saves a rival below this fraction of the best gain, and this far behind it.
+HOPELESS_FRACTION, HOPELESS_LOG_ODDS = 0.6, 12.0
 ADAPTATION_NM, ADAPTATION_STEP_NM = 3.0, 0.8  # sigmas of that move, and of its change per point
 CHANGE_COST = 4.0  # minus the logarithm of the odds that the vector changes at a point
 # Logarithms of odds for each point that a U-Net sees: for any line, and for a vector that the
@@ -99,7 +101,11 @@ def weigh_vectors(state: JointState, number: int) -> Evidence:
     error = model_error(scores[1, :, totals.argmax()].sum(), arm.length)
     along_line = best_states(best_gain(*scores.sum(axis=1)).T / error, CHANGE_COST)
     splits, stiffness = np.zeros(n_vectors), {}
-    for vector in {arm.vector, *np.argsort(-totals)[:N_RIVALS], *along_line}:
+    rivals = np.argsort(-totals)[:N_RIVALS]
+    if state.scans[0].cores is not None:  # in plain images, a shift mimics another vector well
+        hopeless = min(HOPELESS_FRACTION * totals.max(), totals.max() - HOPELESS_LOG_ODDS * error)
+        rivals = rivals[totals[rivals] > hopeless]
+    for vector in {arm.vector, *rivals, *along_line}:
         rival = replace(arm, vector=vector, split=0.0)
         own = [contrasts[vector] for contrasts in by_vector]
         if state.split_width:

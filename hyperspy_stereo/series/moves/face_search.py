@@ -23,6 +23,7 @@ N_CELLS = 12  # along each side of the area, within which a plane has one offset
 # the second distance of their extreme, and else the third.
 FADING_NM, ENDING_NM, UNSEEN_NM = 2.0, 12.0, 25.0
 BEYOND_FACE_FRACTION = 0.004  # of the length of the lines
+MAX_THICKNESS_RATIO = 2.5  # between a measured thickness that is used and the fitted one
 ENCLOSING_SIGMA_NM = 12.0  # of each term of the plane of such a face
 
 
@@ -45,6 +46,17 @@ def enclose_points(
         sigmas[side] = ENCLOSING_SIGMA_NM
     expected = np.where(is_moved[:, None], terms, faces.expected)
     return state.with_faces(replace(faces, terms=terms, expected=expected, plane_sigmas=sigmas))
+
+
+def impose_thickness(state: JointState, thickness: float, is_moved: np.ndarray) -> JointState:
+    """Move some faces (2,) alike, until the foil has a thickness in nm under the first scan."""
+    faces, present = state.faces, state.scans[0].model.foil.thickness
+    if not 1 / MAX_THICKNESS_RATIO < thickness / present < MAX_THICKNESS_RATIO:
+        return state  # the result warns of it
+    terms, expected = faces.terms.copy(), faces.expected.copy()
+    terms[:, 0] += (thickness - present) * is_moved * (-1, 1) / is_moved.sum()
+    expected[:, 0] = terms[:, 0]
+    return state.with_faces(replace(faces, terms=terms, expected=expected))
 
 
 def search_face(state: JointState, side: int) -> JointState:

@@ -12,6 +12,8 @@ from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.series.result.stored_fit import StoredFit
 
 FADING_NM = 15.0  # from a face, within which a line may just have faded
+UNSEEN_NM = 20.0  # from a face, beyond which a line that ends on it must show
+MAX_UNSEEN_VISIBILITY = 0.1
 MAX_EXCESS = 1e-4  # of the indices of vectors that add up
 
 
@@ -22,7 +24,8 @@ def mark_open_ends(network: DislocationNetwork) -> None:
         return
     assert network.burgers is not None
     stored = StoredFit(series._fit_arrays)
-    is_interior = stored.faces.clearance(stored.points_of(network)) > FADING_NM
+    clearance = stored.faces.clearance(stored.points_of(network))
+    is_interior = (clearance > FADING_NM) | _find_prolonged(network, clearance)
     for positions, views in zip(series.positions.swapaxes(0, 1), stored.views, strict=True):
         is_interior &= ((positions > 0) & (positions < views.size / views.step)).all(axis=1)
         x, y = np.rint(positions).astype(int).T
@@ -35,6 +38,19 @@ def mark_open_ends(network: DislocationNetwork) -> None:
         ends = node.points[node.senses != 0]
         is_open[ends] = is_contradiction or (lacks_arm and is_interior[ends[0]])
     network.series = replace(series, is_open=is_open)
+
+
+def _find_prolonged(network: DislocationNetwork, clearance: np.ndarray) -> np.ndarray:
+    """Return which points (N,) are ends that reach a face only by a stretch that no scan shows."""
+    assert network.series is not None
+    visibility = network.series.visibility
+    is_unseen = np.fmax.reduce(visibility, axis=1) < MAX_UNSEEN_VISIBILITY
+    is_prolonged = np.zeros(len(clearance), bool)
+    for line in network.split_by_line(np.arange(len(clearance))):
+        for inwards in (line, line[::-1]):
+            last_seen = inwards[is_unseen[inwards].argmin()]
+            is_prolonged[inwards[0]] = clearance[last_seen] > UNSEEN_NM
+    return is_prolonged
 
 
 def is_unbalanced(excess: np.ndarray) -> bool:

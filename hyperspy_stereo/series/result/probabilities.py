@@ -27,7 +27,10 @@ STRETCH_POINTS = 5  # over which a part of a line may disagree with its vector
 CROWDED_NM = 10.0  # from another line, within which the two share their contrast
 WIDE_GAP_NM = 5.0  # between two lines; a still wider gap speaks no more against their junction
 MAX_PROBABILITY = 0.99  # some hundred examples cannot support more
-RIVAL_FRACTION = 0.5  # of the doubt that goes to other vectors; the rest is that of the line itself
+# Of the lines without the chosen vector in the development series, the first fraction has another
+# one along its length. The second is that of their points which still lie on some true line.
+RIVAL_FRACTION, ON_LINE_FRACTION = 0.12, 0.7
+MAX_RIVAL_RATIO = 0.5  # of the probability of the chosen vector
 RIVAL_TEMPERATURE = 3.0
 MAX_OPPOSITE_FRACTION = 0.95  # of the probability of the chosen sign
 MIN_ORDER_ODDS = 2.0  # logarithm, by which one scan must prefer a g.b for it to count as measured
@@ -103,7 +106,7 @@ def share_probability(
     log_odds[list(measured)] = -np.inf
     rivals = RIVAL_FRACTION * (1 - sum(measured.values())) * softmax(log_odds / RIVAL_TEMPERATURE)
     # The regression may doubt the chosen vector, but does not rank it below the others.
-    probability = np.minimum(rivals, RIVAL_FRACTION * certainty)
+    probability = np.minimum(rivals, MAX_RIVAL_RATIO * certainty)
     probability[list(measured)] = list(measured.values())
     return probability
 

@@ -13,6 +13,7 @@ from hyperspy_stereo.series.joint.arms import Arm, ends_by_node, resample, with_
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.result.probabilities import (
+    ON_LINE_FRACTION,
     SeriesCalibration,
     contact_features,
     measure_g_dot_b,
@@ -24,7 +25,7 @@ from hyperspy_stereo.series.result.probabilities import (
 )
 from hyperspy_stereo.series.topology.touching import find_contacts, join_at
 
-MIN_VECTOR_PROBABILITY = 0.5  # from which a vector is given
+MIN_VECTOR_PROBABILITY = 0.75  # from which a vector is given; nine in ten of those are right
 MIN_TOUCH_PROBABILITY = 0.5  # from which lines that keep their vectors are cut at a common node
 
 
@@ -71,7 +72,7 @@ class Segment:
         return cls(
             points=arm.points,
             sigma=np.linalg.norm(terms * calibration.joint_sigma_factors, axis=1),
-            confidence=float(probability.sum()),
+            confidence=float(1 - (1 - ON_LINE_FRACTION) * (1 - probability.max())),
             probability=probability,
             burgers=state.vectors.uvw[arm.vector],
             g_dot_b=measure_g_dot_b(evidence, g_dot_b),

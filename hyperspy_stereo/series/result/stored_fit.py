@@ -91,7 +91,7 @@ class StoredFit:
         return [replace(each, shape=(int(each.shape[0]), int(each.shape[1]))) for each in stored]
 
     def restore_state(self, cores: Sequence[ScanCores] = ()) -> JointState:
-        """Return the state without lines; scans need their volumes, in nm from their focus."""
+        """Return the state without lines; fitting scans needs their volumes, nm from the focus."""
         vectors, scans = self._restore_vectors("orientation"), []
         poisson_ratio = vectors.orientation.crystal.poisson_ratio
         all_views = self.views
@@ -112,8 +112,9 @@ class StoredFit:
                 scans.append(PlacedScan(measurement, model, cores=None, line_map=lines, **place))
                 continue
             model = Model(views, row, foil, poisson_ratio, DIRECTION_STEP_RAD)
-            volume = cores[number]
-            volume = replace(volume, depths=volume.depths - self.arrays["zero_depths"][number])
+            volume = cores[number] if cores else None
+            if volume is not None:
+                volume = replace(volume, depths=volume.depths - self.arrays["zero_depths"][number])
             scans.append(PlacedScan(Measurement(views), model, cores=volume, **place))
         split_width = self.arrays["split_width"].item()
         return JointState(scans, self.faces, vectors, [], split_width, self._is_relaxed)

@@ -25,6 +25,7 @@ from hyperspy_stereo.series.registration import Pose, smooth_tangents
 # another line that the scan shows is as near.
 SAME_LINE_NM, MIN_COSINE = 6.0, 0.9
 POSITION_SIGMA_NM = 1.2  # of the distance between the images of a line in two scans
+USUAL_EXTINCTION_NM = 50.0  # beyond it that sigma grows, as the images widen
 SPLIT_FRACTION = 0.3  # of the distance of the partials adds to that: a reflection may show just one
 MIN_SHIFT_PER_DEPTH = 0.12  # across a line that is compared: the sine of 7 degrees
 NO_POINT = -1
@@ -59,7 +60,9 @@ def measure_agreement(state: JointState, own_lines: Sequence[DislocationNetwork]
         vector=np.array([arm.vector for arm in arms], int)[numbers],
     )
     images = [_identify(network, *each) for each in zip(state.scans, own_lines, strict=True)]
-    position_sigma = float(np.hypot(POSITION_SIGMA_NM, SPLIT_FRACTION * state.split_width))
+    extinction = np.mean([scan.model.row.extinction for scan in state.scans])
+    of_image = POSITION_SIGMA_NM * max(float(extinction) / USUAL_EXTINCTION_NM, 1.0)
+    position_sigma = float(np.hypot(of_image, SPLIT_FRACTION * state.split_width))
     by_scan = []
     for number, (image, lines) in enumerate(zip(images, own_lines, strict=True)):
         step = image.scan.model.views.step
@@ -72,9 +75,16 @@ def measure_agreement(state: JointState, own_lines: Sequence[DislocationNetwork]
                 step * lines.points_in_scan[:, 2],
                 step * lines.sigma / lines.view_geometry.scan_step,
                 *_triangulate(network, image, others, position_sigma),
+                _depths_of_network(network, image),
             )
         )
     return Agreement(*map(np.concatenate, zip(*by_scan, strict=True)))
+
+
+def _depths_of_network(network: _Points, image: _Image) -> np.ndarray:
+    """Return the depths (m,) of the network under the positions that a scan has traced."""
+    depths = image.scan.pose.backward(network.positions)[:, 2]
+    return np.append(depths, np.nan)[image.to_network]
 
 
 def _identify(network: _Points, scan: PlacedScan, lines: DislocationNetwork) -> _Image:

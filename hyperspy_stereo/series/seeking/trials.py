@@ -42,8 +42,13 @@ def arms_of(state: JointState, line: Paths) -> list[Arm]:
 def is_new(state: JointState, arm: Arm, known: Sequence[Arm]) -> bool:
     """Return whether some of an arm is away from all known arms with its vector of either sign."""
     either_sign = arm.vector, state.vectors.opposite[arm.vector]
+    low, high = arm.bounds + np.array([[-SAME_LINE_NM], [SAME_LINE_NM]])
     alike = [
-        resample(each.points, SAME_LINE_NM / 2) for each in known if each.vector in either_sign
+        resample(each.points, SAME_LINE_NM / 2)
+        for each in known
+        if each.vector in either_sign
+        and (each.bounds[0] <= high).all()
+        and (each.bounds[1] >= low).all()
     ]
     distances, _ = cKDTree(np.vstack([np.zeros((0, 3)), *alike])).query(arm.points)
     return bool(np.sum(distances > SAME_LINE_NM) >= MIN_NEW_POINTS)

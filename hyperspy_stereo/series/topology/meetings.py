@@ -42,6 +42,8 @@ class Ends:
 
     def __init__(self, pieces: Sequence[Piece], vectors: VectorSet) -> None:
         self._vectors = vectors
+        # With irrational weights, only vectors that add up have checksums that do.
+        self._checksums = vectors.uvw @ (1, np.e, np.pi)
         self._log_odds = np.array([piece.log_odds for piece in pieces])
         self.inwards = [piece.points[::sense] for piece in pieces for sense in (1, -1)]
         self.tips = np.array([points[0] for points in self.inwards])
@@ -60,7 +62,7 @@ class Ends:
         for ends, point, chi2 in self._find_groups():
             choices = self._list_choices(ends)
             outwards = np.where(np.mod(ends, 2), self._vectors.opposite[choices], choices)
-            is_balanced = np.abs(self._vectors.uvw[outwards].sum(axis=1)).max(axis=1) < 1e-6
+            is_balanced = np.abs(self._checksums[outwards].sum(axis=1)) < 1e-6
             if len(ends) == 2:
                 lacks_arm = self._vectors.sums[*outwards.T] != NO_VECTOR
                 kinds = [(is_balanced, self._link_cost(*ends), True)]
@@ -70,15 +72,17 @@ class Ends:
                     is_balanced &= one != self._vectors.opposite[other]
                 kinds = [(is_balanced, JUNCTION_COSTS[len(ends)], False)]
             for is_possible, cost, is_link in kinds:
-                for vectors in choices[is_possible][:MAX_CHOICES].tolist():
+                for vectors in self._likeliest(ends, choices[is_possible]).tolist():
                     yield Meeting(ends, tuple(vectors), point, cost + chi2 / 2, is_link)
 
     def _list_choices(self, ends: tuple[int, ...]) -> np.ndarray:
-        """Return all sets (n, ends) of plausible vectors, the likeliest first."""
-        numbers = [end // 2 for end in ends]
-        grids = np.meshgrid(*(self._plausible[number] for number in numbers))
-        choices = np.reshape(grids, (len(ends), -1)).T
-        return choices[np.argsort(-self._log_odds[numbers, choices].sum(axis=1), kind="stable")]
+        """Return all sets (n, ends) of plausible vectors."""
+        grids = np.meshgrid(*(self._plausible[end // 2] for end in ends), copy=False)
+        return np.reshape(grids, (len(ends), -1)).T
+
+    def _likeliest(self, ends: tuple[int, ...], choices: np.ndarray) -> np.ndarray:
+        log_odds = self._log_odds[[end // 2 for end in ends], choices].sum(axis=1)
+        return choices[np.argsort(-log_odds, kind="stable")[:MAX_CHOICES]]
 
     def _find_groups(self) -> Iterator[tuple[tuple[int, ...], np.ndarray, float]]:
         """Yield the groups of ends that are near enough, with their node and its chi-square."""

@@ -16,19 +16,22 @@ from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.light_field.calibration import Calibration
 from hyperspy_stereo.lines.orientation_frames import in_views
-from hyperspy_stereo.progress import counted
+from hyperspy_stereo.progress import counted, stages, watched_by
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
+from hyperspy_stereo.refinement.lines import Line
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.result import POOR_MATCH
+from hyperspy_stereo.series.adjustment import adjust_poses
 from hyperspy_stereo.series.camera_check import ROTATION_SIGMA_DEG
 from hyperspy_stereo.series.inputs import reflection_label
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.placed_scan import DIRECTION_STEP_RAD, PlacedScan
-from hyperspy_stereo.series.joint.start import start_state
+from hyperspy_stereo.series.joint.start import mean_faces, start_state
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet
-from hyperspy_stereo.series.joint_search import JointSearch
+from hyperspy_stereo.series.joint_search import ENTRANCE, EXIT, NO_FACE, JointSearch
 from hyperspy_stereo.series.matching import Copies
+from hyperspy_stereo.series.moves.face_texture import TextureFit, fit_face_texture
 from hyperspy_stereo.series.placing import (
     Origin,
     Reflection,
@@ -37,16 +40,19 @@ from hyperspy_stereo.series.placing import (
 )
 from hyperspy_stereo.series.registration import Pose
 from hyperspy_stereo.series.result.assembly import assemble_network
+from hyperspy_stereo.series.result.estimates import estimate_quality, estimate_thickness
 from hyperspy_stereo.series.result.segments import Segment, list_segments
 from hyperspy_stereo.series.result.stored_fit import StoredFit
 from hyperspy_stereo.series.result.tilt_check import measure_agreement
 from hyperspy_stereo.series.small_loops import set_loops_aside
-from hyperspy_stereo.signals.series.scan_start import ScanStart
-from hyperspy_stereo.threads import one_blas_thread
+from hyperspy_stereo.signals.series.scan_start import ScanStart, refine_start
+from hyperspy_stereo.threads import in_threads, one_blas_thread
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
+# Relative to the other steps of the search; the first includes the registration.
+STEP_DURATIONS = {"place_foil": 3.5, "choose_topology": 1.4, "seek_lines": 0.6}
 MAX_UNEXPLAINED = 0.005  # fraction of the contrast; a scan with less prints 0 %
 ADVICE = (
     "All scans must show one area, with the same side of the focus: check that, or leave this one "
@@ -69,6 +75,7 @@ class JointFit(NamedTuple):
     state: JointState
     evidence: list[Evidence]
     loops: list[Copies]
+    has_face: np.ndarray = NO_FACE  # (2,): which faces their texture shows
 
 
 def place_members(members: Sequence[TracedMember]) -> list[Reflection]:
@@ -83,8 +90,12 @@ def place_members(members: Sequence[TracedMember]) -> list[Reflection]:
 
 
 @one_blas_thread()
-def fit_jointly(members: Sequence[TracedMember], reflections: Sequence[Reflection]) -> JointFit:
-    """Fit one network to some scans, each with its place."""
+def fit_jointly(
+    members: Sequence[TracedMember],
+    reflections: Sequence[Reflection],
+    thickness: float | None = None,
+) -> JointFit:
+    """Fit one network to some scans, each with its place; a measured `thickness` is in nm."""
     first = members[0]
     to_fit = _pose_of_views(first, reflections[0]).inverse
     scans = []
@@ -100,12 +111,53 @@ def fit_jointly(members: Sequence[TracedMember], reflections: Sequence[Reflectio
         )
         scans.append(scan)
     lateral = common_lateral(reflections)
-    copies = [reflection.copies(lateral).moved(to_fit) for reflection in reflections]
+    by_texture = fit_face_texture(
+        scans, mean_faces(scans), [each.start.face_images for each in members]
+    )
+    copies = [
+        reflection.copies(lateral).moved(after.pose.after(before.pose.inverse).after(to_fit))
+        for reflection, before, after in zip(reflections, scans, by_texture.scans, strict=True)
+    ]
+    if not by_texture.has_face[EXIT]:
+        by_texture, copies = _refine_alone(members, by_texture, lateral)
     copies, loops = set_loops_aside(copies, first.start.model.views.step)
-    search = JointSearch(start_state(scans, VectorSet(first.foil), copies))
-    for stage in counted(search.stages if copies else [], "Fitting", show=False):
+    state = start_state(*by_texture, VectorSet(first.foil), copies)
+    search = JointSearch(state, by_texture.has_face, thickness)
+    steps = search.stages if copies else []
+    durations = [STEP_DURATIONS.get(step.__name__, 1.0) for step in steps]
+    for stage in counted(steps, "Fitting", False, durations):
         stage()
-    return JointFit(search.state, search.weigh_arms(), loops)
+    return JointFit(search.state, search.weigh_arms(), loops, by_texture.has_face)
+
+
+def _refine_alone(
+    members: Sequence[TracedMember], by_texture: TextureFit, lateral: float
+) -> tuple[TextureFit, list[Copies]]:
+    """Return scans, faces and lines after each scan has found its exit face by its own contrast.
+
+    Contrast repeats with the height above that face, so the joint fit must begin near it.
+    """
+    with watched_by(lambda *_: None), stages(["Refining"], "", False):  # apart from the job's bar
+        starts = in_threads(refine_start, [member.start for member in members])
+    copies = [_copies_of(start.lines, lateral) for start in starts]
+    poses = [scan.pose for scan in by_texture.scans]
+    indexed = [scan.indexed_rotation for scan in by_texture.scans]
+    poses, _ = adjust_poses(copies, poses, indexed, ROTATION_SIGMA_DEG)
+    scans = [
+        replace(scan, pose=pose, model=replace(start.model, direction_step=DIRECTION_STEP_RAD))
+        for scan, start, pose in zip(by_texture.scans, starts, poses, strict=True)
+    ]
+    moved = fit_face_texture(scans, mean_faces(scans), [start.face_images for start in starts])
+    return moved, [each.moved(scan.pose) for each, scan in zip(copies, moved.scans, strict=True)]
+
+
+def _copies_of(lines: Sequence[Line], lateral: float) -> Copies:
+    points = np.vstack([line.points for line in lines])
+    sigma = np.concatenate([line.sigma for line in lines])
+    confidence = np.concatenate([line.confidence for line in lines])
+    line_index = np.repeat(np.arange(len(lines)), [len(line.points) for line in lines])
+    beams = np.tile([0.0, 0.0, 1.0], (len(points), 1))
+    return Copies(points, beams, sigma, confidence, line_index, lateral)
 
 
 def find_unexplained(fit: JointFit) -> list[int]:
@@ -150,6 +202,7 @@ def as_network(
 
     foils = [member.foil for member in members]
     crystal = foils[0].crystal
+    visible = visible_fraction(crystal, *(foil.g for foil in foils))
     records = [member.lines.provenance["Stereo"] for member in members]
     beams = np.array([scan.beam for scan in state.scans])
     network.note(
@@ -165,10 +218,13 @@ def as_network(
             "scan_rotation": [record["scan_rotation"] for record in records],
             "scan_rotation_sigma": [record.get("scan_rotation_sigma") for record in records],
             **network.provenance["Stereo"]["Series"],
+            **estimate_thickness(state.scans[0], own_lines[0], bool(fit.has_face[ENTRANCE])),
+            **estimate_quality(network, visible),
+            "faces_by_texture": fit.has_face.tolist(),
             "split_width_nm": state.split_width,
             "foil_slope": state.scans[0].model.foil.slope,
             "relaxed_faces": state.is_relaxed,
-            "visible_fraction": visible_fraction(crystal, *(foil.g for foil in foils)),
+            "visible_fraction": visible,
             "min_probability": min_probability,
             "fingerprints": [_fingerprint(member.lines) for member in members],
         },

@@ -20,10 +20,12 @@ from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.series.by_hand.threshold import check_probability
 from hyperspy_stereo.series.one_zone import warn_of_one_zone
 from hyperspy_stereo.series.placing import NoOverlapError
+from hyperspy_stereo.series.result.estimates import warn_if_poor
 from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series import calibrating, common_indexing, joining, tracing
+from hyperspy_stereo.signals.series.given_thickness import GivenThickness
 from hyperspy_stereo.signals.series.images.fitting import reconstruct_images
 from hyperspy_stereo.signals.series.images.reading import is_image
 from hyperspy_stereo.signals.series.remarks import Remarks
@@ -45,10 +47,10 @@ if TYPE_CHECKING:
 CALIBRATING_STAGE, JOINT_STAGE = "Calibrating the scans", "Fitting all scans"
 # The time of each stage in any one unit: for each scan, and for each 10,000 of its positions.
 STAGE_COSTS = {
-    "Reading the scans": (0.3, 0.3),
-    CALIBRATING_STAGE: (1.6, 0.4),
-    tracing.STAGE: (0.8, 1.6),
-    JOINT_STAGE: (0.8, 9.0),
+    "Reading the scans": (0.5, 0.3),
+    CALIBRATING_STAGE: (1.9, 0.3),
+    tracing.STAGE: (0.7, 2.3),
+    JOINT_STAGE: (1.0, 7.5),
 }
 MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
 ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi")
@@ -75,6 +77,7 @@ def reconstruct_series(
     holder_axis: float | Sequence[float] | None = None,
     collection_angle: float | None = None,
     roi: BaseROI | None = None,
+    foil_thickness: float | Sequence[float] | None = None,
     min_probability: float = MIN_VECTOR_PROBABILITY,
     show_progressbar: bool | None = None,
     device: str | None = None,
@@ -87,7 +90,8 @@ def reconstruct_series(
     bright-field STEM images with the operator's notes: three reflections at two tilts each.
 
     Scans are calibrated together, and their calibrations stay in their metadata, as after
-    ``reconstruct()``; a series that fails leaves its scans as they were. Scans whose disc is too
+    ``reconstruct()``; a series that fails or is interrupted leaves its scans as they were, and the
+    next call does not repeat the steps that were finished. Scans whose disc is too
     narrow, or cannot be indexed, are summed to images if the notes are given.
 
     Parameters
@@ -121,8 +125,12 @@ def reconstruct_series(
         Semi-angle of the bright-field detector in mrad; by default that of the probe.
     roi : RectangularROI, CircleROI or PolygonROI, optional
         The grain or the part of the first image that is fitted.
+    foil_thickness : float or (float, float), optional
+        A measured thickness along the first beam in nm, and maybe its error. The fit sets its faces
+        to it, and the density uses it.
     min_probability : float
-        Probability from which a line is given its Burgers vector, from 0 to 1.
+        Probability from which a line is given its Burgers vector, from 0 to 1. At the default,
+        about nine in ten of the given vectors are right.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.
@@ -153,6 +161,8 @@ def reconstruct_series(
     """
     scans = _checked_sequence(scans)
     check_probability(min_probability)
+    measured = None if foil_thickness is None else GivenThickness.checked(foil_thickness)
+    thickness = None if measured is None else measured.value
     of_images = {
         "g_azimuth": g_azimuth,
         "holder_angles": holder_angles,
@@ -174,7 +184,9 @@ def reconstruct_series(
             "zone_axis": zone_axis,
         }
         with remarks.of():
-            return reconstruct_images(scans, material, settings, min_probability, show, device)
+            return reconstruct_images(
+                scans, material, settings, min_probability, show, device, thickness
+            )
 
     def from_scans() -> DislocationNetwork:
         given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
@@ -188,12 +200,11 @@ def reconstruct_series(
         ):
             known = material, hints, holder_angles, convergence_angle, defocus_sign
             members = _calibrated(scans, *known, job, remarks, needs_all=has_notes)
-            network = _join(members, Tracer(defocus_sign, options, job), remarks, min_probability)
+            network = _join(
+                members, Tracer(defocus_sign, options, job), remarks, min_probability, thickness
+            )
         if network.series is not None:
-            # They name the lines of single scans, which are now merged and numbered anew.
-            remarks.withdraw(Doubt.LINES_REFUTED)
-            with remarks.of():
-                warn_if_failed(network.series.agreement)
+            _judge_network(network, remarks)
         if unused := [name for name in ONLY_FOR_IMAGES if of_images[name] is not None]:
             remarks.add(
                 f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning
@@ -214,6 +225,8 @@ def reconstruct_series(
                 network = from_images()
         with remarks.of():
             warn_of_assumed_vectors(material)
+            if measured is not None:
+                measured.set_in(network)
     finally:
         for text, category in remarks.messages:
             if category is not None:
@@ -351,13 +364,28 @@ def _calibrated(
     return members
 
 
+def _judge_network(network: DislocationNetwork, remarks: Remarks) -> None:
+    """Warn of a doubtful joint fit; a good one answers the doubts about its single scans."""
+    assert network.series is not None
+    remarks.withdraw(Doubt.LINES_REFUTED)  # those lines are now merged and numbered anew
+    with remarks.of():
+        warn_if_failed(network.series.agreement)
+        is_poor = warn_if_poor(network)
+    if not is_poor:
+        remarks.withdraw(Doubt.POORLY_TRACED)
+
+
 def _join(
-    members: list[calibrating.Member], tracer: Tracer, remarks: Remarks, min_probability: float
+    members: list[calibrating.Member],
+    tracer: Tracer,
+    remarks: Remarks,
+    min_probability: float,
+    thickness: float | None,
 ) -> DislocationNetwork:
     """Return the network of the scans that can be registered, or the lines of the only one."""
     traced, setup = tracer.trace(members, remarks)
     tracer.job.begin(JOINT_STAGE)
-    placed, network = _fit_explained(members, traced, remarks, min_probability)
+    placed, network = _fit_explained(members, traced, remarks, min_probability, thickness)
     for member in members:  # no lines confirm what the series has told a scan that is left out
         if not any(member.scan is members[index].scan for index in placed):
             member.alone.restore()
@@ -385,6 +413,7 @@ def _fit_explained(
     traced: dict[int, joining.TracedMember],
     remarks: Remarks,
     min_probability: float,
+    thickness: float | None = None,
 ) -> tuple[list[int], DislocationNetwork | None]:
     """Return the indices of the scans that one network explains, and that network if several do."""
 
@@ -393,7 +422,7 @@ def _fit_explained(
         remarks.leave_out(
             [(members[n].number, members[n].name, reason) for n in indices], len(kept)
         )
-        return _fit_explained(members, kept, remarks, min_probability)
+        return _fit_explained(members, kept, remarks, min_probability, thickness)
 
     try:
         with remarks.of():
@@ -408,7 +437,7 @@ def _fit_explained(
     if len(placed) == 1:
         return placed, None
     used = [traced[index] for index in placed]
-    fit = joining.fit_jointly(used, reflections)
+    fit = joining.fit_jointly(used, reflections, thickness)
     unexplained = [placed[number] for number in joining.find_unexplained(fit)]
     # Under a reflection that is beyond doubt, the traced lines of a faint scan still help.
     unexplained = [index for index in unexplained if not members[index].confirms_hinted_g]

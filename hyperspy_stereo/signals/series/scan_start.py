@@ -14,6 +14,7 @@ from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.lines import Line
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.moves.foil_fit import with_centred_band
+from hyperspy_stereo.refinement.result import refine_lines
 from hyperspy_stereo.refinement.search import Search
 from hyperspy_stereo.refinement.vectors import Vectors
 from hyperspy_stereo.refinement.views import scan_positions
@@ -27,26 +28,25 @@ if TYPE_CHECKING:
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
     from hyperspy_stereo.signals.view_stack import ViewStack
 
+NO_JOINS = np.zeros((0, 2))
 FOCUS_SPACING_PX = 8  # of the points on a face by which its image is focused
 
 
 class ScanStart(NamedTuple):
-    """What the joint fit takes of a scan besides its lines; lengths are in nm."""
+    """What the joint fit takes of a scan; lengths are in nm."""
 
     model: Model
     orientation: FoilOrientation  # aligned with the band
     cores: ScanCores  # with the depths of the model
     zero_depth: float  # of the model, in the frame of the lines
     face_images: np.ndarray  # (2, H, W): the whole disc, in focus on either face
+    lines: list[Line]  # in the frame of the model
 
 
 def trace_scan(
     scan: Diffraction4DStereo, foil: FoilOrientation, is_signed: bool, options: dict[str, Any]
 ) -> tuple[DislocationNetwork, ScanStart]:
-    """Trace the lines of a scan, with the `options` of ``reconstruct()``.
-
-    They are not refined against this scan alone: the joint fit gains nothing by that.
-    """
+    """Trace the lines of a scan, with the `options` of ``reconstruct()``."""
     # If the user has told the side of the focus, it is now settled, and may be the other one.
     defocus = scan.metadata.Stereo.get_item("defocus")
     sign = int(np.sign(defocus)) if is_signed and defocus else None
@@ -69,9 +69,18 @@ def trace_scan(
     vectors = Vectors(foil, Row.of_foil(foil, scan_state.beam_energy(scan)))
     traced = _lines_in_model(lines, step, zero_depth)
     courses, sigmas = [line.points for line in traced], [line.sigma for line in traced]
-    search = Search(views, courses, sigmas, np.zeros((0, 2)), cores, vectors)
+    search = Search(views, courses, sigmas, NO_JOINS, cores, vectors)
     search.accept(with_centred_band(search.state))
-    return lines, ScanStart(search.state.model, foil, cores, zero_depth, face_images)
+    return lines, ScanStart(search.state.model, foil, cores, zero_depth, face_images, traced)
+
+
+def refine_start(start: ScanStart) -> ScanStart:
+    """Fit the lines and the exit face to the contrast of their own scan."""
+    model = start.model
+    result = refine_lines(
+        model.views, start.lines, NO_JOINS, start.cores, start.orientation, model.row
+    )
+    return start._replace(model=result.state.model, lines=result.lines)
 
 
 def _lines_in_model(network: DislocationNetwork, step: float, zero_depth: float) -> list[Line]:

@@ -21,7 +21,7 @@ from hyperspy_stereo.progress import Stages, stages, watched_by
 from hyperspy_stereo.scan.source_files import file_stamps
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.steps.rollback import Snapshot
-from hyperspy_stereo.threads import shared_threads, thread_count
+from hyperspy_stereo.threads import counted_as, shared_threads, thread_count
 from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog
 
 if TYPE_CHECKING:
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 MAX_AT_ONCE = 3  # scans, each of which has its light field and its U-Net in memory
 N_SAMPLES = 8  # along each side: the patterns and the images that tell if a scan has been changed
+WATCHED_FRACTION = 0.6  # of a step; the work that reports its progress comes first
 FINISHED = "_finished_series_steps"  # an attribute of a scan, until its series succeeds
 
 
@@ -51,13 +52,16 @@ class Step:
 
     def run(self, watch: Callable[[float], None]) -> _Finished:
         """Make the call unless it was made before; `watch` gets the fraction that is done."""
-        finished, digest = vars(self.scan).setdefault(FINISHED, {}), self._digest()
+        finished, digest = self.scan.__dict__.setdefault(FINISHED, {}), self._digest()
         if digest in finished and finished[digest].snapshot.is_of(self.scan):
             finished[digest].snapshot.restore()
             return finished[digest]
         log = WarningLog()
         try:
-            with watched_by(lambda _, fraction: watch(fraction)), stages([self.name], "", False):
+            with (
+                watched_by(lambda _, fraction: watch(WATCHED_FRACTION * fraction)),
+                stages([self.name], "", False),
+            ):
                 result = self.function(self.scan, *self.arguments)
         except ValueError as refusal:
             return _Finished(refusal, dict(log.categories), Snapshot(self.scan))
@@ -81,7 +85,7 @@ def resumable(scans: Sequence[Diffraction4DStereo]) -> Iterator[None]:
     """Let the scans keep their finished steps for the next call, if a block does not succeed."""
     yield
     for scan in scans:
-        vars(scan).pop(FINISHED, None)
+        scan.__dict__.pop(FINISHED, None)
 
 
 def run_in_turn(step: Step, number: int, n_steps: int, job: Stages, remarks: Remarks) -> Any:
@@ -103,10 +107,11 @@ def run_side_by_side(steps: Sequence[Step], job: Stages, remarks: Remarks) -> li
         def watch(fraction: float) -> None:
             if is_cancelled.is_set():
                 raise CancelledError
-            fractions[number] = fraction
+            fractions[number] = max(fraction, fractions[number])
             job.advance(fractions.mean())
 
-        finished = Context().run(steps[number].run, watch)
+        with counted_as(is_busy=True):
+            finished = Context().run(steps[number].run, watch)
         watch(1.0)
         return finished
 

@@ -66,6 +66,15 @@ class ImageControls:
             buttons[-1].on_click(lambda _, factor=factor: self._pane.zoom(factor))
         return buttons
 
+    def show_difference(self, levels: np.ndarray | None) -> None:
+        """Show a difference, which has neither focus nor rows; None returns to the image."""
+        was_difference = self.depth.disabled
+        self.depth.disabled = self.row.disabled = levels is not None
+        if levels is not None:
+            self._pane.show_levels(levels)
+        elif was_difference:
+            self._show_image()
+
     def _show_image(self) -> None:
         row = self.row.index - 1 if self.row.index else None
         self._pane.show_image(self._evidence.image(self._depths[self.depth.index], row))

@@ -17,7 +17,7 @@ from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
 from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 
-WIDTH_PX = 380  # and the greatest height
+WIDTH_PX = 352  # and the greatest height
 ARROW_SIZE_PT = 9.0
 MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
 LABEL_SIZE_PT = 8.0
@@ -44,7 +44,11 @@ class ImagePane(EditorCanvas):
 
     def show_image(self, image: np.ndarray) -> None:
         """Show another image under the same lines."""
-        self.ax.images[0].set_data(stretch(image, REFOCUSED_PERCENTILES))
+        self.show_levels(stretch(image, REFOCUSED_PERCENTILES))
+
+    def show_levels(self, levels: np.ndarray) -> None:
+        """Show an image whose grey levels run from 0 to 1 already."""
+        self.ax.images[0].set_data(levels)
         self._redraw()
 
     def set_grey_limits(self, black: float, white: float) -> None:

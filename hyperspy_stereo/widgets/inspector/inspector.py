@@ -14,6 +14,7 @@ from hyperspy_stereo.light_field.by_hand import corrections
 from hyperspy_stereo.light_field.by_hand.change import Change, changed_network
 from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
@@ -189,13 +190,18 @@ class Inspector(Editor):
         return self._corrected("extend", extend, end, to)
 
     def draw(self, start: ArrayLike, end: ArrayLike) -> Inspector:
-        """Add the line that the scan shows between two positions; warn if its depth is unsure."""
+        """Add the line that the scan shows between two positions; warn if its depth is unsure.
+
+        In a series, an end snaps onto an open place that is near, and takes its depth.
+        """
         deleted = []
         for lines, at in self._uses_of("delete"):
             seen = self._in_this_scan(lines)
             deleted.append(corrections.traces_of(seen)[point_at(seen, at)[0]])
         draw = partial(corrections.draw_line, self._seen, self._evidence.cores)
-        return self._corrected("draw", partial(draw, deleted=deleted), start, end)
+        lacking = [node.points[0] for node in find_incomplete_nodes(self.lines)]
+        anchors = self._seen.view_geometry.upright(self._seen.points[lacking])
+        return self._corrected("draw", partial(draw, deleted=deleted, anchors=anchors), start, end)
 
     def delete(self, at: ArrayLike) -> Inspector:
         """Delete the line at a position."""
@@ -221,7 +227,7 @@ class Inspector(Editor):
             ``"1/2[1-10]"``. Its direction is enough: ``(1, -1, 0)``.
         """
         vector = vectors.find_candidate(self.lines, uvw)
-        position = _checked_position(at)
+        position = checked_position(at)
         self.selected, _ = point_at(self._seen, position)
         lines = vectors.with_vector(self.lines, self.selected, vector)
         vectors.apply_conservation(lines)
@@ -252,7 +258,7 @@ class Inspector(Editor):
         self, tool: str, correct: Callable[..., Change], *positions: ArrayLike
     ) -> Inspector:
         """Apply a correction at some positions, and select the line that it has changed."""
-        checked = [_checked_position(position) for position in positions]
+        checked = [checked_position(position) for position in positions]
         log = WarningLog()
         change = correct(*checked)
         if self._other_scan is not None:
@@ -295,7 +301,7 @@ class Inspector(Editor):
         return png_of(figure, compress_level=3)
 
 
-def _checked_position(position: ArrayLike) -> np.ndarray:
+def checked_position(position: ArrayLike) -> np.ndarray:
     values = checks.number_array(position, "A position")
     if values.shape not in ((2,), (3,)) or not np.isfinite(values).all():
         raise ValueError(f"A position is (x, y) or (x, y, z) in the scan; {position!r} was given.")

@@ -13,7 +13,7 @@ from matplotlib import colormaps
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.nodes import Node, find_open_nodes
+from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import find_unseen_lines, recording_noun
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
@@ -21,8 +21,9 @@ from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.renderers.upright import upright
 from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.progress import watched_by
+from hyperspy_stereo.series.by_hand.difference import difference_image
 from hyperspy_stereo.series.by_hand.refit import NOT_BY_CONTRAST, is_by_parallax
-from hyperspy_stereo.widgets.cell_output import fill_tooltips
+from hyperspy_stereo.widgets.cell_output import fill_tooltips, in_red
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
@@ -41,8 +42,9 @@ CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete")
 SELECT_HINT = (
     "Click a line in the image, the table or 3D. In the section, drag it to another depth."
 )
-# Every pane has a fixed place. Together they fit JupyterLab in a window of 1280 x 800 px.
-WIDTH_PX, STATUS_HEIGHT_PX, PROOF_HEIGHT_PX = 860, 48, 112
+DEPTH_HINT = "Click a point of a line, switch to another {noun}, and click the same point there."
+# Every pane has a fixed place. They fit beside JupyterLab's file browser at 1280 x 800 px.
+WIDTH_PX, STATUS_HEIGHT_PX, PROOF_HEIGHT_PX = 834, 48, 112
 SCENE_SIZE_PX, LIST_SIZE_PX = (244, 224), (224, 250)
 SELECTED_RADIUS_PX = 2.5  # within which a click means the selected line, also at a crossing
 DIGITS = 5  # of a clicked position, so that the code repeats it exactly
@@ -71,6 +73,7 @@ class Panel:
         self._inspector = inspector
         self._shown: DislocationNetwork | None = None
         self._clicks: list[np.ndarray] = []
+        self._sighting: tuple[int, np.ndarray] | None = None  # scan and point that await a depth
         self._panes_by_scan: dict[int, _ScanPanes] = {}
         self.view = inspector.lines.plot(size=SCENE_SIZE_PX, show=False, numbers=True)
         self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
@@ -82,6 +85,7 @@ class Panel:
         self.series_bar = None
         if inspector.lines.series is not None:
             self.series_bar = SeriesBar(inspector, self._switch, self._go_to, self._set_vector)
+            self.series_bar.difference.observe(lambda _: self._show_difference(), "value")
 
         self._section_box = _fixed([], *np.rint(100 * np.array(SECTION_INCH)).astype(int))
         scene = _fixed([self.view.figure], SCENE_SIZE_PX[0], LIST_SIZE_PX[1])
@@ -98,17 +102,19 @@ class Panel:
         inspector = self._inspector
         self._hints = {"select": SELECT_HINT}
         self._hints |= {name: inspector._tools[name].hint for name in CLICK_TOOLS}
+        if len(inspector._scan_indices) > 1:
+            self._hints["depth"] = DEPTH_HINT.format(noun=recording_noun(inspector.lines))
         self.tool = widgets.ToggleButtons(
             options=[(name.capitalize(), name) for name in self._hints],
             tooltips=list(self._hints.values()),
-            style={"button_width": "68px"},
+            style={"button_width": "66px"},
         )
         self.tool.observe(self._chosen, "value")
         refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(76))
         refine.disabled = is_by_parallax(inspector.lines)
         refine.tooltip = NOT_BY_CONTRAST if refine.disabled else inspector._tools["refine"].hint
         refine.on_click(self._refine)
-        self.progress = widgets.FloatProgress(max=1, layout=rigid(150) | {"visibility": "hidden"})
+        self.progress = widgets.FloatProgress(max=1, layout=rigid(80) | {"visibility": "hidden"})
         controls = [self.tool, *inspector._history_buttons(78), refine, self.progress]
         return widgets.HBox(controls, layout={"flex_flow": "row wrap"})
 
@@ -120,6 +126,7 @@ class Panel:
         if lines is not self._shown:
             self._show_scan(lines)
             self._show_lines(lines)
+            self._show_difference()
         self._clicks = []
         self.table.mark(number)
         self.image.mark(number, [])
@@ -165,6 +172,16 @@ class Panel:
         scene = network_scene(network, radius=self.view.scene.lines.radius, numbers=True)
         self._tubes = upright(scene, network.view_geometry).lines
 
+    def _show_difference(self) -> None:
+        """Show the difference in place of the image while its box is ticked."""
+        levels = None
+        if self.series_bar is not None and self.series_bar.difference.value:
+            try:
+                levels = difference_image(self._inspector.lines, self._inspector._scan_index)
+            except ValueError as refusal:
+                self.series_bar.difference.value, self.status.value = False, in_red(refusal)
+        self.controls.show_difference(levels)
+
     def _show_tubes(self, number: int | None) -> None:
         assert self._tubes is not None  # the scene of a network has them
         depth = self._tubes.scalars["depth"]
@@ -188,7 +205,7 @@ class Panel:
     # Mouse -----------------------------------------------------------------------------------
 
     def _chosen(self, _: Any) -> None:
-        self._clicks = []
+        self._clicks, self._sighting = [], None
         self.image.mark(self._inspector.selected, [])
         self.status.value = self._hints[self.tool.value]
 
@@ -197,9 +214,11 @@ class Panel:
         if index != inspector._scan_index:
             self.status.value = f"Reading the {recording_noun(inspector.lines)} …"
             inspector._try(inspector.show_scan, index)
+            if self._sighting is not None:
+                self.status.value = "Now click where the point really is in this picture."
 
-    def _go_to(self, node: Node, text: str) -> None:
-        lines, point = self._inspector._seen, node.points[0]
+    def _go_to(self, point: int, text: str) -> None:
+        lines = self._inspector._seen
         self._inspector.select(lines.line_index[point])
         self.image.centre_on(lines.points_in_scan[point, :2])
         self.status.value = escape(text)
@@ -227,10 +246,28 @@ class Panel:
         position, tool = self._step * np.array(pixel), self.tool.value
         if tool == "select":
             self._select_at(position)
+        elif tool == "depth":
+            self._sight(position)
         elif tool == "draw" or (tool == "extend" and self._clicks):
             self._clicked(position)
         else:
             self._clicked(self._on_selected_line(position, is_end=tool in ("join", "extend")))
+
+    def _sight(self, position: np.ndarray) -> None:
+        """Note a point of a line; a click in another scan then gives its depth."""
+        inspector = cast("SeriesInspector", self._inspector)
+        shown = inspector._scan_index
+        if self._sighting is None or self._sighting[0] == shown:
+            self._sighting = shown, self._on_selected_line(position, is_end=False)
+            self.image.mark(inspector.selected, [position / self._step])
+            return
+        first, point = self._sighting
+        self._sighting = None
+
+        def triangulate() -> None:
+            inspector.show_scan(first).triangulate(point, shown, position).show_scan(shown)
+
+        inspector._try(triangulate)
 
     def _select_at(self, position: np.ndarray) -> None:
         """Select the nearest line; where lines cross, each click takes the next of them."""
@@ -259,9 +296,9 @@ class Panel:
     def _clicked(self, position: np.ndarray) -> None:
         """Use the chosen tool at a position of the image or the section."""
         inspector, tool = self._inspector, self.tool.value
-        if tool != "select":
+        if tool in CLICK_TOOLS:
             self._clicks.append(_rounded(position))
-        if tool == "select":  # in the section: show where that is
+        if tool not in CLICK_TOOLS:  # in the section: show where that is
             self.image.mark(inspector.selected, [position[:2] / self._step])
         elif len(self._clicks) < inspector._tools[tool].n_positions:
             self.image.mark(inspector.selected, [click[:2] / self._step for click in self._clicks])

@@ -11,13 +11,13 @@ import ipywidgets as widgets
 import numpy as np
 import pandas as pd
 
+from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.nodes import Node, find_open_nodes
+from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 from hyperspy_stereo.lines.series.record import (
     is_of_images,
-    recording_noun,
     scan_names,
     series_of,
     series_record,
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
 
 N_CANDIDATES, MIN_PROBABILITY = 3, 0.005  # of the vectors that get a button
-LEFT_PX, RIGHT_PX, CANDIDATE_PX = 380, 472, 124
+LEFT_PX, RIGHT_PX, CANDIDATE_PX = 352, 472, 124
 MAX_IMAGES_IN_ROW = 3  # of buttons with their full labels
 HEAD_PX, MIN_CELL_PX = 84, 63  # columns of the table; more than six scroll
 CHOSEN_BY = {"hand": "set by hand", "conservation": "follows from a vector set by hand"}
@@ -38,28 +38,35 @@ text-align: center; table-layout: fixed">{rows}</table>"""
 
 
 class SeriesBar:
-    """The widgets below the panes; they call back with a scan, an open place, or a vector."""
+    """The widgets below the panes; they call back with a scan, a point to show, or a vector."""
 
     def __init__(
         self,
         inspector: Inspector,
         on_scan: Callable[[int], Any],
-        on_place: Callable[[Node, str], Any],
+        on_place: Callable[[int, str], Any],
         on_vector: Callable[[str], Any],
     ) -> None:
         self._inspector, self._on_place = inspector, on_place
         self._shown: DislocationNetwork | None = None
         self._place = -1
+        self._visited: set[int] = set()  # the labels of doubtful lines
         lines = inspector.lines
         assert lines.series is not None and lines.crystal_frame is not None
         self._vectors = [lines.crystal_frame.vector_label(uvw) for uvw in lines.series.candidates]
 
         self.scans = _scan_buttons(lines, inspector._scan_indices)
         self.scans.observe(lambda change: on_scan(change["new"]), "value")
-        self.next_place = widgets.Button(layout=rigid(LEFT_PX - 12) | {"margin": "2px 4px"})
+        half = rigid(LEFT_PX // 2 - 6) | {"margin": "2px 0 2px 4px", "padding": "0"}
+        self.next_doubt = widgets.Button(layout=half, tooltip="The most doubtful line comes first")
+        self.next_doubt.on_click(self._go_to_next_doubt)
+        self.difference = widgets.Checkbox(description="Difference", indent=False)
+        self.difference.tooltip = "Measured minus simulated: what the lines do not explain is dark"
+        self.difference.layout = rigid(92) | {"margin": "0 0 0 4px"}
+        self.next_place = widgets.Button(layout=half)
         self.next_place.on_click(self._go_to_next_place)
         legend = widgets.HTML(
-            f"Dotted: not seen in this {recording_noun(lines)}. Ring: open place."
+            "Dotted: not seen here. Ring: open place.", layout={"margin": "6px 0 0 0"}
         )
         legend.add_class("stereo-text")
 
@@ -72,7 +79,10 @@ class SeriesBar:
         self.other = widgets.Dropdown(options=["set b…", *self._vectors], layout=rigid(82))
         self.other.observe(lambda _: self.other.index and on_vector(self.other.value), "value")
 
-        left = widgets.VBox([self.scans, self.next_place, legend], layout=rigid(LEFT_PX))
+        leads = widgets.HBox([self.next_doubt, self.next_place])
+        left = widgets.VBox(
+            [self.scans, leads, widgets.HBox([self.difference, legend])], layout=rigid(LEFT_PX)
+        )
         choices = widgets.HBox([*self.candidates, self.other])
         right = widgets.VBox([self.facts.add_class("stereo-text"), choices])
         right.layout = rigid(RIGHT_PX) | {"margin": "0 0 0 8px"}
@@ -83,6 +93,9 @@ class SeriesBar:
         lines, number = self._inspector.lines, self._inspector.selected
         if lines is not self._shown:
             self._shown, self._table = lines, lines.contrast_table()
+            self._doubts = find_doubtful_lines(lines, self._table)
+            self.next_doubt.description = f"Next doubtful line ({len(self._doubts)})"
+            self.next_doubt.disabled = not self._doubts
             n_open = len(find_open_nodes(lines))
             self.next_place.description = f"Next open place ({n_open})"
             self.next_place.disabled = n_open == 0
@@ -97,6 +110,16 @@ class SeriesBar:
             button.description = f"{self._vectors[vector]} {probability[vector]:.0%}"
             button.layout.display = None if probability[vector] >= MIN_PROBABILITY else "none"
 
+    def _go_to_next_doubt(self, _: Any) -> None:
+        lines = self._inspector.lines
+        labels = labels_of(lines)
+        if all(labels[line] in self._visited for line in self._doubts):
+            self._visited.clear()
+        line = next(line for line in self._doubts if labels[line] not in self._visited)
+        self._visited.add(labels[line])
+        points = np.flatnonzero(lines.line_index == line)
+        self._on_place(points[len(points) // 2], f"Line {labels[line]}: {self._doubts[line]}.")
+
     def _go_to_next_place(self, _: Any) -> None:
         lines = self._inspector.lines
         nodes = find_open_nodes(lines)
@@ -109,7 +132,7 @@ class SeriesBar:
             text += f"the vectors of the lines {', '.join(map(str, place.lines))} do not add up."
         if place.missing != "?":
             text += f" A line with {place.missing} that leads away from here would close it."
-        self._on_place(nodes[self._place], text)
+        self._on_place(nodes[self._place].points[0], text)
 
 
 def _scan_buttons(lines: DislocationNetwork, indices: Sequence[int]) -> widgets.ToggleButtons:

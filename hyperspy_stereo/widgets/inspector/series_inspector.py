@@ -2,29 +2,47 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import numpy as np
+from numpy.typing import ArrayLike
+
+from hyperspy_stereo.light_field.by_hand.corrections import traces_of
+from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.record import is_of_images, recording_noun, scan_names, series_of
+from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
+from hyperspy_stereo.lines.series.record import (
+    is_of_images,
+    recording_noun,
+    scan_names,
+    series_of,
+    series_record,
+)
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import variable_name
-from hyperspy_stereo.series.by_hand.refit import refit_network, stored_fit_of
+from hyperspy_stereo.series.by_hand.refit import refit_network, simulate_matches, stored_fit_of
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
+from hyperspy_stereo.warning_classes import ImageQualityWarning
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor
 from hyperspy_stereo.widgets.inspector import series_images
 from hyperspy_stereo.widgets.inspector.evidence import Evidence
-from hyperspy_stereo.widgets.inspector.inspector import Inspector, OpenScan
+from hyperspy_stereo.widgets.inspector.inspector import Inspector, OpenScan, checked_position
 from hyperspy_stereo.widgets.inspector.other_scan import index_in_series, other_scan_of
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
+
+MAX_LOSS = 0.015  # of the explained fraction by a refinement; more gives a warning
+MIN_TILT_DEG = 3.0  # between two scans that give a depth
 
 
 class SeriesInspector(Inspector):
@@ -80,15 +98,49 @@ class SeriesInspector(Inspector):
 
     def show_scan(self, index: int) -> SeriesInspector:
         """Show the scan or image with an index, from 0; further positions are then in it."""
+        self._check_index(index)
+        self._read_scan(int(index))
+        self._scan_index, self._last_seen = int(index), None
+        self._refresh()
+        return self
+
+    def triangulate(self, at: ArrayLike, index: int, seen_at: ArrayLike) -> SeriesInspector:
+        """Drag a point of a line to the depth at which a second scan or image shows it.
+
+        Parameters
+        ----------
+        at : (x, y) or (x, y, z)
+            Position on the line, in the scan that is shown.
+        index : int
+            Index of the second scan.
+        seen_at : (x, y)
+            Position of the same point in the second scan.
+        """
+        self._check_index(index)
+        line, number = point_at(self._seen, checked_position(at))
+        point = traces_of(self._seen)[line].points[number]
+        ray = point + np.array([[0, 0, 0], [0, 0, 1]])
+        if self._other_scan is not None:
+            ray = moved_points(inverse_pose(self._other_scan.pose), ray)
+        if (second := self._read_scan(int(index)).other) is not None:
+            ray = moved_points(second.pose, ray)
+        per_depth = ray[1, :2] - ray[0, :2]
+        if np.linalg.norm(per_depth) < np.sin(np.radians(MIN_TILT_DEG)):
+            raise ValueError(
+                f"A depth needs the same point in another {recording_noun(self.lines)}, which is "
+                f"tilted by {MIN_TILT_DEG:g}° or more from the first."
+            )
+        shift = checked_position(seen_at)[:2] - ray[0, :2]
+        depth = point[2] + shift @ per_depth / (per_depth @ per_depth)
+        self.drag(point, [*point[:2], depth])
+        return self
+
+    def _check_index(self, index: int) -> None:
         if index not in self._scan_indices:
             raise ValueError(
                 f"The series has {len(self._scan_indices)} {recording_noun(self.lines)}s, numbered "
                 f"from 0; {index!r} was given."
             )
-        self._read_scan(int(index))
-        self._scan_index, self._last_seen = int(index), None
-        self._refresh()
-        return self
 
     @property
     def _scan_indices(self) -> Sequence[int]:
@@ -96,7 +148,11 @@ class SeriesInspector(Inspector):
 
     def _carry_out(self, edit: Edit) -> None:
         self.show_scan(edit.scan)
-        super()._carry_out(edit)
+        fitted = self._fits.get(len(self._edits))
+        if edit.positions or fitted is None:
+            super()._carry_out(edit)
+        else:
+            self._changed(edit.tool, _with_images_of_matches(fitted))
 
     def _script(self) -> list[str]:
         calls, shown = [], 0
@@ -133,7 +189,34 @@ class SeriesInspector(Inspector):
                 if (scan := self._read_scan(index).reading) is not None:
                     cores.append(scan.cores(each.step))
             job.begin(fitting)
-            return refit_network(self.lines, cores)
+            fitted = refit_network(self.lines, cores)
+        _warn_of_worse_match(fitted)
+        return fitted
+
+
+def _with_images_of_matches(lines: DislocationNetwork) -> DislocationNetwork:
+    """Give the result of a fit the simulated images that a file of corrections does not keep."""
+    series = series_of(lines, "inspect")
+    if series._fit_arrays and scan_poses(lines) is not None:
+        simulated = simulate_matches(lines, range(len(series.matches)))
+        pairs = zip(simulated, series.matches, strict=True)
+        matches = tuple(replace(new, explained=kept.explained) for new, kept in pairs)
+        lines.series = replace(series, matches=matches)
+    return lines
+
+
+def _warn_of_worse_match(lines: DislocationNetwork) -> None:
+    record = series_record(lines)
+    before, after = np.array([record["explained_before"], record["explained"]], float)
+    worst = int(np.nan_to_num(before - after).argmax())
+    if before[worst] - after[worst] > MAX_LOSS:
+        warnings.warn(
+            f"The match under g = {scan_names(lines)[worst]} has fallen from {before[worst]:.0%} "
+            f"to {after[worst]:.0%}. Look at the difference there: a line may be missing, or at a "
+            "wrong depth.",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
 
 
 def _call_of(signals: Sequence[Signal2D], lines: DislocationNetwork) -> str:

@@ -56,12 +56,13 @@ def reconstruct_images(
     min_probability: float,
     show_progressbar: bool,
     device: str | None,
+    thickness: float | None = None,
 ) -> DislocationNetwork:
     """See ``reconstruct_series``; the `settings` are its arguments that `read_images` takes."""
     with stages([READING, *fitting.STAGES], "Reconstructed", show_progressbar) as job:
         recorded = read_images(signals, crystal, **settings)
         orientations = orient_images(recorded.notes, crystal, recorded.beam_energy)
-        fit = fitting.fit_images(recorded, orientations, job.begin, device)
+        fit = fitting.fit_images(recorded, orientations, job.begin, device, thickness)
         network = as_network(fit, recorded, orientations, image_calibration(), min_probability)
     assert network.series is not None
     warn_if_mispredicted(network.series.prediction, recorded.notes.names)
@@ -175,7 +176,7 @@ def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
         warnings.warn(
             "The faces of the foil show no texture, so that only the lines give the shifts and the "
             "thickness. Depths, density and Burgers vectors are less certain. A higher dose may "
-            "show the texture; if you know the thickness, call set_foil_thickness().",
+            "show the texture; if you know the thickness, give foil_thickness.",
             ImageQualityWarning,
             stacklevel=3,
         )

@@ -1,0 +1,52 @@
+"""A thickness that the user has measured: checked before a series, and set in its result."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from hyperspy_stereo.geometry.pixel_size import METRES
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.signals import checks
+from hyperspy_stereo.warning_classes import CalibrationWarning
+
+LIMITS_NM = (10.0, 5000.0)
+MAX_DISAGREEMENT = 0.2  # relative, between the given thickness and that at the end of the fit
+
+
+class GivenThickness(NamedTuple):
+    """The mean thickness along the first beam and its sigma, nm."""
+
+    value: float
+    error: float = 0.0
+
+    @classmethod
+    def checked(cls, given: float | Sequence[float]) -> GivenThickness:
+        """Read the argument ``foil_thickness``."""
+        numbers = np.ravel(checks.number_array(given, "foil_thickness")).astype(float)
+        lowest, highest = LIMITS_NM
+        if len(numbers) > 2 or not (
+            numbers.size and lowest <= numbers[0] <= highest and 0 <= numbers[-1] <= numbers[0]
+        ):
+            raise ValueError(
+                f"foil_thickness is in nm, from {lowest:g} to {highest:g}, such as 150, or "
+                f"(150, 8) with its error; {given!r} was given."
+            )
+        return cls(*numbers.tolist())
+
+    def set_in(self, network: DislocationNetwork) -> None:
+        """Let the density of a network use it, and warn if the fit has ended far from it."""
+        fitted = series_record(network).get("thickness_nm") or self.value
+        if abs(fitted / self.value - 1) > MAX_DISAGREEMENT:
+            warnings.warn(
+                f"foil_thickness is {self.value:g} nm, which the density uses, but the fit has "
+                f"ended at {fitted:.0f} nm. Check the value and the pixel size.",
+                CalibrationWarning,
+                stacklevel=3,
+            )
+        units_per_nm = METRES["nm"] / METRES[network.units]
+        network.set_foil_thickness(units_per_nm * self.value, units_per_nm * self.error)

@@ -1,0 +1,46 @@
+"""Steps of single scans: their warnings, what is remembered of them, and the clock of their bar."""
+
+import time
+import warnings
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo import CalibrationWarning, Diffraction4DStereo, progress
+from hyperspy_stereo.signals.series import scan_steps
+from hyperspy_stereo.signals.series.remarks import Remarks
+
+
+@pytest.mark.parametrize("n_threads", [1, 2])
+def test_only_a_changed_scan_is_done_again_and_each_keeps_its_warning(n_threads, monkeypatch):
+    monkeypatch.setattr(scan_steps, "thread_count", lambda: n_threads)
+    scans, calls = [Diffraction4DStereo(np.full((4, 4, 4, 4), n)) for n in range(3)], []
+
+    def measure(scan):
+        calls.append(int(scan.data.max()))
+        warnings.warn(f"It has {scan.data.max()}.", CalibrationWarning, stacklevel=1)
+        return scan.data.max()
+
+    def run():
+        remarks = Remarks()
+        steps = [scan_steps.Step(*each, measure, ()) for each in zip(scans, "abc", strict=True)]
+        results = scan_steps.run_side_by_side(steps, progress.Stages(["All"], False), remarks)
+        return results, [text for text, _ in remarks.messages]
+
+    run()
+    scans[1].data[1, 2] = 7
+    scans[2].axes_manager[0].scale = 2
+    assert run() == ([0, 7, 2], ["a: It has 0.", "b: It has 7.", "c: It has 2."])
+    assert sorted(calls[3:]) == [2, 7]
+
+
+def test_the_bar_weighs_its_stages_and_is_redrawn_during_a_step(capsys, monkeypatch):
+    monkeypatch.setattr(progress, "REDRAW_SECONDS", 0.01)
+    with progress.stages(["Short", "Long"], "Done", True, [1, 9]) as job:
+        job.begin("Long")
+        job.advance(0.5)
+        shown, deadline = "", time.monotonic() + 30
+        while shown.count(" 55 %") < 3 and time.monotonic() < deadline:
+            time.sleep(0.02)
+            shown += capsys.readouterr().out
+    assert shown.count(" 55 %") >= 3 and "left" in shown

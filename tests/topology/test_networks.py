@@ -1,0 +1,62 @@
+"""The score of lines in space."""
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo import DislocationNetwork
+
+
+def network_of(lines):
+    line_index = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
+    return DislocationNetwork(np.vstack(lines), line_index, units="nm")
+
+
+def random_lines(seed):
+    return [
+        np.linspace(*ends, 50) for ends in np.random.default_rng(seed).uniform(0, 300, (12, 2, 3))
+    ]
+
+
+DAMAGE = {
+    "cut": lambda lines, n: [*lines[n:], *(part for x in lines[:n] for part in (x[:24], x[26:]))],
+    "joined": lambda lines, n: [
+        *lines,
+        *(np.linspace(lines[k][-1], lines[k + 6][0]) for k in range(n)),
+    ],
+    "deleted": lambda lines, n: lines[n:],
+}
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("name", DAMAGE)
+def test_the_truth_is_best_and_each_damage_lowers_the_score(name, seed):
+    truth = random_lines(seed)
+    scores = [network_of(DAMAGE[name](truth, n)).topology_score(truth).similarity for n in range(6)]
+    assert scores[0] == 1 and (np.diff(scores) < 0).all()
+
+
+def test_units_order_sense_and_the_origin_of_depth_do_not_count():
+    truth = network_of(random_lines(0))
+    found = DAMAGE["joined"](truth.lines, 3)[1:]
+    other = network_of([line[::-1] + np.array([0, 0, 70]) for line in found[::-1]]).rescale(
+        units="µm"
+    )
+    expected = network_of(found).topology_score(truth).similarity
+    assert other.topology_score(truth).similarity == pytest.approx(expected)
+
+
+def test_a_network_describes_itself():
+    corners = np.array([(0, 0, 10), (90, 0, 30), (0, 90, 50)])
+    triangle = [np.linspace(corners[k - 1], corners[k]) for k in range(3)]
+    score = network_of([*triangle, triangle[0] + 100]).topology_score()
+    assert (score.n_pieces, score.n_loops) == (2, 1) and np.isnan(score.final)
+    np.testing.assert_allclose(score.diagram.query("kind == 'loop'")[["top", "bottom"]], [[10, 50]])
+
+
+def test_an_empty_reference_scores_zero_and_a_mask_or_pixels_are_refused():
+    network = network_of(random_lines(0))
+    assert network.topology_score([]).similarity == pytest.approx(0, abs=1e-9)
+    with pytest.raises(TypeError, match="mask"):
+        network.topology_score(np.eye(8))
+    with pytest.raises(ValueError, match="unit of length"):
+        network.topology_score(network.replaced(units="px"))
