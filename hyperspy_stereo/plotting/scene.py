@@ -410,20 +410,28 @@ class Scene:
         return self.scalars[self.colour]
 
     @property
-    def numbers(self) -> list[Label]:
-        """The numbers of the lines, each beside its line where the first view has room."""
+    def numbered_paths(self) -> list[tuple[str, np.ndarray]]:
+        """The number and the points of each line that shows its number."""
         lines = self.lines
         if lines is None or not lines.is_numbered or len(lines.points) == 0:
             return []
         paths = np.split(lines.points, np.flatnonzero(np.diff(lines.line_index)) + 1)
         labels = lines.line_labels or range(len(paths))
+        return list(zip(map(str, labels), paths[:MAX_NUMBERS], strict=False))
+
+    @property
+    def numbers(self) -> list[Label]:
+        """The numbers of the lines, each beside its line where the first view has room."""
+        if not self.numbered_paths:
+            return []
+        texts, paths = zip(*self.numbered_paths, strict=True)
         target, distance = self.camera.fit(self.extent, 1.0)
         positions = place_numbers(
-            paths[:MAX_NUMBERS],
+            paths,
             NUMBER_LIFT * self.foil.size,
             lambda points: self.camera.project(points, target, distance, (1, 1))[..., :2],
         )
-        return [Label(at, str(label)) for at, label in zip(positions, labels, strict=False)]
+        return [Label(at, text) for at, text in zip(positions, texts, strict=True)]
 
     @property
     def depth_range(self) -> tuple[float, float]:

@@ -15,6 +15,7 @@ from matplotlib.figure import Figure
 from matplotlib.font_manager import FontProperties
 from matplotlib.lines import Line2D
 
+from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.renderers.matplotlib_view import near_faces, warped_picture
 from hyperspy_stereo.plotting.scene import Scene
 from hyperspy_stereo.plotting.style import literal
@@ -141,18 +142,21 @@ def _draw_axes(scene: Scene, ax: Axes, project: Projection, width: float, size: 
                 solid_capstyle="butt",
             )
         )
-    for label in (*scene.numbers, *scene.labels):  # the last is that of the scale bar
+    for label in scene.labels:  # the last is that of the scale bar
         x, y = project(label.position)[:2]
         ax.text(
             x,
             y,
             literal(label.text),
             color=styled(label.colour),
-            size=0.8 * size if label.text.isdigit() else size,
+            size=size,
             ha="center",
             va="top" if label is scene.labels[-1] else "center",
             zorder=7,
         )
+    if scene.numbered_paths:
+        texts, paths = zip(*scene.numbered_paths, strict=True)
+        LineLabels(ax, [project(path)[:, :2] for path in paths], texts, 0.8 * size, list(ax.texts))
 
 
 def _draw_key(scene: Scene, ax: Axes, width: float, size: float) -> None:
