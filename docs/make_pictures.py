@@ -18,7 +18,7 @@ from skimage.morphology import skeletonize
 
 import hyperspy_stereo
 import hyperspy_stereo.simulation as simulation
-from hyperspy_stereo import DislocationMap, demo
+from hyperspy_stereo import DislocationMap, DislocationNetwork, demo
 from hyperspy_stereo.datasets import example_atoms, example_stereo_pair, stereo_pair
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.geometry import apply_affine, invert_affine
@@ -58,6 +58,26 @@ def demo_comparison() -> None:
         demo.main(["--series", "--out", folder])
         shutil.copy(Path(folder) / "comparison.png", HERE / "series.png")
         shutil.copy(Path(folder) / "agreement.png", HERE)
+        plot_metallurgy(DislocationNetwork.load(Path(folder) / "network.npz"))
+
+
+def plot_metallurgy(network: DislocationNetwork) -> None:
+    """Put three figures of a series side by side, each as a user gets it."""
+    panels = []
+    for ax in (
+        network.plot_character(),
+        network.plot_stereogram(),
+        network.plot_along(edge_on=(1, 1, 1)),
+    ):
+        ax.figure.set_dpi(120)
+        ax.figure.canvas.draw()
+        panels.append(np.array(ax.figure.canvas.buffer_rgba()))
+    height = max(map(len, panels))
+    padded = [
+        np.pad(panel, [(0, height - len(panel)), (0, 0), (0, 0)], constant_values=255)
+        for panel in panels
+    ]
+    plt.imsave(HERE / "metallurgy.png", np.hstack(padded))
 
 
 def first_steps() -> None:

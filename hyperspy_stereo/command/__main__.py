@@ -183,7 +183,7 @@ def _parser() -> argparse.ArgumentParser:
     series.add_argument(
         "--min-probability",
         type=float,
-        help="from which a line gets its Burgers vector, from 0 to 1; by default 0.75",
+        help="from which a line gets its Burgers vector, from 0 to 1 (scans: 0.75, images: 0.5)",
     )
     for name, description in NOTES_OPTIONS.items():
         series.add_argument(f"--{name.replace('_', '-')}", help=description)

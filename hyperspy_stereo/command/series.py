@@ -67,7 +67,6 @@ def reconstruct_jobs(
     jobs: Sequence[Job], noted: NotedSeries | None = None, min_probability: float | None = None
 ) -> DislocationNetwork:
     """Load the scan or the image of each job, and return the network of all."""
-    from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
     from hyperspy_stereo.signals.series.reconstructing import reconstruct_series
 
     log, scans, job = WarningLog(), [], jobs[0]
@@ -103,7 +102,7 @@ def reconstruct_jobs(
         job.defocus_sign,
         g=[each.g for each in jobs],
         zone_axis=[each.zone_axis for each in jobs],
-        min_probability=MIN_VECTOR_PROBABILITY if min_probability is None else min_probability,
+        min_probability=min_probability,
         foil_thickness=job.thickness,
         show_progressbar=False,
         device=job.device,

@@ -25,7 +25,7 @@ from hyperspy_stereo.series.result.probabilities import (
 )
 from hyperspy_stereo.series.topology.touching import find_contacts, join_at
 
-MIN_VECTOR_PROBABILITY = 0.75  # from which a vector is given; nine in ten of those are right
+MIN_VECTOR_PROBABILITY = 0.75  # from which a vector is given; nearly nine in ten are then right
 MIN_TOUCH_PROBABILITY = 0.5  # from which lines that keep their vectors are cut at a common node
 
 

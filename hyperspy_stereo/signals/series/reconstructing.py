@@ -53,6 +53,8 @@ STAGE_COSTS = {
     JOINT_STAGE: (1.0, 7.5),
 }
 MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
+# Few vectors from images reach the threshold of scans, which would withhold half of the right ones.
+MIN_PROBABILITY_IN_IMAGES = 0.5
 ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi")
 UNEXPLAINED = (
     "The network that fits the other scans explains nothing of its contrast. Its reflection may be "
@@ -78,7 +80,7 @@ def reconstruct_series(
     collection_angle: float | None = None,
     roi: BaseROI | None = None,
     foil_thickness: float | Sequence[float] | None = None,
-    min_probability: float = MIN_VECTOR_PROBABILITY,
+    min_probability: float | None = None,
     show_progressbar: bool | None = None,
     device: str | None = None,
     weights: str | os.PathLike | None = None,
@@ -128,9 +130,10 @@ def reconstruct_series(
     foil_thickness : float or (float, float), optional
         A measured thickness along the first beam in nm, and maybe its error. The fit sets its faces
         to it, and the density uses it.
-    min_probability : float
-        Probability from which a line is given its Burgers vector, from 0 to 1. At the default,
-        about nine in ten of the given vectors are right.
+    min_probability : float, optional
+        Probability from which a line is given its Burgers vector, from 0 to 1. For scans the
+        default is 0.75, at which nearly nine in ten of the given vectors are right. For images it
+        is 0.5, at which at least three in four are right.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.
@@ -160,7 +163,8 @@ def reconstruct_series(
     >>> network = reconstruct_series(images, "Ni", **notes)  # doctest: +SKIP
     """
     scans = _checked_sequence(scans)
-    check_probability(min_probability)
+    if min_probability is not None:
+        check_probability(min_probability)
     measured = None if foil_thickness is None else GivenThickness.checked(foil_thickness)
     thickness = None if measured is None else measured.value
     of_images = {
@@ -183,15 +187,15 @@ def reconstruct_series(
             "g": g,
             "zone_axis": zone_axis,
         }
+        threshold = MIN_PROBABILITY_IN_IMAGES if min_probability is None else min_probability
         with remarks.of():
-            return reconstruct_images(
-                scans, material, settings, min_probability, show, device, thickness
-            )
+            return reconstruct_images(scans, material, settings, threshold, show, device, thickness)
 
     def from_scans() -> DislocationNetwork:
         given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
         hints = [checked_hints(material, *each) for each in given]
         options: dict[str, Any] = {"device": device, "weights": weights, "show_progressbar": False}
+        threshold = MIN_VECTOR_PROBABILITY if min_probability is None else min_probability
         with (
             resumable(scans),
             restore_on_failure(*scans),
@@ -201,7 +205,7 @@ def reconstruct_series(
             known = material, hints, holder_angles, convergence_angle, defocus_sign
             members = _calibrated(scans, *known, job, remarks, needs_all=has_notes)
             network = _join(
-                members, Tracer(defocus_sign, options, job), remarks, min_probability, thickness
+                members, Tracer(defocus_sign, options, job), remarks, threshold, thickness
             )
         if network.series is not None:
             _judge_network(network, remarks)
