@@ -2,9 +2,9 @@
 
     python -m benchmarks scans metallurgy [HALF] [--results FOLDER] [--dynamics FILE ...]
 
-A half is scored by its first 15 areas and by 5 in which lines have climbed, as true networks and as
-reconstructed. --results is the folder of `series`. --dynamics scores files of ParaDiS instead, by
-the plane that they state for each segment.
+A half is scored by its first 15 areas and by 5 in which lines have climbed, and then by its other
+areas, as true networks and as reconstructed. --results is the folder of `series`. --dynamics scores
+files of ParaDiS instead, by the plane that they state for each segment.
 
 A plane is right if it contains the true vector, and the true line under the reported one departs
 from it by less than 10 degrees about that vector; a line that is false has none. A name is right if
@@ -36,7 +36,8 @@ from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lin
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.polyline import arc_length
 
-SCORED_AREAS = [*range(15), *range(N_AREAS, len(AREAS))]
+WITH_CLIMB = [*range(15), *range(N_AREAS, len(AREAS))]
+OTHER_AREAS = [*range(15, N_AREAS)]
 MIN_LENGTH_NM, NODE_NM, N_FIRST_DOUBTS = 30.0, 1.5, 5
 
 
@@ -202,6 +203,23 @@ def print_dynamics(path: Path) -> None:
     print(f"{path.name}: {counts['lines']} dislocations; {_describe(counts, 'planes')}")
 
 
+def reconstruct_areas(
+    half: str, numbers: list[int], results: Path | None
+) -> list[tuple[DislocationNetwork, list[dict]]]:
+    """Return the networks of some areas, each with its truths."""
+    areas = []
+    for number in numbers:
+        paths = area_paths(half, number)
+        try:
+            network = result_of(paths, False, results, None)
+        except ValueError as refusal:
+            print(f"{paths[0].stem} refused: {refusal}")
+            continue
+        if network.series is not None:
+            areas.append((network, [read_truth(path) for path in paths]))
+    return areas
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("half", nargs="?", default="frozen", choices=["frozen", "development"])
@@ -213,17 +231,8 @@ def main() -> None:
         for path in options.dynamics:
             print_dynamics(path)
         return
-    areas = []
-    for number in SCORED_AREAS:
-        paths = area_paths(options.half, number)
-        try:
-            network = result_of(paths, False, options.results, None)
-        except ValueError as refusal:
-            print(f"{paths[0].stem} refused: {refusal}")
-            continue
-        if network.series is not None:
-            areas.append((network, [read_truth(path) for path in paths]))
-    print_areas(areas)
+    for numbers in (WITH_CLIMB, OTHER_AREAS):
+        print_areas(reconstruct_areas(options.half, numbers, options.results))
 
 
 if __name__ == "__main__":
