@@ -67,7 +67,7 @@ def plot_metallurgy(network: DislocationNetwork) -> None:
     for ax in (
         network.plot_character(),
         network.plot_stereogram(),
-        network.plot_along(edge_on=(1, 1, 1)),
+        network.plot_along(edge_on=(1, 1, -1)),
     ):
         ax.figure.set_dpi(120)
         ax.figure.canvas.draw()

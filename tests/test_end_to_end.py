@@ -75,6 +75,11 @@ def test_stereo_angle_is_that_of_the_light_in_the_detectors(signal, truth):
     assert pair.incidence[0, 0] > 0 > pair.incidence[1, 0]
 
 
+def test_the_chain_ends_in_a_score(network, truth):
+    of_one_line = network.keep(network.line_index == 0).topology_score(truth.lines)
+    assert 0 < of_one_line.similarity < network.topology_score(truth.lines).similarity < 1
+
+
 def test_depths_agree_with_the_truth(network, truth):
     error = depth_errors(network.points_in_scan, truth.lines, truth.pixel_size)
     assert np.mean(np.isnan(error)) < 0.15

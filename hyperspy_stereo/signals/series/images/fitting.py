@@ -176,7 +176,7 @@ def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
         warnings.warn(
             "The faces of the foil show no texture, so that only the lines give the shifts and the "
             "thickness. Depths, density and Burgers vectors are less certain. A higher dose may "
-            "show the texture; if you know the thickness, give foil_thickness.",
+            "show the texture, and a measured foil_thickness corrects the density.",
             ImageQualityWarning,
             stacklevel=3,
         )
