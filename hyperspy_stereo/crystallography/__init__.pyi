@@ -11,5 +11,6 @@ from .structure.planes import plane_table as plane_table
 from .structure.shapes import line_table as line_table
 from .structure.tables import contrast_table as contrast_table
 from .structure.tables import open_places as open_places
+from .structure.topology_score import score_topology as score_topology
 
 combine_reflections = hyperspy_stereo.series.pairs.result.combine_reflections

@@ -607,7 +607,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         >>> score.similarity, score.n_loops
         (1.0, 1)
         """
-        from hyperspy_stereo.lines.topology_score import score_topology
+        from hyperspy_stereo.crystallography import score_topology
 
         return score_topology(self, reference)
 

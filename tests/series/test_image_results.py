@@ -46,7 +46,7 @@ def test_the_summary_speaks_of_images(network):
     figures = dict(summary_figures(network))
     assert figures["check by prediction"].startswith("passed: left-out images show the lines")
     assert figures["lines with a Burgers vector"] == "2, and 1 as ±b"
-    assert figures["foil thickness"] == "100 nm (between the fitted faces)"
+    assert figures["foil thickness"] == "100 ± 4 nm (between the fitted faces)"
     assert figures["reflections (contrast explained)"].count("(200)") == 1
     assert not re.search("scan|tilting|U-Net", repr(network))
 
