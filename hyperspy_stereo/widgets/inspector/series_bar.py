@@ -66,7 +66,8 @@ class SeriesBar:
         self.next_place = widgets.Button(layout=half)
         self.next_place.on_click(self._go_to_next_place)
         legend = widgets.HTML(
-            "Dotted: not seen here. Ring: open place.", layout={"margin": "6px 0 0 0"}
+            "<small>Dotted: not seen here. Ring: open place.</small>",
+            layout={"margin": "6px 0 0 auto", "height": "20px"},
         )
         legend.add_class("stereo-text")
 
