@@ -95,10 +95,10 @@ def _is_summary(path: Path) -> bool:
 
 
 def _is_result_table(path: Path) -> bool:
-    """Recognise a table of lines, contrast, slip systems or junctions by its columns."""
+    """Recognise the table of lines, or one of the tables of a series, by its columns."""
     header = _head(path).partition("\n")[0]
     of_series = ("burgers", "candidates"), ("burgers", "density_units"), ("reaction", "balanced")
-    kinds = ("z_min", "direction_error"), *of_series
+    kinds = ("z_min", "direction_error"), ("off_plane", "glide"), *of_series
     return any(all(column in header for column in (*columns, "units")) for columns in kinds)
 
 

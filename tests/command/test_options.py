@@ -48,6 +48,7 @@ def test_files_of_a_series_and_a_demo_go_and_those_of_a_user_stay(
     assert before > {"contrast.csv", "scans.png", "network.png"}
 
     (tmp_path / "junctions.csv").write_text("reaction,balanced,units\n")
+    (tmp_path / "dislocations.csv").write_text("off_plane,glide,units\n")
     Figure((1, 1)).savefig(tmp_path / "detection.png")
     with pytest.raises(ValueError, match="is an input"):
         outputs.check_folder(tmp_path, [tmp_path / "detection.png"])
