@@ -1,9 +1,10 @@
-"""Columns and counts of public dark-field images, against the fits that their authors published.
+"""Columns and counts of public dark-field images, against the fits of StatSTEM and Atomap.
 
     python -m benchmarks columns real-images FOLDER
 
 FOLDER contains .npz files with `image`, `pixel_A`, `xy_A` and, where atoms were counted, `counts`.
-Columns within 3 Angstrom of the border are left out on both sides.
+Columns within 3 Angstrom of the border are left out on both sides. Missing files are skipped.
+`python -m benchmarks fetch perovskite` provides one of the files.
 """
 
 import argparse
@@ -42,15 +43,33 @@ def print_counts(title, counted, published, counts):
     )
 
 
+def read_images(folder: Path) -> dict[str, dict[str, np.ndarray]]:
+    """Return the arrays of each file that can be scored, and print which files are skipped."""
+    images = {}
+    for name in NAMES:
+        path = folder / f"{name}.npz"
+        if not path.is_file():
+            print(f"skipped: {path.name} is missing")
+            continue
+        with np.load(path) as data:
+            if "xy_A" in data:
+                images[name] = dict(data)
+            else:
+                print(f"skipped: {path.name} has no reference positions")
+    return images
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("folder", type=Path)
     folder = parser.parse_args().folder
+    images = read_images(folder)
+    if not images:
+        parser.error(f"{folder} contains no image to score. See `python -m benchmarks fetch`.")
     warnings.simplefilter("ignore")
     print("image                   published  recall  precision  pm per axis")
     maps = {}
-    for name, title in NAMES.items():
-        data = np.load(folder / f"{name}.npz")
+    for name, data in images.items():
         image, pixel, published = data["image"].astype("f4"), float(data["pixel_A"]), data["xy_A"]
         if image.ndim == 3:
             image, published = image[0], published[0]
@@ -62,22 +81,25 @@ def main():
         ours, theirs = (((p > BORDER) & (p < size - BORDER)).all(1) for p in (positions, published))
         found, true = matched(columns.columns, published)
         print(
-            f"{title:23s} {theirs.sum():9d} {theirs[true].sum() / theirs.sum():7.2f}"
+            f"{NAMES[name]:23s} {theirs.sum():9d} {theirs[true].sum() / theirs.sum():7.2f}"
             f" {ours[found].sum() / ours.sum():10.2f}"
             f" {100 * (positions[found] - published[true]).std():12.1f}"
         )
 
-    print(f"\n{'counts':44s} equal   +-1    total")
-    columns, data = maps["statstem_ptir"]
-    counted = columns.count_atoms("Pt", curve=np.r_[0, data["library"]])
-    print_counts("Pt/Ir, with its authors' curve", counted, data["xy_A"], data["counts"])
-    columns, data = maps["statstem_pb"]
-    for components in (11, None):
-        counted = columns.count_atoms("Pb", components=components)
-        number = counted.metadata.Stereo.Columns.components
-        how = "as published" if components else "guessed"
-        title = f"Pb, histogram, {number} components {how}"
-        print_counts(title, counted, data["counted_xy_A"], data["counts"])
+    if "statstem_ptir" in maps or "statstem_pb" in maps:
+        print(f"\n{'counts':44s} equal   +-1    total")
+    if "statstem_ptir" in maps:
+        columns, data = maps["statstem_ptir"]
+        counted = columns.count_atoms("Pt", curve=np.r_[0, data["library"]])
+        print_counts("Pt/Ir, with its authors' curve", counted, data["xy_A"], data["counts"])
+    if "statstem_pb" in maps:
+        columns, data = maps["statstem_pb"]
+        for components in (11, None):
+            counted = columns.count_atoms("Pb", components=components)
+            number = counted.metadata.Stereo.Columns.components
+            how = "as published" if components else "guessed"
+            title = f"Pb, histogram, {number} components {how}"
+            print_counts(title, counted, data["counted_xy_A"], data["counts"])
 
 
 if __name__ == "__main__":
