@@ -1,9 +1,11 @@
 """Print the measured results of the documentation.
 
     python -m benchmarks SUBJECT [STUDY] [options of the study]
+    python -m benchmarks fetch [NAME ...] [--to FOLDER] [--source FOLDER]
 
 A subject alone runs its first study, on a small sample where the whole takes long. The first line
-of the output names the commit that is measured.
+of the output names the commit that is measured. `fetch` lists the public data that studies read,
+and downloads the data sets that are named.
 """
 
 from __future__ import annotations
@@ -80,6 +82,10 @@ def describe_commit() -> str:
 
 
 def main(arguments: list[str]) -> int:
+    if arguments[:1] == ["fetch"]:
+        from benchmarks import fetch  # late, so that a study can set its threads before NumPy loads
+
+        return fetch.main(arguments[1:])
     if not arguments or arguments[0] not in SUBJECTS:
         print(overview())
         return 2 if set(arguments) - {"-h", "--help"} else 0
