@@ -70,7 +70,8 @@ class JointSearch:
 
     def place_foil(self) -> None:
         """Find the exit face and the shifts of the scans, and a first vector for each line."""
-        state = self._with_thickness(search_face(search_shifts(self.state), EXIT))
+        state = search_face(search_shifts(self.state), EXIT, self._has_face[EXIT])
+        state = self._with_thickness(state)
         evidence = on_workers(state, weigh_vectors, range(len(state.arms)))
         self.state = fit_geometry(search_shifts(choose_relaxation(name_vectors(state, evidence))))
 

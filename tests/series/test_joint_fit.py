@@ -94,6 +94,13 @@ def test_an_exit_face_on_another_fringe_is_found():
     np.testing.assert_allclose(found.faces.terms, truth.faces.terms, atol=3)
 
 
+def test_an_exit_face_that_its_texture_shows_stays_on_its_fringe():
+    measured = junction().faces.moved(np.outer([0, 1], [-21, 0, 0, 0, 0, 0]))
+    state = junction().with_faces(replace(measured, expected=measured.terms))
+    assert search_face(state, EXIT).faces.departures[EXIT, 0] > 15
+    assert abs(search_face(state, EXIT, is_measured=True).faces.departures[EXIT, 0]) < 15
+
+
 def test_a_scan_that_has_slid_is_put_back():
     found = search_shifts(shifted(junction(), 3 * STEP, -STEP))
     np.testing.assert_allclose(found.scans[2].pose.shift, junction().scans[2].pose.shift, atol=1e-6)

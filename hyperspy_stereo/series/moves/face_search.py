@@ -18,6 +18,7 @@ from hyperspy_stereo.series.joint.state import JointState
 OFFSETS_NM = np.linspace(-36, 36, 13)  # of the faces that are simulated
 FINE_OFFSETS_NM = np.linspace(-36, 36, 73)
 TRIAL_TERMS_NM = np.linspace(-30, 30, 21)  # of a plane: in the middle, and at the borders
+MAX_MEASURED_OFFSET_NM = 12.0  # of the middle of a face from where its texture puts it
 N_CELLS = 12  # along each side of the area, within which a plane has one offset
 # Faces that only the lines give. Each lies the first distance beyond the lines if one ends within
 # the second distance of their extreme, and else the third.
@@ -59,8 +60,12 @@ def impose_thickness(state: JointState, thickness: float, is_moved: np.ndarray) 
     return state.with_faces(replace(faces, terms=terms, expected=expected))
 
 
-def search_face(state: JointState, side: int) -> JointState:
-    """Shift and tilt the entrance (0) or the exit face (1), if that lowers the objective."""
+def search_face(state: JointState, side: int, is_measured: bool = False) -> JointState:
+    """Shift and tilt the entrance (0) or the exit face (1), if that lowers the objective.
+
+    A face that `is_measured` by its texture stays on its fringe: lines that are still at wrong
+    depths may prefer the next one.
+    """
     numbers = range(len(state.scans))
     gains = np.sum(state.side_by_side(lambda _, n: _gains_by_cell(state, n, side), numbers), axis=0)
     gains = CubicSpline(OFFSETS_NM, gains)(FINE_OFFSETS_NM)
@@ -68,6 +73,8 @@ def search_face(state: JointState, side: int) -> JointState:
     centres = (2 * np.arange(N_CELLS) + 1) / N_CELLS - 1
     basis = np.array([(1, x, y) for x in centres for y in centres])
     planes = np.array(list(product(TRIAL_TERMS_NM, repeat=3)))
+    if is_measured:
+        planes = planes[np.abs(planes[:, 0]) <= MAX_MEASURED_OFFSET_NM]
     levels = np.rint(np.interp(planes @ basis.T, FINE_OFFSETS_NM[[0, -1]], (0, len(gains) - 1)))
     totals = gains[levels.astype(int), np.arange(len(basis))].sum(axis=1)
     departures = state.faces.departures[side, :3] + planes
