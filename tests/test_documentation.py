@@ -1,13 +1,34 @@
-"""The manual quotes what was measured, and loads nothing from other hosts."""
+"""The manual quotes what was measured, and loads nothing from other hosts.
+
+Each row of docs/accuracy.md names the source of its figures in a comment in its first cell:
+
+    | 40 own <!-- series of @ depth; * scans @ range(depth) --> | 0.90 (0.46 to 1.00) | `command` |
+
+Each source is "LINES @ FIELDS" in the output of the command. Together, the sources must give
+exactly the figures of the other cells, in their order. Signs are not compared.
+
+LINES   series of       the lines that begin with these words; * stands for any text
+        alloys / Of     the first line "Of" after the line "alloys"
+        bent .. wall    these two lines, and all between them
+FIELDS  depth, depth+1  the first figure after the word "depth", and the next figure
+        3, -1           the third figure of the whole line, and the last
+        range(depth)    the minimum and the maximum over the lines; also min() and max()
+        (no @)          all figures of the line
+"""
 
 import json
 import re
 import shutil
 import subprocess
 import sys
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from functools import cache
 from pathlib import Path
 
 import pytest
+
+from benchmarks.public_data import DATA_SETS
 
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 BUILT = DOCS / "_build" / "html"
@@ -18,6 +39,39 @@ ELSEWHERE = re.compile(r"^\s*(https?:)?//", re.IGNORECASE)
 # Links that a reader may follow are not loaded.
 LOADED = re.compile(r"<(?:script|link|img|iframe|source)\b[^>]*?\b(?:src|href)=\"([^\"]+)\"")
 IN_STYLE = re.compile(r"(?:@import\s+|url\(\s*)[\"']?((?:https?:)?//[^\"')\s]+)", re.IGNORECASE)
+# Digits in names (F1, 2sig, foil_1-11, 0.5.0) are no figures. NaN keeps its column in a table.
+FIGURE = re.compile(r"(?<![\w.])(?<!\d-)(?:\d+(?:\.\d+)?|NaN)(?!\w|\.\d)")
+
+# The cells of the accuracy page that the README repeats, as (beginning of the row, column).
+DEPTH = "at depth"
+VECTORS = "lines with their signed b"
+VECTORS_IN_PART = "lines with signed b"
+CORRECT = "given vectors that are correct"
+README_ROWS = {
+    "series, own": [("40 own", column) for column in (DEPTH, VECTORS, CORRECT)],
+    "series, independent": [("4 independent", column) for column in (DEPTH, VECTORS, CORRECT)],
+    "six images, own": [("30 own", column) for column in (DEPTH, VECTORS, CORRECT)],
+    "six images, independent": [("8 independent", column) for column in (DEPTH, VECTORS, CORRECT)],
+    "one scan, independent": [
+        ("10 independent", DEPTH),
+        ("ordinary", VECTORS_IN_PART),
+        ("ordinary", CORRECT),
+    ],
+    "one scan, three atomistic simulations": [
+        ("among them, the three atomistic", column) for column in (DEPTH, VECTORS_IN_PART, CORRECT)
+    ],
+}
+# The text around the README's table quotes the first figure of these cells, in this order.
+README_TEXT = [
+    ("among them, the scan without a corrector", DEPTH),
+    ("one scan, 10 independent", "plain"),
+    ("one scan, 10 independent", "overlapping"),
+    ("one scan, 10 independent", "steep"),
+    ("**Measured:** seven micrographs", "result"),
+    ("**Measured:** 24 TEM and SEM images", "result"),
+    ("a faint pile-up", "length over labelled"),
+    ("a network in HT-9", "F1"),
+]
 
 
 def from_elsewhere(folder: Path) -> set[str]:
@@ -79,10 +133,18 @@ def test_links_of_the_readme_lead_to_files():
     assert [link for link in links if not (DOCS.parent / link).exists()] == []
 
 
-def numbers(text: str) -> set[str]:
-    return set(re.findall(r"(?<![\w.])\d+(?:\.\d+)?", text))
+@dataclass(frozen=True)
+class Row:
+    """A row of results on the accuracy page."""
+
+    label: str
+    sources: str
+    cells: dict[str, str]  # by the heading of their column
+    command: str
+    has_dagger: bool
 
 
+@cache
 def recorded_outputs() -> dict[str, str]:
     """What each command printed; the first line of a file is the command."""
     outputs = {}
@@ -92,28 +154,150 @@ def recorded_outputs() -> dict[str, str]:
     return outputs
 
 
-def quoted_results() -> list[tuple[str, str]]:
-    """Command and results of each row of the accuracy page; a table may have one command."""
+def split_cells(line: str) -> list[str]:
+    return [cell.strip() for cell in line.split("|")[1:-1]]
+
+
+@cache
+def read_rows() -> list[Row]:
+    """Return the rows of the accuracy page; a table may have one command, in the text above it."""
     rows = []
-    command_of_table = None
+    command_of_table = ""
     for block in (DOCS / "accuracy.md").read_text("utf-8").split("\n\n"):
-        if named := re.search(r"Command: `([^`]+)`", block):
+        if named := re.search(r"Command: (`[^`]+`( †)?)", block):
             command_of_table = named[1]
         if not block.startswith("|") or block.startswith("| term |"):
             continue
-        for row in block.splitlines()[2:]:
-            _, *results = (cell.strip() for cell in row.strip("|").split("|"))
-            has_command = results[-1].startswith("`")
-            command = results.pop().strip("`") if has_command else command_of_table
-            rows.append((command, " ".join(results)))
+        header, _, *lines = block.splitlines()
+        columns = split_cells(header)
+        assert len(set(columns)) == len(columns), f"Two columns have one heading: {header}"
+        for line in lines:
+            cells = dict(zip(columns, split_cells(line), strict=True))
+            label, _, sources = cells.pop(columns[0]).removesuffix(" -->").partition(" <!-- ")
+            command = cells.pop("command", command_of_table)
+            rows.append(Row(label, sources, cells, command.strip("` †"), "†" in command))
     return rows
 
 
-def test_results_of_the_accuracy_page_are_those_that_its_commands_printed():
-    outputs, rows = recorded_outputs(), quoted_results()
-    assert {command for command, _ in rows} == set(outputs)
-    for command, results in rows:
-        assert numbers(results) <= numbers(outputs[command]), results
+def find_lines(lines: list[str], beginning: str) -> list[int]:
+    """Return the indices of the lines that begin with some whole words."""
+    pattern = re.escape(beginning).replace(r"\*", ".*") + r"(?!\w)"
+    indices = [index for index, line in enumerate(lines) if re.match(pattern, line)]
+    assert indices, f"No line begins with {beginning!r}"
+    return indices
+
+
+def select_lines(output: str, selection: str) -> list[str]:
+    """Return the LINES of a source, with single spaces between their words."""
+    lines = [" ".join(line.split()) for line in output.splitlines()]
+    if " / " in selection:
+        heading, beginning = selection.split(" / ")
+        following = lines[find_lines(lines, heading)[0] + 1 :]
+        return [following[find_lines(following, beginning)[0]]]
+    if " .. " in selection:
+        first, last = selection.split(" .. ")
+        return lines[find_lines(lines, first)[0] : find_lines(lines, last)[0] + 1]
+    return [lines[index] for index in find_lines(lines, selection)]
+
+
+def read_figure(line: str, field: str) -> str:
+    """Return the figure at a position in a line, or after a word."""
+    if re.fullmatch(r"-?\d+", field):
+        position = int(field)
+        index = position - 1 if position > 0 else position
+        figures = FIGURE.findall(line)
+    else:
+        word, _, offset = field.partition("+")
+        index = int(offset or 0)
+        figures = FIGURE.findall(f" {line}".partition(f" {word} ")[2])
+    assert -len(figures) <= index < len(figures), f"No figure {field!r} in: {line}"
+    return figures[index]
+
+
+def read_field(lines: list[str], field: str) -> list[str]:
+    """Return the extremes of a field over some lines, or the figure on which the lines agree."""
+    if extremes := re.fullmatch(r"(range|min|max)\((.+)\)", field):
+        figures = [read_figure(line, extremes[2]) for line in lines]
+        minimum = min(figures, key=float)
+        maximum = max(figures, key=float)
+        return {"range": [minimum, maximum], "min": [minimum], "max": [maximum]}[extremes[1]]
+    figures = {read_figure(line, field) for line in lines}
+    assert len(figures) == 1, f"The lines differ in {field!r}:\n" + "\n".join(lines)
+    return list(figures)
+
+
+def check_row(row: Row, output: str) -> None:
+    """Assert that the figures of a row are those that its sources select from an output."""
+    measured = []
+    source_lines = []
+    for source in filter(None, row.sources.split("; ")):
+        selection, _, fields = source.partition(" @ ")
+        lines = select_lines(output, selection)
+        source_lines += [line for line in lines if line not in source_lines]
+        if not fields:
+            measured += FIGURE.findall(" ".join(lines))
+        for field in fields.split():
+            measured += read_field(lines, field)
+    results = " | ".join(row.cells.values())
+    report = [
+        f"{row.label} | {results}",
+        f"should quote {' '.join(measured)}",
+        f"according to <!-- {row.sources} --> and these lines of `{row.command}`:",
+        *source_lines,
+    ]
+    if FIGURE.findall(results) != measured:
+        raise AssertionError("\n".join(report))
+
+
+def find_row(beginning: str, column: str) -> Row:
+    """Return the first row of the accuracy page that has this beginning and this column."""
+    rows = [row for row in read_rows() if row.label.startswith(beginning) and column in row.cells]
+    assert rows, f"The accuracy page has no row {beginning!r} with a column {column!r}"
+    return rows[0]
+
+
+def read_cell(beginning: str, column: str) -> list[str]:
+    return FIGURE.findall(find_row(beginning, column).cells[column])
+
+
+def read_readme_section() -> str:
+    return README.read_text("utf-8").split("## How far it is tested")[1].split("##")[0]
+
+
+def check_readme(section: str) -> None:
+    """Assert that the figures of the README are those of the cells that it repeats."""
+    lines = section.splitlines()
+    table = [split_cells(line) for line in lines if line.startswith("|")][2:]
+    assert [cells[0] for cells in table] == list(README_ROWS)
+    for label, *cells in table:
+        for cell, source in zip(cells, README_ROWS[label], strict=True):
+            assert FIGURE.findall(cell) == read_cell(*source), f"{label!r} repeats {source}"
+    text = " ".join(line for line in lines if not line.startswith("|"))
+    expected = [read_cell(*source)[0] for source in README_TEXT]
+    assert FIGURE.findall(text) == expected, "The text repeats the cells of README_TEXT"
+
+
+def change_last_digits(text: str):
+    """Yield copies of a text, each with one figure raised or lowered by one in its last digit."""
+    for figure in FIGURE.finditer(text):
+        value = Decimal(figure[0])
+        step = Decimal(10) ** value.as_tuple().exponent
+        for neighbour in (value - step, value + step):
+            yield f"{text[: figure.start()]}{neighbour}{text[figure.end() :]}"
+
+
+def assert_rejected(row: Row, wrong_cells: dict[str, str]) -> None:
+    with pytest.raises(AssertionError, match="should quote"):
+        check_row(replace(row, cells=row.cells | wrong_cells), recorded_outputs()[row.command])
+
+
+@pytest.mark.parametrize("row", read_rows(), ids=lambda row: row.label[:50])
+def test_a_row_quotes_what_its_command_printed(row):
+    check_row(row, recorded_outputs()[row.command])
+
+
+def test_each_output_is_quoted():
+    assert {row.command for row in read_rows()} == set(recorded_outputs())
 
 
 def test_each_output_names_the_commit_that_was_measured():
@@ -121,10 +305,68 @@ def test_each_output_names_the_commit_that_was_measured():
         assert re.match(r"commit [0-9a-f]{8}\n", output), command
 
 
+def test_any_figure_with_a_wrong_last_digit_is_rejected():
+    for row in read_rows():
+        for column, cell in row.cells.items():
+            for wrong_cell in change_last_digits(cell):
+                assert_rejected(row, {column: wrong_cell})
+
+
+def test_exchanged_columns_are_rejected():
+    row = find_row("40 own", DEPTH)
+    assert_rejected(row, {DEPTH: row.cells["correct"], "correct": row.cells[DEPTH]})
+
+
+def test_the_figure_of_another_row_is_rejected():
+    other_row = find_row("no corrector", DEPTH)
+    assert_rejected(find_row("usual settings", DEPTH), {DEPTH: other_row.cells[DEPTH]})
+
+
+def test_figures_without_a_source_are_rejected():
+    assert_rejected(replace(find_row("40 own", DEPTH), sources=""), {})
+
+
+def test_a_range_that_omits_an_area_is_rejected():
+    row = Row("errors", "area @ range(nm)", {"nm": "2.5 to 9.0"}, "study", has_dagger=False)
+    output = "area A nm 9.0\narea B nm 2.5\n"
+    check_row(row, output)
+    with pytest.raises(AssertionError, match=r"should quote 2\.5 10\.1"):
+        check_row(row, output + "area C nm 10.1\n")
+
+
 def test_results_in_the_readme_are_those_of_the_accuracy_page():
-    section = README.read_text("utf-8").split("## How far it is tested")[1].split("##")[0]
-    measured = numbers(" ".join(results for _, results in quoted_results()))
-    assert set() < numbers(section) <= measured
+    check_readme(read_readme_section())
+
+
+def test_any_figure_of_the_readme_with_a_wrong_last_digit_is_rejected():
+    for wrong_section in change_last_digits(read_readme_section()):
+        with pytest.raises(AssertionError, match="repeats"):
+            check_readme(wrong_section)
+
+
+def needs_outside_data(row: Row) -> bool:
+    if row.command.startswith("columns shapes") and row.label.startswith("Simulated"):
+        return False  # the file only adds a measured particle
+    command = row.command.replace("--against FOLDER", "")  # a checkout of this repository
+    return bool(re.search(r"FOLDER|FILE|\.npz", command))
+
+
+def is_served_by_fetch(row: Row) -> bool:
+    """Return whether `fetch` has the data of a row; one command can read several data sets."""
+    for name, data_set in DATA_SETS.items():
+        for template in data_set.commands:
+            with_placeholder = template.format(file="FILE", folder="FOLDER")
+            if row.command == with_placeholder and name in row.label.lower():
+                return True
+            if row.command == template.replace("{file}", data_set.converted_name):
+                return True
+    return False
+
+
+def test_a_row_has_a_dagger_exactly_if_its_data_cannot_be_fetched():
+    for row in read_rows():
+        lacks_data = needs_outside_data(row) and not is_served_by_fetch(row)
+        assert row.has_dagger == lacks_data, f"{row.label}: `{row.command}`"
 
 
 def test_notebooks_are_light():

@@ -1,7 +1,8 @@
 """Figures on the two real stereo pairs: alignment, detection, disparity.
 
-    python -m benchmarks lines real-pairs ../shared/data [folder for pictures]
+    python -m benchmarks lines real-pairs FOLDER [folder for pictures]
 
+FOLDER contains real_pair_annotated/ and real_pair_tilted/, which have no licence to be shared.
 Prints the greatest distance of the alignment from the authors' transform over the frame, the F1 of
 both detectors at 2 px against the human mask, and the disparity error on that mask.
 """
