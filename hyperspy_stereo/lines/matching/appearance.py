@@ -130,7 +130,7 @@ def _interpolated(u, dot, square, mixed, out):
 
 
 @compiled(nogil=True, fastmath=True, error_model="numpy")
-def _cosines_in_rows(ref, other, points, whole, part, parts):
+def _cosines_in_rows(ref, other, points, by_row, whole, part, parts):
     """For shifts along the rows by whole pixels and few different parts of one; (H, C, W)
     fields."""
     height, channels, width = other.shape
@@ -141,7 +141,7 @@ def _cosines_in_rows(ref, other, points, whole, part, parts):
     start, end = np.empty((2, parts.size), np.int64)
     least, most = whole.min(), whole.max()
     # Row by row, because a row stays in the cache and the whole view does not.
-    for i in np.argsort(points[:, 1]):
+    for i in by_row:
         x0 = min(max(points[i, 0], 0.0), width - 1.0)
         y0 = min(max(points[i, 1], 0.0), height - 1.0)
         _at(ref, x0, y0, here)
@@ -179,7 +179,8 @@ def cosine_volume(
     order = (1, 0, 2) if in_rows else (1, 2, 0)
     fields = (np.ascontiguousarray(field.transpose(order)) for field in (ref, other))
     if in_rows:
-        return _cosines_in_rows(*fields, points, whole.astype(np.int64), part, parts)
+        by_row = np.argsort(points[:, 1])  # numba takes seconds to compile a sort
+        return _cosines_in_rows(*fields, points, by_row, whole.astype(np.int64), part, parts)
     return _cosines(*fields, points, shifts)
 
 

@@ -23,7 +23,6 @@ from hyperspy_stereo.series.placing import NoOverlapError
 from hyperspy_stereo.series.result.estimates import warn_if_poor
 from hyperspy_stereo.series.result.segments import MIN_VECTOR_PROBABILITY
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series import calibrating, common_indexing, joining, tracing
 from hyperspy_stereo.signals.series.given_thickness import GivenThickness
 from hyperspy_stereo.signals.series.images.fitting import reconstruct_images
@@ -43,6 +42,7 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 CALIBRATING_STAGE, JOINT_STAGE = "Calibrating the scans", "Fitting all scans"
 # The time of each stage in any one unit: for each scan, and for each 10,000 of its positions.
@@ -53,7 +53,7 @@ STAGE_COSTS = {
     JOINT_STAGE: (1.0, 7.5),
 }
 MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
-# Few vectors from images reach the threshold of scans, which would withhold half of the right ones.
+# Few vectors from images reach the threshold of scans, which would withhold many right ones.
 MIN_PROBABILITY_IN_IMAGES = 0.5
 ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi")
 UNEXPLAINED = (
@@ -269,6 +269,9 @@ def _check_scans(
     scans: list[Any], convergence_angle: float | None, defocus_sign: int | None
 ) -> None:
     """Refuse, before any is read, what would fail in each scan alike."""
+    # It imports pyxem, which images do not need, and which compiles for long at its first import.
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo
+
     if len(scans) < 2:
         raise ValueError(
             f"A series has two or more scans, and this one has {len(scans)}. For one scan, call "

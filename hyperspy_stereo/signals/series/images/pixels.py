@@ -15,7 +15,6 @@ from hyperspy_stereo.scan.descan import mean_pattern
 from hyperspy_stereo.scan.disc import Disc, fit_disc, visible_rim
 from hyperspy_stereo.scan.projection import project
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.scan import Diffraction4DStereo
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
@@ -56,6 +55,8 @@ def check_kind(signal: Any, name: str) -> None:
     """Refuse what is neither an image nor a 4D scan."""
     if is_image(signal):
         return
+    from hyperspy_stereo.signals.scan import Diffraction4DStereo  # images need no pyxem
+
     if not isinstance(signal, Diffraction4DStereo):
         is_stack = isinstance(signal, Signal2D)
         advice = "one image of a stack is s.inav[0]" if is_stack else "use hs.signals.Signal2D(...)"
