@@ -16,16 +16,16 @@ ONE_THREAD := OMP_NUM_THREADS=1 NUMBA_NUM_THREADS=1
 # notebook and test process compiles HyperSpy and pyxem again, which takes several seconds.
 unexport PYTHONDONTWRITEBYTECODE
 
+# The whole network from the six images of the package: make demo
 # The user's own files: make demo LEFT=a.dm4 RIGHT=b.dm4 ANGLE=8
 #                   or: make demo SCAN=scan.mib VACUUM=vacuum.mib ALPHA=60
-# With the match and the Burgers vectors of the simulated scan: make demo REFINE=1
+# One simulated scan, with its match and Burgers vectors: make demo REFINE=1
 # The whole network from three simulated scans: make demo SERIES=1
 DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(ANGLE),--angle "$(ANGLE)") $(if $(SCAN),--scan "$(SCAN)") \
 	$(if $(VACUUM),--vacuum "$(VACUUM)") $(if $(ALPHA),--alpha "$(ALPHA)") \
 	$(if $(SHAPE),--shape "$(SHAPE)") $(if $(PIXEL),--pixel "$(PIXEL)") \
 	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
-	$(if $(DEVICE),--device "$(DEVICE)") \
 	$(if $(REFINE),--crystal Ni) $(if $(SERIES),--series)
 
 .PHONY: setup demo check test style types pages package-tests slow-tests notebook-tests lab docs lint fresh lowest newest windows clean
@@ -55,7 +55,7 @@ $(READY): $(INSTALLED)
 	touch $@
 
 demo: $(INSTALLED)
-	$(PY) -m hyperspy_stereo.demo --out demo $(DEMO)
+	$(PY) -m hyperspy_stereo.demo --out demo $(or $(strip $(DEMO)),--images) $(if $(DEVICE),--device "$(DEVICE)")
 
 # In a minute and a half, before each commit: the first test of every file stands for the others.
 check: style types

@@ -40,6 +40,7 @@ SUBJECTS = {
         "large-scan",
         "patterns",
         "demo-scan",
+        "demo-images",
     ],
     "detection": ["real-pictures", "people-labels", "adapting", "unlabelled"],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],

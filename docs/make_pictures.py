@@ -55,6 +55,8 @@ def demo_comparison() -> None:
     with tempfile.TemporaryDirectory() as folder:
         demo.main(["--out", folder])
         shutil.copy(Path(folder) / "comparison.png", HERE / "demo.png")
+        demo.main(["--images", "--out", folder])
+        shutil.copy(Path(folder) / "comparison.png", HERE / "images.png")
         demo.main(["--series", "--out", folder])
         shutil.copy(Path(folder) / "comparison.png", HERE / "series.png")
         shutil.copy(Path(folder) / "agreement.png", HERE)
@@ -141,7 +143,7 @@ PAIRS = {  # seeds that no network was trained on
 
 def detection() -> None:
     """The same views by the ridge filter and by the network, next to the truth."""
-    rows = {"the scan of make demo": _demo_view()}
+    rows = {"the scan of the demo": _demo_view()}
     rows |= {title: _pair_view(seed, crystal) for seed, (crystal, title) in PAIRS.items()}
     figure, axes = plt.subplots(len(rows), 4, figsize=(13, 3.25 * len(rows)), layout="constrained")
     heads = "left view", "ridge filter", "U-Net", "truth"

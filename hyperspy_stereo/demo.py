@@ -1,4 +1,4 @@
-"""The main job from end to end, with pictures: on a simulated scan, or on the user's own files."""
+"""The main job from end to end, with pictures: on simulated data, or on the user's own files."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from hyperspy_stereo.command.console import print_row, print_warning
 from hyperspy_stereo.command.job import FOR_REFINING, PAIR_ONLY, SCAN_ONLY, Job, reconstruct
+from hyperspy_stereo.command.noted_series import NotedSeries
 from hyperspy_stereo.command.outputs import (
     DEMO_FILES,
     JOB_FILES,
@@ -21,11 +22,14 @@ from hyperspy_stereo.command.outputs import (
     write_files,
 )
 from hyperspy_stereo.command.series import reconstruct_jobs, series_jobs
-from hyperspy_stereo.files.kinds import FileKind
 
 if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.signals.stereo_pair import StereoPair
-    from hyperspy_stereo.simulation.scoring import Score
+    from hyperspy_stereo.simulation.scoring import Score, TrueFoil
+    from hyperspy_stereo.simulation.truth import ScanTruth
+
+SERIES_DEMO_FILES = (*JOB_FILES, *SERIES_FILES, "comparison.png")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -53,6 +57,28 @@ def run_demo(options: Mapping[str, str], out: Path) -> None:
     sys.stdout.write(f"\nOpen {out / 'network.html'} and {out / 'report.html'} in a browser.\n")
 
 
+def run_image_demo(options: Mapping[str, str], out: Path) -> None:
+    """Save the six images of the package, fit their network, and compare it with the truth."""
+    if given := sorted(set(options) - {"device"}):
+        raise ValueError(
+            f"demo --images has its own images, and takes no --{given[0].replace('_', '-')}. "
+            "For your files, call: hyperspy-stereo series --notes notes.csv --crystal Ni"
+        )
+    from hyperspy_stereo.datasets import demo_images
+
+    check_folder(out, [], SERIES_DEMO_FILES)
+    demo_images.copy_demo_images(out)
+    table = out / demo_images.NOTES
+    print_row("fitting", f"one network to the six simulated images of {table} ...")
+    print_row("", "the first run also compiles, and takes a minute or two")
+    notes = {"notes": table, "holder_axis": str(demo_images.HOLDER_AXIS_DEG)}
+    noted = NotedSeries.of_options(notes, [])
+    assert noted is not None
+    settings = {"crystal": demo_images.CRYSTAL, "alpha": str(demo_images.CONVERGENCE_ANGLE_MRAD)}
+    jobs = noted.completed(series_jobs(noted.files, {**settings, **options}, {}))
+    _write_beside_truth(reconstruct_jobs(jobs, noted), demo_images.load_demo_truth(), out)
+
+
 def run_series_demo(options: Mapping[str, str], out: Path) -> None:
     """Save three simulated scans, reconstruct them as a series, and compare with the truth."""
     if given := sorted(set(options) - {"device", "weights"}):
@@ -60,21 +86,24 @@ def run_series_demo(options: Mapping[str, str], out: Path) -> None:
             f"demo --series simulates its own scans, and takes no --{given[0].replace('_', '-')}. "
             "For your files, call: hyperspy-stereo series a.mib b.mib c.mib --crystal Ni"
         )
-    from hyperspy_stereo.datasets.examples import SERIES_SCANS, example_series
+    from hyperspy_stereo.datasets import example_series, write_example
+
+    check_folder(out, [], SERIES_DEMO_FILES)
+    print_row("simulating", "a nickel foil under three reflections ...")
+    files = [str(file) for file in write_example("series", out)]
+    _, truth = example_series()
+
+    print_row("fitting", f"one network to {', '.join(files)} ...")
+    settings = {"crystal": "Ni", "defocus_sign": "1", **options}
+    _write_beside_truth(reconstruct_jobs(series_jobs(files, settings, {})), truth, out)
+
+
+def _write_beside_truth(
+    network: DislocationNetwork, truth: TrueFoil | ScanTruth, out: Path
+) -> None:
+    """Print and write the result of a simulated series, and how it compares with the truth."""
     from hyperspy_stereo.plotting.report.comparison import series_comparison_figure
 
-    files = [out / f"{name}.hspy" for name in SERIES_SCANS]
-    check_folder(out, [], (*JOB_FILES, *SERIES_FILES, "comparison.png"))
-    for file in files:
-        FileKind("a scan of this demo", _is_example_scan).check_target(file, makes_folder=True)
-    print_row("simulating", "a nickel foil under three reflections ...")
-    scans, truth = example_series()
-    for scan, file in zip(scans, files, strict=True):
-        scan.save(file, overwrite=True)
-
-    print_row("fitting", f"one network to {', '.join(map(str, files))} ...")
-    settings = {"crystal": "Ni", "defocus_sign": "1", **options}
-    network = reconstruct_jobs(series_jobs([str(file) for file in files], settings, {}))
     print_result(Result(network))
     _print_score(truth.score(network), "all length")
     figure = series_comparison_figure(network, truth.lines)
@@ -84,13 +113,6 @@ def run_series_demo(options: Mapping[str, str], out: Path) -> None:
     sys.stdout.write(
         f"\nLook at {out / 'comparison.png'}, and open {out / 'report.html'} in a browser.\n"
     )
-
-
-def _is_example_scan(path: Path) -> bool:
-    import h5py
-
-    with h5py.File(path) as file:
-        return f"Experiments/{path.stem}/metadata/Simulation" in file
 
 
 def _print_score(score: Score, wanted: str) -> None:
@@ -137,6 +159,7 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
         sys.stdout.write(
             "To prove the lines by their contrast and get Burgers vectors:\n"
             f"hyperspy-stereo demo --crystal {demo_scan.ORIENTATION.crystal.name}\n"
+            "For a whole network from six plain images: hyperspy-stereo demo --images\n"
         )
 
 

@@ -54,6 +54,7 @@ jobs:
       - name: Run the demos
         run: |
           hyperspy-stereo demo --crystal Ni
+          hyperspy-stereo demo --images
           hyperspy-stereo demo --series
       - name: Run the tests
         if: matrix.resolution == 'pinned'

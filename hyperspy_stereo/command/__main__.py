@@ -27,7 +27,9 @@ from hyperspy_stereo.warning_classes import WarningLog
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
 OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
 DEMO_HELP = """\
-Without files it takes a simulated scan and compares the lines with the true ones. With --scan, or
+With --images it saves six simulated bright-field images and their notes, and does what "series"
+does: that gives a network with Burgers vectors, its check and its report.
+Without options it takes a simulated scan and compares the lines with the true ones. With --scan, or
 with --left, --right and --angle, it does what "scan" or "pair" does, and adds pictures.
 With --series it simulates three scans of one area, saves them, and does what "series" does."""
 SERIES_HELP = """\
@@ -98,10 +100,10 @@ def _single(options: argparse.Namespace) -> int:
     texts = {name: text for name, text in given.items() if text}
     with _seldom_collecting_garbage():
         if options.command == "demo":
-            from hyperspy_stereo.demo import run_demo, run_series_demo
+            from hyperspy_stereo.demo import run_demo, run_image_demo, run_series_demo
 
-            run = run_series_demo if options.series else run_demo
-            run(texts, options.out)
+            demos = {"images": run_image_demo, "series": run_series_demo, None: run_demo}
+            demos[options.example](texts, options.out)
             return 0
         job = Job.of_texts(texts, Path())
         check_folder(options.out, job.inputs)
@@ -151,7 +153,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--version", action="version", version=__version__)
     commands = parser.add_subparsers(dest="command", required=True)
     demo = commands.add_parser(
-        "demo", help="reconstruct a simulated scan of known dislocations", epilog=DEMO_HELP
+        "demo", help="reconstruct simulated recordings of known dislocations", epilog=DEMO_HELP
     )
     scan = commands.add_parser("scan", help="reconstruct one 4D-STEM scan")
     series = commands.add_parser(
@@ -163,9 +165,18 @@ def _parser() -> argparse.ArgumentParser:
     batch = commands.add_parser("batch", help="run a table of jobs", epilog=BATCH_HELP)
     commands.add_parser("train", help="train, export or evaluate the neural networks")
 
-    demo.add_argument(
-        "--series", action="store_true", help="show the whole network from three simulated scans"
-    )
+    examples = demo.add_mutually_exclusive_group()
+    for name, recordings in (
+        ("images", "six simulated images"),
+        ("series", "three simulated scans"),
+    ):
+        examples.add_argument(
+            f"--{name}",
+            action="store_const",
+            const=name,
+            dest="example",
+            help=f"show the whole network from {recordings}",
+        )
     scan.add_argument("scan_file", nargs="?", metavar="SCAN", help="the same as --scan")
     for name in ("left", "right"):
         pair.add_argument(

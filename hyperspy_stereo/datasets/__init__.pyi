@@ -1,4 +1,5 @@
 from .atoms import example_atoms as example_atoms
+from .example_files import write_example as write_example
 from .examples import example_4dstem as example_4dstem
 from .examples import example_series as example_series
 from .examples import example_specimen as example_specimen

@@ -20,7 +20,7 @@ def write_dm4(
     pixel_size: float,
     units: str = "nm",
     *,
-    tilt: float = 0.0,
+    tilt: float | tuple[float, float] = 0.0,
     voltage: float = 200.0,
     mode: str = "STEM",
 ) -> Path:
@@ -36,8 +36,8 @@ def write_dm4(
         Real numbers; stored as float32.
     pixel_size, units : float, str
         Size of a pixel, and its unit as DigitalMicrograph spells it: "nm", "µm", "1/nm".
-    tilt : float, default 0.0
-        Alpha tilt of the stage in degrees.
+    tilt : float or (float, float), default 0.0
+        Alpha tilt of the stage in degrees, or its alpha and beta.
     voltage : float, default 200.0
         Of the beam, kV.
     mode : {"STEM", "TEM"}
@@ -86,10 +86,11 @@ def write_dm4(
             "writing .dm4 files needs nionswift-io: pip install nionswift-io (reading them does "
             "not)."
         ) from error
+    alpha, beta = np.append(tilt, 0.0)[:2]
     tags = {
         "Voltage": 1e3 * float(voltage),
         "Illumination Mode": mode,
-        "Stage Position": {"Stage Alpha": float(tilt), "Stage Beta": 0.0},
+        "Stage Position": {"Stage Alpha": float(alpha), "Stage Beta": float(beta)},
     }
     exposure = new_data_and_metadata(
         pixels,

@@ -1,4 +1,4 @@
-"""The demo of a series, from its simulated scans to the report."""
+"""The demos of a series, from their simulated scans or images to the report."""
 
 import re
 
@@ -7,11 +7,13 @@ import pytest
 
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.command import outputs
+from hyperspy_stereo.datasets import write_example
 from hyperspy_stereo.demo import main
 
 
-def test_it_takes_no_files_of_the_user(capsys):
-    assert main(["--series", "--scan", "mine.mib"]) == 2
+@pytest.mark.parametrize("example", ["--series", "--images"])
+def test_it_takes_no_files_of_the_user(example, capsys):
+    assert main([example, "--scan", "mine.mib"]) == 2
     assert "hyperspy-stereo series" in capsys.readouterr().err
 
 
@@ -20,6 +22,26 @@ def test_a_measured_scan_of_the_same_name_is_not_replaced(tmp_path, capsys):
     assert main(["--series", "--out", str(tmp_path)]) == 2
     assert "nickel_b.hspy exists" in capsys.readouterr().err
     assert [path.name for path in tmp_path.iterdir()] == ["nickel_b.hspy"]
+
+
+def test_the_notes_of_a_user_are_not_replaced(tmp_path, capsys):
+    (tmp_path / "notes.csv").write_text("file,g\n")
+    assert main(["--images", "--out", str(tmp_path)]) == 2
+    assert "notes.csv exists" in capsys.readouterr().err
+    assert [path.read_text() for path in tmp_path.iterdir()] == ["file,g\n"]
+
+
+# Not marked slow: make test shall run the main job once.
+def test_six_images_give_a_checked_network_with_vectors(tmp_path, capsys):
+    write_example("images", tmp_path)  # as an earlier run leaves them
+    assert main(["--images", "--out", str(tmp_path)]) == 0
+    printed = capsys.readouterr().out
+    assert re.search("prediction +passed", printed)
+    assert int(re.search(r"(\d+)% of all length", printed)[1]) >= 80
+    assert int(re.search(r"(\d+)% of the points", printed)[1]) >= 85
+    assert (load(tmp_path / "network.npz").line_table().burgers != "").sum() >= 4
+    expected = {"notes.csv", "comparison.png", *outputs.RESULT_FILES, *outputs.SERIES_FILES}
+    assert {path.name for path in tmp_path.iterdir()} > expected
 
 
 @pytest.mark.slow

@@ -6,22 +6,28 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
+from matplotlib import rc_context
 from matplotlib.axes import Axes
 from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of
 from hyperspy_stereo.plotting.annotated.scans import draw_scan
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image
 from hyperspy_stereo.plotting.renderers.meshes import segments
 from hyperspy_stereo.plotting.report.agreement import plot_agreement
+from hyperspy_stereo.plotting.scene import Camera
 from hyperspy_stereo.plotting.style import colour_limits, literal, new_figure, plain_style
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 DEPTH_COLOURS = "viridis"
+IMAGE_DEMO_CAMERA = Camera(azimuth=38, elevation=58)  # by default, its lines hide each other
+SMALL_FONT_PT = 7.5  # above six images in a row
 
 
 @plain_style
@@ -75,35 +81,46 @@ def comparison_figure(
 def series_comparison_figure(
     network: DislocationNetwork, true_lines: Sequence[np.ndarray]
 ) -> Figure:
-    """Show the scans of a series, its network in 3D and beside the truth, and its check.
+    """Show the recordings of a series, its network in 3D and beside the truth, and its check.
 
     The true lines are those of the first scan, as in `comparison_figure`.
     """
     assert network.series is not None
-    figure = new_figure(12.5, 8.6, layout="constrained")
-    rows = figure.add_gridspec(2, 1, height_ratios=(1.1, 1), hspace=0.04)
+    of_images = is_of_images(network)
+    heights = (2.4 if of_images else 4.5, 4.1)  # inches
+    figure = new_figure(12.5, sum(heights), layout="constrained")
+    rows = figure.add_gridspec(2, 1, height_ratios=heights, hspace=0.04)
     upper = figure.add_subfigure(rows[0])
     lower = figure.add_subfigure(rows[1])
     colours = network.split_by_line(colouring_of(network, "burgers").colours)
     for number, ax in enumerate(upper.subplots(1, len(network.series.images))):
-        draw_scan(ax, network, number, colours, lines=False)
+        with rc_context({"font.size": SMALL_FONT_PT} if of_images else {}):
+            draw_scan(ax, network, number, colours, lines=False)
 
     in_3d, from_side, check = lower.subplots(1, 3, width_ratios=(1.7, 1.1, 1))
-    network.plot("burgers", backend="matplotlib", ax=in_3d, numbers=True)
+    camera = IMAGE_DEMO_CAMERA if of_images else Camera()
+    network.plot("burgers", backend="matplotlib", ax=in_3d, numbers=True, camera=camera)
     in_3d.set_title("one network, with Burgers vectors")
 
+    height, width = network.pixel_size * network.series.shapes[0]
+
+    def side_view(line: np.ndarray) -> np.ndarray:
+        """Return x and z of the points within the first image."""
+        is_inside = ((line[:, :2] >= 0) & (line[:, :2] <= (width, height))).all(axis=1)
+        return np.where(is_inside, line[:, ::2].T, np.nan)
+
     for line in true_lines:
-        from_side.plot(line[:, 0], line[:, 2], color="0.82", lw=6, solid_capstyle="round")
+        from_side.plot(*side_view(evenly(line, 1.0)), color="0.82", lw=6, solid_capstyle="round")
     found_lines = network.split_by_line(network.points_in_scan * network.pixel_size)
     for line, colour in zip(found_lines, colours, strict=True):
-        from_side.plot(line[:, 0], line[:, 2], color=colour[0], lw=1.8)
-    width = network.pixel_size * network.series.shapes[0, 1]
-    from_side.set(xlim=(0, width), xlabel="x (nm)", ylabel="depth from the focus (nm)")
+        from_side.plot(*side_view(line), color=colour[0], lw=1.8)
+    from_side.set(xlim=(0, width), xlabel="x (nm)", ylabel="depth (nm)")
     from_side.set(title="from the side; the truth is grey", box_aspect=1 / 1.1)
     from_side.invert_yaxis()
     from_side.spines[["top", "right"]].set_visible(False)
 
-    plot_agreement(network, check).set_title("the check by tilting")
+    plot_agreement(network, check)
+    check.set_title(check.get_title() if of_images else "the check by tilting")
     return figure
 
 

@@ -1,0 +1,109 @@
+"""Example files of each kind of recording, for those who have none of their own yet."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import h5py
+import numpy as np
+from hyperspy.signals import Signal2D
+
+from hyperspy_stereo.datasets.atoms import example_atoms
+from hyperspy_stereo.datasets.demo_images import copy_demo_images
+from hyperspy_stereo.datasets.examples import (
+    SERIES_SCANS,
+    example_4dstem,
+    example_series,
+    example_tilt_series,
+)
+from hyperspy_stereo.files.kinds import FileKind
+from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.simulation.checks import require
+from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
+
+
+def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
+    """Write simulated files of one kind of recording, on which to try the package.
+
+    The first call for a kind may simulate for about a minute.
+
+    Parameters
+    ----------
+    kind : {"pair", "images", "scan", "series", "particles", "atoms"}
+        - "pair": ``left.hspy`` and ``right.hspy``, two images that are tilted 8 degrees apart.
+        - "images": ``nickel_1.dm4`` to ``nickel_6.dm4`` and ``notes.csv``, as in the demo.
+        - "scan": ``scan.hspy``, a 4D-STEM scan of nickel under 60 mrad, focused above the foil.
+        - "series": ``nickel_a.hspy`` to ``nickel_c.hspy``, the scans of :func:`example_series`.
+        - "particles": ``segment_1.hspy`` to ``segment_4.hspy``, the images of detector segments
+          at 45, 135, 225 and 315 degrees, of which opposite ones look 3 degrees apart.
+        - "atoms": ``platinum.hspy``, the dark-field image of :func:`example_atoms`.
+    folder : str or path
+        Folder for the files, which is made if it is missing.
+
+    Returns
+    -------
+    list of Path
+
+    Raises
+    ------
+    ValueError
+        If the kind is unknown, or a file of one of these names exists and is no such example.
+
+    Examples
+    --------
+    >>> write_example("scan")  # doctest: +SKIP
+    >>> load("scan.hspy").reconstruct(defocus_sign=1)  # doctest: +SKIP
+    """
+    kinds = ["images", *_SIMULATED]
+    require(kind in kinds, "kind", f"one of {', '.join(map(repr, kinds))}", kind)
+    folder = Path(folder).expanduser()
+    if kind == "images":
+        return copy_demo_images(folder)
+    names, simulate = _SIMULATED[kind]
+    paths = [folder / f"{name}.hspy" for name in names]
+    for path in paths:
+        FileKind("an example of this package", _is_example).check_target(path, makes_folder=True)
+    folder.mkdir(parents=True, exist_ok=True)
+    for signal, path in zip(simulate(), paths, strict=True):
+        signal.metadata.General.title = path.stem
+        signal.metadata.add_node("Simulation")
+        with replacing(path) as temporary:
+            signal.save(temporary)
+    return paths
+
+
+def _is_example(path: Path) -> bool:
+    with h5py.File(path) as file:
+        return f"Experiments/{path.stem}/metadata/Simulation" in file
+
+
+def _simulate_pair() -> list[Signal2D]:
+    views, _ = example_tilt_series()  # they are 4 degrees apart
+    return _as_images(views.data[[1, 3]], views.axes_manager.signal_axes[0].scale)
+
+
+def _simulate_segments() -> list[Signal2D]:
+    radius_nm, pixel_nm = 2.4, 0.4
+    centres = np.random.default_rng(0).uniform((5, 5, -60), (97, 97, 60), (40, 3))
+    views = particle_views(
+        centres, radius_nm, segment_incidence(3.0), (256, 256), pixel_nm, noise=0.15, seed=0
+    )
+    return _as_images(views.images, pixel_nm)
+
+
+def _as_images(stack: np.ndarray, pixel_nm: float) -> list[Signal2D]:
+    images = [Signal2D(data) for data in stack]
+    for image in images:
+        image.axes_manager.signal_axes.set(name=("x", "y"), scale=pixel_nm, units="nm")
+    return images
+
+
+_SIMULATED: dict[str, tuple[list[str], Callable[[], Sequence[Signal2D]]]] = {
+    "pair": (["left", "right"], _simulate_pair),
+    "scan": (["scan"], lambda: [example_4dstem("many")[0]]),
+    "series": (list(SERIES_SCANS), lambda: example_series()[0]),
+    "particles": ([f"segment_{number}" for number in range(1, 5)], _simulate_segments),
+    "atoms": (["platinum"], lambda: [example_atoms()[0]]),
+}
