@@ -17,9 +17,11 @@ from tifffile import imwrite
 
 import hyperspy_stereo
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair, datasets
+from hyperspy_stereo.command.__main__ import main as run_command
+from hyperspy_stereo.command.notes_table import read_notes_table
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.datasets import example_atoms, example_series, simulate_image_trial
-from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+from hyperspy_stereo.datasets import demo_images, example_atoms
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan, uncalibrated_scan
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.simulation import simulate_scan
@@ -30,7 +32,6 @@ PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 # They assume no names.
 FIRST_PAGES = (
     "README.md",
-    "index.md",
     "getting_started.md",
     "files.md",
     "series.md",
@@ -38,6 +39,8 @@ FIRST_PAGES = (
     "images.md",
     "inspector.md",
 )
+AFTER_GETTING_STARTED = ("series.md", "metallurgy.md", "inspector.md")
+README_ROW = re.compile(r'^\|[^|]*`"(\w+)"` \|([^|]*)\|', re.MULTILINE)
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
 PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -82,20 +85,21 @@ def files(written, tmp_path, monkeypatch):
 def series(tmp_path_factory):
     """The folder of the demo's three scans, and what each call has made of them."""
     folder = tmp_path_factory.mktemp("series")
-    for scan in example_series()[0]:
-        scan.save(folder / f"{scan.metadata.General.title}.hspy")
+    datasets.write_example("series", folder)
     return folder, {}
 
 
 def provide_images(monkeypatch):
-    """Write the images of a small trial, which also stand for the trial of the page."""
-    images, notes, truth = simulate_image_trial("Ni", thickness=120, scan_shape=(56, 56))
-    loaded = []
-    for image, (alpha, _) in zip(images, notes["holder_angles"], strict=True):
-        step = image.axes_manager[0].scale
-        file = write_dm4(f"nickel_{len(loaded) + 1}.dm4", image.data, step, tilt=alpha)
-        loaded.append(hs.load(file))
-    monkeypatch.setattr(datasets, "simulate_image_trial", lambda *_, **__: (loaded, notes, truth))
+    """Write the images of the demo, which also stand for the trial of the page."""
+    *files, table = datasets.write_example("images")
+    rows = read_notes_table(table)
+    notes = {name: [getattr(row, name) for row in rows] for name in ("g", "zone_axis")}
+    notes["g_azimuth"] = [round(row.g_azimuth) for row in rows]
+    notes["holder_angles"] = [(row.alpha, row.beta) for row in rows]
+    notes["holder_axis"] = demo_images.HOLDER_AXIS_DEG
+    notes["convergence_angle"] = demo_images.CONVERGENCE_ANGLE_MRAD
+    trial = [hs.load(file) for file in files], notes, demo_images.load_demo_truth()
+    monkeypatch.setattr(datasets, "simulate_image_trial", lambda *_, **__: trial)
     remember_calls({}, monkeypatch)
 
 
@@ -262,10 +266,14 @@ def test_python_blocks_run(page, files, names, small, request, monkeypatch):
 
     if page.name == "images.md":
         provide_images(monkeypatch)
-    elif any("reconstruct_series(" in text for text in blocks(page, "python")):
+    elif page.name == "README.md":
+        datasets.write_example("scan")
+    elif page.name in ("getting_started.md", *AFTER_GETTING_STARTED):
         provide_series(*request.getfixturevalue("series"), monkeypatch)
     if page.name in FIRST_PAGES:
         names = {}
+    if page.name in AFTER_GETTING_STARTED:
+        exec("".join(blocks(ROOT / "docs" / "getting_started.md", "python")[:3]), names)
     for number, text in enumerate(blocks(page, "python"), 1):
         if text.startswith(">>>"):
             parser, runner = (
@@ -279,6 +287,44 @@ def test_python_blocks_run(page, files, names, small, request, monkeypatch):
         else:
             exec(compile(text, f"{page.name}, block {number}", "exec"), names)
     plt.close("all")
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("reports_without_figures")
+@pytest.mark.parametrize("kind", ["pair", "images", "scan", "series", "particles", "atoms"])
+def test_each_row_of_the_readme_leads_to_its_result(kind, tmp_path, request, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    if kind == "series":
+        remember_calls(request.getfixturevalue("series")[1], monkeypatch)
+    readme, names = ROOT / "README.md", {}
+    exec(blocks(readme, "python")[1].replace('"scan"', repr(kind)), names)
+    cell = dict(README_ROW.findall(readme.read_text("utf-8")))[kind]
+    *commands, call = re.findall("`(.+?)`", cell)
+    for command in commands:
+        assert run_command(command.split()[1:]) == 0
+    result = eval(call, names)
+    assert len(result.points) > 30
+    assert result.units == "nm"
+    result.plot()
+    result.report("report.html")
+    assert len(hyperspy_stereo.load(result.save("result.csv")).points) == len(result.points)
+
+
+def test_getting_started_calibrates_only_what_a_file_lacks(tmp_path):
+    counts = np.ones((2, 2, 8, 8), np.uint16)
+    write_mib(tmp_path / "bare.mib", counts, (2, 2))
+    scans = [
+        hyperspy_stereo.load(tmp_path / "bare.mib"),
+        uncalibrated_scan(counts, "", 2.5, 300, 50),
+    ]
+    exec(blocks(ROOT / "docs" / "getting_started.md", "python")[1], {"scans": scans})
+    assert [scan.axes_manager[0].scale for scan in scans] == [4.0, 2.5]
+    assert [scan.metadata.Acquisition_instrument.TEM.beam_energy for scan in scans] == [200, 300]
+
+
+def test_an_unknown_example_names_the_known_ones(tmp_path):
+    with pytest.raises(ValueError, match="'images', 'pair'"):
+        datasets.write_example("tomogram", tmp_path)
 
 
 @pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "python")], ids=lambda p: p.name)

@@ -64,7 +64,7 @@ def test_the_installation_finds_all_it_needs():
     """`make fresh` installs in earnest, and runs the demo."""
     install, demo = commands(DOCS / "index.md")
     assert install[:4] == ["python", "-m", "pip", "install"]
-    assert demo == ["hyperspy-stereo", "demo"]
+    assert demo == ["hyperspy-stereo", "demo", "--images"]
     trial = [sys.executable, *install[1:], "--dry-run", "--no-index", "--no-build-isolation"]
     done = subprocess.run(trial, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

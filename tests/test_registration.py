@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -23,6 +24,7 @@ def wheel_python(tmp_path_factory) -> Path:
     source.mkdir()
     for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, source)
+    shutil.copytree(ROOT / "docs" / "pictures", source / "docs" / "pictures")
     shutil.copytree(
         ROOT / "hyperspy_stereo",
         source / "hyperspy_stereo",
@@ -133,6 +135,24 @@ def test_import_is_light(wheel_python, code):
     heavy = HEAVY if "hyperspy.api" not in code else HEAVY[:4]
     loaded = _ask(wheel_python, f"{code}\nimport json, sys\nprint(json.dumps(list(sys.modules)))")
     assert not set(heavy) & set(loaded)
+
+
+def test_the_description_contains_the_pictures_of_the_readme(wheel_python):
+    code = (
+        "import importlib.metadata, json\n"
+        "print(json.dumps(importlib.metadata.metadata('hyperspy_stereo').json))"
+    )
+    description = _ask(wheel_python, code)["description"]
+    pictures = re.findall(r"docs/pictures/[\w.]+", (ROOT / "README.md").read_text("utf-8"))
+    assert description.count("](data:image/png;base64,") == len(pictures) > 0
+    assert "](docs/" not in description
+    assert set(pictures) < set((ROOT / "MANIFEST.in").read_text("utf-8").split())
+
+
+def test_a_series_of_images_needs_no_pyxem(wheel_python):
+    """Its first import compiles for as long as the demo's fit takes."""
+    code = "from hyperspy_stereo import reconstruct_series; import json, sys"
+    assert "pyxem" not in _ask(wheel_python, f"{code}; print(json.dumps(list(sys.modules)))")
 
 
 def test_version_is_written_into_files(wheel_python):
