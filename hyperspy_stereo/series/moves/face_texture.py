@@ -32,7 +32,9 @@ UPSAMPLING, MAX_ITERATIONS = 4, 30
 # A face counts if its correlation exceeds that at so many px of parallax on both sides by so many
 # standard deviations: what is left of the lines correlates at all depths.
 BESIDE_PX, MIN_SIGMAS = 2.5, 7.5
-MIN_SIGMAS_OF_SECOND = 5.5  # once one face holds the poses, chance has less freedom
+# Once one face holds the poses, chance has less freedom. The second value is for the exit face:
+# a false one would keep all depths on a wrong fringe.
+MIN_SIGMAS_OF_SECOND = np.array([5.5, 7.0])
 MIN_PARALLAX_PX = 4.0  # between the two faces; nearer peaks draw each other
 N_PLANE, N_POSE = 3, 5  # unknowns of each face, and of each scan but the first
 
