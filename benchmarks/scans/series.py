@@ -195,7 +195,10 @@ def speed(folder: Path, earlier: Path | None, sides: list[int]) -> None:
             running = (
                 None if earlier is None else pool.submit(time_series, scans, side, earlier, [1])
             )
-            one = time_series(scans, side, ROOT, [0])
+            runs = [time_series(scans, side, ROOT, [0])]
+            if running is not None:  # it takes about twice as long, and must not finish alone
+                runs.append(time_series(scans, side, ROOT, [0]))
+        one = {name: np.mean([run[name] for run in runs]) for name in runs[0]}
         two = time_series(scans, side, ROOT, [0, 1])
         print(
             f"three lazy scans of {side} x {side}: {one['seconds'] / 60:.1f} minutes on one core, "
