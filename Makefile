@@ -28,7 +28,7 @@ DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
 	$(if $(REFINE),--crystal Ni) $(if $(SERIES),--series)
 
-.PHONY: setup demo check test style types pages package-tests slow-tests notebook-tests lab docs lint fresh lowest newest windows clean
+.PHONY: setup demo check test style types pages package-tests slow-tests slow-package-tests notebook-tests lab docs lint fresh lowest newest windows clean
 
 setup: $(READY)
 
@@ -57,14 +57,14 @@ $(READY): $(INSTALLED)
 demo: $(INSTALLED)
 	$(PY) -m hyperspy_stereo.demo --out demo $(or $(strip $(DEMO)),--images) $(if $(DEVICE),--device "$(DEVICE)")
 
-# In a minute and a half, before each commit: the first test of every file stands for the others.
+# Before each commit: the first test of every file stands for the others.
 check: style types
 	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --no-loadscope-reorder \
 		--quick -m "not slow" --ignore=tests/browser tests
 
-# Types and pages keep one core busy each: they go side by side with the tests.
+# All tests that are quick, and one small series; the types are checked side by side with them.
 test: style
-	$(MAKE) --no-print-directory --jobs=3 types pages package-tests
+	$(MAKE) --no-print-directory --jobs=2 types package-tests
 
 style: $(READY)
 	$(PY) -m ruff check .
@@ -85,9 +85,12 @@ package-tests: $(READY)
 		--ignore=tests/test_documented_commands.py -m "not slow" \
 		tests hyperspy_stereo
 
-# Whole jobs that take ten seconds or more, such as a series of scans and the manual's code.
+# The tests that are marked slow, such as whole jobs and the manual's code; and the manual's pages.
 slow-tests: $(READY)
-	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=5 --no-loadscope-reorder \
+	$(MAKE) --no-print-directory --jobs=2 pages slow-package-tests
+
+slow-package-tests: $(READY)
+	$(ONE_THREAD) $(PY) -m pytest -n $(PROCESSES) --durations=15 --no-loadscope-reorder \
 		-p no:nbmake --ignore=tests/browser -m slow tests
 
 # The widgets in a browser, the manual's commands, and the tutorials but for the first, which

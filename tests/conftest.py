@@ -18,7 +18,8 @@ SHARED_DATA = Path(__file__).resolve().parents[2] / "shared" / "data"
 # First what has most to compile, then what is long, so that no process waits at the end.
 ORDER = (
     *("tests/simulation", "tests/lines", "tests/light_field", "tests/scan", "tests/particles"),
-    *("tests/signals", "tests/browser", "tests/test_documented_co", "notebooks", "tests", ""),
+    *("tests/signals", "tests/series", "tests/command", "tests/widgets"),
+    *("tests/browser", "tests/test_documented_co", "notebooks", "tests", ""),
 )
 
 
@@ -74,6 +75,14 @@ def patterns_indexed_once():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(indexing, "index_pattern", index_once)
         yield
+
+
+@pytest.fixture(scope="session")
+def copy_calibrated_scan():
+    """A function that returns a copy of the demo's scan, which is calibrated only once."""
+    from hyperspy_stereo.datasets.demo_scan import load_demo_scan
+
+    return load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1).deepcopy
 
 
 @pytest.fixture

@@ -428,6 +428,7 @@ def test_boolean_and_integer_masks_are_taken():
     assert len(network.points) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("angle", "warned"), [(0.0, False), (6.0, True)])
 def test_an_alignment_with_a_large_rotation_gives_a_warning(angle, warned):
     scene = ndimage.gaussian_filter(np.random.default_rng(0).normal(size=(150, 150)), 2)

@@ -250,6 +250,7 @@ def test_degrees_are_suspected():
         scan().calibrate_disc(1.15)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_lost_frames_are_reported_and_leave_no_line(lazy):
     whole, holed = scan(shape=(16, 16)), scan(shape=(16, 16))

@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import numba
+import pytest
 
 import hyperspy_stereo
 from hyperspy_stereo.compiled import compiled
@@ -58,6 +59,7 @@ def run_kernel(folder: Path) -> list[int]:
     return [int(number) for number in done.stdout.split()]
 
 
+@pytest.mark.slow
 def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     package = tmp_path / "hyperspy_stereo"
     (package / "part").mkdir(parents=True)
@@ -75,6 +77,7 @@ def test_a_changed_function_in_another_file_is_noticed(tmp_path):
     assert result(5, OUTER.replace("step(step(x))", "step(step(x)) + 1")) == [11, 0]
 
 
+@pytest.mark.slow
 def test_every_part_of_a_kernel_is_noticed_in_other_folders_and_nothing_else(tmp_path):
     package = tmp_path / "hyperspy_stereo"
     for folder in ("part", "below"):

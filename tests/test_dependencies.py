@@ -109,6 +109,7 @@ def names(requirements: list[str]) -> set[str]:
     return {canonicalize_name(Requirement(r).name) for r in requirements}
 
 
+@pytest.mark.slow
 def test_what_is_imported_is_asked_for(project):
     extras = project["optional-dependencies"]
     optional = [each for name in ("cluster", "k3d", "lab", "sam") for each in extras[name]]
@@ -148,6 +149,7 @@ def test_lines_are_found_and_turned_with_the_requirements_alone(requirements):
     assert done.stdout.split()[-1].startswith("ipyvolume")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("undeclared", ["ipython_genutils", "six"])
 def test_what_ipyvolume_forgets_to_ask_for_is_named(requirements, undeclared):
     fewer = [r for r in requirements if Requirement(r).name != undeclared]

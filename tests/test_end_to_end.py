@@ -48,6 +48,7 @@ def test_demo_says_what_is_missing(tmp_path, capsys):
     assert "no file" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_blind_calibration_finds_the_truth(signal, truth):
     found = signal.metadata.Stereo
     assert np.hypot(*np.subtract(found.Disc.centre, truth.disc_centre)) < 0.1
@@ -55,6 +56,7 @@ def test_blind_calibration_finds_the_truth(signal, truth):
     assert abs(wrapped(found.scan_rotation - truth.scan_rotation, 360)) < 1
 
 
+@pytest.mark.slow
 def test_without_the_side_of_the_focus_the_depth_may_be_mirrored(signal):
     other = signal.deepcopy()
     with pytest.warns(UserWarning, match="mirrored"):
@@ -66,6 +68,7 @@ def test_without_the_side_of_the_focus_the_depth_may_be_mirrored(signal):
     assert abs(other.metadata.Stereo.scan_rotation - unknown) == pytest.approx(180, abs=0.1)
 
 
+@pytest.mark.slow
 def test_stereo_angle_is_that_of_the_light_in_the_detectors(signal, truth):
     pair = signal.virtual_stereo()
     masks_at = np.asarray(pair.metadata.Stereo.Detector.centres)
@@ -75,11 +78,13 @@ def test_stereo_angle_is_that_of_the_light_in_the_detectors(signal, truth):
     assert pair.incidence[0, 0] > 0 > pair.incidence[1, 0]
 
 
+@pytest.mark.slow
 def test_the_chain_ends_in_a_score(network, truth):
     of_one_line = network.keep(network.line_index == 0).topology_score(truth.lines)
     assert 0 < of_one_line.similarity < network.topology_score(truth.lines).similarity < 1
 
 
+@pytest.mark.slow
 def test_depths_agree_with_the_truth(network, truth):
     error = depth_errors(network.points_in_scan, truth.lines, truth.pixel_size)
     assert np.mean(np.isnan(error)) < 0.15
@@ -90,6 +95,7 @@ def test_depths_agree_with_the_truth(network, truth):
     assert 0.3 * span < np.ptp(np.percentile(network.points[:, 2], [5, 95])) < 1.2 * span
 
 
+@pytest.mark.slow
 def test_wrong_sign_of_rotation_mirrors_depth(signal, truth, network):
     rotation = signal.metadata.Stereo.scan_rotation + 180
     mirrored = signal.virtual_stereo(rotation=rotation).detect_dislocations().reconstruct()
@@ -97,6 +103,7 @@ def test_wrong_sign_of_rotation_mirrors_depth(signal, truth, network):
     assert np.nanmedian(np.abs(error)) < 8
 
 
+@pytest.mark.slow
 def test_reprojection_lies_on_the_lines_of_an_unused_view(signal, network):
     middle = signal.virtual_stereo(layout="line", n_views=3).inav[1]
     image = middle.data / np.median(middle.data)
@@ -108,6 +115,7 @@ def test_reprojection_lies_on_the_lines_of_an_unused_view(signal, network):
     assert np.median(on_lines) < np.percentile(image, 20)
 
 
+@pytest.mark.slow
 def test_layouts_see_from_where_they_say(signal):
     for layout, options in {
         "line": {"n_views": 5},
@@ -127,6 +135,7 @@ def test_layouts_see_from_where_they_say(signal):
     assert np.abs(total).max() < 0.1 * np.abs(quadrants.incidence).max() * 4
 
 
+@pytest.mark.slow
 def test_lazy_views_are_the_eager_ones(signal, truth):
     lazy = signal.as_lazy()
     eager = signal.virtual_stereo()
@@ -148,6 +157,7 @@ def scan_files(truth, tmp_path_factory):
     return folder
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_scan_from_a_merlin_file(scan_files, truth, signal, lazy):
     scan = hyperspy_stereo.load(scan_files / "scan.mib", lazy=lazy)
@@ -177,6 +187,7 @@ def test_demo_on_the_user_s_scan(scan_files, truth, tmp_path, capsys):
     assert len(network.lines) > 3
 
 
+@pytest.mark.slow
 def test_demo_on_a_real_pair(shared_data, tmp_path, capsys):
     arguments = ["--angle", 4.16, "--out", tmp_path]
     for side in ("left", "right"):  # a part is enough

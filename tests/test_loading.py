@@ -82,6 +82,7 @@ def test_all_files_are_in_one_of_the_tables(shared_data):
     assert {name for name in there if "." + name.rsplit(".")[-1] in ENDINGS} <= listed
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [True, False])
 @pytest.mark.parametrize(
     ("name", "kind", "scan", "pattern"), USABLE, ids=[row[0].split("/")[-1] for row in USABLE]

@@ -10,6 +10,7 @@ from hyperspy_stereo import DislocationNetwork, demo
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 
 
+@pytest.mark.slow
 def test_the_truth_scores_in_full_and_a_wrong_depth_does_not():
     _, truth = load_demo_scan()
     points = np.concatenate(truth.lines)
@@ -23,6 +24,7 @@ def test_the_truth_scores_in_full_and_a_wrong_depth_does_not():
     assert max(score(points * (1, 1, -1))[:2]) < 0.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_most_lines_are_found_at_their_depth_without_a_warning(seed):
     scan, truth = load_demo_scan(seed)
@@ -37,6 +39,7 @@ def test_most_lines_are_found_at_their_depth_without_a_warning(seed):
     assert scan.metadata.Stereo.scan_rotation == pytest.approx(truth.scan_rotation, abs=4)
 
 
+@pytest.mark.slow
 def test_the_demo_compares_with_the_truth_and_warns_of_nothing(tmp_path, capsys):
     assert demo.main(["--out", str(tmp_path)]) == 0
     printed = capsys.readouterr()
@@ -61,17 +64,20 @@ def report(part, tmp_path_factory):
     return DislocationNetwork.load(path).report(folder / "report.html").read_text("utf-8")
 
 
+@pytest.mark.slow
 def test_the_methods_of_a_scan_say_how_its_lines_were_chosen(report):
     assert "Points with a confidence below" not in report
     assert "mean probability of at least 0.5 and a projected length of at least 30 nm" in report
     assert "halves of the electrons" in report
 
 
+@pytest.mark.slow
 def test_the_report_shows_what_was_cleaned_also_after_saving(report):
     assert "the mean pattern with the disc" in report
     assert re.search(r"<li>[^<]*not used: 4\.</li>", report)
 
 
+@pytest.mark.slow
 def test_the_panel_of_a_light_field_finds_the_lines_of_its_scan(part):
     scan = part.deepcopy()
     lines = scan.reconstruct(defocus_sign=1)

@@ -56,6 +56,7 @@ def atoms():
     return example_atoms("HAADF")[0].detect_columns().count_atoms("Pt")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("made", [scan, lines, series, particles, atoms])
 def test_each_entry_is_on_the_page(made):
     named = set(re.findall(r"`(?:\w+\.)*(\w+)`", PAGE.read_text("utf-8")))

@@ -76,6 +76,7 @@ def test_clouds_have_a_record_and_a_report(tmp_path):
     assert "matched filters" in cloud.report(tmp_path / "report.html").read_text("utf-8")
 
 
+@pytest.mark.slow
 def test_the_report_is_one_page_with_the_actual_settings(lines, tmp_path):
     page = lines.report(tmp_path / "report.html").read_text("utf-8")
     for part in (

@@ -95,6 +95,7 @@ print(json.dumps({"found": found, "made": made, "where": hyperspy_stereo.__file_
     return {**json.loads(done.stdout.splitlines()[-1]), "stderr": done.stderr}
 
 
+@pytest.mark.slow
 def test_wheel_registers_every_class_and_its_lazy_twin(first_session):
     found = first_session["found"]
     assert str(ROOT) not in first_session["where"]
@@ -109,10 +110,12 @@ def test_wheel_registers_every_class_and_its_lazy_twin(first_session):
         assert found[name]["signal_type_aliases"] == lazy["signal_type_aliases"] != []
 
 
+@pytest.mark.slow
 def test_the_first_import_warns_of_nothing(first_session):
     assert "Warning" not in first_session["stderr"]
 
 
+@pytest.mark.slow
 def test_wheel_signals_are_made_by_hyperspy(first_session):
     made = first_session["made"]
     names = ["Diffraction4DStereo", "StereoPair", "DislocationMap", "ParticleMap"]
@@ -123,6 +126,7 @@ def test_wheel_signals_are_made_by_hyperspy(first_session):
     assert {m[2] for m in made} == {"Diffraction4D-Stereo", *names[1:]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "code",
     [
@@ -137,6 +141,7 @@ def test_import_is_light(wheel_python, code):
     assert not set(heavy) & set(loaded)
 
 
+@pytest.mark.slow
 def test_the_description_contains_the_pictures_of_the_readme(wheel_python):
     code = (
         "import importlib.metadata, json\n"
@@ -149,12 +154,14 @@ def test_the_description_contains_the_pictures_of_the_readme(wheel_python):
     assert set(pictures) < set((ROOT / "MANIFEST.in").read_text("utf-8").split())
 
 
+@pytest.mark.slow
 def test_a_series_of_images_needs_no_pyxem(wheel_python):
     """Its first import compiles for as long as the demo's fit takes."""
     code = "from hyperspy_stereo import reconstruct_series; import json, sys"
     assert "pyxem" not in _ask(wheel_python, f"{code}; print(json.dumps(list(sys.modules)))")
 
 
+@pytest.mark.slow
 def test_version_is_written_into_files(wheel_python):
     code = """
 import json, importlib.metadata as m, hyperspy_stereo

@@ -205,6 +205,7 @@ def measured(name, noise=0):
         return {key: float(value) for key, value in SCENES[name](noise).items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCENES)
 def test_results_are_those_on_record(name):
     found, recorded = measured(name), json.loads(RECORDED.read_text())[name]

@@ -6,6 +6,7 @@ import sys
 from threading import Thread
 
 import numpy as np
+import pytest
 import torch
 from threadpoolctl import ThreadpoolController, threadpool_limits
 
@@ -52,6 +53,7 @@ def test_torch_gets_its_threads_back_from_those_that_overlap():
         torch.set_num_threads(before)
 
 
+@pytest.mark.slow
 def test_the_first_use_leaves_the_users_threads_of_torch_alone():
     code = (
         "import torch; from hyperspy_stereo.threads import in_threads; torch.set_num_threads(1); "

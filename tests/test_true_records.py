@@ -212,8 +212,10 @@ SCAN_CHANGES = {
 )
 @example(["denoise", "units"], False, [".npz"], ["pixel", "keep"])
 @example(["gain"], True, ["unit"], ["angle", ".vtp", "unit"])
-def test_a_refinement_is_true_after_any_steps(folder, before, converts_later, between, later):
-    scan = load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1)
+def test_a_refinement_is_true_after_any_steps(
+    folder, copy_calibrated_scan, before, converts_later, between, later
+):
+    scan = copy_calibrated_scan()
     scan = scan.inav[20:52, 70:102]
     with shown_warnings() as shown:
         for step in before:
@@ -236,6 +238,7 @@ def test_a_refinement_is_true_after_any_steps(folder, before, converts_later, be
         assert lines.foil_thickness == pytest.approx(stretch * refined.foil_thickness, rel=0.01)
 
 
+@pytest.mark.slow
 @few_examples
 @given(
     order=st.lists(st.sampled_from(["align", "save", "lazy", "angle", "crop"]), unique=True),
@@ -278,6 +281,7 @@ def test_the_report_of_a_pair_is_true(folder, order, saves_map, later):
     assert_true_numbers(report, lines, claims)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_doubt_that_was_settled_leaves_the_record(folder):
     def is_doubted(result):

@@ -61,6 +61,9 @@ jobs:
         run: >
           python -m pytest -n 2 --no-loadscope-reorder -m "not slow" tests
           --ignore=tests/browser --ignore=tests/test_documented_commands.py
+      - name: Run the slow tests
+        if: matrix.resolution == 'pinned' && runner.os == 'Linux'
+        run: python -m pytest -n 2 --no-loadscope-reorder -m slow tests --ignore=tests/browser
       # Some tools of the tests need newer versions than the package does.
       - name: Run the main job, and save every format
         if: matrix.resolution == 'lowest'

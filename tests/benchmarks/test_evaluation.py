@@ -119,6 +119,7 @@ def test_matching_table(folder):
     assert float(fitted.split()[5 + 2]) < 0.5  # px, median
 
 
+@pytest.mark.slow
 def test_reliability_and_its_picture(folder, tmp_path):
     picture = tmp_path / "pictures" / "r.png"
     text = reliability(RECIPES[:1], NONE, picture, folder, 1, crude_seeds=[])

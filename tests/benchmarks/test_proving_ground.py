@@ -65,6 +65,7 @@ def test_a_refusal_has_found_nothing():
     assert line_scores(None, TRUTH)["depth"] == 0
 
 
+@pytest.mark.slow
 def test_a_seed_gives_one_scan():
     (counts, truth), (again, _) = (simulated_scan(1, KINDS["thin"], (16, 20)) for _ in range(2))
     assert counts.shape[:2] == (16, 20)

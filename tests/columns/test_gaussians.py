@@ -38,6 +38,7 @@ def test_all_columns_are_found_and_measured():
     assert np.abs(image - painted(fitted, image.shape, 3.5)).std() < 0.025
 
 
+@pytest.mark.slow
 def test_errors_are_as_large_as_stated():
     off = []
     for seed in range(3):

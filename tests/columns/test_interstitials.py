@@ -14,6 +14,7 @@ def test_a_few_columns_do_not_say_what_is_normal():
         find_interstitials(np.ones((40, 40)), 0.2, 2.0, np.ones((5, 2)), 0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("strength", "dose"), [(0.5, 1e6), (3.0, 1e4)])
 def test_weak_peaks_and_those_taken_for_columns_are_listed_and_no_others(strength, dose):
     image, truth, _ = crystal_with_interstitials("[100]", strength, dose, seed=0, field=24.0)
@@ -43,6 +44,7 @@ def test_a_spike_is_no_atom():
     assert image.detect_columns().interstitials().empty
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("row", "shift"), [(44, 3), (38, 4)])
 def test_a_jump_of_the_scan_gives_no_atoms(row, shift):
     image = example_atoms("HAADF", dose=1e5)[0]

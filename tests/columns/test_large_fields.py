@@ -1,6 +1,7 @@
 """Fields of thousands of columns, and counts that are repeated."""
 
 import numpy as np
+import pytest
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.columns.dark_field import finder, gaussian_fit
@@ -15,6 +16,7 @@ def test_a_lattice_holds_across_forty_thousand_columns():
     assert np.abs(lattice.nearest(sites)[1] - sites).max() < 0.01
 
 
+@pytest.mark.slow
 def test_tiles_find_the_columns_that_one_fit_finds(monkeypatch):
     image = np.tile(example_atoms("HAADF")[0].data, (2, 2))
     whole = finder.find_by_fit(image, 0.25)

@@ -12,6 +12,7 @@ def test_a_detector_within_the_probe_is_refused():
         cross_sections(projected(crystal("Pt")), ScanSettings(detector_angles=(10, 100)))
 
 
+@pytest.mark.slow
 def test_they_are_those_of_a_scanned_slab(shared_data):
     with np.load(shared_data.parent / "reference/columns/cross_sections_pt110.npz") as file:
         slow = file["smoothed"]

@@ -18,6 +18,7 @@ def test_only_one_whole_particle_has_a_shape():
         shapes.check_particle(square, field)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", AXES)
 def test_exact_counts_give_the_shape(shape):
     axis = AXES[shape][0]
@@ -28,6 +29,7 @@ def test_exact_counts_give_the_shape(shape):
     assert compared[shapes.NO_SHAPE if shape in OTHER_SHAPES else shape][0] > 0.7
 
 
+@pytest.mark.slow
 def test_a_map_tells_its_shape_once_it_is_counted_as_a_cubic_crystal():
     counted = counted_particle("cube", 20.0, (1, 0, 0), seed=0)
     compared = counted.shape()

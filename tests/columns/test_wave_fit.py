@@ -47,6 +47,7 @@ def test_derivatives_are_those_of_the_image():
         assert np.std(slope - change) < 0.1 * change.std()
 
 
+@pytest.mark.slow
 def test_counts_are_right_within_one_and_as_sure_as_stated():
     image, pixel, columns = _ceria()
     seen, steps = projected(crystal("CeO2")), []

@@ -49,6 +49,7 @@ def batch(folder, *options, out="out"):
         return status, {row["name"]: row for row in csv.DictReader(file)}
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("reports_without_figures")
 def test_a_batch_goes_on_after_failures_and_does_only_what_is_missing(folder, capsys):
     status, rows = batch(folder)
@@ -66,6 +67,7 @@ def test_a_batch_goes_on_after_failures_and_does_only_what_is_missing(folder, ca
     assert (folder / "out/one/report.html").stat().st_mtime_ns == written
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(
     sys.platform == "win32" and "WINEPREFIX" in os.environ,
     reason="dask.distributed waits for the coarse clock of Windows, which Wine does not have",
@@ -98,12 +100,14 @@ def test_tables_are_read_as_spreadsheets_save_them(text, encoding, tmp_path):
     assert Job.of_texts(record, tmp_path) == expected
 
 
+@pytest.mark.slow
 def test_a_pair_names_its_sources(folder, monkeypatch):
     monkeypatch.chdir(folder)
     assert main(["pair", "a.tif", "b.tif", "--angle", "6", "--geometry", "tiltless"]) == 0
     assert load("results/network.npz").metadata.Stereo.sources == ["a.tif", "b.tif"]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("reports_without_figures")
 def test_a_scan_follows_the_sign_of_its_defocus(folder, counts, monkeypatch):
     monkeypatch.chdir(folder)
@@ -117,6 +121,7 @@ def test_a_scan_follows_the_sign_of_its_defocus(folder, counts, monkeypatch):
     assert depths[0] > 0 > depths[1]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("reports_without_figures")
 def test_a_scan_gives_what_python_gives_and_its_image_and_calibration(counts, tmp_path):
     np.savez(tmp_path / "scan.npz", counts=counts)
@@ -140,6 +145,7 @@ def test_a_scan_gives_what_python_gives_and_its_image_and_calibration(counts, tm
     assert f"{found.scan_rotation:.1f}° ± " in (tmp_path / "report.html").read_text("utf-8")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [[], ["--flip", "yes"]])
 def test_a_foil_without_lines_is_a_result(counts, tmp_path, capsys, more):
     mean = np.broadcast_to(counts.mean(axis=(0, 1)), (32, 32, *counts.shape[2:]))
@@ -153,6 +159,7 @@ def test_a_foil_without_lines_is_a_result(counts, tmp_path, capsys, more):
     assert "scan rotation 0.0°" not in (tmp_path / "report.html").read_text("utf-8")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("reports_without_figures")
 def test_the_cleaning_can_be_switched_off(counts, tmp_path):
     np.save(tmp_path / "scan.npy", counts + np.uint16(50))
@@ -162,6 +169,7 @@ def test_the_cleaning_can_be_switched_off(counts, tmp_path):
     assert "cleaning is switched off" in page and "dark level of" not in page
 
 
+@pytest.mark.slow
 def test_a_measured_scan_without_a_band_is_refocused_and_calibrated(shared_data, tmp_path, capsys):
     scan = shared_data / "real_scan" / "scan.npz"
     options = ["--alpha", "1.03", "--pixel", "3.125", "--defocus-sign", "1", "--out", str(tmp_path)]
@@ -176,6 +184,7 @@ def test_a_measured_scan_without_a_band_is_refocused_and_calibrated(shared_data,
     assert load(tmp_path / "refocused.hspy").data.shape == (127, 127)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("reports_without_figures")
 def test_steps_of_the_file_that_pixel_replaces_are_named(counts, tmp_path, capsys):
     scan = Diffraction4DStereo(counts[:32, :24])

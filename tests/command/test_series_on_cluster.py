@@ -47,6 +47,7 @@ def test_a_series_of_scans(client):
     assert_same_on_cluster(lambda: series.reconstruct(60, defocus_sign=1), client)
 
 
+@pytest.mark.slow
 def test_a_job_leaves_the_settings_of_its_worker_as_they_were(client):
     def settings(_):
         import dask

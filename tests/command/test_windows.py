@@ -83,6 +83,7 @@ def test_one_locked_result_keeps_all_earlier_ones(
     assert not (tmp_path / "network.html").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_computed", [False, True])
 @pytest.mark.parametrize("factor", [1, 2])
 def test_a_lazy_scan_replaces_its_own_file(factor, is_computed, tmp_path, open_elsewhere):
@@ -103,6 +104,7 @@ def test_a_lazy_scan_replaces_its_own_file(factor, is_computed, tmp_path, open_e
         np.testing.assert_array_equal(each.metadata.Sample.map, COUNTS[0, 0])
 
 
+@pytest.mark.slow
 def test_a_scan_stays_calibrated_when_it_replaces_its_own_file(tmp_path, open_elsewhere):
     path = tmp_path / "scan.hspy"
     load_demo_scan()[0].inav[:20, :20].save(path)

@@ -35,6 +35,7 @@ def test_noise_gives_no_answer():
     assert evidence.misfit == pytest.approx(1, abs=0.15)
 
 
+@pytest.mark.slow
 def test_the_answer_is_right_at_5000_counts_and_never_wrong_at_3():
     right = []
     for seed in range(10):

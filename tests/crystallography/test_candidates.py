@@ -60,6 +60,7 @@ def test_the_only_visible_vector_is_named():
     assert row["g.b"] == 1 and row.angle == pytest.approx(90, abs=3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("crystal", "zone_axis", "g"),
     [

@@ -76,6 +76,7 @@ def test_a_line_has_one_name_and_sense_whichever_way_it_was_traced(sense):
     np.testing.assert_allclose(table.x, [line[:, 0].mean() for line in lines], atol=0.5)
 
 
+@pytest.mark.slow
 def test_directions_are_named_as_often_as_their_errors_promise():
     """Images wander a px off their lines, about 20 px at a time; 95 % must keep their names."""
     rng = np.random.default_rng(1)

@@ -98,6 +98,7 @@ def test_a_foil_keeps_the_frame_of_a_measured_network():
         cut_foil(DislocationNetwork(true, [0] * len(true), units="nm"), FOIL)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not EXADIS.exists(), reason="needs a network of ExaDiS")
 def test_a_network_of_exadis_has_its_length():
     assert load(EXADIS).total_length == pytest.approx(15_274_217, rel=1e-6)

@@ -44,6 +44,7 @@ def test_refusals_name_what_is_missing():
         bare.in_crystal(FOIL).burgers_evidence(0, views, s=0.0, thickness=99)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("burgers", "answer", "units", "per_nm"),
     [

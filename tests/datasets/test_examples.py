@@ -57,6 +57,7 @@ def test_results_are_stored_without_pickle(tmp_path):
     assert list((tmp_path / "a").iterdir()) == [path]
 
 
+@pytest.mark.slow
 def test_a_stored_example_is_the_simulated_one(folder, no_simulation):
     pair, truth = examples.example_stereo_pair()
     assert [path.suffix for path in folder.iterdir()] == [".npz"]

@@ -221,6 +221,7 @@ def scan():
     return simulate_4dstem(foil(FALLING), microscope, detector_shape=(32, 32), seed=3)
 
 
+@pytest.mark.slow
 def test_scans_have_calibrated_axes_and_truth(scan):
     signal, truth = scan
     assert isinstance(signal, Diffraction4DStereo)
@@ -236,6 +237,7 @@ def test_scans_have_calibrated_axes_and_truth(scan):
     assert truth.line_mask.shape == (2, 64, 80)
 
 
+@pytest.mark.slow
 def test_scans_calibrate_to_their_truth(scan):
     signal, truth = scan
     found = signal.deepcopy().calibrate_disc(vacuum=truth.vacuum).metadata.Stereo.Disc
@@ -243,6 +245,7 @@ def test_scans_calibrate_to_their_truth(scan):
     assert found.radius == pytest.approx(truth.disc_radius, abs=0.1)
 
 
+@pytest.mark.slow
 def test_depth_of_a_scan_has_the_sign_of_the_specimen(scan):
     signal, truth = scan
     signal = signal.deepcopy().calibrate_disc(vacuum=truth.vacuum)

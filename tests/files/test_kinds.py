@@ -134,6 +134,7 @@ def test_a_store_does_not_replace_a_folder_of_other_files():
     assert_refused(Micrograph(GREY).save, "day.zspy", overwrite=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["scan.zspy", "scan.npy"])
 @pytest.mark.parametrize("change", [lambda s: s * 2, lambda s: s.inav[::-1], lambda s: s.isig[2:]])
 def test_changed_lazy_data_do_not_replace_their_source(name, change):

@@ -52,6 +52,7 @@ def patterns(tmp_path):
     return stack
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [True, False])
 def test_one_pattern_in_each_file_is_a_scan(tmp_path, patterns, lazy):
     names = [tmp_path / f"scan_{number}.tif" for number in range(130)]

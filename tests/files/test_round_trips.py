@@ -94,6 +94,7 @@ def test_a_file_that_was_cut_is_equal_or_named(folder, name, fraction):
         np.testing.assert_equal(back, loaded_or_told(folder / name, raw))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SAVED)
 @quick
 @given(st.floats(0, 1, exclude_max=True), st.integers(0, 255))

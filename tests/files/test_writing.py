@@ -73,6 +73,7 @@ def test_a_signal_that_fails_to_compute_leaves_its_file(tmp_path, suffix):
     assert list(tmp_path.iterdir()) == [path] == [pair.tmp_parameters.folder / path.name]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".hspy", ".nxs"])
 @pytest.mark.parametrize("lazy", [False, True])
 def test_a_saved_map_reconstructs_as_before(tmp_path, suffix, lazy):

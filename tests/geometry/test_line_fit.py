@@ -24,6 +24,7 @@ def distance(found, true, covariance):
     return off @ np.linalg.pinv(covariance, rcond=1e-6, hermitian=True) @ off
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("direction", [(1, 0, 0), (0.6, 0, 0.8), (0.3, 0.5, 0.2), (0.1, 0, 1)])
 def test_errors_of_a_direction_are_right(direction):
     direction, rng = unit(direction), np.random.default_rng(1)
@@ -34,6 +35,7 @@ def test_errors_of_a_direction_are_right(direction):
     assert np.mean([fit.chi2 for fit in fits]) == pytest.approx(1, abs=0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("normal", [(0, 0, -1), (0.5, 0.3, -0.8), (1, 0, -0.05)])
 def test_errors_of_a_normal_are_right(normal):
     normal, rng = unit(normal), np.random.default_rng(2)

@@ -40,6 +40,7 @@ def scores(mask: np.ndarray, distance: np.ndarray):
     return precision, recall
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fwhm", [2.0, 4.0, 7.0, 12.0])
 @pytest.mark.parametrize("size", [128, 384])
 def test_line_of_any_width_is_found(fwhm, size):
@@ -54,6 +55,7 @@ def test_line_of_any_width_is_found(fwhm, size):
     assert 0 <= line.min() <= line.max() <= 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("half", [0.6, 1.5, 2.5])
 @pytest.mark.parametrize("kind", ["two levels", "bool", "beside fill", "between levels"])
 def test_line_of_a_picture_without_noise_is_found(half, kind):
@@ -103,6 +105,7 @@ def noise_pictures():
     yield "hot pixels", rng.normal(size=(256, 256)) - 40 * (rng.random((256, 256)) < 1e-3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "image"), noise_pictures(), ids=lambda v: v if isinstance(v, str) else "image"
 )
@@ -113,6 +116,7 @@ def test_noise_gives_nothing(name, image):
     assert np.mean(boundary > 0.5) == 0, name
 
 
+@pytest.mark.slow
 @given(scale=st.floats(1e-3, 1e4), offset=st.floats(-1e3, 1e3))
 @settings(max_examples=8, deadline=None)
 def test_scale_and_offset_do_not_matter(scale, offset):
@@ -123,6 +127,7 @@ def test_scale_and_offset_do_not_matter(scale, offset):
     assert np.mean(first != second) < 0.002
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("turn", [np.transpose, np.fliplr, np.flipud, np.rot90])
 def test_turned_picture_gives_turned_lines(turn):
     image, _ = picture(192, 3.0, 0.3, 0.05, seed=5)
@@ -132,6 +137,7 @@ def test_turned_picture_gives_turned_lines(turn):
         assert np.mean(ndi.distance_transform_edt(~b)[a] <= 2) > 0.9
 
 
+@pytest.mark.slow
 def test_polarity():
     image, distance = picture(160, 3.0, 0.3, 0.04)
     assert scores(ridge_probability(-image, polarity="bright")[0] > 0.5, distance)[1] > 0.9
@@ -271,6 +277,7 @@ def test_bad_input(image, options, error, match):
         ridge_probability(image, **options)
 
 
+@pytest.mark.slow
 def test_real_annotated_view(shared_data):
     from skimage.io import imread
 

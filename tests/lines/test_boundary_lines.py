@@ -60,6 +60,7 @@ def test_a_row_that_a_tangle_fills_by_chance_is_no_line():
     assert not on_long_straight_lines(points, tangle, np.array([1.0, 0.0])).any()
 
 
+@pytest.mark.slow
 def test_a_real_lamella_boundary_is_left_out(shared_data):
     paths = [shared_data / "real_pair_lamellae" / f"{name}.png" for name in ("left", "right")]
     left, right = (np.asarray(Image.open(path).convert("L"))[380:560, :320] for path in paths)

@@ -215,6 +215,7 @@ def assert_whole(network, has_images):
     assert network.rejected.points[0] == len(sources)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error::hyperspy_stereo.warning_classes.RecordedWarning")
 @pytest.mark.parametrize("seed", range(16))
 def test_every_part_survives_any_steps_in_any_order(seed, tmp_path):

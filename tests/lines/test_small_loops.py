@@ -74,6 +74,7 @@ def test_exports_keep_size_and_type_of_small_loops(network, suffix, tmp_path):
     assert types[0] == types[1] != ""
 
 
+@pytest.mark.slow
 def test_the_report_has_both_densities_and_a_histogram(network, tmp_path):
     page = network.report(tmp_path / "report.html").read_text("utf-8")
     assert "density without small loops" in page

@@ -54,6 +54,7 @@ def test_impossible_architecture_is_refused(settings):
         ResidualUNet(**settings)
 
 
+@pytest.mark.slow
 def test_output_does_not_move_against_the_input():
     # Half resolution inside must not shift the map: learn the identity of a line and look.
     torch.manual_seed(1)

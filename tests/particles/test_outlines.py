@@ -57,6 +57,7 @@ def test_touching_particles_are_split():
     assert len(maps.particles) == 8
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["rod", "triangle"])
 def test_each_shape_is_one_particle(kind):
     views, _, truth = painted(kind)
@@ -74,6 +75,7 @@ def test_each_shape_is_one_particle(kind):
         assert np.median(np.abs((angle + 90) % 180 - 90)) < 2
 
 
+@pytest.mark.slow
 def test_masks_become_particles_in_space(tmp_path):
     import hyperspy.api as hs
 

@@ -72,6 +72,7 @@ def test_four_views_reach_the_bound(noise):
     assert (np.abs(error[:, 2]) < 5 * sigma[:, 2]).all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("incidence", "geometry"),
     [
@@ -92,6 +93,7 @@ def test_other_numbers_of_views(incidence, geometry):
     assert sure.sum() >= 9 and (np.abs(error[:, 2]) < 5 * sigma[:, 2])[sure].all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dose", [0.5, 20.0])
 def test_errors_of_counted_electrons_are_honest(dose):
     # More electrons, and more noise, where there are particles; few in a pixel without.

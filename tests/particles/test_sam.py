@@ -34,6 +34,7 @@ def test_masks_may_overlap_but_not_repeat_each_other():
     assert [mask.box[1].start for mask in kept] == [0, 6, 30]
 
 
+@pytest.mark.slow
 def test_a_missing_package_or_model_says_what_to_do(monkeypatch, tmp_path):
     pytest.importorskip("transformers")
     image = Micrograph(np.random.default_rng(0).random((64, 64)))

@@ -168,6 +168,7 @@ def test_the_table_is_shown_with_units_and_stays_a_plain_one():
     assert "length (nm)" not in table[["z", "length"]]._repr_html_()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_lazy", [False, True])
 def test_the_first_look_needs_no_calibration_and_leaves_none(monkeypatch, is_lazy):
     monkeypatch.setattr(first_look, "shows_stills", lambda: True)
@@ -197,6 +198,7 @@ def test_a_figure_that_a_cell_returns_is_not_left_open_to_be_shown_again(monkeyp
     assert not plt.fignum_exists(figure.number)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_reconstruction_has_one_bar_with_named_stages(capsys):
     load_demo_scan()[0].inav[:40, 60:100].as_lazy().reconstruct(show_progressbar=True)

@@ -112,6 +112,7 @@ def test_detection_is_opaque_above_the_threshold_and_clear_below():
     assert layer[30, 0, 3] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "draw",
     [

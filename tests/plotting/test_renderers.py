@@ -254,6 +254,7 @@ def test_a_single_value_lies_in_the_middle_of_the_colour_bar():
     assert bar.get_yticks()[0] == pytest.approx(np.mean(bar.get_ylim()))
 
 
+@pytest.mark.slow
 def test_a_dark_style_of_the_user_applies_to_print_figures_alone(network, tmp_path):
     def drawn():
         view = network.plot(size=(300, 200))

@@ -37,6 +37,7 @@ def test_what_cannot_be_written_is_refused(view, tmp_path, settings, message):
         view.save_turntable(path, show_progressbar=False, **settings)
 
 
+@pytest.mark.slow
 def test_a_full_turn_starts_at_the_camera_and_comes_back(view):
     frames = list(turntable_frames(view.scene, 6, SIZE))
     again = list(turntable_frames(view.scene, 6, SIZE, turn=-360.0))
@@ -53,6 +54,7 @@ def test_a_swing_goes_back_and_forth(view):
     assert difference(frames[2], frames[6]) > difference(frames[2], frames[1])
 
 
+@pytest.mark.slow
 def test_it_is_written_as_a_film_or_as_pictures(view, tmp_path):
     path = view.save_turntable(tmp_path / "turn.gif", n_frames=5, show_progressbar=False)
     with Image.open(path) as film:

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import matplotlib.pyplot as plt
 import numpy as np
+import pytest
 
 from hyperspy_stereo import ParticleCloud
 from hyperspy_stereo.plotting.network_charts import plot_lengths
@@ -18,6 +19,7 @@ def test_a_page_has_no_markup_of_the_user(network):
     assert "<title>@DATA@" in page
 
 
+@pytest.mark.slow
 def test_dollars_are_no_formula(network, tmp_path):
     odd = network.replaced(units="$x^$")
     assert odd.plot().save_png(tmp_path / "a.png").stat().st_size

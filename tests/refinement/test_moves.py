@@ -56,6 +56,7 @@ def test_the_chain_agrees_with_a_sum_over_all_its_paths():
     np.testing.assert_allclose(posterior_of(log_likelihood, steps).states, weights / total)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sense", [1, -1])
 def test_a_line_at_a_wrong_depth_gets_its_height_and_its_sign(scene, sense):
     state = finished(scene.search(scene.points[::sense] - (0, 0, 22)))
@@ -136,6 +137,7 @@ def test_the_true_vector_is_chosen_and_no_step_is_worse(scene):
     assert not search.accept(state.changed(tracks=[state.tracks[0].moved(down=15.0)]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_joined_by_hand", [False, True])
 def test_two_lines_that_were_traced_as_one_are_cut_unless_a_user_joined_them(
     scene, is_joined_by_hand

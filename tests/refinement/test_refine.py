@@ -82,6 +82,7 @@ def refined(part):
         return scan.refine(lines, ORIENTATION)
 
 
+@pytest.mark.slow
 def test_depths_are_precise_and_the_match_confirms_the_lines(part, refined):
     _, truth, lines = part
     before, after = line_scores(lines, truth), line_scores(refined, truth)
@@ -94,6 +95,7 @@ def test_depths_are_precise_and_the_match_confirms_the_lines(part, refined):
     assert "contrast explained" in repr(refined) and "as the U-Net sees the faces" in repr(refined)
 
 
+@pytest.mark.slow
 def test_lines_keep_their_numbers_and_their_sense(part, refined):
     lines = part[2]
     origins = refined.provenance["Stereo"]["Refinement"]["cut_from"]
@@ -103,6 +105,7 @@ def test_lines_keep_their_numbers_and_their_sense(part, refined):
         assert np.abs(moves[:, :2]).max() < 3 * lines.pixel_size
 
 
+@pytest.mark.slow
 def test_a_start_that_differs_by_rounding_gives_the_same_lines(part, refined):
     scan, _, lines = part
     noise = np.random.default_rng(0).normal(0, 1e-5, lines.points.shape)
@@ -113,6 +116,7 @@ def test_a_start_that_differs_by_rounding_gives_the_same_lines(part, refined):
     assert np.median(moves) < 0.5 and (moves < refined.sigma).all()
 
 
+@pytest.mark.slow
 def test_a_line_without_a_vector_lists_its_candidates_and_what_decides(refined):
     np.testing.assert_allclose(refined.match.likelihood.sum(axis=1), 1, atol=1e-5)
     assert (refined.match.probability.sum(axis=1) < 1 + 1e-5).all()
@@ -124,6 +128,7 @@ def test_a_line_without_a_vector_lists_its_candidates_and_what_decides(refined):
     assert (refined.line_table().query("burgers != ''").candidates == "").all()
 
 
+@pytest.mark.slow
 def test_a_match_of_format_6_opens_without_probabilities(refined, tmp_path, monkeypatch):
     earlier = refined.replaced()
     earlier.match = replace(refined.match, probability=None, next_g=None)
@@ -134,6 +139,7 @@ def test_a_match_of_format_6_opens_without_probabilities(refined, tmp_path, monk
     assert again.match.probability is None and again.line_table().candidates[0] == ""
 
 
+@pytest.mark.slow
 def test_a_join_by_hand_is_recorded_where_it_lies_in_the_scan(part):
     scan, _, lines = part
     pair = scan.virtual_stereo("light field")
@@ -145,11 +151,13 @@ def test_a_join_by_hand_is_recorded_where_it_lies_in_the_scan(part):
     assert "joins" not in editor.undo().lines.provenance["Stereo"]
 
 
+@pytest.mark.slow
 def test_a_thickness_that_the_user_sets_is_not_taken_for_the_fitted_one(refined):
     assert has_fitted_thickness(refined) and has_fitted_thickness(refined.rescale(units="µm"))
     assert not has_fitted_thickness(refined.replaced().set_foil_thickness(222.0))
 
 
+@pytest.mark.slow
 def test_a_measured_thickness_sets_the_slab_also_of_lines_that_were_fitted(part, refined):
     scan, truth, _ = part
     again = scan.refine(refined.replaced().set_foil_thickness(truth["thickness_nm"]), ORIENTATION)
@@ -160,6 +168,7 @@ def test_a_measured_thickness_sets_the_slab_also_of_lines_that_were_fitted(part,
     assert "thickness was given" in methods_of(again, "Dislocations")[0]
 
 
+@pytest.mark.slow
 def test_a_fit_without_contrast_or_with_an_absurd_thickness_says_so(part, monkeypatch, tmp_path):
     scan, _, lines = part
     monkeypatch.setattr("hyperspy_stereo.refinement.misfit.MIN_JUDGED_SIGNAL", 1e3)
@@ -175,12 +184,14 @@ def test_a_fit_without_contrast_or_with_an_absurd_thickness_says_so(part, monkey
         assert np.isnan(again.match.explained) and "too little" in repr(again.match)
 
 
+@pytest.mark.slow
 def test_the_table_shows_the_probability_from_which_g_dot_b_is_given(refined, tmp_path):
     table = DislocationNetwork.load(refined.save(tmp_path / "lines.csv")).line_table()
     assert table.g_dot_b.notna().any()
     assert (table.g_dot_b.notna() == (table.g_dot_b_probability >= MIN_PROBABILITY)).all()
 
 
+@pytest.mark.slow
 def test_a_fitted_thickness_follows_a_corrected_step_and_a_given_one_does_not(refined):
     wider = refined.rescale(pixel_size=1.5 * refined.pixel_size)
     assert wider.foil_thickness == pytest.approx(1.5 * refined.foil_thickness)
@@ -189,12 +200,14 @@ def test_a_fitted_thickness_follows_a_corrected_step_and_a_given_one_does_not(re
     assert given.rescale(pixel_size=1.5 * refined.pixel_size).foil_thickness == 222.0
 
 
+@pytest.mark.slow
 def test_the_foil_of_the_refinement_gives_the_same_indices_again(refined):
     own, again = refined.line_table(), refined.line_table(ORIENTATION)
     np.testing.assert_allclose(again.character, own.character, atol=4)
     assert own.character.notna().any()
 
 
+@pytest.mark.slow
 def test_signed_vectors_are_those_of_the_truth(part, refined):
     truth, table = part[1], refined.line_table()
     for _, _, n_given, n_right, _ in vector_counts(refined, truth):
@@ -206,6 +219,7 @@ def test_signed_vectors_are_those_of_the_truth(part, refined):
     assert table.support[named].between(0.5, 1.3).all()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".npz", ".vtp", ".csv"])
 def test_the_match_survives_saving(refined, tmp_path, suffix):
     again = DislocationNetwork.load(refined.save(tmp_path / f"lines{suffix}"))
@@ -219,6 +233,7 @@ def test_the_match_survives_saving(refined, tmp_path, suffix):
             again.match.plot()
 
 
+@pytest.mark.slow
 def test_the_match_follows_a_selection_and_leads_the_report(refined, tmp_path):
     last = refined.keep(refined.line_index == refined.n_lines - 1).rescale(units="µm")
     assert last.line_table().support[0] == pytest.approx(refined.line_table().support.iloc[-1])
@@ -228,10 +243,12 @@ def test_the_match_follows_a_selection_and_leads_the_report(refined, tmp_path):
     assert len(refined.match.plot(3).axes) == 9
 
 
+@pytest.mark.slow
 def test_exports_say_that_the_signs_were_measured(refined, tmp_path):
     assert "were measured" in refined.save(tmp_path / "lines.ca").read_text("utf-8")
 
 
+@pytest.mark.slow
 def test_the_methods_tell_edits_before_the_fit_from_those_after_it(refined):
     edited = refined.keep(refined.line_index > 0)
     assert "edited" in methods_of(edited, "Dislocations")[0].partition("Many-beam contrast")[2]
@@ -240,6 +257,7 @@ def test_the_methods_tell_edits_before_the_fit_from_those_after_it(refined):
     assert "edited" in before and "edited" not in after
 
 
+@pytest.mark.slow
 def test_lines_from_elsewhere_are_told_and_left_as_they_are(part):
     scan, _, lines = part
     middle = lines.pixel_size * np.array(lines.image_centre)
@@ -252,6 +270,7 @@ def test_lines_from_elsewhere_are_told_and_left_as_they_are(part):
     assert any("does not confirm" in text for text in result.provenance["Stereo"]["warnings"])
 
 
+@pytest.mark.slow
 def test_the_wrong_sign_of_the_defocus_is_told(part):
     scan = part[0].deepcopy()
     scan.calibrate_rotation(rotation=scan.metadata.Stereo.scan_rotation + 180)
@@ -260,6 +279,7 @@ def test_the_wrong_sign_of_the_defocus_is_told(part):
     assert np.isnan(result.burgers).all()
 
 
+@pytest.mark.slow
 def test_no_lines_give_an_empty_result_with_the_images(part, tmp_path):
     scan, _, lines = part
     with pytest.warns(ImageQualityWarning, match="no lines"):
@@ -269,6 +289,7 @@ def test_no_lines_give_an_empty_result_with_the_images(part, tmp_path):
     assert again.match.measured.shape[1:] == (SIDE, SIDE)
 
 
+@pytest.mark.slow
 def test_bad_input_says_what_is_needed(part):
     scan, _, lines = part
     with pytest.raises(TypeError, match="reconstruct"):
@@ -296,6 +317,7 @@ def test_a_job_reads_indices_as_people_write_them(tmp_path, text):
         Job.of_texts(texts | {"g": ""}, tmp_path)
 
 
+@pytest.mark.slow
 def test_a_refuted_line_is_named_and_saved_and_gets_no_value(part, tmp_path, monkeypatch):
     scan, _, lines = part
     monkeypatch.setattr(

@@ -39,6 +39,7 @@ def test_lines_and_a_single_face_give_no_thickness(strengths, seed):
     assert measure_face_parallax(images, np.ones(images.shape, bool)) is None
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_tilted_pair_takes_its_thickness_from_the_faces_and_keeps_it(tmp_path):
     pair = StereoPair.from_images(*textured_pair((1.5, 1.0)), 8, geometry="tilt")

@@ -26,6 +26,7 @@ def test_pieces_of_any_order_find_their_positions(whole, noise, error):
     assert len(mosaic.seams) >= 5 and max(mosaic.seams.values()) < 0.3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_images_are_joined_as_they_were_cut(whole, lazy):
     pieces = [Signal2D(whole[y : y + 150, x : x + 165].copy()) for y, x in CUTS]
@@ -38,6 +39,7 @@ def test_images_are_joined_as_they_were_cut(whole, lazy):
     assert joined.metadata.Stereo.Mosaic.seams[:, 2].max() < 0.3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [3, 8])
 def test_scans_are_registered_by_their_patterns(size):
     rng = np.random.default_rng(0)

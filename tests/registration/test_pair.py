@@ -93,6 +93,7 @@ def test_scatter_fit_separates_parallax_from_rotation():
     assert fit.sigma_along == pytest.approx(6, rel=0.25)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("degrees", "scale", "shift"), [(6.0, 0.95, (35.0, -45.0)), (-8.0, 1.05, (-50.0, 18.0))]
 )
@@ -110,6 +111,7 @@ def test_known_similarity_without_depth(texture, degrees, scale, shift):
     assert found.tilt_axis == 0.0
 
 
+@pytest.mark.slow
 def test_parallax_stays_along_rows_and_does_not_become_rotation():
     size, truth = 384, similarity(4.0, 1.02, (30.0, 20.0), 384)
     curves = lines_of(21, size, 26)
@@ -136,6 +138,7 @@ def test_parallax_stays_along_rows_and_does_not_become_rotation():
     assert found.parallax > found.residual
 
 
+@pytest.mark.slow
 def test_depth_over_the_whole_frame_does_not_become_scale_or_rotation():
     specimen = random_specimen(seed=9, crystal="TiAl", size=(256, 256))
     pair, _ = simulate_stereo_pair(specimen, stereo_angle=6)  # registered as it is
@@ -143,6 +146,7 @@ def test_depth_over_the_whole_frame_does_not_become_scale_or_rotation():
     assert vertical_error(found.matrix_left_to_right, np.eye(2, 3), 256) < 3  # px
 
 
+@pytest.mark.slow
 def test_horizontal_tilt_axis_is_rotated_to_the_vertical():
     size = 208
     curves = lines_of(11, size, 16)
@@ -159,6 +163,7 @@ def test_horizontal_tilt_axis_is_rotated_to_the_vertical():
     assert given.tilt_axis_known
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "size", "count", "axis"), [(11, 320, 24, -20), (5, 160, 12, 26)])
 def test_an_oblique_tilt_axis_is_found_or_reported_as_unknown(seed, size, count, axis):
     curves = lines_of(seed, size, count)
@@ -188,6 +193,7 @@ def shifted(texture):
     return left, right, align_tilted(left, right)
 
 
+@pytest.mark.slow
 def test_result_is_the_same_each_time_and_ignores_brightness(shifted):
     left, right, first = shifted
     second = align_tilted(left, right)
@@ -213,6 +219,7 @@ def test_aligned_images_fit_and_hold_no_extrapolated_values(shifted):
     np.testing.assert_allclose(found.left_to_aligned @ p, found.right_to_aligned @ q, atol=1e-6)
 
 
+@pytest.mark.slow
 def test_real_tilted_pair(shared_data):
     from skimage.io import imread
 
@@ -224,6 +231,7 @@ def test_real_tilted_pair(shared_data):
     assert found.n_inliers > 50
 
 
+@pytest.mark.slow
 def test_unrelated_images_are_refused_with_numbers(texture):
     with pytest.raises(ValueError, match=r"feature matches only \d+ agree.*same area"):
         align_tilted(texture[:128, :128], texture[400:528, 400:528])
@@ -279,6 +287,7 @@ def test_lines_alone_refine_rotation_and_vertical_shift():
     np.testing.assert_array_equal(nothing.matrix, start)
 
 
+@pytest.mark.slow
 def test_views_of_opposite_contrast_are_aligned_by_their_lines():
     size, truth = 208, similarity(2.0, 1.0, (18.0, -9.0), 208)
     curves = lines_of(4, size, 14)

@@ -16,6 +16,7 @@ def test_a_constant_view_is_named():
         align_series(views, TILTS)
 
 
+@pytest.mark.slow
 def test_particles_are_registered_by_their_outlines():
     points = np.random.default_rng(3).uniform((5, 5, -15), (67, 67, 15), (24, 3))
     views = particle_views(points, 2.5, TILTS, (144, 144), 0.5, noise=0.2, geometry="tilt").images
@@ -28,6 +29,7 @@ def test_particles_are_registered_by_their_outlines():
     np.testing.assert_allclose(middle[:, 1] - middle[0, 1], (0, -6, 0), atol=0.4)
 
 
+@pytest.mark.slow
 def test_views_of_different_areas_are_refused():
     views = gaussian_filter(np.random.default_rng(5).normal(size=(3, 128, 128)), (0, 3, 3))
     with pytest.raises(ValueError, match="could not be aligned"):

@@ -68,6 +68,7 @@ def test_a_clean_scan_is_left_alone():
     assert contrast_error(scan)[0] < 0.04
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", ["light field", "band"])
 @pytest.mark.parametrize("name", FAULTS)
 def test_a_fault_is_corrected_and_recorded(name, layout):
@@ -82,6 +83,7 @@ def test_a_fault_is_corrected_and_recorded(name, layout):
     assert single < 1.2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", [(36, 1, 1, 1), (36, 40, 1, 1)], ids=["rows", "positions"])
 def test_a_flickering_current_is_divided_out(shape):
     flat = np.random.default_rng(3).normal(1, 0.08, shape) * EXPECTED.mean(axis=(0, 1))
@@ -128,6 +130,7 @@ def test_a_current_that_jumps_within_rows_is_divided_out():
         assert np.abs(np.diff(np.log(total), axis=axis)).max() < 0.06
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length", [5, 7])
 def test_a_line_that_darkens_the_whole_disc_is_no_jump_of_the_current(length):
     """So it is under a small probe."""
@@ -161,6 +164,7 @@ def subtracted_in_place(scan):
     return scan
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change",
     [
@@ -256,6 +260,7 @@ def test_vacuum_is_found_by_what_it_does_not_scatter():
     assert not calibrated(bright_grain).metadata.has_item("Stereo.Cleaning.vacuum")
 
 
+@pytest.mark.slow
 def test_the_cleaning_follows_crops_binning_and_files(tmp_path):
     scan = calibrated(put(np.s_[:, 0], 4 * COUNTS[:, 0]) * 6 + 500)
     specimen = put(np.s_[:, 0], SPECIMEN[:, 1], SPECIMEN)
@@ -293,6 +298,7 @@ FLYBACKS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FLYBACKS)
 def test_frames_of_the_flyback_copy_their_neighbours(name):
     expected, crop, (rows, columns) = FLYBACKS[name]
@@ -303,6 +309,7 @@ def test_frames_of_the_flyback_copy_their_neighbours(name):
     np.testing.assert_allclose(image, np.pad(sound, (rows, columns), mode="edge"), rtol=1e-5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [1, 3, 6])
 @pytest.mark.parametrize("beyond", ["vacuum", "grain"])
 def test_a_strip_of_vacuum_or_of_another_grain_is_no_flyback(beyond, width):
@@ -327,6 +334,7 @@ def test_a_line_along_the_edge_is_no_flyback(column):
     assert "do not continue" not in notes(calibrated(np.random.default_rng(1).poisson(expected)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 @pytest.mark.parametrize("dark_level", [0, 300])
 def test_an_array_whose_detector_axes_come_first_is_named(dark_level, lazy):

@@ -78,6 +78,7 @@ def test_a_cut_disc_is_fitted_on_its_visible_rim():
     assert disc.visible == visible_rim(disc.centre, disc.radius, (64, 64))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 5])
 def test_simulated_counts(seed):
     scan = simulate_scan((32, 32), seed=seed, hot_pixels=3, dose=30_000)
@@ -92,6 +93,7 @@ def test_a_small_disc_in_a_large_frame():
     assert disc.centre == pytest.approx((70.3, 141.6), abs=0.01)
 
 
+@pytest.mark.slow
 def test_descan_from_data_vacuum_and_dask():
     scan = simulate_scan((32, 32), (32, 32), seed=2, descan=[[0.05, -0.01], [0.02, -0.04]])
     disc = fit_disc(scan.stack.mean((0, 1)))
@@ -103,6 +105,7 @@ def test_descan_from_data_vacuum_and_dask():
     assert fit_descan(scan.vacuum, disc, (32, 32)) == pytest.approx(scan.descan, abs=0.003)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", [0.0, 0.3, 1.0])
 def test_a_disc_that_moves_far_keeps_its_radius(step):
     slopes = np.array([[step, 0.0], [-step / 3, 0.8 * step]])

@@ -37,6 +37,7 @@ def test_hum_is_divided_out(plain, name):
     assert np.std(dose_of(sum(plain) * dose[..., None, None]) - dose) < 0.25 * dose.std()
 
 
+@pytest.mark.slow
 def test_a_specimen_that_scatters_what_it_takes_is_no_hum(plain):
     (in_disc, halo), swing = plain, SWINGS["rows wait for the mains"][..., None, None]
     assert not np.ptp(dose_of(in_disc * (1 + swing) + halo * (1 - swing)), axis=1).any()

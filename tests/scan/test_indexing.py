@@ -53,6 +53,7 @@ def test_the_background_takes_shading_and_leaves_a_line_across_the_band():
     assert kept_fraction(shading) < 0.1 and kept_fraction(line) > 0.6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("radius", [80, 100, 120])
 def test_a_measured_kikuchi_pattern_of_iron_is_indexed(shared_data, radius):
     image = imread(shared_data / "real_patterns" / "iron_kikuchi.png").astype(float)

@@ -20,6 +20,7 @@ def test_contrast_map_has_no_noise_left():
     assert abs(contrast_maps(flat)[0].mean()) < 1e-4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("azimuth", "centre", "dose"), [(37.0, 0.06, 60_000), (2.0, -0.3, 60_000), (121.0, 0.2, 8_000)]
 )
@@ -38,6 +39,7 @@ def test_azimuth_offset_and_width(azimuth, centre, dose):
     assert 0 < band["azimuth_sigma"] < 2
 
 
+@pytest.mark.slow
 def test_a_few_hundred_electrons_are_enough():
     """Cells of the disc that hold less than an electron each show noise, not the band."""
     scan = simulate_scan((64, 64), (64, 64), seed=0, dose=200, hot_pixels=0)
@@ -45,6 +47,7 @@ def test_a_few_hundred_electrons_are_enough():
     assert abs(off(found, scan.kikuchi_azimuth)) < 6
 
 
+@pytest.mark.slow
 def test_mirrored_patterns_mirror_the_azimuth_and_dask_agrees():
     scan = simulate_scan((48, 48), (32, 32), seed=1, kikuchi_azimuth=30.0)
     disc = fit_disc(scan.stack.mean((0, 1)))
@@ -56,6 +59,7 @@ def test_mirrored_patterns_mirror_the_azimuth_and_dask_agrees():
     assert abs(other["w0"]) == pytest.approx(abs(band["w0"]), abs=0.2)
 
 
+@pytest.mark.slow
 def test_parts_of_the_scan_without_lines_do_not_widen_the_error():
     scan = simulate_scan((64, 64), (32, 32), seed=3, kikuchi_azimuth=50.0)
     rng = np.random.default_rng(0)
@@ -68,6 +72,7 @@ def test_parts_of_the_scan_without_lines_do_not_widen_the_error():
     assert band["azimuth_sigma"] < 3
 
 
+@pytest.mark.slow
 def test_an_even_map_is_refused():
     scan = simulate_scan((48, 48), (32, 32), seed=1, band_width=30.0)
     with pytest.raises(ValueError, match="direction of g"):
@@ -105,6 +110,7 @@ def test_binning_is_exact_and_follows_the_descan():
     assert np.array_equal(followed[inner], sums[inner])
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_a_weak_line_in_a_small_disc_is_not_taken_for_the_band():
     from benchmarks.scans.proving_ground import Kind, as_signal, simulated_scan

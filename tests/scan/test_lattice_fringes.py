@@ -77,6 +77,7 @@ def test_a_carrier_needs_both_a_cosine_and_a_sine():
     assert abs(np.mean(carrier.followed() * wave.conj())) > 0.98
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", TURNS)
 def test_fringes_are_named_and_removed_whatever_their_moire(plain, name):
     with pytest.warns(ImageQualityWarning, match="Lattice fringes of 1[345]%.*defocus") as caught:
@@ -89,6 +90,7 @@ def test_fringes_that_change_over_a_tilted_foil_are_removed(plain):
     assert remaining_fraction(calibrated(with_fringes(plain, tilt=0.002)), plain) < 0.4
 
 
+@pytest.mark.slow
 def test_a_serpentine_scan_loses_its_fringes(plain):
     counts, winding = with_fringes(plain), plain.copy()
     for each in (counts, winding):
@@ -104,6 +106,7 @@ def test_a_lost_frame_stays_empty(plain):
     assert not calibrated(counts).metadata.Stereo.Fringes.amplitudes[12, 20].any()
 
 
+@pytest.mark.slow
 def test_what_is_no_moire_stays_as_it_is(plain):
     distance = np.hypot(*(np.indices((32, 32)) - 15.5))
     without_band = np.random.default_rng(3).poisson(40 * (distance < 12), (SIDE, SIDE, 32, 32))
@@ -117,6 +120,7 @@ def test_what_is_no_moire_stays_as_it_is(plain):
     assert [name for name, scan in scans.items() if "Fringes" in scan.metadata.Stereo] == []
 
 
+@pytest.mark.slow
 def test_stripes_that_a_wall_could_give_stay_unless_their_rows_jump(plain):
     with pytest.warns(ImageQualityWarning, match="regular stripes.*left as they are"):
         wall = calibrated(with_fringes(plain, 0.2 * X + 0.1 * Y, frequency=0.06))
@@ -124,6 +128,7 @@ def test_stripes_that_a_wall_could_give_stay_unless_their_rows_jump(plain):
     assert remaining_fraction(calibrated(with_fringes(plain, frequency=0.06)), plain) < 0.3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", ["light field", "band"])
 def test_all_detectors_see_the_clean_scan(plain, cleaned, layout):
     uncleaned = cleaned.deepcopy()
@@ -133,6 +138,7 @@ def test_all_detectors_see_the_clean_scan(plain, cleaned, layout):
     assert errors[0] < 0.3 * errors[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["2 GB", "1 kB"])
 def test_a_lazy_scan_gives_the_same_views(cleaned, limit):
     with dask.config.set({"hyperspy_stereo.memory_limit": limit}):
@@ -140,6 +146,7 @@ def test_a_lazy_scan_gives_the_same_views(cleaned, limit):
     np.testing.assert_allclose(lazy, views(cleaned), rtol=0.01, atol=0.1)
 
 
+@pytest.mark.slow
 def test_fringes_follow_saving_cropping_and_binning(plain, cleaned, tmp_path):
     cleaned.save(tmp_path / "scan.hspy")
     with warnings.catch_warnings():

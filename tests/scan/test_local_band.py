@@ -48,6 +48,7 @@ def test_bending_is_measured_beside_vacuum_and_another_grain(azimuth):
     assert error.std() < 0.2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_the_rows_of_the_light_field_follow_the_band(lazy):
     offsets = bending(2.0 * np.arange(48))

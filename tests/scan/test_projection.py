@@ -35,6 +35,7 @@ def test_lazy_stack_is_not_computed_while_the_graph_is_made():
     assert lazy.shape == (3, 4, 5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("dtype", "chunks"),
     [(dtype, chunks) for dtype in TYPES for chunks in (None, (3, 4, 11, 13))]

@@ -65,6 +65,7 @@ def light_field(scan):
     return np.asarray(scan.virtual_stereo("light field").data)
 
 
+@pytest.mark.slow
 def test_the_main_job_reads_a_file_once(path, frames_read):
     scan = calibrated(load(path, lazy=True))
     lines = scan.reconstruct()
@@ -77,6 +78,7 @@ def test_the_main_job_reads_a_file_once(path, frames_read):
     assert sum(frames_read) < 1.2 * N_PATTERNS
 
 
+@pytest.mark.slow
 def test_pixels_that_only_the_whole_scan_shows_to_be_weak_need_no_second_pass(
     counts, tmp_path, frames_read
 ):
@@ -92,6 +94,7 @@ def test_pixels_that_only_the_whole_scan_shows_to_be_weak_need_no_second_pass(
     np.testing.assert_allclose(views.mean(axis=(-2, -1)), expected.mean(axis=(-2, -1)), rtol=0.01)
 
 
+@pytest.mark.slow
 def test_results_do_not_depend_on_what_is_kept(counts, path, frames_read):
     scan = calibrated(load(path, lazy=True))
     views, images = light_field(scan), [scan.refocus().data, scan.refocus().data]
@@ -103,6 +106,7 @@ def test_results_do_not_depend_on_what_is_kept(counts, path, frames_read):
     np.testing.assert_allclose(light_field(calibrated(Diffraction4DStereo(counts))), views, 1e-4)
 
 
+@pytest.mark.slow
 def test_a_remembered_image_follows_the_calibration(path):
     scan = calibrated(load(path, lazy=True))
     before = scan.refocus(150).data
@@ -112,6 +116,7 @@ def test_a_remembered_image_follows_the_calibration(path):
     assert not np.allclose(before, after, rtol=1e-3)
 
 
+@pytest.mark.slow
 def test_the_disc_follows_crops(path, frames_read):
     part = calibrated(load(path, lazy=True)).inav[5:30, 2::2].isig[3:, 5:]
     part.axes_manager.navigation_axes[1].scale = 3.0
@@ -122,6 +127,7 @@ def test_the_disc_follows_crops(path, frames_read):
         np.testing.assert_array_equal(light_field(part), views)
 
 
+@pytest.mark.slow
 def test_the_disc_is_dropped_with_its_data(counts, path):
     scan = calibrated(load(path, lazy=True))
     assert kept_disc.kept_disc(scan.data) is not None
@@ -141,6 +147,7 @@ def test_the_disc_is_dropped_with_its_data(counts, path):
     assert key not in kept_disc._kept
 
 
+@pytest.mark.slow
 def test_scans_share_the_limit_of_memory(path):
     first = calibrated(load(path, lazy=True))
     size = kept_disc.kept_disc(first.data).patterns.nbytes
@@ -150,6 +157,7 @@ def test_scans_share_the_limit_of_memory(path):
         assert kept_disc.kept_disc(second.data) is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("source", ["file", "chunks", "memory"])
 def test_detectors_are_corrected_in_their_sums(counts, path, source):
     scans = {"file": load(path, lazy=True), "memory": Diffraction4DStereo(counts)}

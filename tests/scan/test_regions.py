@@ -60,6 +60,7 @@ def test_the_best_detector_beats_rings(grains):
         signal.best_detector(truth == 0, truth == 7)
 
 
+@pytest.mark.slow
 def test_a_scan_is_projected_through_custom_masks():
     scan = simulate_scan((24, 24), (32, 32), seed=1)
     s = Diffraction4DStereo(scan.stack)

@@ -70,6 +70,7 @@ def test_rotation_and_defocus(scan, fit):
     assert fit.residual < 0.2
 
 
+@pytest.mark.slow
 def test_sign_of_defocus_chooses_between_opposite_angles(scan, fit):
     over, under = fit, measure(scan, defocus_sign=-1)
     assert abs(difference(over.angle, under.angle)) == pytest.approx(180)
@@ -78,6 +79,7 @@ def test_sign_of_defocus_chooses_between_opposite_angles(scan, fit):
     assert -90 < free.angle <= 90
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rotation", "flip", "azimuth"), [(130.0, False, 100.0), (-75.0, True, 5.0)]
 )
@@ -88,6 +90,7 @@ def test_any_rotation_and_a_flip(rotation, flip, azimuth):
     assert abs(difference(measure(rotated).angle, rotation)) < 1.5
 
 
+@pytest.mark.slow
 def test_shift_of_contrast_does_not_pull_it():
     shifting = simulate_scan((80, 80), (24, 24), seed=1, contrast_shift=3.0)
     assert abs(difference(measure(shifting).angle, shifting.scan_rotation)) < 2
@@ -105,6 +108,7 @@ def test_rotating_the_patterns_rotates_the_result(scan, fit):
     assert difference(rotated.angle, fit.angle - 90) == pytest.approx(0, abs=0.5)
 
 
+@pytest.mark.slow
 def test_large_defocus():
     far = simulate_scan((80, 80), (24, 24), seed=1, focus_depth=-600.0)
     fit = measure(far)
@@ -123,6 +127,7 @@ def test_no_lines_no_answer():
         measure(empty)
 
 
+@pytest.mark.slow
 def test_evenly_defocused_scans_warn_about_the_sign():
     even = simulate_scan((80, 80), (24, 24), seed=1, focus_depth=0.0)
     with pytest.warns(UserWarning, match="sign of"):

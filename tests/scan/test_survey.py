@@ -34,6 +34,7 @@ def test_the_last_bins_of_a_window_have_fewer_pixels():
     np.testing.assert_array_equal(reader.read(counts)[0], expected)
 
 
+@pytest.mark.slow
 def test_a_lazy_scan_is_read_without_importing_distributed():
     program = (
         "import sys, dask.array; from hyperspy_stereo.cluster import computed; "

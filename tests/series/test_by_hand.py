@@ -107,6 +107,7 @@ def test_files_of_format_13_keep_the_choices(suffix, tmp_path):
             refit_network(again, cores())
 
 
+@pytest.mark.slow
 def test_a_dragged_line_keeps_its_junction_and_regains_depth_and_vector(tmp_path):
     network = dragged(fitted())
     assert labels(network)[0] == "" and len(network.junction_table()) == 1
@@ -117,6 +118,7 @@ def test_a_dragged_line_keeps_its_junction_and_regains_depth_and_vector(tmp_path
     assert "fitted to all scans again" in methods_of(again, "Dislocations")[0]
 
 
+@pytest.mark.slow
 def test_a_fit_keeps_a_cut_and_a_vector_against_the_evidence():
     network = corrected(fitted(), corrections.cut_line, fitted().lines[0][8])
     assert len(network.open_places()) == 2
@@ -136,11 +138,13 @@ def line_through_the_junction():
     return network
 
 
+@pytest.mark.slow
 def test_a_fit_splits_a_line_where_another_ends_on_it():
     again = refit_network(line_through_the_junction(), cores())
     assert again.n_lines == 3 and list(again.junction_table().balanced) == [True]
 
 
+@pytest.mark.slow
 def test_two_lines_stay_connected_after_their_third_is_deleted():
     network = corrected(fitted(), corrections.delete_line, fitted().lines[2][5])
     assert list(network.open_places().missing) == labels(fitted())[2:]

@@ -46,6 +46,7 @@ def test_given_rotations_hold_although_a_mirrored_camera_would_make_them_one():
     np.testing.assert_allclose(setup.fit_rotations()[0], [25, -85], atol=0.05)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("flip", "offsets", "sides"),
     [
@@ -67,6 +68,7 @@ def test_the_lines_decide_flip_rotations_and_sides(flip, offsets, sides):
     np.testing.assert_allclose(setup.fit_rotations()[0][0], ROTATION, atol=2)
 
 
+@pytest.mark.slow
 def test_lines_of_another_area_decide_nothing():
     guess, setup = guessed_and_checked(True, [0, 40], [0, 0], seeds=(0, 1))
     assert setup.flip_source == "assumed"

@@ -76,6 +76,7 @@ def vector_along(state, true):
     return sense * state.vectors.uvw[nearest.vector]
 
 
+@pytest.mark.slow
 def test_a_matched_line_gets_its_signed_vector(state):
     true = state.arms[0]
     search = ImageSearch(state.with_arms(state.arms[1:]), [true.points], np.ones(2, bool))
@@ -83,6 +84,7 @@ def test_a_matched_line_gets_its_signed_vector(state):
     np.testing.assert_allclose(vector_along(search.state, true), state.vectors.uvw[true.vector])
 
 
+@pytest.mark.slow
 def test_a_line_that_was_fitted_with_the_wrong_sign_is_redrawn(state):
     true = state.arms[0]
     wrong = replace(true, vector=int(state.vectors.opposite[true.vector]))

@@ -90,6 +90,7 @@ def test_a_wrong_reflection_is_named():
         orient_images(notes, material, 200)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("senses", [(-1, -1), (1, -1), (-1, 1)])
 def test_a_reversed_holder_is_named_with_the_axis_that_fits(senses):
     material, notes, matrices = route("two zones")

@@ -87,6 +87,7 @@ def test_a_flattened_image_shows_a_point_at_its_parallax():
     np.testing.assert_allclose(STEP * (centres[:, ::-1] - 20), expected, atol=0.2)
 
 
+@pytest.mark.slow
 def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
     images, detections = area(texture=0.02)
     images[2] = replace(images[2], intensity=3000 * images[2].intensity - 2000)
@@ -96,12 +97,14 @@ def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
     assert misplacement_nm(placement) < STEP / 2
 
 
+@pytest.mark.slow
 def test_without_texture_the_lines_give_the_shifts():
     placement, has_face = register(*area(texture=0.0))
     assert not has_face.any()
     assert misplacement_nm(placement) < 1.5 * STEP
 
 
+@pytest.mark.slow
 def test_the_texture_corrects_a_group_of_images_that_the_lines_have_misplaced(monkeypatch):
     offsets_px = np.outer([0, 0, 1, 0, 1, 1], (12, -10))
     misled = UNSHIFTED.shifted(SHIFTS_PX + offsets_px, TRUE.faces[:, 0] / STEP)
@@ -112,6 +115,7 @@ def test_the_texture_corrects_a_group_of_images_that_the_lines_have_misplaced(mo
     assert misplacement_nm(placement) < STEP / 2
 
 
+@pytest.mark.slow
 def test_an_image_of_another_area_is_refused_by_its_name():
     (images, detections), (others, their_detections) = area(0.02), area(0.02, seed=1)
     images[4], detections[4] = others[4], their_detections[4]
@@ -119,6 +123,7 @@ def test_an_image_of_another_area_is_refused_by_its_name():
         register(images, detections)
 
 
+@pytest.mark.slow
 def test_exchanged_tilts_of_a_reflection_are_refused_by_their_names():
     order = [0, 4, 2, 3, 1, 5]
     images, detections = ([each[number] for number in order] for each in area(texture=0.02))

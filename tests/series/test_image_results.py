@@ -218,6 +218,7 @@ def test_a_mirror_image_is_named_as_the_cause_of_the_failure(network):
     assert "mirror image" in network.plot_agreement().get_title()
 
 
+@pytest.mark.slow
 def test_the_report_begins_with_the_prediction(network, tmp_path):
     html = network.report(tmp_path / "report.html").read_text(encoding="utf-8")
     text = re.sub(r'src="[^"]*"', "", html)

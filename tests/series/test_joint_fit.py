@@ -134,6 +134,7 @@ def after_seeking_the_third_arm():
     return search.state
 
 
+@pytest.mark.slow
 def test_one_round_mostly_finds_a_missing_arm(monkeypatch):
     """The trials are random: about six rounds in seven close the junction."""
     n_closed = 0
@@ -145,6 +146,7 @@ def test_one_round_mostly_finds_a_missing_arm(monkeypatch):
     assert n_closed >= 6
 
 
+@pytest.mark.slow
 def test_the_same_arm_is_found_with_any_number_of_threads(monkeypatch):
     results = []
     for count in (1, 3):
@@ -164,6 +166,7 @@ def test_a_line_on_a_wrong_fringe_is_redrawn():
     assert_is_the_junction(search.state)
 
 
+@pytest.mark.slow
 def test_a_place_that_no_contrast_closes_stays_open():
     search = JointSearch(record(junction().arms[:1]))
     for stage in (search.choose_topology, search.seek_lines, search.choose_topology):
@@ -172,6 +175,7 @@ def test_a_place_that_no_contrast_closes_stays_open():
     assert np.linalg.norm(end - NODE) < 10
 
 
+@pytest.mark.slow
 def test_a_search_that_is_left_without_lines_ends_without_any():
     search = JointSearch(record([]))
     for stage in search.stages:

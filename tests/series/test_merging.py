@@ -77,6 +77,7 @@ def test_a_small_loop_is_kept_once_where_two_scans_agree():
     np.testing.assert_allclose(centres, [(0, 0, 0), (60, 0, 0)], atol=3)
 
 
+@pytest.mark.slow
 def test_three_sets_of_parallel_lines_fix_each_other():
     rng = np.random.default_rng(0)
     directions = np.array([[1, 0, 0.4], [-0.5, 0.87, 0.4], [-0.5, -0.87, 0.4]])

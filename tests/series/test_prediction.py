@@ -52,6 +52,7 @@ def test_too_few_images_or_points_give_no_verdict(n_images, n_points):
     assert np.isnan(prediction.distances).all() == (n_images == 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
 @pytest.mark.parametrize("n_points", [10, 0])
 def test_every_format_keeps_the_prediction(tmp_path, suffix, n_points):

@@ -58,6 +58,7 @@ def combined():
     return lines, networks, combine_reflections(networks, nominal)
 
 
+@pytest.mark.slow
 def test_vectors_are_named_and_lines_keep_their_numbers():
     lines, networks, result = combined()
     table, network = result.to_dataframe(), result.network
@@ -98,6 +99,7 @@ def test_the_plot_has_the_table_next_to_the_lines():
     assert {"(11−1)", "±1/2[110]", "undecided"} <= texts
 
 
+@pytest.mark.slow
 def test_a_third_network_with_too_few_lines_is_left_out():
     _, networks, _ = combined()
     sparse = seen(true_lines(1)[:3], FOILS[2])
@@ -105,6 +107,7 @@ def test_a_third_network_with_too_few_lines_is_left_out():
         assert len(combine_reflections([*networks[:2], sparse], FOILS).foils) == 2
 
 
+@pytest.mark.slow
 def test_few_common_lines_register_where_nothing_was_moved():
     lines = true_lines(0)[:-3]
     common = [line for line in lines if all(abs(line[1] @ foil.g) > 0.1 for foil in FOILS[:2])][:2]
@@ -134,6 +137,7 @@ def test_the_table_of_evidence_gives_the_probabilities():
     np.testing.assert_allclose(product / product.sum(), result.probabilities.loc[0], atol=1e-6)
 
 
+@pytest.mark.slow
 def test_what_cannot_be_combined_is_refused():
     _, networks, _ = combined()
     with pytest.raises(ValueError, match="another crystal"):
@@ -150,6 +154,7 @@ def test_what_cannot_be_combined_is_refused():
         combine_reflections(networks[:2], FOILS[:2])
 
 
+@pytest.mark.slow
 def test_invisibility_is_measured_in_the_images_of_a_simulated_foil(tmp_path):
     scene = simulated(5, as_scans=False)
     networks = [load(n.save(tmp_path / f"{k}.npz")) for k, n in enumerate(scene.networks)]

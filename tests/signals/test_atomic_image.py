@@ -43,6 +43,7 @@ def test_what_cannot_be_read_is_reported():
         _ = ColumnMap(np.zeros((8, 8))).columns
 
 
+@pytest.mark.slow
 def test_platinum_is_counted(platinum):
     _, counted, truth = platinum
     error, found, false = errors(counted.columns, truth)
@@ -54,6 +55,7 @@ def test_platinum_is_counted(platinum):
     assert ((table.lowest <= table.atoms) & (table.atoms <= table.highest)).all()
 
 
+@pytest.mark.slow
 def test_they_survive_slicing_saving_and_other_units(platinum, tmp_path):
     _, counted, _ = platinum
     counted.save(tmp_path / "columns.hspy")
@@ -68,6 +70,7 @@ def test_they_survive_slicing_saving_and_other_units(platinum, tmp_path):
     np.testing.assert_allclose(again.columns.x, 1000 * counted.columns.x)
 
 
+@pytest.mark.slow
 def test_an_image_that_is_not_normalised_is_counted_from_its_histogram(platinum):
     image, counted, _ = platinum
     raw = image * 5000.0
@@ -83,6 +86,7 @@ def test_an_image_that_is_not_normalised_is_counted_from_its_histogram(platinum)
     assert columns.count_atoms("Pt", detector=scan).columns.atoms.equals(same.columns.atoms)
 
 
+@pytest.mark.slow
 def test_atoms_stand_in_3d_as_counted(platinum):
     _, counted, _ = platinum
     cloud = counted.lift()
@@ -92,6 +96,7 @@ def test_atoms_stand_in_3d_as_counted(platinum):
     assert steps == pytest.approx(0.13873, abs=1e-3)  # half of the distance in a column
 
 
+@pytest.mark.slow
 def test_a_missing_atom_is_named(platinum):
     from hyperspy_stereo.columns.counting import missing_atoms
 
@@ -114,6 +119,7 @@ def test_neighbours_decide_only_what_noise_leaves_open(noise, atoms):
     assert with_neighbours(odds, np.full(9, noise), places)[4].argmax() == atoms
 
 
+@pytest.mark.slow
 def test_strain_and_brightness_have_a_row_for_each_column(platinum):
     _, counted, _ = platinum
     strain = counted.strain()
@@ -122,6 +128,7 @@ def test_strain_and_brightness_have_a_row_for_each_column(platinum):
     assert counted.relative_brightness().brightness.median() == pytest.approx(1, abs=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_frames_are_added_and_columns_keep_their_number(lazy, tmp_path):
     series, truth = example_atoms("HAADF", dose=1500, frames=6)
@@ -141,6 +148,7 @@ def test_frames_are_added_and_columns_keep_their_number(lazy, tmp_path):
         assert counted.save_film(tmp_path / "a.gif").stat().st_size > 10_000
 
 
+@pytest.mark.slow
 def test_plots_show_numbers(platinum):
     image, counted, _ = platinum
     assert len(image.detect_columns().plot().collections) == 1
@@ -157,11 +165,13 @@ def test_ceria_is_found_in_few_electrons():
         columns.count_atoms("Pt")
 
 
+@pytest.mark.slow
 def test_settings_that_are_not_known_are_warned_of(platinum):
     with pytest.warns(UserWarning, match="a detector from 60 to 160 mrad are assumed"):
         platinum[1].count_atoms("Pt")
 
 
+@pytest.mark.slow
 def test_a_crystal_of_ones_own_is_lifted(platinum):
     from hyperspy_stereo.crystal.structure import face_centred_cubic
 
@@ -170,6 +180,7 @@ def test_a_crystal_of_ones_own_is_lifted(platinum):
     assert len(counted.lift()) == counted.columns.atoms.sum()
 
 
+@pytest.mark.slow
 def test_a_coarse_scan_is_warned_of(platinum):
     image, _, _ = platinum
     coarse = image.rebin(scale=(2, 2)) / 4
@@ -205,6 +216,7 @@ def test_one_column_is_not_counted(mode, ground):
         bare(spot).detect_columns(mode).count_atoms("CeO2")
 
 
+@pytest.mark.slow
 def test_a_wrong_crystal_is_warned_of_in_dark_field(platinum):
     with pytest.warns(UserWarning, match="off that of the crystal"):
         platinum[1].count_atoms("CeO2", curve=np.arange(20) / 20)

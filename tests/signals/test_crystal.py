@@ -79,6 +79,7 @@ def mistaken_band_edge(monkeypatch):
     monkeypatch.setattr("hyperspy_stereo.signals.steps.calibrating.band_along", with_wrong_edge)
 
 
+@pytest.mark.slow
 def test_the_orientation_is_found_and_named_by_the_hints(scan):
     foil = scan.foil_orientation
     assert degrees_from(foil, ORIENTATION.matrix) < 4  # most of it is the scan rotation
@@ -87,11 +88,13 @@ def test_the_orientation_is_found_and_named_by_the_hints(scan):
     assert scan.metadata.Stereo.Crystal.convergence_angle == pytest.approx(60, rel=0.04)
 
 
+@pytest.mark.slow
 def test_without_hints_it_is_the_same_and_the_scan_is_not_read(scan):
     unreadable = without_data(scan).calibrate_crystal("Ni")
     assert degrees_from(unreadable.foil_orientation, scan.foil_orientation.matrix) < 0.3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".hspy", ".zspy"])
 def test_it_survives_cropping_and_saving(scan, tmp_path, suffix):
     scan.inav[:8, :8].save(tmp_path / f"scan{suffix}")
@@ -99,6 +102,7 @@ def test_it_survives_cropping_and_saving(scan, tmp_path, suffix):
     np.testing.assert_allclose(again.matrix, scan.foil_orientation.matrix, atol=1e-9)
 
 
+@pytest.mark.slow
 def test_another_crystal_is_refused_and_changes_nothing(scan):
     other = scan.deepcopy()
     with pytest.raises(ValueError, match="No orientation of Zr explains"):
@@ -119,6 +123,7 @@ def test_a_crystal_with_the_right_band_and_the_wrong_lattice_is_doubted():
     assert "not seem" not in " ".join(warnings_of(iron.calibrate_crystal("Fe")))
 
 
+@pytest.mark.slow
 def test_wrong_hints_are_overruled(scan):
     other = scan.deepcopy()
     with pytest.warns(CalibrationWarning, match="does not fit the given g and zone axis"):
@@ -126,11 +131,13 @@ def test_wrong_hints_are_overruled(scan):
     assert degrees_from(other.foil_orientation, scan.foil_orientation.matrix) < 0.3
 
 
+@pytest.mark.slow
 def test_a_wrong_convergence_angle_is_corrected_in_a_warning(recorded):
     with pytest.warns(CalibrationWarning, match=r"semi-angle of (5[89]|6[01])\.\d mrad, not 52"):
         recorded.deepcopy().calibrate_disc(52).calibrate_crystal("Ni", g=(2, 0, 0))
 
 
+@pytest.mark.slow
 def test_a_rival_orientation_does_not_hide_a_wrong_angle(recorded, monkeypatch):
     monkeypatch.setattr("hyperspy_stereo.scan.indexing.solution.MIN_SIGNIFICANCE", np.inf)
     with pytest.warns(CalibrationWarning):
@@ -138,6 +145,7 @@ def test_a_rival_orientation_does_not_hide_a_wrong_angle(recorded, monkeypatch):
     assert "orientation is unsure" in said and "mrad, not 69" in said
 
 
+@pytest.mark.slow
 def test_what_is_missing_is_named(recorded):
     with pytest.raises(ValueError, match="calibrate_crystal"):
         _ = recorded.foil_orientation
@@ -161,6 +169,7 @@ def test_titanium_and_an_undeformed_foil_are_indexed(kind):
     assert judged(scan, truth, is_hinted=True)["verdict"] == "right"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("zone_axis", "azimuth", "cause"),
     [
@@ -175,6 +184,7 @@ def test_a_typed_mistake_is_named_and_undone(scan, zone_axis, azimuth, cause):
     assert foil.g == (0, 0, 2) and degrees_from(foil, scan.foil_orientation.matrix) < 0.01
 
 
+@pytest.mark.slow
 def test_a_typed_orientation_that_fits_keeps_its_indices_and_gets_the_measured_tilt(scan):
     rotation = scan.metadata.Stereo.scan_rotation
     typed = FoilOrientation("Ni", ORIENTATION.zone_axis, ORIENTATION.g, ORIENTATION.azimuth, (2, 0))
@@ -184,6 +194,7 @@ def test_a_typed_orientation_that_fits_keeps_its_indices_and_gets_the_measured_t
     assert degrees_from(foil, ORIENTATION.matrix) < 0.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("doubt", ["rival", "angle"])
 def test_an_unsure_pattern_does_not_overrule_a_typed_orientation(scan, monkeypatch, doubt):
     lattice = MeasuredLattice.of_scan(scan)
@@ -198,6 +209,7 @@ def test_an_unsure_pattern_does_not_overrule_a_typed_orientation(scan, monkeypat
     assert checked == (typed, False)
 
 
+@pytest.mark.slow
 def test_the_crystal_has_the_band_between_its_edges_unless_a_rival_disagrees(scan):
     stereo, lattice = scan.metadata.Stereo, MeasuredLattice.of_scan(scan)
     middle, _ = lattice.predict_band(stereo.kikuchi_azimuth)
@@ -208,6 +220,7 @@ def test_the_crystal_has_the_band_between_its_edges_unless_a_rival_disagrees(sca
     assert with_rival.predict_band(stereo.kikuchi_azimuth) is None
 
 
+@pytest.mark.slow
 def test_a_band_that_is_calibrated_after_the_crystal_is_corrected_too(scan, mistaken_band_edge):
     stereo = scan.deepcopy().calibrate_kikuchi().metadata.Stereo
     true_middle = np.mean(scan.metadata.Stereo.kikuchi_edges)
@@ -249,6 +262,7 @@ def test_a_bent_foil_is_indexed_and_followed_without_reading_it_again():
     np.testing.assert_array_equal(bent.inav[4:, :].metadata.Stereo.Crystal.bending, bending[:, 4:])
 
 
+@pytest.mark.slow
 def test_signs_come_with_a_warning_until_the_flip_is_known(scan):
     other = scan.deepcopy()
     other.metadata.Stereo.scan_flip_source = "assumed"
@@ -299,17 +313,20 @@ def test_the_lattice_is_the_same_however_scan_and_detector_are_read(scan, of_sca
     assert degrees_from(other.foil_orientation, expected) < 3
 
 
+@pytest.mark.slow
 def test_lines_have_indices_without_a_refinement(scan, lines):
     table = lines.line_table()
     assert (table.direction != "").any()
     assert lines.line_table(scan.foil_orientation).direction.equals(table.direction)
 
 
+@pytest.mark.slow
 def test_an_orientation_that_contradicts_the_lines_is_told(lines):
     with pytest.warns(CalibrationWarning, match="from the one that these lines have"):
         lines.line_table(FoilOrientation("Ni", (1, 1, 1), (2, -2, 0), 90, frame="views"))
 
 
+@pytest.mark.slow
 def test_tables_and_scenes_stand_as_the_scan_does(scan, lines):
     assert lines.view_geometry.is_rotated_scan
     in_scan = lines.points_in_scan[:, :2] * scan.axes_manager[0].scale
@@ -321,6 +338,7 @@ def test_tables_and_scenes_stand_as_the_scan_does(scan, lines):
     np.testing.assert_allclose(shown.mean(axis=0), in_scan.mean(axis=0), atol=2)
 
 
+@pytest.mark.slow
 def test_the_indexed_pattern_is_saved_and_reported(scan, lines, tmp_path):
     again = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
     assert again.indexed_pattern.labels[0] == "(00-2)"

@@ -45,6 +45,7 @@ def test_wrong_masks_and_steps(noisy):
         pair.isig[:20, :20].denoise()
 
 
+@pytest.mark.slow
 def test_views_are_cleaner_than_by_any_blur_and_keep_what_was_recorded(noisy):
     pair = StereoPair.from_images(*noisy, 6, "tiltless")
     clean = pair.denoise(steps=60, show_progressbar=False)
@@ -68,6 +69,7 @@ def test_lazy_views_are_cleaned_in_memory(noisy):
     np.testing.assert_array_equal(clean.metadata.Stereo.Denoising.images.data, noisy)
 
 
+@pytest.mark.slow
 def test_positions_that_a_sparse_scan_left_out_are_filled(noisy):
     known = np.random.default_rng(1).random(noisy.shape[1:]) < 0.4
     pair = StereoPair.from_images(*(noisy * known), 6, "tiltless")
@@ -92,6 +94,7 @@ def test_noise_is_known_also_where_images_were_rotated():
             assert np.std(drawn[chosen]) == pytest.approx(np.std((rotated - true)[chosen]), rel=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [6, 8])  # noise whose remains resemble lines
 def test_an_empty_image_stays_empty(seed):
     flat = np.random.default_rng(seed).poisson(30, (2, 96, 96)) * 1.0

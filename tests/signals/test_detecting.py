@@ -125,6 +125,7 @@ def many_views():
     return StereoPair(images).set_incidence(incidence)
 
 
+@pytest.mark.slow
 def test_lines_of_many_noisy_views_are_found_together(many_views):
     maps = many_views.detect_dislocations("ridge")
     assert maps.data.shape == many_views.data.shape
@@ -136,6 +137,7 @@ def test_lines_of_many_noisy_views_are_found_together(many_views):
     np.testing.assert_allclose(lazy.data.compute(), maps.data, atol=1e-6)
 
 
+@pytest.mark.slow
 def test_maps_of_many_views_know_from_where_they_were_seen(many_views):
     """A map is that of a group; without the others of it a view looks from elsewhere."""
     maps = many_views.detect_dislocations("ridge")
@@ -166,6 +168,7 @@ def with_text(shift, size, caption="BF 200 kV  x50k  g=002"):
     return np.asarray(view)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", [np.asarray, da.from_array], ids=["in memory", "lazy"])
 @pytest.mark.parametrize("size", [10, 18])
 def test_text_that_was_burnt_into_both_views_is_no_line(size, kept):
@@ -175,6 +178,7 @@ def test_text_that_was_burnt_into_both_views_is_no_line(size, kept):
     assert not mask[:, :20, :60].any()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", [np.asarray, da.from_array], ids=["in memory", "lazy"])
 @pytest.mark.parametrize("method", ["ridge", "unet"])
 def test_lines_above_a_data_strip_are_found_as_without_it(method, kept):

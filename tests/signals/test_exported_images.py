@@ -59,6 +59,7 @@ def test_a_strip_does_not_drown_a_picture_of_few_grey_levels(is_above):
     assert len(maps.measure()) == 9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fill", [0, 128, 255])
 def test_blank_corners_are_no_area_of_the_specimen(fill):
     rotated = ndimage.rotate(GREY, 25, order=1, cval=fill)

@@ -86,6 +86,7 @@ def test_it_asks_for_the_disc_first():
         Diffraction4DStereo(np.ones((4, 4, 8, 8))).interactive_stereo()
 
 
+@pytest.mark.slow
 def test_it_asks_for_the_rotation_next():
     s = Diffraction4DStereo(simulated().stack).calibrate_disc(60, vacuum=simulated().vacuum)
     with pytest.raises(ValueError, match="calibrate_rotation"):
@@ -163,6 +164,7 @@ def test_controls_and_state_follow_each_other(explorer):
     assert (radius.value, linked.value) == (6.0, False)
 
 
+@pytest.mark.slow
 def test_lazy_a_thumbnail_follows_and_the_whole_comes_on_release(lazy, few_bytes):
     explorer = lazy.interactive_stereo(show_progressbar=False)
     assert explorer._scan.step == 2
@@ -197,6 +199,7 @@ def test_lazy_and_eager_show_the_same(initial, lazy, monkeypatch):
     assert late.pair is late.pair
 
 
+@pytest.mark.slow
 def test_without_a_kikuchi_line_it_works_and_says_so():
     even = np.random.default_rng(0).poisson(50, (16, 16, 48, 48)).astype(np.uint16)
     y, x = np.mgrid[:48, :48] - 23.5

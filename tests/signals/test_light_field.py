@@ -59,18 +59,21 @@ def test_what_only_the_user_knows_is_asked_for(truth):
         as_signal(truth.stack).reconstruct(60, defocus_sign=2)
 
 
+@pytest.mark.slow
 def test_lines_lie_on_the_truth(lines, truth):
     errors = depth_errors(lines.points_in_scan, truth.lines, truth.pixel_size)
     assert np.mean(np.abs(errors) < 0.12 * truth.thickness) > 0.9
     assert "both halves" in repr(lines)
 
 
+@pytest.mark.slow
 def test_steps_and_lazy_scans_give_the_same(scan, lines, maps):
     np.testing.assert_allclose(maps.reconstruct().points, lines.points, atol=0.05)
     assert scan.as_lazy().virtual_stereo("light field")._lazy
     np.testing.assert_allclose(scan.as_lazy().reconstruct().points, lines.points, atol=0.05)
 
 
+@pytest.mark.slow
 def test_the_map_shows_the_lines_as_each_view_sees_them(lines, maps):
     for view in (0, maps.n_views - 1):
         x, y = np.rint(np.concatenate(lines.reproject(maps.incidence[view]))).astype(int).T
@@ -80,12 +83,14 @@ def test_the_map_shows_the_lines_as_each_view_sees_them(lines, maps):
     assert maps.edit().lines.n_lines == lines.n_lines
 
 
+@pytest.mark.slow
 def test_map_and_network_survive_saving(lines, maps, tmp_path):
     maps.save(tmp_path / "maps.hspy")
     np.testing.assert_allclose(hs.load(tmp_path / "maps.hspy").reconstruct().points, lines.points)
     assert repr(DislocationNetwork.load(lines.save(tmp_path / "lines.vtp"))) == repr(lines)
 
 
+@pytest.mark.slow
 def test_a_map_of_a_later_format_is_refused(maps):
     later = maps.deepcopy()
     assert later.metadata.Stereo.Detection.Cores.format == 3
@@ -94,6 +99,7 @@ def test_a_map_of_a_later_format_is_refused(maps):
         later.reconstruct()
 
 
+@pytest.mark.slow
 def test_a_cropped_map_has_the_lines_of_its_part(lines, maps):
     part = maps.isig[11:, :60].isig[:, 6:].reconstruct()
     assert 0.3 * lines.total_length < part.total_length < lines.total_length
@@ -101,6 +107,7 @@ def test_a_cropped_map_has_the_lines_of_its_part(lines, maps):
     assert np.median(cKDTree(lines.points_in_scan).query(part.points_in_scan)[0]) < 1
 
 
+@pytest.mark.slow
 def test_files_with_the_general_types_work_as_light_fields(scan, lines, maps, tmp_path):
     views = scan.virtual_stereo("light field")
     for signal, general_type in ((views, "StereoPair"), (maps, "DislocationMap")):
@@ -117,6 +124,7 @@ def test_files_with_the_general_types_work_as_light_fields(scan, lines, maps, tm
     assert isinstance(views, StereoPair)
 
 
+@pytest.mark.slow
 def test_the_calibration_stretches_lines_and_faces_about_the_middle_of_the_foil(
     scan, lines, tmp_path
 ):
@@ -133,6 +141,7 @@ def test_the_calibration_stretches_lines_and_faces_about_the_middle_of_the_foil(
     assert stretched_depths.mean() == pytest.approx(depths.mean(), abs=0.05 * thickness)
 
 
+@pytest.mark.slow
 def test_weights_and_device_can_be_chosen(scan):
     other = scan.reconstruct(device="cpu", weights="light-field-1")
     assert other.metadata.Stereo.Detection.weights.name == "light-field-1"
@@ -140,6 +149,7 @@ def test_weights_and_device_can_be_chosen(scan):
         scan.reconstruct(device="abacus")
 
 
+@pytest.mark.slow
 def test_what_does_not_apply_is_refused(scan, maps):
     with pytest.raises(ValueError, match="mirrored"):
         maps.isig[::-1, :].reconstruct()
@@ -151,6 +161,7 @@ def test_what_does_not_apply_is_refused(scan, maps):
         scan.virtual_stereo("light field").detect_dislocations(augment=True)
 
 
+@pytest.mark.slow
 def test_tiles_agree_with_the_whole(scan, lines, monkeypatch):
     monkeypatch.setattr(volume, "TILE_PX", 48)
     tiled = scan.reconstruct()
@@ -158,6 +169,7 @@ def test_tiles_agree_with_the_whole(scan, lines, monkeypatch):
     assert np.median(cKDTree(lines.points).query(tiled.points)[0]) < 3
 
 
+@pytest.mark.slow
 def test_a_fine_scan_far_from_the_focus_is_binned():
     settings = {"pixel_size": 1.0, "thickness": 120.0, "focus_depth": -300.0, "n_lines": 3}
     fine = simulate_scan((112, 112), (32, 32), seed=2, dose=10_000, **settings)
@@ -166,6 +178,7 @@ def test_a_fine_scan_far_from_the_focus_is_binned():
     assert np.mean(np.abs(errors) < 0.12 * fine.thickness) > 0.75
 
 
+@pytest.mark.slow
 def test_noise_alone_gives_no_lines_and_a_low_dose_warns():
     empty = simulate_scan((32, 32), (32, 32), n_lines=0, dose=400)
     signal = as_signal(empty.stack).calibrate_disc(60).calibrate_kikuchi(37.0)
@@ -173,6 +186,7 @@ def test_noise_alone_gives_no_lines_and_a_low_dose_warns():
         assert signal.calibrate_rotation(0.0).reconstruct().n_lines == 0
 
 
+@pytest.mark.slow
 def test_a_poor_result_says_so_and_names_the_cause():
     demo, known = load_demo_scan()
     counts = np.random.default_rng(0).binomial(demo.data, 0.012)
@@ -181,6 +195,7 @@ def test_a_poor_result_says_so_and_names_the_cause():
         assert known.score(signal.reconstruct()).found < 0.6
 
 
+@pytest.mark.slow
 def test_the_lens_of_an_uncorrected_microscope_is_measured():
     kind = replace(KINDS["uncorrected"], crystals=("Ni",), dose=(1e5, 1e5), spherical=(1.2, 1.2))
     counts, known = simulated_scan(66_500, kind, (56, 64))
@@ -189,12 +204,14 @@ def test_the_lens_of_an_uncorrected_microscope_is_measured():
     assert line_scores(network, known)["found"] > 0.8
 
 
+@pytest.mark.slow
 def test_a_wrong_sign_of_the_defocus_warns():
     demo, _ = load_demo_scan()
     with pytest.warns(UserWarning, match="may be mirrored"):
         demo.reconstruct(60, defocus_sign=-1)
 
 
+@pytest.mark.slow
 def test_a_foil_without_lines_needs_no_calibration():
     empty = as_signal(simulate_scan((32, 32), (32, 32), n_lines=0).stack)
     with pytest.warns(UserWarning, match="shows no lines"):
@@ -202,12 +219,14 @@ def test_a_foil_without_lines_needs_no_calibration():
     assert not empty.metadata.has_item("Stereo.scan_rotation")
 
 
+@pytest.mark.slow
 def test_a_mirrored_detector_gives_the_same_lines(truth, lines):
     mirrored = as_signal(truth.stack[:, :, ::-1]).calibrate_disc(60)
     other = mirrored.calibrate_rotation(truth.scan_rotation, scan_flip=True).reconstruct()
     assert np.median(cKDTree(lines.points_in_scan).query(other.points_in_scan)[0]) < 1.5
 
 
+@pytest.mark.slow
 def test_a_scan_of_another_program_blind(shared_data):
     folder = shared_data / "many_beam"
     if not folder.is_dir():
@@ -220,6 +239,7 @@ def test_a_scan_of_another_program_blind(shared_data):
     assert np.mean(np.abs(errors - np.nanmedian(errors)) < 0.12 * known["thickness_nm"]) > 0.8
 
 
+@pytest.mark.slow
 def test_lines_are_shown_upright_on_the_refocused_image(lines, maps):
     ax = maps.plot_overlay()
     image = np.asarray(ax.images[0].get_array())
@@ -235,6 +255,7 @@ def test_lines_are_shown_upright_on_the_refocused_image(lines, maps):
     assert maps.inav[4].plot_overlay().images
 
 
+@pytest.mark.slow
 def test_the_refocused_image_is_saved_and_reported(lines, tmp_path):
     again = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
     np.testing.assert_array_equal(again.refocused_image, lines.refocused_image)

@@ -91,6 +91,7 @@ def test_spectra_are_summed_over_the_particles_of_one_image():
     np.testing.assert_allclose(spectra.data, np.pi * 100, rtol=0.08)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_a_film_gives_tracks_in_the_plane_across_a_jump_of_the_stage(lazy):
     frames = np.array([discs(CENTRES + shift, 5) for shift in ((0, 0), (1, 0), (30, 90))])
@@ -118,6 +119,7 @@ def test_lines_have_a_projected_length_and_with_a_thickness_a_density():
         maps.reconstruct()
 
 
+@pytest.mark.slow
 def test_denoising_returns_a_micrograph_whose_particles_are_fitted_as_recorded():
     image = Micrograph(noisy(discs(CENTRES[:1], 6, side=80), 0.3))
     clean = image.denoise(steps=5)

@@ -70,6 +70,7 @@ def test_there_is_no_sixth_step(pair):
         ReconstructionSteps(pair).run("polish")
 
 
+@pytest.mark.slow
 def test_the_copied_code_gives_the_same_network(pair):
     steps = ReconstructionSteps(
         pair,
@@ -96,6 +97,7 @@ def test_the_code_of_a_tilted_pair_registers_it():
     assert "align" not in ReconstructionSteps(tilted, align=False).code
 
 
+@pytest.mark.slow
 def test_a_tilt_series_is_registered():
     scene = gaussian_filter(np.random.default_rng(0).normal(size=(200, 200)), 3)
     images = np.stack([scene[20 + i :, 10 * i :][:160, :160] for i in range(3)])
@@ -107,6 +109,7 @@ def test_a_tilt_series_is_registered():
     assert "3 views" in panel.steps.summary("align")
 
 
+@pytest.mark.slow
 def test_only_what_depends_on_a_knob_runs_again(pair, monkeypatch):
     ran = []
     run = Call.run
@@ -149,6 +152,7 @@ def test_lazy_pairs_give_the_same(pair, done):
     assert lazy._lazy
 
 
+@pytest.mark.slow
 def test_the_buttons_run_the_chain(panel):
     for step in panel.steps.active:
         assert panel.steps.result(step) is None
@@ -161,6 +165,7 @@ def test_the_buttons_run_the_chain(panel):
     assert panel.network.n_lines == 3
 
 
+@pytest.mark.slow
 def test_run_all_and_a_changed_knob(panel, done):
     resumed(panel.steps, done)
     panel.controls["run all"].click()
@@ -177,6 +182,7 @@ def test_run_all_and_a_changed_knob(panel, done):
     assert "ridge" not in panel._code.value
 
 
+@pytest.mark.slow
 def test_what_fails_is_shown_in_the_panel(panel):
     panel.controls["low"].value = "9"
     panel.controls["high"].value = "-9"
@@ -187,6 +193,7 @@ def test_what_fails_is_shown_in_the_panel(panel):
     assert "&#x27;many&#x27; is not a number" in panel._status.value
 
 
+@pytest.mark.slow
 def test_static_viewers_get_the_last_picture(panel, done):
     assert "image/png" not in panel.mimebundle()
     resumed(panel.steps, done).set(colour="sigma")
@@ -336,6 +343,7 @@ def test_fields_follow_what_is_set_by_a_call(panel):
     assert "0.7" in panel._code.value
 
 
+@pytest.mark.slow
 def test_the_fields_teach_and_the_button_shows_stereogram_and_table(panel, done):
     resumed(panel.steps, done)
     controls = panel.controls

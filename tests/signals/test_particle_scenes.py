@@ -41,6 +41,7 @@ def test_shifted_tilted_images_are_sent_to_align():
         views.detect_particles().reconstruct()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("radius", "sharp"), [(60, 0.7), (300, 3.0)])
 def test_the_edge_of_a_film_is_not_a_wall_of_particles(images, radius, sharp):
     y, x = np.mgrid[:SIDE, :SIDE]
@@ -52,10 +53,12 @@ def test_the_edge_of_a_film_is_not_a_wall_of_particles(images, radius, sharp):
     assert len(views.detect_particles(diameter=4.8).particles) <= 10 * len(images)
 
 
+@pytest.mark.slow
 def test_smoothed_images_do_not_hide_the_size(images):
     assert abs(len(cloud_of(gaussian_filter(images, (0, 0.8, 0.8)))) - COUNT) <= 3
 
 
+@pytest.mark.slow
 def test_hot_pixels_do_not_set_the_size(images):
     hot, rng = images.copy(), np.random.default_rng(1)
     for image in hot:
@@ -64,6 +67,7 @@ def test_hot_pixels_do_not_set_the_size(images):
     assert abs(len(cloud_of(hot)) - COUNT) <= 7
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_azimuths_the_other_way_round_are_noticed_in_thin_specimens(seed):
     with pytest.warns(UserWarning, match="do not fit the directions"):
@@ -73,6 +77,7 @@ def test_azimuths_the_other_way_round_are_noticed_in_thin_specimens(seed):
     assert np.linalg.norm(cloud.info["view_slopes_mrad"]) < given
 
 
+@pytest.mark.slow
 def test_dark_particles_whose_light_multiplies_are_sent_to_the_logarithm(images):
     dark = 300 * np.exp(-1.5 * images)
     with pytest.warns(UserWarning, match=r"np\.log\(images \+ 1\)"):
@@ -82,6 +87,7 @@ def test_dark_particles_whose_light_multiplies_are_sent_to_the_logarithm(images)
         assert abs(len(cloud_of(-np.log(dark + 1))) - COUNT) <= 2
 
 
+@pytest.mark.slow
 def test_spurious_circles_give_no_warning_about_directions(images):
     with warnings.catch_warnings():
         warnings.simplefilter("error")

@@ -35,6 +35,7 @@ def views_of(points, radius, noise=0.15):
     return StereoPair.from_segments(made.images, 3.0, AZIMUTHS, PIXEL, "nm")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_large_ones_may_be_no_brighter(seed):
     """Discs of even brightness, as where a detector saturates."""
@@ -50,6 +51,7 @@ def test_large_ones_may_be_no_brighter(seed):
     assert len(found) <= len(points) + 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("small", "large"), [(60, 1), (30, 15)])
 def test_each_particle_is_one_whatever_its_size(small, large):
     points, radius = scene(small, large)
@@ -62,6 +64,7 @@ def test_each_particle_is_one_whatever_its_size(small, large):
     assert np.abs(depth - np.median(depth)).max() < 5 * cloud.sigma[:, 2].max()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("diameter", [2 * SMALL, 2 * LARGE])
 def test_either_size_may_be_given(diameter):
     with warnings.catch_warnings():
@@ -70,6 +73,7 @@ def test_either_size_may_be_given(diameter):
     assert (maps.particles.groupby("view").size() == 68).all()
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::FutureWarning")
 def test_both_sizes_follow_slices_and_files(tmp_path):
     maps = views_of(*scene(40, 4)).detect_particles()
@@ -81,6 +85,7 @@ def test_both_sizes_follow_slices_and_files(tmp_path):
         assert (each.reconstruct().radius > 0.9 * LARGE).sum() == 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", [0.0, 0.15])
 def test_clusters_of_small_particles_are_not_large_ones(noise):
     field = SIDE * PIXEL

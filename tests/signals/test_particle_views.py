@@ -34,6 +34,7 @@ def test_depths_far_from_the_slab_are_ambiguous():
     assert cloud.ambiguous[~far].mean() < 0.3
 
 
+@pytest.mark.slow
 def test_the_corners_of_rotated_views_hold_no_particles(tmp_path):
     points = equilibrium(np.full(28, RADIUS), (51.2, 51.2), 40, seed=1)
     stack = particle_stack(points, RADIUS, (128, 128), 30.0, pixel_size=STEP, dose=20000, seed=2)
@@ -59,6 +60,7 @@ def test_the_corners_of_rotated_views_hold_no_particles(tmp_path):
     np.testing.assert_array_equal(again.field, rotated.field)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("tilts", "thickness"),
     [
@@ -125,6 +127,7 @@ def test_right_directions_give_no_warning_whatever_depth_is_wanted(maps):
     assert 0.5 * expected <= len(part) <= 1.5 * expected
 
 
+@pytest.mark.slow
 def test_a_view_that_shows_nothing_does_not_veto_the_others(segments):
     whole = maps_of(segments[1:], AZIMUTHS[1:]).reconstruct()
     for noise in (0.0, 0.1):
@@ -139,6 +142,7 @@ def test_a_view_may_show_dark_what_others_show_bright(segments, cloud):
     np.testing.assert_allclose(maps_of(signs * segments).reconstruct().points, cloud.points)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unit", [2.0**-60, 2.0**50])
 def test_the_unit_of_the_images_does_not_matter(segments, cloud, unit):
     other = maps_of(np.float32(unit) * segments).reconstruct()

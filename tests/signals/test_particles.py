@@ -170,6 +170,7 @@ def test_progress_is_shown_when_asked_for(views, monkeypatch):
     assert asked == [True, None]
 
 
+@pytest.mark.slow
 def test_circles_in_noise_are_not_matched():
     rng = np.random.default_rng(5)
     points = rng.uniform(0, 1, (30, 3)) * (130, 130, 80) - (0, 0, 40)

@@ -33,6 +33,7 @@ def test_two_views_are_not_refocused():
         pair.set_incidence([-4, 4], "tilt").detect_particles(method="refocused")
 
 
+@pytest.mark.slow
 def test_a_light_field_gives_particles_in_the_frame_of_the_scan(scene, maps):
     cloud, truth = maps.reconstruct(), scene[1]
     assert len(depth_errors(cloud, truth, 1.0)) == len(truth) == len(cloud)
@@ -43,6 +44,7 @@ def test_a_light_field_gives_particles_in_the_frame_of_the_scan(scene, maps):
     assert (maps.reconstruct(depth_range=(0, 500)).points[:, 2] >= 0).all()
 
 
+@pytest.mark.slow
 def test_particles_at_all_depths_are_sharp_in_the_overlay(scene, maps):
     ax = maps.plot_overlay()
     image = np.asarray(ax.images[0].get_array())
@@ -53,6 +55,7 @@ def test_particles_at_all_depths_are_sharp_in_the_overlay(scene, maps):
     assert maps.plot_overlay(3).images[0].get_array().shape == maps.data.shape[1:]
 
 
+@pytest.mark.slow
 def test_two_sigma_contain_most_depths():
     errors, n_true, n_found = [], 0, 0
     scenes = {"stacked": True}, {"texture": 0.03}, {"band": 0.6}, {"contrast": 0.3}
@@ -67,6 +70,7 @@ def test_two_sigma_contain_most_depths():
     assert np.std(errors) > 0.7
 
 
+@pytest.mark.slow
 def test_segments_find_particles_of_two_pixels_on_a_rough_film():
     scan, truth = drawn_scan(1.0, 16, -0.6, texture=0.03, side=64)
     with warnings.catch_warnings():
@@ -75,6 +79,7 @@ def test_segments_find_particles_of_two_pixels_on_a_rough_film():
     assert len(depth_errors(cloud, truth, 1.0)) >= max(len(truth), len(cloud)) - 1
 
 
+@pytest.mark.slow
 def test_segments_in_the_wrong_order_are_blamed():
     views = drawn_scan(side=64, count=30, contrast=-0.8)[0].virtual_stereo(segments=8)
     views.set_incidence(views.incidence[[0, 3, 2, 1, 4, 7, 6, 5]])
@@ -82,6 +87,7 @@ def test_segments_in_the_wrong_order_are_blamed():
         views.detect_particles(**KNOWN)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{}, {"texture": 0.03, "band": 0.6}])
 def test_a_scan_without_particles_gives_an_empty_cloud(settings, tmp_path):
     views = drawn_scan(count=0, side=48, **settings)[0].virtual_stereo("light field")
@@ -89,6 +95,7 @@ def test_a_scan_without_particles_gives_an_empty_cloud(settings, tmp_path):
     assert hs.load(tmp_path / "maps.hspy").reconstruct().points_in_scan.shape == (0, 3)
 
 
+@pytest.mark.slow
 def test_bright_and_dark_spots_together_ask_for_the_polarity():
     bright, dark = (drawn_scan(1.5, 8, c, side=48, seed=n)[0] for n, c in enumerate((0.3, -0.4)))
     bright.data += dark.data
@@ -96,6 +103,7 @@ def test_bright_and_dark_spots_together_ask_for_the_polarity():
         bright.virtual_stereo("light field").detect_particles(3 * STEP_NM)
 
 
+@pytest.mark.slow
 def test_particles_follow_a_saved_and_cropped_map(maps, tmp_path):
     maps.save(tmp_path / "maps.hspy")
     whole = maps.reconstruct().points_in_scan
@@ -104,6 +112,7 @@ def test_particles_follow_a_saved_and_cropped_map(maps, tmp_path):
     assert np.abs(part[:, None] - whole).max(axis=2).min(axis=1).max() < 1e-6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", ["csv", "vtp"])
 def test_points_in_scan_survive_a_file(maps, tmp_path, suffix):
     cloud = maps.reconstruct()
@@ -113,6 +122,7 @@ def test_points_in_scan_survive_a_file(maps, tmp_path, suffix):
     np.testing.assert_allclose(cloud.rescale(units="Å").points_in_scan, cloud.points_in_scan)
 
 
+@pytest.mark.slow
 def test_a_file_of_version_5_takes_the_frame_from_its_record(maps, tmp_path):
     cloud = maps.reconstruct()
     path = cloud.save(tmp_path / "cloud.csv")
@@ -123,6 +133,7 @@ def test_a_file_of_version_5_takes_the_frame_from_its_record(maps, tmp_path):
     np.testing.assert_allclose(ParticleCloud.load(path).to_scan, cloud.to_scan)
 
 
+@pytest.mark.slow
 def test_a_rotated_pair_gives_points_in_scan():
     scan, truth = drawn_scan(3.0, 6, -0.4, 50_000, side=64)
     cloud = scan.virtual_stereo().detect_particles(6 * STEP_NM).reconstruct()
@@ -138,6 +149,7 @@ def test_segments_that_match_one_by_one_are_not_refocused():
     assert maps.metadata.Stereo.Detection.method == "matched"
 
 
+@pytest.mark.slow
 def test_a_dead_segment_is_left_out(scene):
     views = scene[0].virtual_stereo(segments=8)
     views.data[5] = 0
@@ -145,6 +157,7 @@ def test_a_dead_segment_is_left_out(scene):
     assert len(depth_errors(cloud, scene[1], 1.5)) >= len(scene[1]) - 1
 
 
+@pytest.mark.slow
 def test_tiles_find_the_same_particles(monkeypatch):
     points = np.random.default_rng(0).uniform([3, 3, -20], [29, 29, 20], (10, 3))
     incidence = segment_incidence(6.0, 8)

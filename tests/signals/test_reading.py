@@ -35,10 +35,12 @@ def first_day(loaded_anew):
     return scan, lines, refined, editor, u_net.call_count
 
 
+@pytest.mark.slow
 def test_the_u_net_runs_once_for_all_three_steps(first_day):
     assert first_day[-1] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_unsigned", [False, True])
 def test_saved_lines_bring_their_rotation(loaded_anew, first_day, tmp_path, is_unsigned):
     lines = DislocationNetwork.load(first_day[1].save(tmp_path / "lines.csv"))
@@ -51,6 +53,7 @@ def test_saved_lines_bring_their_rotation(loaded_anew, first_day, tmp_path, is_u
     assert not any("mirrored" in text for text in warnings_of(scan))
 
 
+@pytest.mark.slow
 def test_contradictions_are_refused(loaded_anew, first_day):
     scan, lines = loaded_anew().calibrate_disc(), first_day[1]
     with pytest.raises(ValueError, match="found with a scan rotation of"):
@@ -59,6 +62,7 @@ def test_contradictions_are_refused(loaded_anew, first_day):
         loaded_anew().calibrate_disc(50).inspect(lines)
 
 
+@pytest.mark.slow
 def test_lines_remember_the_file_of_their_weights(loaded_anew, tmp_path):
     shipped = file_of(core_networks.DEFAULT_WEIGHTS, core_networks.KIND)
     for path in (shipped, shipped.with_suffix(".json")):
@@ -71,6 +75,7 @@ def test_lines_remember_the_file_of_their_weights(loaded_anew, tmp_path):
         assert ScanReading.of(scan, lines, False).settings == {"device": "cpu"}
 
 
+@pytest.mark.slow
 def test_refining_again_changes_nothing(first_day):
     scan, _, refined, _, _ = first_day
     again = scan.refine(refined, ORIENTATION)
@@ -89,6 +94,7 @@ def test_sigma_does_not_shrink_when_changed_lines_are_fitted_again(first_day):
     assert np.median(again.sigma) == pytest.approx(np.median(refined.sigma), rel=0.12)
 
 
+@pytest.mark.slow
 def test_an_edit_between_two_fits_is_told_in_its_place(first_day):
     _, _, refined, editor, _ = first_day
     last = refined.view_geometry.upright(refined.lines[-1])
@@ -99,6 +105,7 @@ def test_an_edit_between_two_fits_is_told_in_its_place(first_day):
     assert positions == sorted(positions)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".csv", ".vtp"])
 def test_exports_lie_on_the_refocused_image(first_day, tmp_path, suffix):
     import pandas as pd
@@ -119,6 +126,7 @@ def test_exports_lie_on_the_refocused_image(first_day, tmp_path, suffix):
     np.testing.assert_array_equal(DislocationNetwork.load(path).points, lines.points)
 
 
+@pytest.mark.slow
 def test_the_density_says_what_one_reflection_hides(first_day):
     _, lines, refined, _, _ = first_day
     assert np.isnan(lines.density_of_all_lines).all() and "invisible lines" in repr(lines)

@@ -95,6 +95,7 @@ def test_a_given_spacing_resolves_dumbbells():
         image.detect_columns("HAADF", spacing=0.136)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_readable_frames_stay_apart_and_their_nan_border_is_cropped(lazy):
     series = signal(np.stack([PLATINUM] * 3), noise=0.01)
@@ -105,6 +106,7 @@ def test_readable_frames_stay_apart_and_their_nan_border_is_cropped(lazy):
     assert n_near(columns.inav[1].columns, POSITIONS) == len(POSITIONS)
 
 
+@pytest.mark.slow
 def test_columns_are_removed_and_added():
     columns = signal(PLATINUM).detect_columns()
     row = columns.columns.iloc[20]
@@ -121,6 +123,7 @@ def test_columns_are_removed_and_added():
         columns.remove_columns([999])
 
 
+@pytest.mark.slow
 def test_the_histogram_counts_without_any_calibration():
     columns = signal(1000 + 7000 * PLATINUM, noise=10).detect_columns()
     components = int(np.ptp(ATOMS)) + 1
@@ -133,6 +136,7 @@ def test_the_histogram_counts_without_any_calibration():
         columns.count_atoms("Pt", components=200)
 
 
+@pytest.mark.slow
 def test_a_foil_without_peaks_in_its_histogram_has_only_a_relative_thickness():
     i, j = np.mgrid[0:13, 0:18].reshape(2, -1)
     lattice = np.c_[(i + j % 2 / 2) * 2.775, j * 1.962]
@@ -150,6 +154,7 @@ def test_a_curve_that_begins_at_one_atom_is_noticed():
     assert counted.total_atoms().atoms == pytest.approx(ATOMS.sum(), rel=0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")
 def test_the_range_of_a_blurred_phase_contrast_image_holds_the_truth():
     image, truth = example_atoms("HRTEM", dose=1e6)

@@ -28,6 +28,7 @@ def test_a_dead_pixel_is_recorded_in_the_metadata():
     assert np.argwhere(stereo.dead_pixels).tolist() == [[14, 18]]
 
 
+@pytest.mark.slow
 def test_hot_pixels_and_seams_do_not_show_in_views(scan):
     good = calibrated(scan.stack, scan).virtual_stereo("disc", show_progressbar=False)
     stack = scan.stack.astype(np.int32)
@@ -40,6 +41,7 @@ def test_hot_pixels_and_seams_do_not_show_in_views(scan):
     assert views.data.max() < 1.5 * good.data.max()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("patterns", [np.s_[:, :], np.s_[5, 6]], ids=["in all", "in one"])
 def test_a_nan_pixel_is_left_out_like_a_dead_one(scan, patterns):
     y, x = 26, 22
@@ -54,6 +56,7 @@ def test_a_nan_pixel_is_left_out_like_a_dead_one(scan, patterns):
     np.testing.assert_allclose(*views)
 
 
+@pytest.mark.slow
 def test_a_lazy_scan_is_read_once_for_all_views(scan):
     read = []
 

@@ -54,6 +54,7 @@ def test_a_fit_is_the_default_and_residuals_are_noise(maps):
     assert np.nanstd(mirrored) > 1.5 * np.nanstd(rest)
 
 
+@pytest.mark.slow
 def test_pairs_of_tilts_are_fitted_and_series_are_not(maps):
     images = maps.attached("images")
     angles = [[69.8, 0], [-69.8, 0], [0, 0]]

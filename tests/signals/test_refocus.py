@@ -53,6 +53,7 @@ def test_bad_input_says_what_to_do(scan, arguments, error, message):
         scan.refocus(**arguments)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rotation", "flip"), [(125.0, False), (-40.0, True)])
 def test_rotation_flip_and_defocus_need_no_band(rotation, flip):
     stereo = film(rotation, flip).calibrate_rotation(defocus_sign=1).metadata.Stereo
@@ -62,6 +63,7 @@ def test_rotation_flip_and_defocus_need_no_band(rotation, flip):
     assert not stereo.has_item("kikuchi_azimuth")
 
 
+@pytest.mark.slow
 def test_curtains_do_not_turn_the_rotation():
     y, x = np.indices(TEXTURE.shape)
     curtains = sum(np.exp(-((x - at - 0.1 * y) ** 2) / 3) for at in (8, 21, 30, 44))
@@ -99,6 +101,7 @@ def test_the_sharpest_image_needs_no_rotation_and_leaves_none(scan):
     assert not scan.metadata.has_item("Stereo.scan_rotation")
 
 
+@pytest.mark.slow
 def test_the_lens_is_measured_and_corrected(scan):
     astigmatism = 60 * np.exp(2j * np.radians(25))
     blurred = film(125.0, spherical=3e5, astigmatism=astigmatism).calibrate_rotation(125.0)
@@ -113,6 +116,7 @@ def test_the_lens_is_measured_and_corrected(scan):
     assert perfect.spherical_aberration == perfect.astigmatism == 0
 
 
+@pytest.mark.slow
 def test_depths_upsampling_and_rows_have_their_axes(scan):
     known = scan.deepcopy().calibrate_kikuchi(azimuth=20).calibrate_rotation(125.0)
     stack = known.refocus([0, 250, 500], upsample=2)
@@ -134,6 +138,7 @@ def test_axes_that_count_downwards_have_a_step(scan):
     assert [(axis.scale, axis.units) for axis in image.axes_manager.signal_axes] == [(2, "nm")] * 2
 
 
+@pytest.mark.slow
 def test_the_measured_scan(shared_data):
     folder = shared_data / "real_scan"
     if not folder.is_dir():
@@ -147,6 +152,7 @@ def test_the_measured_scan(shared_data):
     assert stereo.defocus * known["step_nm"] == pytest.approx(known["defocus_nm"], rel=0.05)
 
 
+@pytest.mark.slow
 def test_the_defocus_follows_the_axes(scan):
     known = scan.deepcopy().calibrate_rotation(defocus_sign=1)
     for coarser in (known.inav[::2, ::2], known.rebin(scale=(2, 2, 1, 1))):

@@ -59,6 +59,7 @@ def used(scan):
     return scan.metadata.Stereo
 
 
+@pytest.mark.slow
 def test_a_crop_to_another_grain_gets_its_own_band():
     whole = calibrated(scan_of(TWO_GRAINS))
     assert whole.metadata.Stereo.kikuchi_azimuth == pytest.approx(LEFT_BAND, abs=2)
@@ -75,6 +76,7 @@ def test_a_crop_of_one_grain_keeps_what_the_whole_scan_has_measured():
     assert used(whole.inav[4:24, 8:]).kikuchi_azimuth == whole.metadata.Stereo.kikuchi_azimuth
 
 
+@pytest.mark.slow
 def test_what_was_given_stays():
     vacuum = 40.0 * (np.hypot(*(np.indices((SIZE, SIZE)) - CENTRE)) < RADIUS + 0.4)
     whole = scan_of(TWO_GRAINS).calibrate_disc(50, vacuum).calibrate_kikuchi(azimuth=77)
@@ -84,6 +86,7 @@ def test_what_was_given_stays():
     assert stereo.Disc.vacuum == "an array"
 
 
+@pytest.mark.slow
 def test_a_band_that_a_crop_is_too_small_to_show_is_kept_with_a_warning():
     part = calibrated(scan_of(TWO_GRAINS)).inav[50:60, :10]
     with pytest.warns(CalibrationWarning, match="band could not be measured again"):
@@ -91,6 +94,7 @@ def test_a_band_that_a_crop_is_too_small_to_show_is_kept_with_a_warning():
     assert "could not be measured again" in " ".join(warnings_of(part))
 
 
+@pytest.mark.slow
 def test_each_frame_of_a_series_gets_its_own_band():
     first = calibrated(scan_of(grain(LEFT_BAND, 2)))
     series = hs.stack([first, scan_of(grain(RIGHT_BAND, 3))], show_progressbar=False)
@@ -158,6 +162,7 @@ def test_any_order_of_changes_gives_what_a_fresh_calibration_does(seed, tmp_path
     assert warnings_of(scan) == warnings_of(fresh)
 
 
+@pytest.mark.slow
 def test_a_new_value_needs_one_line(monkeypatch):
     entry = Stored("band_shifts", Basis.BAND | Basis.PATTERN, map_of="scan", is_in_px=True)
     entries = (*scan_basis.STORED["calibrate_kikuchi"], entry)
@@ -188,6 +193,7 @@ def test_the_notes_of_a_crop_are_its_own():
     assert list(used(whole.inav[1:, :]).Cleaning.notes) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("remedy", ["scale", "angle"])
 def test_a_corrected_setting_is_the_remedy_for_its_warning(remedy):
     scan = scan_of(grain(LEFT_BAND, 5))
@@ -201,6 +207,7 @@ def test_a_corrected_setting_is_the_remedy_for_its_warning(remedy):
     assert warnings_of(scan.virtual_stereo(direction=0.0, rotation=0.0)) == []
 
 
+@pytest.mark.slow
 def test_data_that_are_replaced_are_calibrated_anew():
     scan = calibrated(scan_of(grain(LEFT_BAND, 6)))
     scan.data[:] = grain(RIGHT_BAND, 7)
@@ -221,6 +228,7 @@ def written(path, counts):
     return path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".mib", ".zspy"])
 def test_a_file_that_is_written_anew_is_calibrated_anew(suffix, tmp_path):
     path = written(tmp_path / f"scan{suffix}", grain(LEFT_BAND, 6))
@@ -238,6 +246,7 @@ def test_a_file_that_has_become_shorter_is_refused(tmp_path):
         scan.calibrate_disc(50)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", ["direct", "computed"])
 def test_the_kept_disc_goes_with_its_file_whatever_reads_it(reader, tmp_path):
     counts = grain(LEFT_BAND, 6)
@@ -262,6 +271,7 @@ def without_other_lattices(monkeypatch):
     monkeypatch.setattr(indexing, "other_packings", lambda _: [])
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_other_lattices")
 def test_the_crystal_follows_the_energy_and_loses_its_warning(nickel):
     scan = nickel.deepcopy().calibrate_disc().calibrate_rotation(-18.0, False)
@@ -273,6 +283,7 @@ def test_the_crystal_follows_the_energy_and_loses_its_warning(nickel):
     assert "times their true size" not in " ".join(warnings_of(scan))
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_other_lattices")
 def test_the_crystal_of_a_crop_is_that_of_its_grain(nickel):
     scan = nickel.deepcopy().calibrate_disc().calibrate_rotation(-18.0, False)
@@ -285,6 +296,7 @@ def test_the_crystal_of_a_crop_is_that_of_its_grain(nickel):
     assert nearest_setting(crystal, found, quarter_turn @ first)[1] < 1
 
 
+@pytest.mark.slow
 def test_a_rotation_along_a_wrong_band_is_measured_again_along_the_right_one(nickel):
     right = nickel.deepcopy().calibrate_disc().calibrate_rotation(defocus_sign=1).metadata.Stereo
     scan = nickel.deepcopy().calibrate_disc().calibrate_kikuchi(right.kikuchi_azimuth + 20)
@@ -294,6 +306,7 @@ def test_a_rotation_along_a_wrong_band_is_measured_again_along_the_right_one(nic
     assert stereo.scan_rotation == pytest.approx(right.scan_rotation, abs=0.1)
 
 
+@pytest.mark.slow
 def test_a_warning_of_the_band_goes_with_it_though_the_rotation_has_caused_it(nickel):
     crossed = nickel._deepcopy_with_new_data(nickel.data + np.rot90(nickel.data, axes=(2, 3)))
     crossed.calibrate_disc().calibrate_rotation(defocus_sign=1)

@@ -145,6 +145,7 @@ def test_a_wide_descan_does_not_change_where_views_look_from():
     np.testing.assert_allclose(angles, angles[0], rtol=0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rows", [2, 6])
 def test_detectors_follow_the_disc_of_a_narrow_scan(rows):
     x = np.broadcast_to(np.arange(60) - 29.5, (rows, 60))
@@ -154,6 +155,7 @@ def test_detectors_follow_the_disc_of_a_narrow_scan(rows):
     assert views.min() > 0.95 * views.max()
 
 
+@pytest.mark.slow
 def test_a_disc_that_wanders_along_no_plane_is_reported():
     y = np.broadcast_to(np.linspace(-1, 1, 24)[:, None], (24, 24))
     centres = np.stack([32 + 4 * y**2, np.full(y.shape, 20.0)], axis=-1)

@@ -22,6 +22,7 @@ def test_two_segments_need_their_width():
     assert quadrants.stereo_angle == pytest.approx(2.05, abs=0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("azimuths", "rings"),
     [
@@ -93,6 +94,7 @@ def quadrants():
     return images
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kikuchi", [AZIMUTHS[0], None])
 def test_dislocations_are_measured_along_the_kikuchi_line(quadrants, kikuchi):
     views = StereoPair.from_segments(quadrants, 10, AZIMUTHS, kikuchi=kikuchi)

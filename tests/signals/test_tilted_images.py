@@ -35,6 +35,7 @@ def test_a_horizontal_tilt_axis_follows_from_the_incidences():
     np.testing.assert_allclose(aligned.view_transform[:, 0], (0, 1), atol=0.01)
 
 
+@pytest.mark.slow
 def test_text_does_not_move_with_registered_images():
     images = []
     for scene in (SCENE[10:170, 10:170], SCENE[12:172, 24:184]):
@@ -77,6 +78,7 @@ def test_lines_of_a_series_are_drawn_where_its_views_show_them(wide_series):
         assert (drawn & mask).sum() > 0.9 * drawn.sum() > 0.8 * mask.sum()
 
 
+@pytest.mark.slow
 def test_a_series_with_a_misplaced_image_is_noticed():
     maps, _ = series((8, 0, -8), size=192, moved=5)
     with pytest.warns(UserWarning, match=r"view 1: \+[45].*align\(\)"):
@@ -89,6 +91,7 @@ def test_a_series_of_small_images_is_reconstructed():
     assert network.n_lines > 0
 
 
+@pytest.mark.slow
 def test_a_series_is_put_on_one_grid():
     corners = [(10, 10), (10, 4), (4, 30)]  # row, column
     images = [SCENE[r : r + 128, c : c + 128] for r, c in corners]
@@ -127,6 +130,7 @@ def inclined_lines(places, tilts=TILTS):
     return StereoPair(views).set_incidence(theta, "tilt")
 
 
+@pytest.mark.slow
 def test_a_registered_series_stays_as_it_is():
     views = inclined_lines(np.zeros((3, 3)), TILTS[::2])
     aligned = views.align()
@@ -135,6 +139,7 @@ def test_a_registered_series_stays_as_it_is():
     assert (found.moved, found.residual, found.tilt_axis) == (False, 0, 0)
 
 
+@pytest.mark.slow
 def test_views_of_a_series_are_brought_back_into_register():
     places = np.array([(3, -2, 0.4), (-4, 1, -0.5), (0, 0, 0), (2, 5, 0.3), (-6, -3, -0.2)])
     found = inclined_lines(places).align(tilt_axis=0).metadata.Stereo.Alignment

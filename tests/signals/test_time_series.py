@@ -53,6 +53,7 @@ def test_steps_of_less_than_half_the_distance_are_linked():
     np.testing.assert_allclose(drift[-1], (20, 0, 150), atol=2.5)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_particles_of_a_series_keep_their_numbers(film, lazy, tmp_path):
     truth, images = film
@@ -89,6 +90,7 @@ def test_a_common_drift_is_removed_but_not_that_of_a_single_particle():
     assert not link_points([frame[:1] for frame in frames])[1].any()
 
 
+@pytest.mark.slow
 def test_lines_keep_their_numbers_and_sweep_an_area(tmp_path):
     def line(x):
         return np.column_stack([np.full(60, x), np.linspace(5, 95, 60), np.linspace(0, 40, 60)])
@@ -124,6 +126,7 @@ def test_stacked_pairs_are_a_series():
         StereoPair.from_images(np.ones((2, 9, 9)), np.ones((3, 9, 9)), 8)
 
 
+@pytest.mark.slow
 def test_a_series_is_cleaned_at_once(film):
     series = StereoPair.from_segments(list(film[1]), 3.0, QUADRANTS, 0.4, "nm")
     clean = series.denoise(steps=2, show_progressbar=False)

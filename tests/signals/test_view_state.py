@@ -320,6 +320,7 @@ def test_tilts_of_a_stage_are_degrees(geometry):
     np.testing.assert_allclose(views.incidence, np.c_[1000 * np.radians([-4, 0, 4]), np.zeros(3)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", [[0, 1, 2], [2, 1, 0], [1, 2, 0]])
 def test_tilts_come_in_any_order(order):
     """A line 30 px deep next to one at the depth of the tilt axis."""

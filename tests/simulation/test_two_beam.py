@@ -130,6 +130,7 @@ def test_inclined_incidence_agrees_with_the_reference():
 # The equations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("incidence", [(0.0, 0.0), (0.03, -0.05)])
 @pytest.mark.parametrize("seed", [1, 2])
 def test_images_solve_the_howie_whelan_equations(seed, incidence):

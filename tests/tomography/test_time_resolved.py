@@ -64,6 +64,7 @@ def test_views_before_a_particle_appears_are_not_taken_for_blocked():
     assert masses[:2].max() < 0.1 * masses[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lazy", [False, True])
 def test_the_slider_moves_through_saved_volumes(tmp_path, control, lazy):
     volumes().save(tmp_path / "volumes.hspy")

@@ -38,6 +38,7 @@ def network(shift=(0, 0, 0)):
     return DislocationNetwork(points, np.repeat([0, 1], 140), units="nm", pixel_size=PIXEL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["wbp", "sirt"])
 @pytest.mark.parametrize(("sign", "polarity"), [(-1, "dark"), (1, "bright")])
 def test_true_lines_lie_on_the_ridges(method, sign, polarity):
@@ -57,6 +58,7 @@ def test_offsets_in_depth_and_sideways_are_measured_in_any_unit():
     assert network((44, 0, 0)).compare(tomogram).on_ridge[0] < 0.3
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 def test_reconstructed_lines_lie_on_the_ridges():
     lines = series().inav[14:17].detect_dislocations().reconstruct()

@@ -32,6 +32,7 @@ def test_lines_lie_where_their_points_are():
     assert (moved == volume).all()
 
 
+@pytest.mark.slow
 def test_a_broken_network_is_farther_than_the_true_one():
     true = voxelise(LINES, SHAPE, 4.0)
     broken = voxelise([LINES[0][:4], LINES[0][6:], LINES[1]], SHAPE, 4.0)

@@ -70,6 +70,7 @@ def test_the_learning_rate_rises_and_falls():
     assert rates[100] == pytest.approx(3e-4)
 
 
+@pytest.mark.slow
 def test_training_lowers_the_loss_and_leaves_its_files(tmp_path, monkeypatch, draw_curves):
     monkeypatch.setattr(engine, "draw_curves", draw_curves)
     settings = replace(SETTINGS, steps=80, validate_every=40, learning_rate=0.02)
@@ -102,6 +103,7 @@ def test_a_stopped_and_resumed_run_is_the_same_bit_for_bit(tmp_path, kind, after
         assert {**one, "seconds": 0} == {**other, "seconds": 0}
 
 
+@pytest.mark.slow
 def test_workers_prepare_the_batches_of_the_remaining_steps_in_order():
     state = torch.get_rng_state()
     batches = engine.prepared(partial(dict.fromkeys, "x"), 21, replace(SETTINGS, workers=1))

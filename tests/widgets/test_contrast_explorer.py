@@ -120,6 +120,7 @@ def sliders_of(widget):
     return {child.description: child for box in boxes for child in box.children}
 
 
+@pytest.mark.slow
 def test_every_control_changes_the_picture(explorer):
     widget = explorer.widget
     changes = {
@@ -168,6 +169,7 @@ LABELS = {
 }
 
 
+@pytest.mark.slow
 def test_sliders_are_extended_to_show_what_the_picture_shows(explorer):
     _ = explorer.widget
     for one in (explorer.set(**BEYOND), ContrastExplorer(small(**BEYOND))):
@@ -178,6 +180,7 @@ def test_sliders_are_extended_to_show_what_the_picture_shows(explorer):
             assert control.min <= value <= control.max
 
 
+@pytest.mark.slow
 def test_a_setting_that_fails_leaves_the_explorer_working(explorer):
     controls = sliders_of(explorer.widget)
     with pytest.raises(ValueError, match="finite"):
@@ -187,6 +190,7 @@ def test_a_setting_that_fails_leaves_the_explorer_working(explorer):
     assert explorer.case.w == 1.0
 
 
+@pytest.mark.slow
 def test_static_viewers_get_a_picture_and_the_backend_stays():
     before = matplotlib.get_backend()
     bundle = ContrastExplorer(small())._repr_mimebundle_()

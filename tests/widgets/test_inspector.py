@@ -23,8 +23,8 @@ PART = np.s_[:64, 48:]
 
 
 @pytest.fixture(scope="module")
-def scan():
-    return load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1).inav[PART]
+def scan(copy_calibrated_scan):
+    return copy_calibrated_scan().inav[PART]
 
 
 @pytest.fixture(scope="module")
@@ -76,6 +76,7 @@ def closed_junctions(lines):
     return sum(probability == 1 for _, probability in lines.graph().nodes(data="probability"))
 
 
+@pytest.mark.slow
 def test_looking_changes_nothing(editor, lines):
     record, points = lines.provenance, lines.points.copy()
     assert editor.widget is not None
@@ -92,6 +93,7 @@ def test_looking_changes_nothing(editor, lines):
     np.testing.assert_array_equal(lines.points, points)
 
 
+@pytest.mark.slow
 def test_a_line_is_darkest_when_its_depth_is_in_focus(editor, longest):
     x, y, z = points_of(editor, longest)[20]
     column, row = np.rint(np.array([x, y]) / editor.lines.view_geometry.scan_step).astype(int)
@@ -99,6 +101,7 @@ def test_a_line_is_darkest_when_its_depth_is_in_focus(editor, longest):
     assert sharp < min(near, far)
 
 
+@pytest.mark.slow
 def test_a_cut_and_a_join_restore_the_line_and_keep_all_numbers(editor, lines, longest):
     points = points_of(editor, longest)
     at = points[len(points) // 3]
@@ -112,6 +115,7 @@ def test_a_cut_and_a_join_restore_the_line_and_keep_all_numbers(editor, lines, l
     assert editor.cut(at).lines.metadata.Stereo.joins == []
 
 
+@pytest.mark.slow
 def test_an_end_is_put_on_a_line_whichever_is_clicked_first(editor, lines):
     end, point = nearest_end_and_line(lines)
     assert closed_junctions(lines) == 0
@@ -120,6 +124,7 @@ def test_an_end_is_put_on_a_line_whichever_is_clicked_first(editor, lines):
     np.testing.assert_array_equal(editor.undo().join(point, end).lines.points, joined.points)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("gap_px", "depth_nm", "n_junctions"), [(1, 0, 1), (9, 0, 1), (9, 400, 0)])
 def test_an_extension_snaps_onto_a_line_at_its_depth(
     editor, lines, longest, gap_px, depth_nm, n_junctions
@@ -136,6 +141,7 @@ def test_an_extension_snaps_onto_a_line_at_its_depth(
     assert closed_junctions(changed_network(network, change)) == n_junctions
 
 
+@pytest.mark.slow
 def test_numbers_stay_when_another_line_is_deleted(editor, lines):
     last = lines.n_lines - 1
     after = editor.delete(points_of(editor, 1)[3]).lines
@@ -153,6 +159,7 @@ def test_numbers_stay_when_another_line_is_deleted(editor, lines):
     assert "label" not in drawn.keep(drawn.line_index != 0).line_table()
 
 
+@pytest.mark.slow
 def test_redo_repeats_what_was_undone_until_something_else_is_done(scan, lines, longest, tmp_path):
     editor = scan.inspect(lines, tmp_path / "edits.json")
     points = points_of(editor, longest)
@@ -163,6 +170,7 @@ def test_redo_repeats_what_was_undone_until_something_else_is_done(scan, lines, 
         editor.undo().cut(points[20]).redo()
 
 
+@pytest.mark.slow
 def test_an_extension_finds_the_depths_of_the_part_that_was_removed(editor, longest):
     whole = traces_of(editor.lines)[longest]
     editor.cut(whole.points[-15]).delete(whole.points[-5])
@@ -172,6 +180,7 @@ def test_an_extension_finds_the_depths_of_the_part_that_was_removed(editor, long
     assert (distances < 2 * new.sigma).all()
 
 
+@pytest.mark.slow
 def test_a_line_that_is_drawn_again_comes_back_or_warns(editor, lines):
     n_silent = 0
     for trace in traces_of(lines):
@@ -186,18 +195,21 @@ def test_a_line_that_is_drawn_again_comes_back_or_warns(editor, lines):
     assert n_silent > lines.n_lines / 2
 
 
+@pytest.mark.slow
 def test_a_line_drawn_where_there_is_none_warns_and_says_so_in_the_record(editor):
     with pytest.warns(ImageQualityWarning, match="hardly shows a line"):
         editor.draw((10, 40), (12, 90))
     assert any("hardly shows" in message for message in editor.lines.metadata.Stereo.warnings)
 
 
+@pytest.mark.slow
 def test_a_warning_is_shown_once(editor):
     assert editor.widget is not None
     editor._try(lambda: [warnings.warn("Too dark.", ImageQualityWarning, 1) for _ in range(2)])
     assert editor._panel.status.value.count("Too dark.") == 1
 
 
+@pytest.mark.slow
 def test_a_dragged_point_takes_only_its_neighbours_along_and_gets_unsure(editor, longest):
     before = traces_of(editor.lines)[longest]
     at = before.points[25]
@@ -208,6 +220,7 @@ def test_a_dragged_point_takes_only_its_neighbours_along_and_gets_unsure(editor,
     assert after.sigma[25] > 1.5 * before.sigma[25]
 
 
+@pytest.mark.slow
 def test_a_step_in_depth_is_marked_as_a_jump(editor, longest):
     trace, cores = traces_of(editor.lines)[longest], editor._evidence.cores
     assert len(depth_jumps(cores, trace)) == 0
@@ -215,6 +228,7 @@ def test_a_step_in_depth_is_marked_as_a_jump(editor, longest):
     assert depth_jumps(cores, trace) == pytest.approx([30 * cores.voxel_size], abs=8)
 
 
+@pytest.mark.slow
 def test_clicks_select_and_correct_and_the_code_repeats_them(editor, scan, lines, longest):
     assert editor.widget is not None
     panel = editor.select(None)._panel
@@ -256,6 +270,7 @@ def refined(scan, lines, longest, tmp_path_factory):
     return SimpleNamespace(editor=editor, path=path, foil=foil, progress=shown)
 
 
+@pytest.mark.slow
 def test_a_refinement_shows_progress_and_keeps_junction_and_labels(refined, lines):
     editor = refined.editor
     assert len(refined.progress) > 3 and refined.progress == sorted(refined.progress)
@@ -265,6 +280,7 @@ def test_a_refinement_shows_progress_and_keeps_junction_and_labels(refined, line
     assert labels_of(fitted)[: before.n_lines] == labels_of(before) != [*range(before.n_lines)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [".npz", ".csv", ".vtp"])
 def test_an_edit_keeps_the_evidence_of_all_other_lines(refined, suffix, tmp_path):
     editor, columns = refined.editor, ["burgers", "g_dot_b", "support", "candidates"]
@@ -285,6 +301,7 @@ def test_an_edit_keeps_the_evidence_of_all_other_lines(refined, suffix, tmp_path
         )
 
 
+@pytest.mark.slow
 def test_the_file_repeats_corrections_and_the_refinement(scan, lines, refined, longest):
     first, path, foil = refined.editor.select(longest), refined.path, refined.foil
     assert json.loads(path.read_text())["version"] == 6
@@ -297,6 +314,7 @@ def test_the_file_repeats_corrections_and_the_refinement(scan, lines, refined, l
         assert scan.inspect(lines, path).history == first.history[:-1]
 
 
+@pytest.mark.slow
 def test_the_file_of_a_pair_is_refused_and_left_alone(scan, lines, tmp_path):
     edits = [{"tool": "delete", "positions": [[20, 30]]}]
     text = json.dumps(
@@ -308,6 +326,7 @@ def test_the_file_of_a_pair_is_refused_and_left_alone(scan, lines, tmp_path):
     assert path.read_text() == text
 
 
+@pytest.mark.slow
 def test_saved_lines_are_inspected_on_a_scan_that_is_loaded_anew(editor, lines, tmp_path):
     saved = DislocationNetwork.load(lines.save(tmp_path / "lines.npz"))
     anew = load_demo_scan()[0].inav[PART].inspect(saved)
@@ -315,6 +334,7 @@ def test_saved_lines_are_inspected_on_a_scan_that_is_loaded_anew(editor, lines, 
     assert np.corrcoef(images)[0, 1] > 0.9
 
 
+@pytest.mark.slow
 def test_a_scan_without_lines_can_be_drawn_on(scan, lines, longest):
     editor = scan.inspect(lines.keep(np.zeros(len(lines.points), bool)))
     assert editor.widget is not None
@@ -322,6 +342,7 @@ def test_a_scan_without_lines_can_be_drawn_on(scan, lines, longest):
     assert editor.draw(*traces_of(lines)[longest].points[[0, -1], :2]).selected == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("call", "error", "message"),
     [

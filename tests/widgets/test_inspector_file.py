@@ -8,7 +8,6 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import AlignmentWarning, DislocationNetwork
-from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 
@@ -16,8 +15,8 @@ pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
 
 @pytest.fixture(scope="module")
-def whole():
-    return load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1)
+def whole(copy_calibrated_scan):
+    return copy_calibrated_scan()
 
 
 @pytest.fixture(scope="module")
@@ -59,6 +58,7 @@ def test_a_fingerprint_survives_gain_and_tells_noise_apart():
     assert not is_same_image(same, part)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "change", [{"pixel_size": 2.4}, {"units": "µm"}, {"stereo_angle": 5.0}], ids=str
 )
@@ -75,6 +75,7 @@ def test_corrections_follow_a_corrected_calibration(scan, lines, path, change):
     assert second.undo().undo().lines.n_lines == lines.n_lines
 
 
+@pytest.mark.slow
 def test_new_weights_leave_the_corrected_lines_as_they_are(scan, lines, path):
     first = scan.inspect(lines, path).delete(middle(lines, 2))
     with pytest.warns(AlignmentWarning, match="made on other lines"):
@@ -85,6 +86,7 @@ def test_new_weights_leave_the_corrected_lines_as_they_are(scan, lines, path):
     assert second._picture()[:4] == b"\x89PNG"
 
 
+@pytest.mark.slow
 def test_lines_and_files_of_another_scan_are_noticed(whole, scan, lines, path, tmp_path):
     other = whole.inav[:48, :48]
     with pytest.raises(ValueError, match="found in another scan"):
@@ -99,6 +101,7 @@ def test_lines_and_files_of_another_scan_are_noticed(whole, scan, lines, path, t
         other.inspect(path=path)
 
 
+@pytest.mark.slow
 def test_a_file_of_version_2_gets_the_lines_of_its_weights(scan, lines, path):
     write_version_2(path, scan, lines)
     with pytest.warns(AlignmentWarning, match="with this scan step, 3 nm"):
@@ -109,6 +112,7 @@ def test_a_file_of_version_2_gets_the_lines_of_its_weights(scan, lines, path):
     np.testing.assert_allclose(editor.lines.points, wanted.points, atol=1e-3)
 
 
+@pytest.mark.slow
 def test_a_file_of_version_2_whose_lines_are_gone_says_how_to_get_them(scan, lines, path):
     write_version_2(path, scan, lines.keep(lines.line_index > 0))
     text = path.read_text()

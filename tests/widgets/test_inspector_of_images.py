@@ -66,6 +66,7 @@ def test_positions_in_the_first_image_are_those_of_the_network(editor, network):
     assert editor.delete(network.lines[0][5, :2]).lines.n_lines == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("binning", "corner"), [(1, (0, 0)), (BINNING, CORNER)])
 def test_each_image_has_the_lines_at_their_pixels_and_depths(binning, corner):
     network, images = fitted_images(binning, corner)
@@ -81,6 +82,7 @@ def test_each_image_has_the_lines_at_their_pixels_and_depths(binning, corner):
         assert np.median(np.abs(errors)) < 1.5 * STEP
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("index", [0, 3])
 def test_a_deleted_line_is_drawn_again_and_refined_to_its_vector(editor, network, index):
     points = in_view(editor.show_scan(index), 0)
@@ -119,6 +121,7 @@ def test_drawing_warns_where_the_images_show_no_line(editor):
         editor.draw((10, y + 50), (x + 30, y + 50))
 
 
+@pytest.mark.slow
 def test_the_file_and_the_code_repeat_the_corrections(network, images, tmp_path):
     path = tmp_path / "edits.json"
     editor = network.inspect(images, path, show_progressbar=False)
@@ -190,6 +193,7 @@ def test_lines_in_another_unit_are_corrected_in_it(network, images):
     np.testing.assert_allclose(pixels, network.series.positions[:, 3], atol=1e-3)
 
 
+@pytest.mark.slow
 def test_the_panel_speaks_of_images_and_of_open_signs(network, images):
     editor = with_open_sign(network, 1).inspect(images).select(1)
     assert editor.widget is not None
@@ -219,6 +223,7 @@ def test_lines_of_matched_pairs_are_corrected_but_not_refined(network, images):
     assert editor.lines.n_lines == 2
 
 
+@pytest.mark.slow
 def test_the_difference_shows_a_line_once_it_is_deleted(editor):
     x, y = np.rint(in_view(editor, 0)[:, :2] / STEP - editor._evidence.corner).astype(int).T
     assert editor.widget is not None
@@ -255,6 +260,7 @@ def test_the_least_probable_line_is_the_first_doubtful_one(network, images):
         assert editor.selected == line and "probable" in editor._status.value
 
 
+@pytest.mark.slow
 def test_a_reopened_file_does_not_fit_again(network, images, tmp_path, monkeypatch):
     editor = network.inspect(images, tmp_path / "edits.json").refine()
     editor.delete(middle_of(editor, 0)).refine()

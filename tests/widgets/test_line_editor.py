@@ -92,6 +92,7 @@ def test_the_code_names_the_variables_of_the_notebook(pair, monkeypatch):
     assert pair.gui().code.splitlines()[0] == "pair = views"
 
 
+@pytest.mark.slow
 def test_lines_are_deleted_drawn_cut_joined_and_brought_back_by_clicks():
     made = stereo_pair().detect_dislocations().edit()
     tools, undo, *_ = made.widget.children[0].children

@@ -5,6 +5,8 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from hyperspy_stereo.widgets.canvas import Latest
 
 NOTEBOOK = "module://matplotlib_inline.backend_inline"
@@ -45,12 +47,14 @@ def test_a_cancelled_call_is_not_run_and_the_next_one_is():
     assert ran == ["next"]
 
 
+@pytest.mark.slow
 def test_a_backend_that_cannot_be_loaded_does_no_harm_and_stays():
     # tests/browser/test_notebook.py shows all live views after a failed `%matplotlib qt`.
     result = run(BROKEN, "module://no_such_backend")
     assert result.stdout.split() == ["True", "module://no_such_backend"], result.stderr
 
 
+@pytest.mark.slow
 def test_figures_after_the_first_canvas_are_still_shown():
     result = run(INLINE, NOTEBOOK)
     assert "Figure size" in result.stdout, result.stderr

@@ -29,6 +29,7 @@ def pile_up():
     return strained_scene(2_550_110, subject="pile-up")
 
 
+@pytest.mark.slow
 def test_a_micrograph_shows_more_of_a_pile_up_than_without_the_second_look():
     scenes = [strained_scene(2_550_110 + n, subject="pile-up") for n in range(4)]
 
@@ -40,6 +41,7 @@ def test_a_micrograph_shows_more_of_a_pile_up_than_without_the_second_look():
     assert mean_f1() > mean_f1(second_look=False) + 0.15
 
 
+@pytest.mark.slow
 def test_views_of_a_pair_get_no_second_look_unless_asked(pile_up):
     image = pile_up.clean[0]
     assert np.array_equal(
@@ -98,6 +100,7 @@ def test_a_map_without_boundaries_has_no_doubtful_single_lines():
     assert not DislocationMap(stripes(40)).doubtful_mask().any()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seed", "angle", "period"), [(3, -35, 25), (5, 60, 33)])
 def test_blank_corners_cost_no_lines(seed, angle, period):
     y, x = np.indices((224, 224))

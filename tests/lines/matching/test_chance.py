@@ -35,6 +35,7 @@ def test_views_of_different_areas_are_told():
         reconstructed(view(1), view(2))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("n_lines", [1, 3, 12])
 def test_views_of_the_same_lines_are_believed(n_lines):
     with warnings.catch_warnings():

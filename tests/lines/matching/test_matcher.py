@@ -70,6 +70,7 @@ def test_confidence_sorts_errors_and_sigma_scales_them(scene, matches):
     assert 0.5 < robust < 1.5
 
 
+@pytest.mark.slow
 def test_erased_masks_lose_little():
     errors = []
     for n in (1, 10, 14):
@@ -91,6 +92,7 @@ def test_geometry_alone_finds_a_single_line(disparity, slope):
         assert np.abs(match.points[:, 0] - x).max() < 2.0
 
 
+@pytest.mark.slow
 def test_constant_shift_adds_to_every_disparity(scene, matches):
     images, masks = scene.images.copy(), scene.masks.copy()
     images[1], masks[1] = np.roll(images[1], 8, 1), np.roll(masks[1], 8, 1)
@@ -101,6 +103,7 @@ def test_constant_shift_adds_to_every_disparity(scene, matches):
     assert np.mean(np.abs(error - 8) > 3) < 0.05
 
 
+@pytest.mark.slow
 def test_swapping_the_views_negates_disparity(scene, matches):
     swapped = match_views(scene.images[::-1], scene.masks[::-1])
     assert abs(np.median(swapped[1].disparity + matches[0].disparity)) < 0.05
@@ -204,6 +207,7 @@ def test_degenerate_masks_do_not_break(images, fill):
         assert np.isfinite(match.sigma).all() and np.isfinite(match.confidence).all()
 
 
+@pytest.mark.slow
 def test_permissive_candidates_supply_missing_lines():
     """Half of the right strict mask is missing: lines there are wrong, or found by the other."""
     scene = stereo_scene(12, angle=8, noise=2, kind="lines")
@@ -285,6 +289,7 @@ def _threading(seed, shape=(96, 128), disparity=10.0):
     return masks
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [2, 5])
 def test_lines_that_run_side_by_side_do_not_widen_the_range(seed):
     left, _ = match_views(None, _threading(seed))

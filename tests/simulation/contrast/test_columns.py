@@ -111,6 +111,7 @@ def ring(radius, tilt, warp=0.0, start=0, depth=80.0, n=48):
     return np.concatenate([points, points[:1]])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("radius, warp", [(15, 0.0), (40, 0.3)])
 def test_a_loop_has_no_seam(radius, warp):
     x = np.linspace(-2, 2, 81) * radius + 0.01
@@ -121,6 +122,7 @@ def test_a_loop_has_no_seam(radius, warp):
     assert images[0].std() > 0.02
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("radius", "burgers"),
     [(5, [0, 0.2, 0.2]), (8, [0, 0, 0.2]), (15, [0, 0.2, 0]), (40, [0, 0.2, 0.2])],
@@ -137,6 +139,7 @@ def test_loops_agree_with_segments(radius, burgers):
     assert exact.std() > (0.03 if burgers[1] else 0.001)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["helix", "hairpin"])
 def test_tight_curves_agree_with_segments(kind):
     beam = TwoBeam([0, 5, 0], s=0.0, xi_g=40, xi_g_abs=660, xi_0_abs=600)
@@ -371,6 +374,7 @@ def test_order_of_the_pixels_does_not_matter():
         assert bf[0, i] == pytest.approx(alone[0, 0], abs=0.003)
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(
     st.integers(0, 10**6), st.sampled_from(["curved", "loop", "beam", "pixel", "outside", "end"])

@@ -22,6 +22,7 @@ def test_benchmark_list_covers_what_it_says():
     assert not set(seeds) & set(CALIBRATION_SEEDS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("index", [0, 10])
 def test_scene_is_as_described(index):
     scene = benchmark_scene(index)

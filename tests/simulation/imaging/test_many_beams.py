@@ -42,6 +42,7 @@ def test_no_electron_is_lost_without_absorption():
     assert scan.data[1, 1].sum() == pytest.approx(truth.vacuum[0, 0].sum(), rel=0.02)
 
 
+@pytest.mark.slow
 def test_the_mean_pattern_shows_both_edges_of_the_band():
     scan, truth = simulate_4dstem(perfect_foil(), Microscope.noiseless(), **SMALL)
     disc = Disc(truth.disc_centre, truth.disc_radius, truth.edge_width)
@@ -53,6 +54,7 @@ def test_the_mean_pattern_shows_both_edges_of_the_band():
     np.testing.assert_allclose(band.edges, sorted([first, second]), atol=1.0)
 
 
+@pytest.mark.slow
 def test_at_a_zone_axis_bands_compete():
     specimen = replace(perfect_foil((0, 0, 1)), size=(16.0, 16.0))
     scan, _ = simulate_4dstem(specimen, Microscope(), detector_shape=(32, 32), beams="many")
@@ -60,6 +62,7 @@ def test_at_a_zone_axis_bands_compete():
         scan.calibrate_disc().calibrate_kikuchi()
 
 
+@pytest.mark.slow
 def test_rounding_does_not_choose_among_equivalent_reflections():
     line = Dislocation([[0, 4, 30], [16, 12, 90]], [0.18, 0.1, 0.14])
     specimen = replace(perfect_foil((0, 0, 1)), size=(16.0, 16.0), dislocations=(line,), kinds=())

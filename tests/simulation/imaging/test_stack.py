@@ -58,6 +58,7 @@ def test_the_kikuchi_line_lies_where_s_vanishes():
     assert scan.parallax_azimuth % 180 == pytest.approx(0, abs=1e-6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rotation", "flip"), [(0.0, False), (65.0, True)])
 def test_the_disc_holds_the_rocking_curves_of_the_perfect_crystal(rotation, flip):
     scan = quiet(scan_rotation=rotation, scan_flip=flip)
@@ -123,6 +124,7 @@ def test_a_line_moves_against_the_incidence_in_the_frame_of_the_scan(rotation, f
     assert reach[int(np.argmin(score))] == pytest.approx(expected, abs=1.0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("thickness", [80.0, 200.0])
 def test_contrast_of_each_pixel_is_its_mean_over_the_rocking_fringes(thickness):
     line = Dislocation([[20.0, 0, thickness / 3], [20.0, 8, thickness / 3]], [0.0, 0.3, 0.0])
@@ -248,6 +250,7 @@ def test_views_of_the_truth_are_those_of_the_scan_with_its_blobs_and_its_drift()
     assert scan.truth.distractor_mask[dark].all()
 
 
+@pytest.mark.slow
 def test_masks_follow_the_drift_of_the_scan():
     line = Dislocation([[40.4, 0, 50], [40.4, 60, 50]], (0.0, 0.2, 0.0))
     specimen = Specimen(

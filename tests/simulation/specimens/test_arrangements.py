@@ -261,6 +261,7 @@ def test_the_fault_of_a_loop_closes_the_displacement(seed):
     np.testing.assert_allclose(fault.edge_a[[0, -1]], fault.edge_b[[0, -1]])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 5])
 def test_images_are_smooth_past_a_partial_and_its_fault(seed):
     # rays on the two sides of a partial are displaced by as much in all, on one side by the fault;

@@ -89,6 +89,7 @@ def test_a_boundary_within_one_crystal_only_ends_its_coherence():
     assert difference[12:20].max() > 0.05
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("feature", ["faults", "loops"])
 def test_the_displacement_closes_around_partials_and_their_faults(feature):
     """Behind a faulted loop, or beside the partials, no wave may be left with a step in phase."""

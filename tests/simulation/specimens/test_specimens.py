@@ -172,6 +172,7 @@ def test_some_scenes_have_dirt_boundaries_and_faults_and_some_have_none(specimen
     assert {scene.crystal for scene in specimens} == set(CRYSTALS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CRYSTALS)
 def test_every_crystal_and_kind_can_be_asked_for(name):
     for kind in KINDS:
@@ -188,6 +189,7 @@ def test_number_of_lines_is_kept():
         assert len(random_specimen(seed, n_lines=40).dislocations) == 40
 
 
+@pytest.mark.slow
 def test_density_is_that_of_deformed_or_epitaxial_crystals():
     densities = []
     for seed in range(60):

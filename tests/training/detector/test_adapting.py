@@ -114,6 +114,7 @@ def test_the_starting_weights_are_kept_if_nothing_is_gained(adapted, quick, tmp_
     assert np.array_equal(detect(frame.clean[0], again).data, detect(frame.clean[0], mine).data)
 
 
+@pytest.mark.slow
 def test_wide_lines_are_learned_at_the_size_at_which_they_are_detected():
     image, mask = picture(0)
     (narrow,) = examples.examples_of(labelled_pair(image, image, mask), SHIPPED)
@@ -143,6 +144,7 @@ def test_labels_without_a_scored_line_are_refused(tiny_detector, tmp_path):
         adapting.adapt([scene], tmp_path / "none.safetensors", tiny_detector)
 
 
+@pytest.mark.slow
 def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
     (first, mask), (second, line), (third, truth) = (picture(seed) for seed in range(3))
     shapes = [
@@ -168,6 +170,7 @@ def test_maps_files_and_scenes_teach_a_detector(quick, tiny_detector, tmp_path):
         adapting.adapt([], tmp_path / "none.safetensors")
 
 
+@pytest.mark.slow
 def test_unlabelled_images_are_learned_first_behind_a_mask(
     quick, tiny_detector, tmp_path, monkeypatch
 ):

@@ -70,6 +70,7 @@ def test_scenes_that_are_gone_are_named(data):
         batches_of(data, settings, 0, scenes)
 
 
+@pytest.mark.slow
 def test_a_tiny_training_lowers_the_loss(tmp_path, data):
     settings = {"steps": 40, "learning_rate": 0.02, "validate_every": 40, "log_every": 5}
     run(small(tmp_path, **settings), tmp_path / "run", data=data)

@@ -43,6 +43,7 @@ def test_scenes_are_sound(seed):
     assert 0 <= scene.info["most_noise"] <= 1
 
 
+@pytest.mark.slow
 def test_everything_is_drawn_sometime():
     bits, kinds = 0, set()
     for seed in range(30, 60):

@@ -35,6 +35,7 @@ def test_another_kind_is_refused(tmp_path):
         calibrate("windows", to=tmp_path)
 
 
+@pytest.mark.slow
 def test_probability_and_sigma_are_those_of_the_points(points):
     features, errors, _ = points
     constants = fit_constants(*points)

@@ -42,6 +42,7 @@ def test_the_parts_of_a_folder_are_disjoint(folder, tmp_path):
         read_micrographs(tmp_path, "training")
 
 
+@pytest.mark.slow
 def test_a_run_is_exported_and_its_weights_are_used(folder, tmp_path):
     engine = {"steps": 3, "warmup": 1, "threads": 1, "workers": 0}
     config = {"engine": engine, "widths": [4, 8], "batch": 2, "painted": 2}

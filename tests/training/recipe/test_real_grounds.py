@@ -41,6 +41,7 @@ def test_lines_are_painted_on_the_picture_and_keep_its_boundaries(mottle):
     assert np.median(contrast) > 0.05
 
 
+@pytest.mark.slow
 def test_shards_on_the_pictures_of_a_folder(tmp_path, mottle):
     (tmp_path / "pictures").mkdir()
     imsave(tmp_path / "pictures" / "one.png", (255 * mottle).clip(0, 255).astype(np.uint8))

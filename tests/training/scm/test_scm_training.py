@@ -159,6 +159,7 @@ def test_loss_takes_only_what_has_weight(config, scenes):
         LossWeights(0.0, 1.0, 0.0)
 
 
+@pytest.mark.slow
 def test_tiny_training_lowers_the_loss(config, scenes):
     network = build(config).train()
     batch = {k: torch.from_numpy(v) for k, v in PairBatches(config, [scenes])(0).items()}
