@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import filecmp
 import json
 import math
 import shutil
@@ -44,7 +45,6 @@ SERIES_FILES = (SCANS_FIGURE, AGREEMENT_FIGURE, *SERIES_TABLES)
 PAGE = "network.html"
 RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
 DEMO_FILES = ("network.png", "views.hspy", "anaglyph.png", "detection.png", "comparison.png")
-SERIES_DEMO_INPUTS = ("nickel_a.hspy", "nickel_1.dm4")  # the first of its scans, or of its images
 JOB_FILES = (RECEIPT, PAGE, *RESULT_FILES, OVERLAY, LINE_TABLE, *SCAN_FILES)
 KINDS = {
     **dict.fromkeys(
@@ -136,9 +136,16 @@ def _find_earlier_extras(folder: Path) -> list[str]:
     if found >= {"report.html", "network.png", "detection.png"}:
         extras += ["network.png", "detection.png", "comparison.png"]
         extras += ["anaglyph.png", "views.hspy"] if "anaglyph.png" in found else []
-    elif extras and any((folder / name).exists() for name in SERIES_DEMO_INPUTS):
+    elif extras and _has_inputs_of_series_demo(folder):
         extras.append("comparison.png")
     return [name for name in extras if name in found]
+
+
+def _has_inputs_of_series_demo(folder: Path) -> bool:
+    from hyperspy_stereo.datasets.demo_images import FOLDER, IMAGES
+
+    same_images, _, _ = filecmp.cmpfiles(FOLDER, folder, IMAGES)
+    return bool(same_images) or (folder / "nickel_a.hspy").exists()
 
 
 def _is_result(path: Path) -> bool:

@@ -6,6 +6,7 @@ from matplotlib.figure import Figure
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.command import outputs
 from hyperspy_stereo.command.__main__ import main
+from hyperspy_stereo.datasets.demo_images import copy_demo_images
 
 SERIES = "series a.mib b.mib c.mib --crystal Ni"
 
@@ -54,3 +55,15 @@ def test_files_of_a_series_and_a_demo_go_and_those_of_a_user_stay(
         outputs.check_folder(tmp_path, [tmp_path / "detection.png"])
     outputs.write_result(result, tmp_path)
     assert {path.name for path in tmp_path.iterdir()} == before - {"scans.png", "network.png"}
+
+
+@pytest.mark.parametrize("is_of_demo", [True, False])
+def test_a_comparison_goes_only_if_it_is_beside_the_images_of_the_demo(tmp_path, is_of_demo):
+    for file in copy_demo_images(tmp_path):
+        if not is_of_demo:
+            file.write_text("of the user")
+    (tmp_path / "junctions.csv").write_text("reaction,balanced,units\n")
+    Figure((1, 1)).savefig(tmp_path / "comparison.png")
+    with outputs.replacing_results(tmp_path):
+        pass
+    assert (tmp_path / "comparison.png").exists() != is_of_demo
