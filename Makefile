@@ -101,7 +101,9 @@ notebook-tests: $(READY)
 		--ignore-glob='notebooks/01_*' tests/browser tests/test_documented_commands.py notebooks
 
 lab: $(READY)
-	$(VENV)/bin/jupyter lab --notebook-dir=notebooks $(if $(filter 0,$(shell id -u)),--allow-root)
+	@# With this PATH, a notebook finds the command hyperspy-stereo.
+	PATH="$(CURDIR)/$(VENV)/bin:$$PATH" \
+		$(VENV)/bin/jupyter lab --notebook-dir=notebooks $(if $(filter 0,$(shell id -u)),--allow-root)
 
 docs: $(READY)
 	@# The notebooks are run, for their live views; that takes some minutes.
