@@ -123,6 +123,7 @@ def test_what_is_imported_is_asked_for(project):
     assert not missing
 
 
+@pytest.mark.slow
 def test_what_is_asked_for_is_used_or_says_by_whom(requirements):
     places = distributions()
     used = {canonicalize_name(d) for m in imported("hyperspy_stereo") for d in places.get(m, [])}

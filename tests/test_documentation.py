@@ -45,7 +45,7 @@ FIGURE = re.compile(r"(?<![\w.])(?<!\d-)(?:\d+(?:\.\d+)?|NaN)(?!\w|\.\d)")
 # The cells of the accuracy page that the README repeats, as (beginning of the row, column).
 DEPTH = "at depth"
 VECTORS = "lines with their signed b"
-VECTORS_IN_PART = "lines with signed b"
+VECTORS_OF_A_SCAN = "lines with signed b"
 CORRECT = "given vectors that are correct"
 README_ROWS = {
     "series, own": [("40 own", column) for column in (DEPTH, VECTORS, CORRECT)],
@@ -54,11 +54,12 @@ README_ROWS = {
     "six images, independent": [("8 independent", column) for column in (DEPTH, VECTORS, CORRECT)],
     "one scan, independent": [
         ("10 independent", DEPTH),
-        ("ordinary", VECTORS_IN_PART),
+        ("ordinary", VECTORS_OF_A_SCAN),
         ("ordinary", CORRECT),
     ],
     "one scan, three atomistic simulations": [
-        ("among them, the three atomistic", column) for column in (DEPTH, VECTORS_IN_PART, CORRECT)
+        ("among them, the three atomistic", column)
+        for column in (DEPTH, VECTORS_OF_A_SCAN, CORRECT)
     ],
 }
 # The text around the README's table quotes the first figure of these cells, in this order.

@@ -7,7 +7,9 @@ import pytest
 
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.command import outputs
+from hyperspy_stereo.command.__main__ import main as run_command
 from hyperspy_stereo.datasets import write_example
+from hyperspy_stereo.datasets.demo_images import load_demo_truth
 from hyperspy_stereo.demo import main
 
 
@@ -57,3 +59,36 @@ def test_it_finds_the_network_and_may_run_again(tmp_path, capsys, monkeypatch):
     assert main(arguments) == 0
     expected = {"nickel_c.hspy", "comparison.png", *outputs.RESULT_FILES, *outputs.SERIES_FILES}
     assert {path.name for path in tmp_path.iterdir()} > expected
+
+
+@pytest.fixture
+def command_for_images(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_example("images")
+    return "series --notes notes.csv --crystal Ni --alpha 10 --holder-axis 81"
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ("--g 2,0,0", "--g is a column of the table"),
+        ("--alpha 12", "give --alpha once"),
+        ("--roi 90,0,10,50", "left,top,right,bottom"),
+        ("--collection-angle wide", "semi-angle of the bright-field detector"),
+    ],
+)
+def test_options_that_do_not_suit_its_images_are_refused(
+    command_for_images, options, message, capsys
+):
+    assert run_command(f"{command_for_images} {options}".split()) == 2
+    assert message in capsys.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("reports_without_figures")
+def test_its_images_take_a_measured_thickness(command_for_images):
+    truth = load_demo_truth()
+    assert run_command(f"{command_for_images} --thickness {truth.thickness}".split()) == 0
+    network = load("results/network.npz")
+    assert network.foil_thickness == pytest.approx(truth.thickness)
+    assert truth.score(network).found > 0.8

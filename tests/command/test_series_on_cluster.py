@@ -32,6 +32,7 @@ def assert_same_on_cluster(reconstruct, client):
         np.testing.assert_allclose(one.points, other.points, atol=1e-3)
 
 
+@pytest.mark.slow
 def test_a_lazy_series_of_pairs(client):
     left, right = (
         np.stack([image[:128, :128], image[64:192, :128]]) for image in stereo_pair().data

@@ -114,6 +114,7 @@ def test_the_users_own_folder_is_the_default(monkeypatch):
     assert examples.cache_folder().name == "hyperspy_stereo"
 
 
+@pytest.mark.slow
 def test_tilt_series_and_scan():
     """From the user's own folder, where other tests find them, too: they take a while."""
     views, truth = examples.example_tilt_series()

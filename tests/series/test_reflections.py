@@ -76,6 +76,7 @@ def test_vectors_are_named_and_lines_keep_their_numbers():
     assert np.median(network.sigma) < 3.0
 
 
+@pytest.mark.slow
 def test_the_tilts_between_the_orientations_are_refined():
     refined = combined()[2].foils
     true = FOILS[0].matrix @ FOILS[1].matrix.T
