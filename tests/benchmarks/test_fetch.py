@@ -57,6 +57,14 @@ def test_a_wrong_checksum_leaves_no_file(capsys):
     assert (SOURCE / "Ta.data").exists()
 
 
+def test_a_wheel_is_asked_of_pip_and_a_failure_says_what_to_do(monkeypatch, capsys):
+    pip = Mock(return_value=1)
+    monkeypatch.setattr(fetch.subprocess, "call", pip)
+    assert main(["fetch", "perovskite"]) == 1
+    assert "atomap==0.4.2" in pip.call_args.args[0]
+    assert "give --source" in capsys.readouterr().err
+
+
 def test_a_damaged_original_is_replaced():
     main(FETCH_LOCALLY)
     (fetch.DEFAULT_FOLDER / "originals" / "Ta.data").write_bytes(b"damaged")
@@ -89,7 +97,7 @@ def test_without_names_the_data_are_listed_and_not_fetched(download, capsys):
 
 def test_addresses_are_pinned_and_commands_exist():
     for data_set in public_data.DATA_SETS.values():
-        assert re.match(r"https://.*/[0-9a-f]{40,}/", data_set.url)
+        assert re.match(r"https://.*/[0-9a-f]{40,}/|\w+-[\d.]+-.*\.whl$", data_set.url)
         assert re.fullmatch("[0-9a-f]{64}", data_set.sha256)
         for subject, study, *_ in map(str.split, data_set.commands):
             assert study in SUBJECTS[subject]
