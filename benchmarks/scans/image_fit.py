@@ -9,9 +9,9 @@ from typing import NamedTuple
 from unittest import mock
 
 from benchmarks.scans.series_fit import Examples, add_examples, fit_regressions, regression_of
+from hyperspy_stereo.multiview.notes.orienting import Orientations
+from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.series.images.fitting import ImageFit
-from hyperspy_stereo.series.images.orienting import Orientations
-from hyperspy_stereo.series.images.recorded import ImageSet
 from hyperspy_stereo.series.result.image_calibration import ImageCalibration, image_calibration
 from hyperspy_stereo.signals.series.images import fitting
 

@@ -5,7 +5,7 @@ import pytest
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.series.holder import Holder
+from hyperspy_stereo.multiview.notes.holder import Holder
 from hyperspy_stereo.series.planning import plan_reflections
 
 

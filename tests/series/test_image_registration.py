@@ -9,12 +9,12 @@ from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.series.images import registering
 from hyperspy_stereo.series.images.by_lines import LineRegistration
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.face_layers import remove_face_texture
 from hyperspy_stereo.series.images.placement import Placement
-from hyperspy_stereo.series.images.recorded import RecordedImage
 from hyperspy_stereo.series.images.registering import register_images
 
 SIDE, STEP, THICKNESS, NOISE = 72, 3.5, 150.0, 0.01

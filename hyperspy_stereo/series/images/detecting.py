@@ -9,7 +9,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
-from hyperspy_stereo.series.images.recorded import RecordedImage
+from hyperspy_stereo.multiview.recorded import RecordedImage
 
 SCALES = (1.0, 2.0)  # binned images have lines of 1 to 5 px, and the detector prefers wider ones
 # A boundary is left out of the fit if it is this probable and this long. Shorter ones are mostly

@@ -13,9 +13,9 @@ import numpy as np
 from scipy import ndimage, sparse
 from scipy.sparse.linalg import lsqr
 
+from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.placement import Placement
-from hyperspy_stereo.series.images.recorded import RecordedImage
 
 MIN_IMAGES = 4  # three others must tell the two faces apart
 LINE_PROBABILITY, LINE_MARGIN_PX = 0.3, 2  # of the pixels that tell nothing of the faces

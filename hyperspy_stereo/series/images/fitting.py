@@ -8,18 +8,18 @@ from typing import NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.multiview.notes.orienting import Orientations
+from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.series.images import face_layers
 from hyperspy_stereo.series.images.detecting import detect_lines
 from hyperspy_stereo.series.images.matched_pairs import MatchedPair, match_pairs
-from hyperspy_stereo.series.images.orienting import Orientations
 from hyperspy_stereo.series.images.parallax_lines import (
     find_unexplained,
     merge_pairs,
     simulate_as_matched,
 )
 from hyperspy_stereo.series.images.placement import Placement
-from hyperspy_stereo.series.images.recorded import ImageSet
 from hyperspy_stereo.series.images.registering import register_images
 from hyperspy_stereo.series.images.search import ImageSearch
 from hyperspy_stereo.series.images.start import Part, choose_parts, empty_state, frame_of_fit

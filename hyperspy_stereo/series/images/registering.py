@@ -13,12 +13,12 @@ from typing import NamedTuple
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.registration.texture import isolate_texture
 from hyperspy_stereo.series.images.by_lines import MIN_PROBABILITY, register_by_lines
 from hyperspy_stereo.series.images.by_texture import TextureRegistration, register_by_texture
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.placement import MAX_SHIFT_FRACTION, Placement
-from hyperspy_stereo.series.images.recorded import RecordedImage
 
 NEAR_LINES_PX = 4  # within which the texture is searched about the shifts of the lines
 # The lines span less than the foil: it is thicker by this factor, and by so many nm at most.

@@ -9,6 +9,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil, legendre_degrees
 from hyperspy_stereo.refinement.image_model import (
@@ -19,7 +20,6 @@ from hyperspy_stereo.refinement.image_model import (
 )
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.placement import Placement
-from hyperspy_stereo.series.images.recorded import ImageSet
 from hyperspy_stereo.series.joint.faces import Faces
 from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan

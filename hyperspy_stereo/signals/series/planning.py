@@ -9,7 +9,7 @@ import numpy as np
 import pandas as pd
 
 from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.series.holder import Holder
+from hyperspy_stereo.multiview.notes.holder import Holder
 from hyperspy_stereo.series.planning import plan_reflections
 from hyperspy_stereo.signals import scan_state
 from hyperspy_stereo.warning_classes import CalibrationWarning, doubts_of

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from hyperspy_stereo.series.images.notes import one_per_image
+from hyperspy_stereo.multiview.notes.notes import one_per_image
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.series.stage import TILT_TOLERANCE_DEG, read_number, read_stage
 from hyperspy_stereo.warning_classes import CalibrationWarning

@@ -15,13 +15,13 @@ from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
+from hyperspy_stereo.multiview.notes.orienting import Orientations, orient_images
+from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.refinement.image_model import ImageModel
 from hyperspy_stereo.series.images import fitting
 from hyperspy_stereo.series.images.fitting import ImageFit, mean_explained
-from hyperspy_stereo.series.images.orienting import Orientations, orient_images
 from hyperspy_stereo.series.images.quality import measure_confirmation, measure_coverage
-from hyperspy_stereo.series.images.recorded import ImageSet
 from hyperspy_stereo.series.inputs import reflection_label
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 from hyperspy_stereo.series.one_zone import warn_of_one_zone

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hyperspy_stereo.image.fingerprint import image_fingerprint
+from hyperspy_stereo.multiview import preparing
+from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.series.images import preparing
-from hyperspy_stereo.series.images.notes import Notes
-from hyperspy_stereo.series.images.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.signals.series.images import conditions
 from hyperspy_stereo.signals.series.images.pixels import (
     check_kind,

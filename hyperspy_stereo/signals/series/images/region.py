@@ -13,7 +13,7 @@ from hyperspy_stereo.signals.series.images.pixels import image_axes
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-    from hyperspy_stereo.series.images.recorded import RecordedImage
+    from hyperspy_stereo.multiview.recorded import RecordedImage
 
 MIN_REGION_PX = 16**2  # binned pixels
 

@@ -11,7 +11,7 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.extinction import extinction_parameters
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.series.holder import Holder
+from hyperspy_stereo.multiview.notes.holder import Holder
 
 MAX_HOLDER_ANGLE_DEG = 90.0
 MEANINGS = {

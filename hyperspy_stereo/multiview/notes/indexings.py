@@ -13,7 +13,7 @@ from hyperspy_stereo.crystal.indices import direction_label, plane_label
 from hyperspy_stereo.crystal.orientation import LARGEST_ANGLE_OFF_ZONE
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import proper_rotations
-from hyperspy_stereo.series.images.notes import Notes
+from hyperspy_stereo.multiview.notes.notes import Notes
 
 HOLDER_SIGMA_DEG = 0.5
 ARROW_SIGMA_DEG = 2.0

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo.series.images.notes import Notes
+from hyperspy_stereo.multiview.notes.notes import Notes
 
 
 @dataclass(frozen=True)

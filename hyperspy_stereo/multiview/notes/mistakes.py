@@ -8,15 +8,15 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.series.images.indexings import (
+from hyperspy_stereo.multiview.notes.indexings import (
     MAX_FROM_ZONE_DEG,
     Indexing,
     angle_between,
     bands_of,
     find_indexings,
 )
-from hyperspy_stereo.series.images.notes import Notes
-from hyperspy_stereo.series.images.settings import fits_as_noted
+from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.notes.settings import fits_as_noted
 
 SUSPECT_MARGIN_CHI2 = 6.0  # within which leaving out another image explains the notes as well
 IMAGE_CHI2 = 9.0  # what the right notes of one more image can add

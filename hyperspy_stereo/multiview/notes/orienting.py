@@ -13,10 +13,10 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
-from hyperspy_stereo.series.images import mistakes
-from hyperspy_stereo.series.images.indexings import Indexing, angle_between, find_indexings
-from hyperspy_stereo.series.images.notes import Notes
-from hyperspy_stereo.series.images.settings import (
+from hyperspy_stereo.multiview.notes import mistakes
+from hyperspy_stereo.multiview.notes.indexings import Indexing, angle_between, find_indexings
+from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.notes.settings import (
     SAME_DIRECTION_DEG,
     Setting,
     all_settings,

@@ -8,13 +8,13 @@ import numpy as np
 
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import proper_rotations
-from hyperspy_stereo.series.images.indexings import (
+from hyperspy_stereo.multiview.notes.indexings import (
     MAX_FROM_ZONE_DEG,
     Indexing,
     angle_between,
     unit,
 )
-from hyperspy_stereo.series.images.notes import Notes
+from hyperspy_stereo.multiview.notes.notes import Notes
 
 SAME_DIRECTION_DEG = 0.5
 
