@@ -43,6 +43,7 @@ class RecordedImage:
     original_shape: tuple[int, int]
     fingerprint: str
     sources: list[str]
+    mode: str = "BF-STEM"
 
 
 @dataclass(frozen=True)
