@@ -40,8 +40,9 @@ FORMAT = "hyperspy_stereo dislocation network"
 # 10 the map of the field in .npz only, no saved points in .csv, no vectors at the points of .vtp,
 # and no probability of g.b, 11 neither the open places nor the matches of a series,
 # 12 neither its check by tilting, its vectors by hand, nor what it takes to fit it again,
-# 13 no series of images with its check by prediction, and no flags of doubts.
-VERSION = 14
+# 13 no series of images with its check by prediction, and no flags of doubts,
+# 14 no series without a fit of its contrast, and no image without a g.
+VERSION = 15
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 ROW_ARRAYS = ("points", "sigma", "confidence", "line")
 SAVED = "saved_"  # before the name of such an array as a .csv had it, before any editing

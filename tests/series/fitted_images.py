@@ -14,6 +14,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.multiview.result.line_map import LineMap
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.image_model import (
@@ -24,7 +25,6 @@ from hyperspy_stereo.refinement.image_model import (
 )
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm
 from hyperspy_stereo.series.joint.faces import Faces
-from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet

@@ -155,6 +155,7 @@ def _complete_series(
             agreement=stored.series.agreement or series.agreement,
             prediction=stored.series.prediction or series.prediction,
             _fit_arrays=series._fit_arrays,
+            _posed_arrays=series._posed_arrays,
         )
     if stored.match is not None:  # they were fitted to one of the scans since
         return None

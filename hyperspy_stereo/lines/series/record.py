@@ -24,7 +24,15 @@ if TYPE_CHECKING:
 PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions")
 LATER_PER_POINT = ("is_open", "chosen_by")
 # Files may lack these.
-LATER = (*LATER_PER_POINT, "images", "matches", "agreement", "prediction", "_fit_arrays")
+LATER = (
+    *LATER_PER_POINT,
+    "images",
+    "matches",
+    "agreement",
+    "prediction",
+    "_fit_arrays",
+    "_posed_arrays",
+)
 PREFIX = "series_"
 MIN_VISIBILITY = 0.35  # mean probability of a core along a line that a scan shows
 
@@ -46,9 +54,9 @@ class Series:
     Attributes
     ----------
     reflections : (S, 3) int ndarray
-        Indices (hkl) of the g of each scan.
+        Indices (hkl) of the g of each scan; zeros for an image whose g is not known.
     azimuths, steps : (S,) ndarray
-        Direction of that g in its scan in degrees, and the scan step in nm.
+        Direction of that g in its scan in degrees or NaN, and the scan step in nm.
     shapes : (S, 2) int ndarray
         Rows and columns of each scan.
     shared_fraction : float
@@ -72,7 +80,8 @@ class Series:
         Which points are ends at which b is not conserved. Results of version 0.4 lack it.
     matches : tuple of Match
         For each scan, its measured images next to those of the whole network, without values for
-        single points. Only ``.npz`` keeps the images, and results of version 0.4 have no matches.
+        single points. Only ``.npz`` keeps the images. There are no matches if no contrast was
+        fitted, or in results of version 0.4.
     agreement : Agreement or None
         The check by tilting, which corrections do not change. Results of version 0.4 lack it.
     chosen_by : (N,) int ndarray or None
@@ -100,6 +109,7 @@ class Series:
     chosen_by: np.ndarray | None = None
     _fit_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `series.result.StoredFit`
     prediction: Prediction | None = None
+    _posed_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `PosedImages`
 
     @property
     def is_shared(self) -> np.ndarray:
@@ -129,6 +139,7 @@ class Series:
         if with_images:
             arrays |= {f"image{number}": image.ravel() for number, image in enumerate(self.images)}
             arrays |= {f"fit_{name}": values for name, values in self._fit_arrays.items()}
+            arrays |= {f"posed_{name}": values for name, values in self._posed_arrays.items()}
         return {PREFIX + name: values for name, values in arrays.items()}
 
     @classmethod
@@ -166,6 +177,7 @@ class Series:
             chosen_by=arrays.get(f"{PREFIX}chosen_by"),
             prediction=prediction_from_arrays(prediction) if prediction else None,
             _fit_arrays=_with_prefix(arrays, f"{PREFIX}fit_"),
+            _posed_arrays=_with_prefix(arrays, f"{PREFIX}posed_"),
         )
 
     def __repr__(self) -> str:

@@ -10,6 +10,7 @@ from scipy import ndimage
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.multiview.recorded import ImageSet
+from hyperspy_stereo.multiview.result.line_map import LineMap
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil, legendre_degrees
 from hyperspy_stereo.refinement.image_model import (
@@ -21,7 +22,6 @@ from hyperspy_stereo.refinement.image_model import (
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.placement import Placement
 from hyperspy_stereo.series.joint.faces import Faces
-from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet

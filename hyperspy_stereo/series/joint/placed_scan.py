@@ -9,12 +9,12 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.light_field.scan_cores import ScanCores
+from hyperspy_stereo.multiview.result.line_map import LineMap
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.series.joint.arms import Arm
 from hyperspy_stereo.series.joint.faces import Faces
-from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.series.registration import Pose
 

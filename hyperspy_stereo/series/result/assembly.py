@@ -1,22 +1,26 @@
-"""Puts the segments of a joint fit into a network, with what each scan shows of them."""
+"""Hands a joint fit to the assembly of a network, and adds its matches and its stored state."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import numpy as np
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.agreement import Agreement
 from hyperspy_stereo.lines.series.prediction import Prediction
-from hyperspy_stereo.lines.series.record import Series, is_in_fields
+from hyperspy_stereo.lines.series.record import is_in_fields, series_record
+from hyperspy_stereo.multiview.result.assembly import (
+    Recordings,
+    Segment,
+    assemble_segments,
+    project_points,
+)
 from hyperspy_stereo.refinement.curves import path_tangents
 from hyperspy_stereo.refinement.result import match_of_fit
 from hyperspy_stereo.series.joint.placed_scan import PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
-from hyperspy_stereo.series.registration import Pose
-from hyperspy_stereo.series.result.open_ends import mark_open_ends
-from hyperspy_stereo.series.result.segments import Segment
 from hyperspy_stereo.series.result.stored_fit import StoredFit
 
 N_SAMPLES = 24  # along each axis of the first scan, by which the shared volume is measured
@@ -34,63 +38,32 @@ def assemble_network(
     """Return the segments with the frame and the record of other lines of the first scan."""
     points = np.vstack([segment.points for segment in segments])
     tangents = np.vstack([path_tangents(segment.points) for segment in segments])
-    sizes = np.array([len(segment.points) for segment in segments])
-    line_index = np.repeat(np.arange(len(segments)), sizes)
-    junctions = np.zeros(len(points))
-    ends = np.column_stack([sizes.cumsum() - sizes, sizes.cumsum() - 1])
-    junctions[ends] = [segment.junctions for segment in segments]
-
-    network = template.replaced(
-        points=stored.to_network(points, template),
-        line_index=line_index,
-        sigma=stored.units_per_nm(template) * np.concatenate([each.sigma for each in segments]),
-        confidence=np.array([segment.confidence for segment in segments])[line_index],
-        rejected={},
-    )
-    network.match = None  # it was that of the first scan alone
-    network.burgers = np.array([segment.burgers for segment in segments])[line_index]
-    shapes = np.array([scan.model.views.shape for scan in state.scans])
-    network.series = Series(
+    visibility = np.column_stack([scan.visibility(points, tangents) for scan in state.scans])
+    recordings = Recordings(
+        poses=stored.poses,
+        to_first=np.column_stack([np.eye(3), stored.origin]),
+        pixel_size=stored.pixel_size,
         reflections=state.reflections,
         azimuths=np.array([scan.vectors.orientation.azimuth for scan in state.scans]),
         steps=np.array([scan.model.views.step for scan in state.scans]),
-        shapes=shapes,
+        shapes=np.array([scan.model.views.shape for scan in state.scans]),
         shared_fraction=_shared_fraction(state, stored, template),
-        positions=_positions_in_scans(state, points).astype(np.float32),
-        visibility=np.array([s.visibility(points, tangents) for s in state.scans], np.float32).T,
-        g_dot_b=np.array([each.g_dot_b for each in segments], np.float32)[line_index],
-        candidates=state.vectors.uvw,
-        probability=np.array([each.probability for each in segments], np.float32)[line_index],
-        junctions=junctions,
         images=tuple(images),
-        matches=tuple(match_of_fit(each.fit, state.vectors.uvw) for each in state.simulations),
+    )
+    network = assemble_segments(template, segments, state.vectors.uvw, recordings, visibility)
+    assert network.series is not None
+    matches = tuple(match_of_fit(each.fit, state.vectors.uvw) for each in state.simulations)
+    network.series = replace(
+        network.series,
+        is_open=stored.find_open_ends(network),
+        matches=matches,
         agreement=agreement,
         prediction=prediction,
         _fit_arrays=stored.arrays,
     )
-    record = network.provenance.get("Stereo", {}).get("Series", {})
-    record["explained"] = [match.explained for match in network.series.matches]
-    record["poses"] = _poses(state, stored).ravel()
-    network.note(Series=record)
-    mark_open_ends(network)
+    explained = [match.explained for match in matches]
+    network.note(Series=series_record(network) | {"explained": explained})
     return network
-
-
-def _positions_in_scans(state: JointState, points: np.ndarray) -> np.ndarray:
-    """Return x and y (n, S, 2) of some points in the px of each scan."""
-    by_scan = [scan.pose.backward(points)[:, :2] / scan.model.views.step for scan in state.scans]
-    return np.stack(by_scan, axis=1)
-
-
-def _poses(state: JointState, stored: StoredFit) -> np.ndarray:
-    """Return the maps (S, 3, 4) from the px of the first scan to those of each."""
-    to_lines = [Pose(np.eye(3), np.array([0, 0, depth])) for depth in stored.arrays["zero_depths"]]
-    to_fit, poses = Pose(np.eye(3), -stored.origin), []
-    for scan, to_depths in zip(state.scans, to_lines, strict=True):
-        pose = to_depths.after(scan.pose.inverse).after(to_fit)
-        in_nm = np.column_stack([stored.pixel_size * pose.rotation, pose.shift])
-        poses.append(in_nm / scan.model.views.step)
-    return np.array(poses)
 
 
 def _shared_fraction(state: JointState, stored: StoredFit, template: DislocationNetwork) -> float:
@@ -98,7 +71,7 @@ def _shared_fraction(state: JointState, stored: StoredFit, template: Dislocation
     first = state.scans[0]
     points, views = _points_in_foil(first), first.model.views
     shapes = np.array([scan.model.views.shape for scan in state.scans])
-    is_shared = is_in_fields(_positions_in_scans(state, points), shapes)
+    is_shared = is_in_fields(project_points(stored.poses, points), shapes)
     if first.cores is not None:
         return float(is_shared.mean())
     assert template.image_shape is not None

@@ -1,58 +1,24 @@
-"""Where the network of a series does not conserve b, within the crystal that all its scans show."""
+"""Keeps the open ends of a series up to date while its lines are corrected."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-import numpy as np
-
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import scan_poses
+from hyperspy_stereo.multiview.result.posed_images import PosedImages
 from hyperspy_stereo.series.result.stored_fit import StoredFit
-
-FADING_NM = 15.0  # from a face, within which a line may just have faded
-UNSEEN_NM = 20.0  # from a face, beyond which a line that ends on it must show
-MAX_UNSEEN_VISIBILITY = 0.1
-MAX_EXCESS = 1e-4  # of the indices of vectors that add up
 
 
 def mark_open_ends(network: DislocationNetwork) -> None:
     """Set ``series.is_open`` anew, if the network still knows its foil."""
     series = network.series
-    if series is None or not series._fit_arrays or scan_poses(network) is None:
+    if series is None or scan_poses(network) is None:
         return
-    assert network.burgers is not None
-    stored = StoredFit(series._fit_arrays)
-    clearance = stored.faces.clearance(stored.points_of(network))
-    is_interior = (clearance > FADING_NM) | _find_prolonged(network, clearance)
-    for positions, views in zip(series.positions.swapaxes(0, 1), stored.views, strict=True):
-        is_interior &= ((positions > 0) & (positions < views.size / views.step)).all(axis=1)
-        x, y = np.rint(positions).astype(int).T
-        is_interior &= views.is_fitted[np.ravel_multi_index((y, x), views.shape, mode="clip")]
-
-    likeliest, is_open = likeliest_vectors(network), np.zeros(len(network.points), bool)
-    for node in find_nodes(network):
-        lacks_arm = node.n_branches == 1 or is_unbalanced(node.excess(likeliest))
-        is_contradiction = node.n_branches > 2 and is_unbalanced(node.excess(network.burgers))
-        ends = node.points[node.senses != 0]
-        is_open[ends] = is_contradiction or (lacks_arm and is_interior[ends[0]])
+    if series._fit_arrays:
+        is_open = StoredFit(series._fit_arrays).find_open_ends(network)
+    elif series._posed_arrays:
+        is_open = PosedImages.of_series(series).find_open_ends(network)
+    else:
+        return
     network.series = replace(series, is_open=is_open)
-
-
-def _find_prolonged(network: DislocationNetwork, clearance: np.ndarray) -> np.ndarray:
-    """Return which points (N,) are ends that reach a face only by a stretch that no scan shows."""
-    assert network.series is not None
-    visibility = network.series.visibility
-    is_unseen = np.fmax.reduce(visibility, axis=1) < MAX_UNSEEN_VISIBILITY
-    is_prolonged = np.zeros(len(clearance), bool)
-    for line in network.split_by_line(np.arange(len(clearance))):
-        for inwards in (line, line[::-1]):
-            last_seen = inwards[is_unseen[inwards].argmin()]
-            is_prolonged[inwards[0]] = clearance[last_seen] > UNSEEN_NM
-    return is_prolonged
-
-
-def is_unbalanced(excess: np.ndarray) -> bool:
-    """Return whether the sum of some vectors is known, and is not zero."""
-    return bool((np.abs(excess) > MAX_EXCESS).any())

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import NamedTuple
 
 import numpy as np
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.multiview.result import assembly
 from hyperspy_stereo.series.joint.arms import Arm, ends_by_node, resample, with_fine_steps
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.state import JointState
@@ -29,33 +30,8 @@ MIN_VECTOR_PROBABILITY = 0.75  # from which a vector is given; nearly nine in te
 MIN_TOUCH_PROBABILITY = 0.5  # from which lines that keep their vectors are cut at a common node
 
 
-@dataclass(frozen=True, eq=False)
-class Segment:
-    """A line of the result, for S scans and K vectors; lengths are in nm.
-
-    Attributes
-    ----------
-    points, sigma : (m, 3), (m,) ndarray
-        Positions in the frame of the fit, and the standard deviations of their depths.
-    confidence : float
-        Probability that the line is there.
-    probability : (K,) ndarray
-        Probability of each vector.
-    burgers : (3,) ndarray
-        Indices of the chosen vector; NaN if it is unsure.
-    g_dot_b : (S,) ndarray
-        What each scan gives by itself; NaN if that is unsure.
-    junctions : (2,) ndarray
-        Probability of the junction at each end; 0 for none.
-    """
-
-    points: np.ndarray
-    sigma: np.ndarray
-    confidence: float
-    probability: np.ndarray
-    burgers: np.ndarray
-    g_dot_b: np.ndarray
-    junctions: np.ndarray
+class Segment(assembly.Segment):
+    """A line of the result that comes from the joint fit, in the frame of that fit."""
 
     @classmethod
     def of_arm(

@@ -11,11 +11,19 @@ from typing import Any, TypeVar
 
 import numpy as np
 
-from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystal.text import crystal_of_text, crystal_text
-from hyperspy_stereo.light_field.by_hand.change import from_scan
+from hyperspy_stereo.crystal.text import crystal_text
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.record import Series
+from hyperspy_stereo.multiview.result.line_map import LineMap
+from hyperspy_stereo.multiview.result.open_ends import find_open_ends
+from hyperspy_stereo.multiview.result.posed_images import (
+    PosedImage,
+    PosedImages,
+    orientation_arrays,
+    restore_orientation,
+)
+from hyperspy_stereo.multiview.slab import DEGREES, Slab
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil
 from hyperspy_stereo.refinement.image_model import ImageModel, measure_images
@@ -23,7 +31,6 @@ from hyperspy_stereo.refinement.misfit import Measurement
 from hyperspy_stereo.refinement.model import Model
 from hyperspy_stereo.refinement.views import BandViews
 from hyperspy_stereo.series.joint.faces import Faces
-from hyperspy_stereo.series.joint.line_map import LineMap
 from hyperspy_stereo.series.joint.placed_scan import DIRECTION_STEP_RAD, PlacedScan
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.joint.vector_set import VectorSet
@@ -31,7 +38,7 @@ from hyperspy_stereo.series.registration import Pose
 
 Stored = TypeVar("Stored", BandViews, Faces, Foil, Pose, Row)
 IMAGE_SETTINGS = ("direction_step", "detector", "expected_gain")
-ORIENTATION_FIELDS = ("zone_axis", "g", "azimuth", "tilt")
+N_FACE_SAMPLES = 9  # along each side, at which a slab is fitted to the faces
 
 
 @dataclass(frozen=True, eq=False)
@@ -51,7 +58,7 @@ class StoredFit:
             "split_width": np.array(state.split_width),
             "is_relaxed": np.array(state.is_relaxed),
             **_arrays_of("faces", state.faces),
-            **_orientation_arrays("orientation", state.vectors),
+            **orientation_arrays("orientation", state.vectors.orientation),
         }
         for number, scan in enumerate(state.scans):
             for name in ("views", "row", "foil"):
@@ -61,7 +68,7 @@ class StoredFit:
                 settings = [getattr(scan.model, name) for name in IMAGE_SETTINGS]
                 arrays[f"image{number}_settings"] = np.array(settings)
                 arrays[f"image{number}_lines"] = scan.line_map.probability.astype(np.float16)
-            arrays |= _orientation_arrays(f"orientation{number}", scan.vectors)
+            arrays |= orientation_arrays(f"orientation{number}", scan.vectors.orientation)
         return cls(arrays)
 
     def in_image(self, corner: np.ndarray, pixel_size: float) -> StoredFit:
@@ -89,6 +96,16 @@ class StoredFit:
         numbers = range(len(self.arrays["zero_depths"]))
         stored = [self._restore(BandViews, f"views{number}") for number in numbers]
         return [replace(each, shape=(int(each.shape[0]), int(each.shape[1]))) for each in stored]
+
+    @property
+    def poses(self) -> np.ndarray:
+        """The maps (S, 3, 4) from the frame of the fit to x, y and depth in the px of each scan."""
+        poses = []
+        for number, zero_depth in enumerate(self.arrays["zero_depths"]):
+            pose = self._restore(Pose, f"pose{number}").inverse
+            in_nm = np.column_stack([pose.rotation, np.add(pose.shift, (0, 0, zero_depth))])
+            poses.append(in_nm / self.arrays[f"views{number}_step"])
+        return np.array(poses)
 
     def restore_state(self, cores: Sequence[ScanCores] = ()) -> JointState:
         """Return the state without lines; fitting scans needs their volumes, nm from the focus."""
@@ -123,9 +140,50 @@ class StoredFit:
         """Return the points of a network in the frame of the fit, nm."""
         return self.pixel_size * network.points_in_scan - self.origin
 
-    def to_network(self, points: np.ndarray, network: DislocationNetwork) -> np.ndarray:
-        """Return points (n, 3) of the fit in the frame and the unit of a network."""
-        return from_scan(network, self.units_per_nm(network) * (points + self.origin))
+    def find_open_ends(self, network: DislocationNetwork) -> np.ndarray:
+        """Return which points (N,) of a network are ends at which b is not conserved."""
+        masks = [views.is_fitted.reshape(views.shape) for views in self.views]
+        return find_open_ends(network, self.faces.clearance(self.points_of(network)), masks)
+
+    def pose_images(self, series: Series) -> PosedImages:
+        """Return a fit of images without its model, and with its own frame as that of the foil.
+
+        Only the first image knows its corner; the others count from their first fitted pixel.
+        """
+        images = []
+        for number, (views, to_pixels) in enumerate(zip(self.views, self.poses, strict=True)):
+            corner = self.origin[:2] if number == 0 else np.zeros(2)
+            pose = views.step * to_pixels
+            pose[:2, 3] += corner
+            image = PosedImage(
+                intensity=series.images[number],
+                is_valid=views.is_fitted.reshape(views.shape),
+                line_map=self.arrays[f"image{number}_lines"].astype(np.float32),
+                step=views.step,
+                corner=corner,
+                pose=pose,
+                mode="BF-STEM",
+                foil=restore_orientation(f"orientation{number}", self.arrays),
+            )
+            images.append(image)
+
+        faces = self.faces
+        axes = np.linspace(faces.corner, faces.corner + faces.size, N_FACE_SAMPLES).T
+        grid = np.dstack(np.meshgrid(*axes)).reshape(-1, 2)
+        monomials = Slab(np.eye(len(DEGREES))).depths(grid)
+        terms = np.linalg.lstsq(monomials.T, faces.basis(grid) @ faces.terms.T, rcond=None)[0]
+        is_same_g = ~np.cross(series.reflections[:, None], series.reflections).any(axis=2)
+        orientation = restore_orientation("orientation", self.arrays)
+        return PosedImages(
+            images=images,
+            groups=is_same_g.argmax(axis=1),
+            faces=Slab(terms.T),
+            region=images[0].is_valid,
+            crystal=orientation.crystal,
+            crystal_to_foil=orientation.matrix,
+            pixel_size=self.pixel_size,
+            working_pixel=images[0].step,
+        )
 
     def units_per_nm(self, network: DislocationNetwork) -> float:
         """Return the factor from the lengths of the fit to those of a network."""
@@ -142,17 +200,20 @@ class StoredFit:
         return kind(*values)
 
     def _restore_vectors(self, prefix: str) -> VectorSet:
-        crystal = crystal_of_text(self.arrays["crystal"].tobytes().decode())
-        values = [self.arrays[f"{prefix}_{name}"].tolist() for name in ORIENTATION_FIELDS]
-        return VectorSet(FoilOrientation(crystal, *values))
+        return VectorSet(restore_orientation(prefix, self.arrays))
 
 
 def _arrays_of(prefix: str, part: Stored) -> dict[str, np.ndarray]:
     return {f"{prefix}_{each.name}": np.asarray(getattr(part, each.name)) for each in fields(part)}
 
 
-def _orientation_arrays(prefix: str, vectors: VectorSet) -> dict[str, np.ndarray]:
-    return {
-        f"{prefix}_{name}": np.array(getattr(vectors.orientation, name), float)
-        for name in ORIENTATION_FIELDS
-    }
+def posed_images_of(series: Series) -> PosedImages:
+    """Return the posed images of a series of images, whether or not their contrast was fitted."""
+    if series.images and series._posed_arrays:
+        return PosedImages.of_series(series)
+    if series.images and series._fit_arrays:
+        return StoredFit(series._fit_arrays).pose_images(series)
+    raise ValueError(
+        "These lines do not keep the fit of their images: they were read from .csv or .vtp. "
+        'Load them from ".npz", or call reconstruct_series() again.'
+    )

@@ -1,0 +1,123 @@
+"""Puts segments into the network of a series, with what each scan or image shows of them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import numpy as np
+
+from hyperspy_stereo.light_field.by_hand.change import from_scan
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
+from hyperspy_stereo.lines.series.record import Series, series_record
+
+
+@dataclass(frozen=True, eq=False)
+class Segment:
+    """A line of the result, for S recordings and K vectors; lengths are in nm.
+
+    Attributes
+    ----------
+    points, sigma : (m, 3), (m,) ndarray
+        Positions in the common frame of the recordings, and standard deviations of their depths.
+    confidence : float
+        Probability that the line is there.
+    probability : (K,) ndarray
+        Probability of each vector.
+    burgers : (3,) ndarray
+        Indices of the chosen vector; NaN if it is unsure.
+    g_dot_b : (S,) ndarray
+        What each recording gives by itself; NaN if that is unsure.
+    junctions : (2,) ndarray
+        Probability of the junction at each end; 0 for none.
+    """
+
+    points: np.ndarray
+    sigma: np.ndarray
+    confidence: float
+    probability: np.ndarray
+    burgers: np.ndarray
+    g_dot_b: np.ndarray
+    junctions: np.ndarray
+
+
+@dataclass(frozen=True, eq=False)
+class Recordings:
+    """S scans or images in a common frame, whose lengths are in nm.
+
+    Attributes
+    ----------
+    poses : (S, 3, 4) ndarray
+        Affine maps from the common frame to x, y and depth in the px of each recording.
+    to_first : (3, 4) ndarray
+        Affine map from the common frame to nm in the first recording as it was given.
+    pixel_size : float
+        Size of a pixel of the first recording as it was given.
+    reflections, azimuths, steps, shapes, shared_fraction, images
+        As in `Series`.
+    """
+
+    poses: np.ndarray
+    to_first: np.ndarray
+    pixel_size: float
+    reflections: np.ndarray
+    azimuths: np.ndarray
+    steps: np.ndarray
+    shapes: np.ndarray
+    shared_fraction: float
+    images: tuple[np.ndarray, ...]
+
+
+def assemble_segments(
+    template: DislocationNetwork,
+    segments: Sequence[Segment],
+    candidates: np.ndarray,
+    recordings: Recordings,
+    visibility: np.ndarray,
+) -> DislocationNetwork:
+    """Return one or more segments with the frame, the unit and the record of a `template`.
+
+    Their probabilities are those of the `candidates` (K, 3). The `visibility` (N, S) is that of
+    their points in each recording.
+    """
+    points = np.vstack([segment.points for segment in segments])
+    sizes = np.array([len(segment.points) for segment in segments])
+    line_index = np.repeat(np.arange(len(segments)), sizes)
+    junctions = np.zeros(len(points))
+    ends = np.column_stack([sizes.cumsum() - sizes, sizes.cumsum() - 1])
+    junctions[ends] = [segment.junctions for segment in segments]
+
+    units_per_nm = template.view_geometry.scan_step / recordings.pixel_size
+    network = template.replaced(
+        points=from_scan(template, units_per_nm * moved_points(recordings.to_first, points)),
+        line_index=line_index,
+        sigma=units_per_nm * np.concatenate([segment.sigma for segment in segments]),
+        confidence=np.array([segment.confidence for segment in segments])[line_index],
+        rejected={},
+    )
+    network.match = None  # it was that of the first scan alone
+    network.burgers = np.array([segment.burgers for segment in segments])[line_index]
+    network.series = Series(
+        reflections=recordings.reflections,
+        azimuths=recordings.azimuths,
+        steps=recordings.steps,
+        shapes=recordings.shapes,
+        shared_fraction=recordings.shared_fraction,
+        positions=project_points(recordings.poses, points).astype(np.float32),
+        visibility=visibility.astype(np.float32),
+        g_dot_b=np.array([each.g_dot_b for each in segments], np.float32)[line_index],
+        candidates=candidates,
+        probability=np.array([each.probability for each in segments], np.float32)[line_index],
+        junctions=junctions,
+        images=recordings.images,
+    )
+    from_pixels = inverse_pose(recordings.to_first / recordings.pixel_size)
+    poses = recordings.poses @ np.vstack([from_pixels, [0, 0, 0, 1]])
+    network.note(Series=series_record(network) | {"poses": poses.ravel()})
+    return network
+
+
+def project_points(poses: np.ndarray, points: np.ndarray) -> np.ndarray:
+    """Return x and y (n, S, 2) of points (n, 3) under poses (S, 3, 4)."""
+    return np.stack([moved_points(pose[:2], points) for pose in poses], axis=1)
