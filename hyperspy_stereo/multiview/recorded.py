@@ -1,13 +1,14 @@
-"""Bright-field images as the fit takes them: binned, masked, and with the operator's notes."""
+"""Images as a reconstruction takes them: binned, masked, and with the operator's notes."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
 
 from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.preparing import bin_and_mask, binning_for
 
 
 @dataclass(frozen=True)
@@ -19,7 +20,7 @@ class RecordedImage:
     name : str
         How messages call the image.
     intensity : (H, W) float32 ndarray
-        The binned image, with its own brightness and offset. Invalid pixels are filled smoothly.
+        The binned image, with its own polarity, gain and offset. Invalid pixels are filled.
     is_valid : (H, W) bool ndarray
         False on a scale bar, text, a data strip, a blank margin or a hole.
     step : float
@@ -33,6 +34,8 @@ class RecordedImage:
         Fingerprint of the image as it was given.
     sources : list of str
         Names of its files.
+    mode : str
+        The imaging mode, one of ``image.modes.MODES``.
     """
 
     name: str
@@ -44,6 +47,26 @@ class RecordedImage:
     fingerprint: str
     sources: list[str]
     mode: str = "BF-STEM"
+
+    @property
+    def origin(self) -> float:
+        """x and y of the first binned pixel, in nm from the first pixel of the given image."""
+        return self.step * (1 - 1 / self.binning) / 2
+
+    def binned(self, factor: int | None = None) -> RecordedImage:
+        """Return the image binned further, by default to the pixels of the contrast fit."""
+        if factor is None:
+            factor = binning_for(self.intensity.shape, self.step)
+        if factor == 1:
+            return self
+        intensity, is_valid = bin_and_mask(self.intensity, ~self.is_valid, factor)
+        return replace(
+            self,
+            intensity=intensity,
+            is_valid=is_valid,
+            step=factor * self.step,
+            binning=factor * self.binning,
+        )
 
 
 @dataclass(frozen=True)
@@ -58,8 +81,8 @@ class ImageSet:
         Reflections, zone axes and angles.
     beam_energy : float
         Energy of the electrons, keV.
-    convergence_angle, collection_angle : float
-        Semi-angles of the probe and of the detector, mrad.
+    convergence_angle, collection_angle : float or None
+        Semi-angles of the probe and of the detector in mrad; None without a known probe.
     region : (H, W) bool ndarray
         The part of the binned first image that is to be fitted.
     record : dict
@@ -69,7 +92,7 @@ class ImageSet:
     images: list[RecordedImage]
     notes: Notes
     beam_energy: float
-    convergence_angle: float
-    collection_angle: float
+    convergence_angle: float | None
+    collection_angle: float | None
     region: np.ndarray
     record: dict[str, Any]

@@ -120,6 +120,27 @@ def test_images_without_parallax_are_refused_or_warned_of():
         orient_images(notes, material, 200)
 
 
+@pytest.mark.parametrize("count", [9, 60])
+def test_one_reflection_stands_for_a_whole_tilt_series(count):
+    tilts = np.linspace(-60, 60, count)
+    notes = Notes.checked(["image"] * count, crystal("Ni"), (2, 0, 0), (0, 1, 1), 30, tilts, 30)
+    oriented = orient_images(notes, crystal("Ni"), 200)
+    assert oriented.n_reflections == 1
+    assert oriented.reindexed == []
+    from_zone = [np.degrees(np.arccos(-foil.direction((0, 1, 1))[2])) for foil in oriented.foils]
+    np.testing.assert_allclose(from_zone, np.abs(tilts), atol=1.5)
+
+
+def test_images_without_a_reflection_are_oriented_by_the_holder():
+    material, notes, matrices = route("two zones")
+    notes.g[[0, 4]] = 0
+    oriented = orient_images(notes, material, 200)
+    assert oriented.has_g.tolist() == [False, True, True, True, False, True]
+    assert oriented.groups.tolist() == [0, 1, 2, 3, 4, 2]
+    np.testing.assert_allclose(oriented.rotations @ oriented.crystal_to_foil, matrices, atol=0.05)
+    assert orient_images(checked(g=None), material, 200).crystal_to_foil is None
+
+
 def test_hexagonal_notes_may_have_four_indices():
     notes = checked("Ti", g=[(1, -1, 0, 0)] * 2, zone_axis=[(1, 1, -2, 3)] * 2)
     assert orient_images(notes, crystal("Ti"), 200).foils[1].g == (1, -1, 0)
@@ -128,9 +149,9 @@ def test_hexagonal_notes_may_have_four_indices():
 @pytest.mark.parametrize(
     ("changes", "words"),
     [
-        ({"g": None, "holder_axis": None}, "g for each image.*holder_axis"),
+        ({"zone_axis": None, "holder_axis": None}, "zone_axis for each image.*holder_axis"),
         ({"holder_angles": [(0, 0), None]}, r"holder_angles for b\.tif"),
-        ({"g": (2, 0, 0)}, "one entry for each image"),
+        ({"g": [(2, 0, 0)] * 3}, "one entry for each image"),
         ({"g": [(2, 0, 0), (1, 0, 0)]}, r"b\.tif: .*forbidden"),
         ({"g_azimuth": [30, np.nan]}, r"b\.tif: Its g_azimuth"),
         ({"holder_angles": [120, 0]}, r"a\.tif: Its holder_angles"),

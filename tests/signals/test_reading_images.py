@@ -11,7 +11,7 @@ from scipy import ndimage as ndi
 from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.image.fingerprint import is_same_image
-from hyperspy_stereo.multiview.preparing import binning_for, find_holes
+from hyperspy_stereo.multiview.preparing import binning_for, find_holes, fine_binning_for
 from hyperspy_stereo.signals.series.images.reading import fingerprint_of, is_image, read_images
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
@@ -66,15 +66,19 @@ def test_small_images_are_taken_as_they_are():
 def test_large_images_are_binned_and_recognised_again():
     signals = pair(302, scale=0.0011, units="µm")
     first, second = read(signals).images
+    assert first.binning == 1
+    first = first.binned()
     assert (first.binning, first.intensity.shape, first.original_shape) == (4, (75, 75), (302, 302))
     assert first.step == pytest.approx(4.4)
     assert first.intensity[2, 3] == pytest.approx(signals[0].data[8:12, 12:16].mean())
     assert is_same_image(first.fingerprint, fingerprint_of(signals[0] * 3))
     assert not is_same_image(second.fingerprint, fingerprint_of(signals[0]))
     assert [binning_for((256, 300), size) for size in (0.1, 1.5, 6)] == [4, 3, 1]
+    assert [fine_binning_for((2048, 2048), size) for size in (0.1, 1, 2)] == [4, 2, 1]
 
 
-def test_a_scale_bar_a_data_strip_and_a_hole_are_masked():
+@pytest.mark.parametrize("zoom", [1, pytest.param(6, marks=pytest.mark.slow)])
+def test_a_scale_bar_a_data_strip_and_a_hole_are_masked(zoom):
     signals = []
     for seed in (0, 1):
         grey = 110 * foil(seed, 256, noise=0.03)
@@ -83,8 +87,11 @@ def test_a_scale_bar_a_data_strip_and_a_hole_are_masked():
         draw = ImageDraw.Draw(picture)
         draw.rectangle((170, 230, 240, 235), fill=255)
         draw.text((10, 264), "200 kV  x 80000  STEM 12:45", fill=255, font_size=14)
-        signals.append(as_signal(np.asarray(picture), scale=2))
-    image = read(signals).images[0]
+        enlarged = np.asarray(picture, float).repeat(zoom, axis=0).repeat(zoom, axis=1)
+        is_specimen = (enlarged > 0) & (enlarged < 255)
+        enlarged += is_specimen * np.random.default_rng(seed).normal(0, zoom - 1, enlarged.shape)
+        signals.append(as_signal(enlarged, scale=2 / zoom))
+    image = read(signals).images[0].binned()
     assert not image.is_valid[:35, :40].any()
     assert not image.is_valid[115:118, 85:120].any()
     assert not image.is_valid[128:].any()
@@ -128,41 +135,73 @@ def test_the_files_complete_the_notes_and_typed_values_win():
         assert read(signals, holder_angles=None).convergence_angle == 10.5
 
 
+def dark_field(seed):
+    """Bright lines on a shaded background, which is clipped to black on the left."""
+    return as_signal((300 * (1 - foil(seed)) + np.linspace(-40, 30, 72)).clip(0).round())
+
+
 @pytest.mark.parametrize(
-    ("path", "value", "words"),
+    ("title", "tags", "mode"),
     [
-        ("General.title", "HAADF", r"images\[1\]: It is a dark-field image"),
-        ("General.title", "area2_DF4", "dark-field"),
-        (f"{TEM}.acquisition_mode", "TEM", r"images\[1\]: It is a parallel-beam"),
-        (f"{TEM}.beam_energy", 300, r"300 keV in images\[1\]"),
+        ("HAADF", {}, "ADF-STEM"),
+        ("area2_DF4", {"Optics": {"OperatingMode": "2"}}, "ADF-STEM"),
+        ("WBDF g-3g", {"Optics": {"OperatingMode": "1"}}, "WB-TEM"),
+        ("Ceta", {"Optics": {"OperatingMode": "1", "TemOperatingSubMode": "DarkField"}}, "DF-TEM"),
+        ("DF", {"ImageList": {"TagGroup0": {"ImageTags": {"DigiScan": {"a": 0}}}}}, "ADF-STEM"),
     ],
 )
-def test_other_recordings_are_refused_by_their_metadata(path, value, words):
+def test_the_file_tells_the_mode(title, tags, mode):
+    signal = dark_field(1)
+    signal.metadata.General.title = title
+    signal.original_metadata.add_dictionary(tags)
+    recorded = read([pair()[0], signal])
+    assert [image.mode for image in recorded.images] == ["BF-STEM", mode]
+    assert recorded.record["mode_source"] == ["contrast", "file"]
+    assert recorded.images[1].is_valid.all()
+    np.testing.assert_array_equal(recorded.images[1].intensity, signal.data)
+
+
+def test_a_guessed_mode_is_said():
     signals = pair()
-    signals[1].metadata.set_item(path, value)
-    with pytest.raises(ValueError, match=words):
-        read(signals)
+    with pytest.warns(ImageQualityWarning, match="all images is taken to be BF-TEM"):
+        assert read(signals, convergence_angle=None).convergence_angle is None
+    with pytest.warns(ImageQualityWarning, match="WB-TEM, because the lines seem to be bright"):
+        read([dark_field(0), dark_field(1)], convergence_angle=0.5)
+    with pytest.warns(ImageQualityWarning, match=r"images\[1\] is taken to be ADF-STEM"):
+        read([signals[0], dark_field(1)])
+    signals[1].metadata.set_item(f"{TEM}.acquisition_mode", "TEM")
+    assert read(signals).record["mode"] == ["BF-STEM", "BF-TEM"]
 
 
-def test_bright_lines_are_refused_unless_the_image_is_called_bright_field():
-    signals = [pair()[0], 1.1 - pair()[1].data]
-    signals[1] = as_signal(signals[1])
-    with pytest.raises(ValueError, match=r"images\[1\]: It shows bright lines"):
-        read(signals)
-    signals[1].metadata.General.title = "BF"
-    assert len(read(signals).images) == 2
+def test_a_given_mode_wins_but_is_compared_with_the_contrast():
+    with pytest.warns(ImageQualityWarning, match=r"images\[1\].*but the lines seem to be dark"):
+        record = read(pair(), mode=["bf-tem", "WB-TEM"]).record
+    assert record["mode"] == ["BF-TEM", "WB-TEM"]
+    assert record["mode_source"] == ["given"] * 2
+    for mode in ("TEM", ["BF-TEM"], 3):
+        with pytest.raises(ValueError, match='Give one of "BF-STEM"'):
+            read(pair(), mode=mode)
 
 
-def test_lines_that_may_be_bright_are_warned_of():
-    doubtful = as_signal(-foil(1, noise=0.15))
-    with pytest.warns(ImageQualityWarning, match=r"images\[1\] seems to show bright lines"):
-        read([pair()[0], doubtful])
+def test_too_much_is_refused_before_any_pixel_is_read():
+    blank = as_signal(np.zeros((72, 72)), scale=100)
+    with pytest.raises(ValueError, match=r"7\.2 x 7\.2 µm.*roi="):
+        read([blank, blank])
+    with pytest.raises(ValueError, match="Its roi spans"):
+        read([blank, blank], roi=hs.roi.RectangularROI(0, 0, 7000, 2000))
+    with pytest.raises(ValueError, match="limit is 8192"):
+        read([as_signal(np.zeros((2, 9000)), scale=0.1)] * 2)
+    with pytest.raises(ValueError, match=r"at most 60.*images\[::2\]"):
+        read([blank] * 61)
+    assert read(pair(scale=100), roi=hs.roi.RectangularROI(0, 0, 2000, 2000)).region.sum() == 400
 
 
 def test_what_cannot_be_fitted_is_refused_with_a_remedy():
     first, second = pair()
-    with pytest.raises(ValueError, match="parallel-beam"):
-        read([first, second], convergence_angle=0.5)
+    faster = second.deepcopy()
+    faster.metadata.set_item(f"{TEM}.beam_energy", 300)
+    with pytest.raises(ValueError, match=r"300 keV in images\[1\]"):
+        read([first, faster])
     with pytest.raises(ValueError, match="are the same image"):
         read([first, first])
     with pytest.raises(ValueError, match=r"images\[1\]: Its pixel size is unknown.*signal_axes"):
@@ -186,10 +225,10 @@ def test_a_region_is_in_the_units_of_the_first_image(roi, area):
     signals = pair(200, scale=1)
     signals[0].axes_manager[0].offset = 100
     region = read(signals, roi=roi).region
-    assert 9 * region.sum() == pytest.approx(area, rel=0.04)
-    assert region[27, 20]
-    assert not region[60, 60]
-    with pytest.raises(ValueError, match="x runs from 101"):
+    assert region.sum() == pytest.approx(area, rel=0.04)
+    assert region[82, 61]
+    assert not region[181, 181]
+    with pytest.raises(ValueError, match="x runs from 100"):
         read(signals, roi=hs.roi.CircleROI(0.1, 0.1, 0.05))
 
 

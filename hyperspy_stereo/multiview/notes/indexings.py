@@ -27,6 +27,7 @@ FALSE_REFUSAL_PROBABILITY = 1e-5
 ROLL_STEP_DEG = 4.0  # of the search about the first g
 MAX_START_MISMATCH_DEG = 20.0  # between a reflection and its arrow, for a start to be refined
 PERPENDICULAR_TOLERANCE_DEG = 0.5
+DERIVATIVE_STEP = 1e-6  # degrees or sigmas
 
 
 class Indexing(NamedTuple):
@@ -37,6 +38,7 @@ class Indexing(NamedTuple):
     g: np.ndarray  # (S, 3) unit vectors in the crystal, along the arrows
     zones: np.ndarray  # (S, 3) unit vectors in the crystal, towards the source
     chi2: float
+    axis_error: float  # of the noted holder axis, degrees
 
 
 class Band(NamedTuple):
@@ -107,7 +109,7 @@ def _starts(
 ) -> list[tuple[np.ndarray, tuple[int, ...]]]:
     """Return rotations from crystal to cradle, each with the pair that it picks in every band.
 
-    The first g is laid along its arrow, and the crystal is rolled about it.
+    One g is laid along its arrow, and the crystal is rolled about it.
     """
     cradles = notes.cradles()
     azimuths = np.radians(notes.g_azimuth)
@@ -116,24 +118,29 @@ def _starts(
     to_source = -cradles[:, 2]
     max_roll = MAX_FROM_ZONE_DEG + 3 * BEYOND_ZONE_SIGMA_DEG
     rolls = np.arange(-max_roll, max_roll + 1, ROLL_STEP_DEG)
-    rolled = Rotation.from_rotvec(np.outer(rolls, arrows[0]), degrees=True).as_matrix()
+    is_near_zone = notes.is_near_zone
+    pivot = int(is_near_zone.argmax())
+    rolled = Rotation.from_rotvec(np.outer(rolls, arrows[pivot]), degrees=True).as_matrix()
+    in_cradle = _frame(arrows[pivot], to_source[pivot]).T
+    pairs = _inequivalent_pairs(bands[pivot], crystal)
+    trials = np.concatenate([rolled @ in_cradle @ _frame(g, zone) for g, zone in pairs])
 
-    best: dict[tuple[int, ...], tuple[float, np.ndarray]] = {}
-    for g, zone in _inequivalent_pairs(bands[0], crystal):
-        upright = _frame(arrows[0], to_source[0]).T @ _frame(g, zone)
-        for rotation in rolled @ upright:
-            picks, costs = [], []
-            for band, arrow, source in zip(bands, arrows, to_source, strict=True):
-                mismatch = angle_between(band.g, arrow @ rotation)
-                from_zone = angle_between(band.zones, source @ rotation)
-                cost = mismatch + np.maximum(from_zone - max_roll, 0)
-                picks.append(int(np.argmin(cost + from_zone / ZONE_SIGMA_DEG)))
-                costs.append(cost[picks[-1]])
-            total = float(np.square(costs).sum())
-            is_better = tuple(picks) not in best or total < best[tuple(picks)][0]
-            if max(costs) < MAX_START_MISMATCH_DEG and is_better:
-                best[tuple(picks)] = total, rotation
-    return [(rotation, picks) for picks, (_, rotation) in best.items()]
+    choices = np.zeros((len(trials), len(bands)), int)
+    costs = np.zeros(choices.shape)
+    for index, band in enumerate(bands):
+        mismatch = angle_between(band.g, (arrows[index] @ trials)[:, None])
+        from_zone = angle_between(band.zones, (to_source[index] @ trials)[:, None])
+        cost = mismatch + is_near_zone[index] * np.maximum(from_zone - max_roll, 0)
+        choices[:, index] = np.argmin(cost + from_zone / ZONE_SIGMA_DEG, axis=1)
+        costs[:, index] = cost[np.arange(len(trials)), choices[:, index]]
+
+    # Of the trials that pick the same pairs near their zones, the best is enough.
+    starts = {}
+    for trial in np.argsort(np.square(costs).sum(axis=1), kind="stable"):
+        near_zones = choices[trial, is_near_zone].tobytes()
+        if costs[trial].max() < MAX_START_MISMATCH_DEG and near_zones not in starts:
+            starts[near_zones] = trials[trial], tuple(choices[trial].tolist())
+    return list(starts.values())
 
 
 def _inequivalent_pairs(band: Band, crystal: Crystal) -> list[np.ndarray]:
@@ -162,6 +169,7 @@ def _fit(notes: Notes, bands: list[Band], start: np.ndarray, picks: tuple[int, .
     lean = np.array([band.lean for band in bands])
     lean_sigma = np.array([band.lean_sigma for band in bands])
     across = unit(np.cross(g, zones))
+    is_near_zone = notes.is_near_zone
 
     def rotations(parameters: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         angle_errors = HOLDER_SIGMA_DEG * parameters[4:].reshape(-1, 2)
@@ -175,7 +183,7 @@ def _fit(notes: Notes, bands: list[Band], start: np.ndarray, picks: tuple[int, .
         arrow_errors = (np.degrees(np.arctan2(y, x)) - notes.g_azimuth + 180) % 360 - 180
         to_source = -matrices[:, 2]
         sine, cosine = (to_source * across).sum(axis=1), (to_source * zones).sum(axis=1)
-        from_zone = np.degrees(np.arctan2(sine, cosine))
+        from_zone = is_near_zone * np.degrees(np.arctan2(sine, cosine))
         return np.concatenate(
             [
                 parameters[3:],
@@ -186,6 +194,20 @@ def _fit(notes: Notes, bands: list[Band], start: np.ndarray, picks: tuple[int, .
             ]
         )
 
-    result = least_squares(residuals, np.zeros(4 + 2 * len(notes)), ftol=1e-4, max_nfev=30)
+    # The errors of an image move only its own residuals, so all images take their step at once.
+    images = np.arange(len(notes))
+    image_of_row = np.concatenate([[-1], images.repeat(2), np.tile(images, 4)])
+    step_of_column = np.concatenate([np.arange(4), np.tile([4, 5], len(notes))])
+    steps = DERIVATIVE_STEP * (step_of_column == np.arange(6)[:, None])
+    is_coupled = np.ones((len(image_of_row), len(step_of_column)), bool)
+    is_coupled[:, 4:] = image_of_row[:, None] == images.repeat(2)
+
+    def jacobian(parameters: np.ndarray) -> np.ndarray:
+        changes = np.array([residuals(parameters + step) for step in steps]) - residuals(parameters)
+        return is_coupled * changes[step_of_column].T / DERIVATIVE_STEP
+
+    as_noted = np.zeros(len(step_of_column))
+    result = least_squares(residuals, as_noted, jacobian, ftol=1e-4, max_nfev=30)
     matrices, cradles = rotations(result.x)
-    return Indexing(matrices, cradles, g, zones, 2 * float(result.cost))
+    axis_error = AXIS_SIGMA_DEG * float(result.x[3])
+    return Indexing(matrices, cradles, g, zones, 2 * float(result.cost), axis_error)

@@ -14,6 +14,8 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.multiview.notes.holder import Holder
 
 MAX_HOLDER_ANGLE_DEG = 90.0
+MIN_TILT_SERIES_DEG = 30.0  # range of the images with one g and one zone axis
+OF_REFLECTION = ("g", "zone_axis", "g_azimuth")
 MEANINGS = {
     "g": "the excited reflection, such as (1, 1, -1)",
     "zone_axis": "the nearest low-index zone axis, such as (0, 1, 1)",
@@ -31,7 +33,7 @@ class Notes:
     names : list of str
         How messages call each image.
     g : (S, 3) int ndarray
-        Excited reflection of each image.
+        Excited reflection of each image; zeros where it is unknown, as in the next two.
     zone_axis : (S, 3) ndarray
         Nearest low-index zone axis of each image.
     g_azimuth : (S,) ndarray
@@ -73,39 +75,60 @@ class Notes:
         entries = {key: one_per_image(value, key, len(names)) for key, value in given.items()}
         _refuse_missing(names, entries, holder_axis)
         holder = _checked_holder(holder_axis)
-        reflections, zones, arrows, angles = [], [], [], []
+        reflections = np.zeros((len(names), 3), int)
+        zones = np.zeros((len(names), 3))
+        arrows = np.zeros(len(names))
+        angles = np.zeros((len(names), 2))
         for index, name in enumerate(names):
             try:
-                reflections.append(_checked_reflection(crystal, entries["g"][index]))
-                zones.append(crystal.direction_indices(entries["zone_axis"][index]))
-                arrows.append(_checked_azimuth(entries["g_azimuth"][index]))
-                angles.append(checked_holder_angles(entries["holder_angles"][index]))
+                angles[index] = checked_holder_angles(entries["holder_angles"][index])
+                if entries["g"][index] is not None:
+                    reflections[index] = _checked_reflection(crystal, entries["g"][index])
+                    zones[index] = crystal.direction_indices(entries["zone_axis"][index])
+                    arrows[index] = _checked_azimuth(entries["g_azimuth"][index])
             except ValueError as refusal:
                 raise ValueError(f"{name}: {refusal}") from None
-        return cls(
-            list(names),
-            np.array(reflections, int),
-            np.array(zones, float),
-            np.array(arrows),
-            np.array(angles),
-            holder.azimuth,
-            holder.beta_sign,
-        )
+        axis = holder.azimuth
+        return cls(list(names), reflections, zones, arrows, angles, axis, holder.beta_sign)
 
     def __len__(self) -> int:
         return len(self.names)
 
-    def without(self, index: int) -> Notes:
-        """Return the notes of all images but one."""
-        kept = [other for other in range(len(self)) if other != index]
+    @property
+    def has_g(self) -> np.ndarray:
+        """Whether the reflection of each image is known."""
+        return np.count_nonzero(self.g, axis=1) > 0
+
+    @property
+    def stereo_angles(self) -> np.ndarray:
+        """The angles (S, S) in degrees between the beams of the images."""
+        beams = self.cradles()[:, 2]
+        return np.degrees(np.arccos(np.clip(beams @ beams.T, -1, 1)))
+
+    @property
+    def is_near_zone(self) -> np.ndarray:
+        """Whether each image is near its zone axis; in a tilt series, only the middle one is."""
+        indices = np.hstack([self.g, self.zone_axis])
+        is_same_note = (indices[:, None] == indices).all(axis=2)
+        to_farthest = (self.stereo_angles * is_same_note).max(axis=1)
+        tilt_range = (to_farthest * is_same_note).max(axis=1)
+        middle = np.where(is_same_note, to_farthest, np.inf).argmin(axis=1)
+        return (tilt_range < MIN_TILT_SERIES_DEG) | (middle == np.arange(len(self)))
+
+    def select(self, indices: np.ndarray) -> Notes:
+        """Return the notes of some images."""
         return replace(
             self,
-            names=[self.names[other] for other in kept],
-            g=self.g[kept],
-            zone_axis=self.zone_axis[kept],
-            g_azimuth=self.g_azimuth[kept],
-            holder_angles=self.holder_angles[kept],
+            names=[self.names[index] for index in indices],
+            g=self.g[indices],
+            zone_axis=self.zone_axis[indices],
+            g_azimuth=self.g_azimuth[indices],
+            holder_angles=self.holder_angles[indices],
         )
+
+    def without(self, index: int) -> Notes:
+        """Return the notes of all images but one."""
+        return self.select(np.delete(np.arange(len(self)), index))
 
     def cradles(self, axis_error: float = 0.0, angle_errors: Any = 0.0) -> np.ndarray:
         """Return the rotations (S, 3, 3) from the cradle to each image; errors are in degrees."""
@@ -116,13 +139,20 @@ class Notes:
 
 
 def one_per_image(values: Any, key: str, count: int) -> list[Any]:
-    """Return an argument as a list with an entry for each image; None is a missing entry."""
+    """Return an argument as a list with an entry for each image; None is a missing entry.
+
+    One reflection, zone axis or azimuth stands for all images.
+    """
     if values is None:
         return [None] * count
     is_list = hasattr(values, "__len__") and not isinstance(values, str | dict)
     entries = list(values) if is_list else []
-    is_one_index = key in ("g", "zone_axis") and any(np.isscalar(each) for each in entries)
-    if len(entries) != count or is_one_index:
+    are_scalars = [np.isscalar(each) for each in entries]
+    takes_indices = key in ("g", "zone_axis")
+    is_one_index = takes_indices and len(entries) in (3, 4) and all(are_scalars)
+    if is_one_index or (key == "g_azimuth" and np.isscalar(values)):
+        return [values] * count
+    if len(entries) != count or (takes_indices and any(are_scalars)):
         raise ValueError(
             f"{key}={values!r} was given for {count} images. Give a list with one entry for each "
             f"image: {MEANINGS[key]}."
@@ -144,7 +174,11 @@ def checked_holder_angles(entry: Any) -> tuple[float, float]:
 def _refuse_missing(names: Sequence[str], entries: dict[str, list[Any]], holder_axis: Any) -> None:
     missing = []
     for key, values in entries.items():
-        lacking = [name for name, value in zip(names, values, strict=True) if value is None]
+        lacking = [
+            name
+            for name, value, g in zip(names, values, entries["g"], strict=True)
+            if value is None and (g is not None or key not in OF_REFLECTION)
+        ]
         if lacking:
             which = "each image" if len(lacking) == len(names) else ", ".join(lacking)
             missing.append(f"{key} for {which}: {MEANINGS[key]}")

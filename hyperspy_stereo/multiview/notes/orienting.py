@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Sequence
 from itertools import combinations
 from typing import NamedTuple
 
@@ -23,6 +24,7 @@ from hyperspy_stereo.multiview.notes.settings import (
     fits_as_noted,
     settings_of,
 )
+from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MIN_STEREO_ANGLE_DEG = 3.0
@@ -30,16 +32,22 @@ RIVAL_MARGIN_CHI2 = 12.0  # within which another indexing fits as well as the be
 SAME_ORIENTATION_DEG = 5.0
 MIN_IMAGES_TO_TRUST_SIGNS = 4
 
+Foils = list[FoilOrientation | None]
+
 
 class Orientations(NamedTuple):
     """The crystal in each image, in one indexing.
 
     Attributes
     ----------
-    foils : list of FoilOrientation
-        One for each image. Its g is the signed reflection along the arrow.
-    normal : (3,) ndarray
-        Normal of the foil in the first image, with z > 0, if the foil lies flat in the cradle.
+    foils : list of FoilOrientation or None
+        One for each image whose reflection is known. Its g is the signed one along the arrow.
+    rotations : (S, 3, 3) ndarray
+        From the frame of the foil, which is that of the holder's cradle, to each image.
+    groups : (S,) int ndarray
+        A number that images with parallel reflections share. An unknown reflection has its own.
+    crystal_to_foil : (3, 3) ndarray or None
+        From the crystal to the frame of the foil; None if no reflection is known.
     is_holder_checked : bool
         Whether the signed indices fit as they were noted, and would not with the holder's sense
         reversed. That takes two zones, and signs that were read from the Kikuchi pattern.
@@ -56,21 +64,48 @@ class Orientations(NamedTuple):
         Whether the signed indices fit only with the holder's sense reversed.
     """
 
-    foils: list[FoilOrientation]
-    normal: np.ndarray
-    is_holder_checked: bool
-    is_indexing_unique: bool
-    reindexed: list[int]
-    chi2: float
-    rivals: list[list[FoilOrientation]]
+    foils: Foils
+    rotations: np.ndarray
+    groups: np.ndarray
+    crystal_to_foil: np.ndarray | None = None
+    is_holder_checked: bool = False
+    is_indexing_unique: bool = False
+    reindexed: Sequence[int] = ()
+    chi2: float = 0.0
+    rivals: Sequence[Foils] = ()
     contradicts_holder: bool = False
 
     @property
-    def open_rivals(self) -> list[list[FoilOrientation]]:
+    def normal(self) -> np.ndarray:
+        """Normal (3,) of the foil in the first image, if the foil is flat in the cradle."""
+        return self.rotations[0][:, 2]
+
+    @property
+    def has_g(self) -> np.ndarray:
+        """Whether the reflection of each image is known."""
+        return np.array([foil is not None for foil in self.foils])
+
+    @property
+    def n_reflections(self) -> int:
+        """The number of known reflections that are not parallel."""
+        return len(set(self.groups[self.has_g]))
+
+    def select(self, indices: np.ndarray) -> Orientations:
+        """Return the orientations of some images; `reindexed` keeps counting all of them."""
+        return self._replace(
+            foils=[self.foils[index] for index in indices],
+            rotations=self.rotations[indices],
+            groups=self.groups[indices],
+            rivals=[[foils[index] for index in indices] for foils in self.rivals],
+        )
+
+    @property
+    def open_rivals(self) -> Sequence[Foils]:
         """The `rivals`, unless the signs fit as they were noted, and so have chosen among them."""
         return self.rivals if self.reindexed else []
 
 
+@one_blas_thread()
 def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orientations:
     """Find the one indexing that fits the holder angles and the arrows; the energy is in keV.
 
@@ -84,6 +119,13 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
         image or the sense of the holder that is to blame.
     """
     _refuse_without_parallax(notes)
+    all_notes = notes
+    groups = np.arange(len(notes))
+    indexed = np.flatnonzero(notes.has_g)
+    if len(indexed) == 0:
+        return Orientations([None] * len(notes), notes.cradles(), groups)
+
+    notes = all_notes.select(indexed)
     wavelength = electron_wavelength(beam_energy)
     indexings = find_indexings(notes, crystal, wavelength)
     if not indexings:
@@ -99,15 +141,26 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
     foils, reindexed = _foils(best, notes, crystal)
     others = _inequivalent(best, rivals, crystal)
     has_one_reflection = np.linalg.matrix_rank(best.g, tol=1e-3) == 1
+    rotations = all_notes.cradles(best.axis_error)
+    rotations[indexed] = best.cradles
+    is_parallel = np.abs(best.g @ best.g.T) > np.cos(np.radians(SAME_DIRECTION_DEG))
+    groups[indexed] = indexed[is_parallel.argmax(axis=1)]
+
+    def pad_unknown(of_indexed: list[FoilOrientation]) -> Foils:
+        by_image = dict(zip(indexed.tolist(), of_indexed, strict=True))
+        return [by_image.get(index) for index in range(len(all_notes))]
+
     return Orientations(
-        foils,
-        best.cradles[0][:, 2],
-        is_holder_checked,
-        not (others or has_one_reflection),
-        reindexed,
-        best.chi2,
-        [_foils(other, notes, crystal)[0] for other in others],
-        contradicts_holder,
+        foils=pad_unknown(foils),
+        rotations=rotations,
+        groups=np.unique(groups, return_inverse=True)[1],
+        crystal_to_foil=best.cradles[0].T @ foils[0].matrix,
+        is_holder_checked=is_holder_checked,
+        is_indexing_unique=not (others or has_one_reflection),
+        reindexed=indexed[reindexed].tolist(),
+        chi2=best.chi2,
+        rivals=[pad_unknown(_foils(other, notes, crystal)[0]) for other in others],
+        contradicts_holder=contradicts_holder,
     )
 
 
@@ -128,14 +181,8 @@ def _changes_of_first_image(setting: Setting) -> tuple:
     return setting.is_zone_changed[0], setting.is_g_changed[0], setting.changes
 
 
-def _stereo_angles(notes: Notes) -> np.ndarray:
-    """Return the angles (S, S) in degrees between the beams of the images."""
-    beams = notes.cradles()[:, 2]
-    return angle_between(beams[:, None], beams)
-
-
 def _refuse_without_parallax(notes: Notes) -> None:
-    largest = _stereo_angles(notes).max()
+    largest = notes.stereo_angles.max()
     if largest < MIN_STEREO_ANGLE_DEG:
         raise ValueError(
             f"By their holder angles, {', '.join(notes.names)} are at most {largest:.1f}° apart, "
@@ -145,10 +192,11 @@ def _refuse_without_parallax(notes: Notes) -> None:
 
 
 def _warn_of_close_pairs(indexing: Indexing, notes: Notes) -> None:
-    angles = _stereo_angles(notes)
-    for first, second in combinations(range(len(notes)), 2):
-        is_same_g = angle_between(indexing.g[first], indexing.g[second]) < SAME_DIRECTION_DEG
-        if is_same_g and angles[first, second] < MIN_STEREO_ANGLE_DEG:
+    angles = notes.stereo_angles
+    is_same_g = angle_between(indexing.g[:, None], indexing.g) < SAME_DIRECTION_DEG
+    for first, second in np.argwhere(np.triu(is_same_g, 1)):
+        # Small steps are in order within a series that has wider ones.
+        if angles[first, is_same_g[first]].max() < MIN_STEREO_ANGLE_DEG:
             warnings.warn(
                 f"{notes.names[first]} and {notes.names[second]} have the same reflection and are "
                 f"only {angles[first, second]:.1f}° apart, so that the second adds no depth. Check "

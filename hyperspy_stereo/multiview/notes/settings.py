@@ -50,6 +50,7 @@ def settings_of(indexing: Indexing, notes: Notes, crystal: Crystal) -> list[Sett
     zone_lengths = np.linalg.norm(noted_zones, axis=1, keepdims=True)
     noted_g, noted_zones = unit(noted_g), unit(noted_zones)
 
+    is_far_from_zone = ~notes.is_near_zone
     settings = []
     for rotation in proper_rotations(crystal):
         matrices = indexing.matrices @ rotation.T
@@ -61,7 +62,7 @@ def settings_of(indexing: Indexing, notes: Notes, crystal: Crystal) -> list[Sett
         is_on_band = np.abs(angle_between(noted_zones, g) - 90) < SAME_DIRECTION_DEG
         is_near = angle_between(signs * noted_zones, to_source) < MAX_FROM_ZONE_DEG
         is_same = angle_between(signs * noted_zones, zones) < SAME_DIRECTION_DEG
-        is_kept = is_same | (is_on_band & is_near)
+        is_kept = is_same | (is_on_band & (is_near | is_far_from_zone))
         uvw = np.round(zone_lengths * zones @ crystal.reciprocal.T, 6)
         settings.append(
             Setting(

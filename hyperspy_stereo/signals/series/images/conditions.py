@@ -1,8 +1,7 @@
-"""Energy, angles and imaging mode of a series: from the files, or as they were typed."""
+"""Energy and angles of a series: from the files, or as they were typed."""
 
 from __future__ import annotations
 
-import re
 import warnings
 from collections.abc import Sequence
 from numbers import Real
@@ -18,15 +17,10 @@ from hyperspy_stereo.warning_classes import CalibrationWarning
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-MODE = "Acquisition_instrument.TEM.acquisition_mode"
-GATAN_TAGS = "ImageList.TagGroup0.ImageTags"
 ENERGY_TOLERANCE = 0.01  # relative
 CONVERGENCE_TOLERANCE = 0.05  # relative
-MIN_CONVERGENCE_MRAD = 2.0
+MIN_CONVERGENCE_MRAD = 2.0  # a narrower beam counts as parallel
 MAX_ANGLE_MRAD = 200.0
-DARK_FIELD = re.compile(r"(?<![a-z])((ha|ma|la)?adf|(wb)?df|dark[ _-]?field)(?![a-z])", re.I)
-BRIGHT_FIELD = re.compile(r"(?<![a-z])(bf|bright[ _-]?field)(?![a-z])", re.I)
-IF_BRIGHT_FIELD = 'If it is a bright-field image, say so: s.metadata.General.title = "BF".'
 
 
 def common_energy(signals: Sequence[Signal2D], names: Sequence[str]) -> float:
@@ -47,17 +41,14 @@ def common_energy(signals: Sequence[Signal2D], names: Sequence[str]) -> float:
 
 def common_convergence_angle(
     signals: Sequence[Signal2D], names: Sequence[str], typed: float | None
-) -> float:
-    """Return the semi-angle in mrad: the typed one, or else the one of the files."""
+) -> float | None:
+    """Return the probe's semi-angle in mrad, typed or from the files; None without a probe."""
     stated = {}
     for signal, name in zip(signals, names, strict=True):
         if angle := read_number(signal, scan_state.CONVERGENCE_ANGLE):  # 0 stands for "unknown"
             stated[name] = angle
     if typed is None and not stated:
-        raise ValueError(
-            "The files do not state the convergence semi-angle of the probe: give "
-            "convergence_angle, in mrad."
-        )
+        return None
     angle = next(iter(stated.values())) if typed is None else typed
     angle = checks.real_number(angle, "convergence_angle", "mrad")
     others = {
@@ -65,17 +56,22 @@ def common_convergence_angle(
         for name, of_file in stated.items()
         if abs(of_file - angle) > CONVERGENCE_TOLERANCE * of_file
     }
+    if not 0 <= angle <= MAX_ANGLE_MRAD:
+        raise ValueError(
+            f"The convergence semi-angle is {angle:g} mrad. Give convergence_angle in mrad, such "
+            "as 10, or none for a parallel beam."
+        )
+    if angle < MIN_CONVERGENCE_MRAD:
+        return None
     if others and typed is None:
-        raise ValueError(
-            f"The files state different convergence angles: {_listed(stated, 'mrad')}. A series "
-            "needs one probe. If the files are wrong, give convergence_angle."
+        warnings.warn(
+            f"The files state different convergence angles: {_listed(stated, 'mrad')}. None is "
+            "used, as the contrast fit needs one probe. If the files are wrong, give "
+            "convergence_angle.",
+            CalibrationWarning,
+            stacklevel=4,
         )
-    if not MIN_CONVERGENCE_MRAD <= angle <= MAX_ANGLE_MRAD:
-        raise ValueError(
-            f"The convergence semi-angle is {angle:g} mrad. Below {MIN_CONVERGENCE_MRAD:g} mrad, "
-            "images are parallel-beam images, which cannot be fitted: record bright-field STEM "
-            "images with 8 to 21 mrad, and give convergence_angle in mrad."
-        )
+        return None
     if others:
         warnings.warn(
             f"convergence_angle={angle:g} mrad is used, but the files state "
@@ -86,7 +82,7 @@ def common_convergence_angle(
     return angle
 
 
-def checked_collection_angle(typed: float | None, convergence_angle: float) -> float:
+def checked_collection_angle(typed: float | None, convergence_angle: float | None) -> float | None:
     """Return the semi-angle of the detector in mrad; by default that of the probe."""
     if typed is None:
         return convergence_angle
@@ -132,33 +128,6 @@ def completed_holder_angles(
             stacklevel=4,
         )
     return entries, origins
-
-
-def is_called_bright_field(image: Signal2D) -> bool:
-    """Return whether the title of an image says that it is a bright-field image."""
-    return bool(BRIGHT_FIELD.search(_title(image)))
-
-
-def refuse_other_modes(image: Signal2D) -> None:
-    """Refuse an image whose metadata say that it is a dark-field or a parallel-beam image."""
-    if DARK_FIELD.search(_title(image)) and not is_called_bright_field(image):
-        raise ValueError(
-            f"It is a dark-field image by its title, {_title(image)!r}, and only bright-field STEM "
-            f"images can be fitted. {IF_BRIGHT_FIELD}"
-        )
-    # Gatan's files of some microscopes call the illumination "TEM" while the beam is scanned.
-    tags = image.original_metadata
-    operation = str(tags.get_item(f"{GATAN_TAGS}.Microscope Info.Operation Mode"))
-    is_scanned = operation.upper() == "SCANNING" or tags.has_item(f"{GATAN_TAGS}.DigiScan")
-    if str(image.metadata.get_item(MODE)).upper() == "TEM" and not is_scanned:
-        raise ValueError(
-            "It is a parallel-beam TEM image by its metadata, and only bright-field STEM images "
-            f'can be fitted. If it was scanned, say so: s.metadata.set_item("{MODE}", "STEM").'
-        )
-
-
-def _title(image: Signal2D) -> str:
-    return str(image.metadata.get_item("General.title", ""))
 
 
 def _energy(signal: Signal2D, name: str) -> float:

@@ -1,4 +1,4 @@
-"""The pixels of a bright-field image, from an image or from a 4D scan, and their size."""
+"""The pixels of an image, or of the bright field of a 4D scan, and their size."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def is_image(signal: object) -> bool:
 
 
 def image_of(signal: Signal2D, detector_radius: float = 1.0) -> np.ndarray:
-    """Return the bright-field image (H, W) of a signal as float32; coloured pixels are NaN.
+    """Return the image (H, W) of a signal as float32; coloured pixels are NaN.
 
     A scan is summed up to `detector_radius`, the collection angle over the convergence angle.
     """

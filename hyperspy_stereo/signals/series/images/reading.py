@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
+from itertools import combinations
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from hyperspy_stereo.image.fingerprint import image_fingerprint
+from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.multiview import preparing
 from hyperspy_stereo.multiview.notes.notes import Notes
 from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.provenance import sources_of
-from hyperspy_stereo.signals.series.images import conditions
+from hyperspy_stereo.signals.series.images import conditions, modes
 from hyperspy_stereo.signals.series.images.pixels import (
     check_kind,
     fingerprint_of,
@@ -22,8 +24,8 @@ from hyperspy_stereo.signals.series.images.pixels import (
     is_image,
     pixel_size_of,
 )
-from hyperspy_stereo.signals.series.images.region import region_of
-from hyperspy_stereo.warning_classes import ImageQualityWarning
+from hyperspy_stereo.signals.series.images.region import check_size, region_of
+from hyperspy_stereo.threads import in_threads
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -33,9 +35,9 @@ if TYPE_CHECKING:
 __all__ = ["fingerprint_of", "image_of", "is_image", "read_images"]
 
 MIN_SPECIMEN_FRACTION = 0.1  # of an image
-# Of bright to dark details; measured bright-field images have 0.3 to 1.6.
-DOUBTFUL_RATIO = 2.0
-DARK_FIELD_RATIO = 3.0
+MAX_IMAGES = 60
+HOLE_SEARCH_SIDE_PX = 256
+BATCH_IMAGES = 4  # that are in memory at their full size
 
 
 def read_images(
@@ -49,6 +51,7 @@ def read_images(
     holder_angles: Any,
     holder_axis: Any,
     roi: Any,
+    mode: Any = None,
 ) -> ImageSet:
     """Check, bin and mask the images or 4D scans of a series, and complete their notes.
 
@@ -61,31 +64,40 @@ def read_images(
             f"A series has two or more images, and this one has {len(signals)}. Six are best: "
             "three reflections at two tilts each."
         )
+    if len(signals) > MAX_IMAGES:
+        raise ValueError(
+            f"A series has at most {MAX_IMAGES} images, and this one has {len(signals)}. Small "
+            f"steps of tilt add little: give images[::{-(-len(signals) // MAX_IMAGES)}], with "
+            "their notes."
+        )
     names = [_name(number, signal) for number, signal in enumerate(signals)]
     pixel_sizes = []
     for signal, name in zip(signals, names, strict=True):
         check_kind(signal, name)
         with _naming(name):
-            if is_image(signal):
-                conditions.refuse_other_modes(signal)
             pixel_sizes.append(pixel_size_of(signal))
+            check_size(signal, pixel_sizes[-1], roi, is_first=name == names[0])
+    typed_modes = modes.checked_modes(mode, len(signals))
     energy = conditions.common_energy(signals, names)
     convergence = conditions.common_convergence_angle(signals, names, convergence_angle)
     collection = conditions.checked_collection_angle(collection_angle, convergence)
     angles, origins = conditions.completed_holder_angles(signals, names, holder_angles)
     notes = Notes.checked(names, crystal, g, zone_axis, g_azimuth, angles, holder_axis)
 
-    originals = []
-    for signal, name in zip(signals, names, strict=True):
-        with _naming(name):
-            originals.append(_with_contrast(image_of(signal, collection / convergence)))
-    images = []
-    for index, (signal, name) in enumerate(zip(signals, names, strict=True)):
-        partner = _partner(originals, index, names)
-        with _naming(name):
-            images.append(_recorded(signal, name, originals[index], partner, pixel_sizes[index]))
+    # Files are read one after the other, and scans have threads of their own.
+    detector_radius = collection / convergence if collection and convergence else 1.0
+    images: list[RecordedImage] = []
+    for first in range(0, len(signals), BATCH_IMAGES):
+        batch = range(first, min(first + BATCH_IMAGES, len(signals)))
+        images += _read_batch(signals, names, batch, detector_radius)
+    _refuse_copies(images)
+    chosen, mode_sources = modes.choose_modes(signals, images, typed_modes, convergence is not None)
+    images = [replace(image, mode=each) for image, each in zip(images, chosen, strict=True)]
+    images = in_threads(_mask_holes, images)
 
     record = {
+        "mode": chosen,
+        "mode_source": mode_sources,
         "beam_energy": energy,
         "convergence_angle": convergence,
         "convergence_angle_source": "file" if convergence_angle is None else "given",
@@ -99,6 +111,9 @@ def read_images(
         "is_summed_scan": [not is_image(signal) for signal in signals],
         "roi": None if roi is None else repr(roi),
     }
+    for angle in ("convergence_angle", "collection_angle"):
+        if record[angle] is None:
+            del record[f"{angle}_source"]
     region = region_of(roi, signals[0], images[0])
     return ImageSet(images, notes, energy, convergence, collection, region, record)
 
@@ -124,47 +139,72 @@ def _with_contrast(image: np.ndarray) -> np.ndarray:
     return image
 
 
-def _partner(originals: list[np.ndarray], index: int, names: list[str]) -> np.ndarray | None:
-    """Return another image of the same shape, if there is one; refuse a copy."""
-    image = originals[index]
-    alike = [k for k, other in enumerate(originals) if k != index and other.shape == image.shape]
-    for other in alike:
-        if np.array_equal(image, originals[other], equal_nan=True):
+def _read_batch(
+    signals: list[Signal2D], names: list[str], batch: range, detector_radius: float
+) -> list[RecordedImage]:
+    """Return some of the images of a series, binned and with their drawings masked."""
+    partners = {index: _find_partner(signals, index) for index in batch}
+    originals: dict[int | None, np.ndarray] = {}
+    for index in [*batch, *partners.values()]:
+        if index is not None and index not in originals:
+            with _naming(names[index]):
+                originals[index] = _with_contrast(image_of(signals[index], detector_radius))
+
+    def prepare(index: int) -> RecordedImage:
+        partner = originals.get(partners[index])
+        with _naming(names[index]):
+            return _recorded(signals[index], names[index], originals[index], partner)
+
+    return in_threads(prepare, batch)
+
+
+def _find_partner(signals: list[Signal2D], index: int) -> int | None:
+    """Return the index of another image of the same shape, which would bear the same text."""
+    for other, signal in enumerate(signals):
+        if other != index and is_image(signal) and signal.data.shape == signals[index].data.shape:
+            return other
+    return None
+
+
+def _refuse_copies(images: list[RecordedImage]) -> None:
+    for one, other in combinations(images, 2):
+        if one.fingerprint != other.fingerprint or one.binning != other.binning:
+            continue
+        is_valid = one.is_valid & other.is_valid
+        if np.array_equal(one.intensity[is_valid], other.intensity[is_valid]):
             raise ValueError(
-                f"{names[index]} and {names[other]} are the same image. Check the names of the "
-                "files."
+                f"{one.name} and {other.name} are the same image. Check the names of the files."
             )
-    return originals[alike[0]] if alike else None
 
 
-def _check_contrast(bright_to_dark: float, name: str) -> None:
-    """Refuse an image whose lines are clearly bright, and warn of one whose lines may be."""
-    consequence = (
-        "on a dark background, as a dark-field or an inverted image does, and only bright-field "
-        f"STEM images can be fitted. {conditions.IF_BRIGHT_FIELD}"
-    )
-    if bright_to_dark > DARK_FIELD_RATIO:
-        raise ValueError(f"It shows bright lines {consequence}")
-    if bright_to_dark > DOUBTFUL_RATIO:
-        message = f"{name} seems to show bright lines {consequence}"
-        warnings.warn(message, ImageQualityWarning, stacklevel=5)
+def _mask_holes(image: RecordedImage) -> RecordedImage:
+    """Mask the vacuum of a bright-field image; in dark field, the foil may be just as black."""
+    if not has_dark_lines(image.mode):
+        return image
+    shape = image.intensity.shape
+    binning = max(preparing.binning_for(shape, image.step), min(shape) // HOLE_SEARCH_SIDE_PX)
+    is_hole = preparing.find_holes(preparing.binned(image.intensity, binning))
+    if not is_hole.any():
+        return image
+    is_hole = preparing.unbinned(is_hole, binning, shape)
+    intensity, is_valid = preparing.bin_and_mask(image.intensity, is_hole | ~image.is_valid, 1)
+    return replace(image, intensity=intensity, is_valid=is_valid)
 
 
 def _recorded(
-    signal: Signal2D, name: str, original: np.ndarray, partner: np.ndarray | None, pixel_size: float
+    signal: Signal2D, name: str, original: np.ndarray, partner: np.ndarray | None
 ) -> RecordedImage:
     is_drawn = np.zeros(original.shape, bool)
     if is_image(signal):
         is_drawn = preparing.find_drawings(original, partner)
-    binning = preparing.binning_for(original.shape, pixel_size)
+    pixel_size = pixel_size_of(signal)
+    binning = preparing.fine_binning_for(original.shape, pixel_size)
     intensity, is_valid = preparing.bin_and_mask(original, is_drawn, binning)
     if is_valid.mean() < MIN_SPECIMEN_FRACTION:
         raise ValueError(
             f"Only {is_valid.mean():.0%} of it show the specimen, beside drawings and blank areas. "
             "Give the image as the microscope recorded it."
         )
-    if is_image(signal) and not conditions.is_called_bright_field(signal):
-        _check_contrast(preparing.bright_to_dark(intensity, is_valid), name)
     height, width = original.shape
     return RecordedImage(
         name,

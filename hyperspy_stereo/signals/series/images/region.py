@@ -8,6 +8,7 @@ import numpy as np
 from hyperspy import roi as rois
 from skimage.measure import points_in_poly
 
+from hyperspy_stereo.multiview.preparing import binning_for
 from hyperspy_stereo.signals.series.images.pixels import image_axes
 
 if TYPE_CHECKING:
@@ -15,7 +16,36 @@ if TYPE_CHECKING:
 
     from hyperspy_stereo.multiview.recorded import RecordedImage
 
-MIN_REGION_PX = 16**2  # binned pixels
+MIN_REGION_PX = 16**2  # pixels, binned as for the contrast fit
+MAX_FIELD_NM = 6000.0  # along either side of what is reconstructed
+MAX_SIDE_PX = 8192
+N_EXTENT_SAMPLES = 256  # along each side of an image
+
+
+def check_size(signal: Signal2D, pixel_size: float, roi: Any, is_first: bool) -> None:
+    """Refuse too large an image or region by its axes alone; the pixel size is in nm."""
+    axes = image_axes(signal)
+    sides = np.array([axis.size for axis in axes])
+    if sides.max() > MAX_SIDE_PX:
+        raise ValueError(
+            f"It has {sides[0]} x {sides[1]} pixels, and the limit is {MAX_SIDE_PX} on a side. Bin "
+            "it with s.rebin(scale=(2, 2)), or cut it with s.isig[...] or a roi of hs.roi."
+        )
+    if roi is not None and not is_first:
+        return
+    extent = pixel_size * sides
+    if roi is not None:
+        samples = [np.linspace(axis.low_value, axis.high_value, N_EXTENT_SAMPLES) for axis in axes]
+        is_inside = roi_contains(roi, *np.meshgrid(*samples))
+        extent *= [is_inside.any(axis=0).mean(), is_inside.any(axis=1).mean()]
+    if extent.max() > MAX_FIELD_NM:
+        width, height = extent / 1000
+        raise ValueError(
+            f"{'It' if roi is None else 'Its roi'} spans {width:.3g} x {height:.3g} µm, and the "
+            f"limit is {MAX_FIELD_NM / 1000:g} µm on a side. Check the pixel size of "
+            f"{pixel_size:.3g} nm, or choose a part of the first image with "
+            "roi=hs.roi.RectangularROI(left, top, right, bottom)."
+        )
 
 
 def region_of(roi: Any, signal: Signal2D, image: RecordedImage) -> np.ndarray:
@@ -27,8 +57,9 @@ def region_of(roi: Any, signal: Signal2D, image: RecordedImage) -> np.ndarray:
     rows, columns = (np.indices((height, width)) + 0.5) * image.binning - 0.5
     x = x_axis.offset + x_axis.scale * columns
     y = y_axis.offset + y_axis.scale * rows
-    region = _contains(roi, x, y)
+    region = roi_contains(roi, x, y)
     count = np.count_nonzero(region & image.is_valid)
+    count //= binning_for(region.shape, image.step) ** 2
     if count < MIN_REGION_PX:
         raise ValueError(
             f"roi={roi!r} contains {count} binned pixels of the specimen in {image.name}, and "
@@ -39,7 +70,8 @@ def region_of(roi: Any, signal: Signal2D, image: RecordedImage) -> np.ndarray:
     return region
 
 
-def _contains(roi: Any, x: np.ndarray, y: np.ndarray) -> np.ndarray:
+def roi_contains(roi: Any, x: np.ndarray, y: np.ndarray) -> np.ndarray:
+    """Return which positions are in a region of interest, in its own units."""
     if not isinstance(roi, rois.RectangularROI | rois.CircleROI | rois.PolygonROI):
         raise TypeError(
             f"roi is a {type(roi).__name__}: give a RectangularROI, a CircleROI or a PolygonROI of "
