@@ -32,7 +32,7 @@ from hyperspy_stereo.lines.matches import MatchedLines, MatchStatus
 from hyperspy_stereo.lines.matching.combining import network_from_matches
 from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.series.agreement import warn_if_failed
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.threading_foil import occupied_thickness, reliable_surfaces
 from hyperspy_stereo.provenance import WithProvenance, note_rescaling, variable_name
 from hyperspy_stereo.warning_classes import (
@@ -297,7 +297,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.lines.record.parts import hand_on_rescaled
 
-        if stereo_angle is not None and is_of_images(self):
+        if stereo_angle is not None and not kind_of(self).has_views:
             raise ValueError(
                 "The depths of a series of images follow from the tilts between all of them, and "
                 "not from one stereo_angle. Call reconstruct_series() again with corrected "
@@ -648,7 +648,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         Where scans or images share a g, their columns also have their number, counted from 1. For
         a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
-        is that of both signs together, and its `g·b` is NaN unless it is 0.
+        is that of both signs together, and its `g·b` is NaN unless it is 0. Without a fit of the
+        contrast, no g·b is `measured`. An image without a known g is named "(?)".
         """
         from hyperspy_stereo.crystallography import contrast_table
 
@@ -817,9 +818,42 @@ class DislocationNetwork(Calibrated, WithProvenance):
         if hasattr(views, "inspect") or incidence is None:
             raise TypeError(
                 "lines.refine() takes images and their incidences. To fit lines to their scan, "
-                "call s.refine(lines)."
+                "call s.refine(lines); for a series of images, call lines.refine_region(roi)."
             )
         return refine_network(self, views, incidence, azimuth, show_progressbar)
+
+    def refine_region(
+        self,
+        roi: Any = None,
+        convergence_angle: float | None = None,
+        *,
+        collection_angle: float | None = None,
+        show_progressbar: bool | None = None,
+        device: str | None = None,
+    ) -> DislocationNetwork:
+        """Fit the contrast of bright-field STEM images in a region, starting from these lines.
+
+        Parameters
+        ----------
+        roi : hyperspy.roi.RectangularROI, optional
+            Region of the first image, in x and y of :attr:`points`; by default the whole field.
+        convergence_angle, collection_angle : float, optional
+            Semi-angles of the probe and of the detector in mrad; by default the recorded ones.
+        show_progressbar : bool, optional
+            Whether to show the progress.
+        device : str, optional
+            Where the detector of lines runs, such as "cpu" or "cuda".
+
+        Returns
+        -------
+        DislocationNetwork
+            The lines of the region, in the frame of this network.
+        """
+        from hyperspy_stereo.signals.series.images.refining import refine_region
+
+        return refine_region(
+            self, roi, convergence_angle, collection_angle, show_progressbar, device
+        )
 
     def compare(self, tomogram: Any) -> pd.DataFrame:
         """Measure how far each line is from the ridge of a tomogram of the same series.
@@ -1018,16 +1052,25 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
         return plot_overlay(self, ax, colour, vectors, figsize=figsize)
 
-    def plot_scans(self, lines: bool = True, figsize: tuple[float, float] | None = None) -> Figure:
+    def plot_scans(
+        self,
+        lines: bool = True,
+        figsize: tuple[float, float] | None = None,
+        indices: Sequence[int] | None = None,
+    ) -> Figure:
         """Show the scans or images of a series side by side, with the same numbered lines.
 
         Parameters
         ----------
         lines : bool
             Whether to draw the lines, coloured by Burgers vector, and dotted where a scan does not
-            show them. Without them, the numbers stand on the bare images.
+            show them. Without them, the numbers stand on the bare images. Of more than 60 lines,
+            only the longest are numbered.
         figsize : (float, float), optional
             Width and height of the figure in inches.
+        indices : sequence of int, optional
+            Which scans or images to show, counted from 0. By default up to nine, which are spread
+            over the series.
 
         Raises
         ------
@@ -1037,7 +1080,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_scans
 
-        return plot_scans(self, lines, figsize)
+        return plot_scans(self, lines, figsize, indices=indices)
 
     def plot_character(self, ax: Axes | None = None) -> Axes:
         """Draw the histogram of the length from screw to edge, stacked by Burgers vector."""

@@ -25,8 +25,8 @@ from hyperspy_stereo.lines.record import edited_table
 from hyperspy_stereo.lines.record.encodings import Contents
 from hyperspy_stereo.lines.record.parts import PARTS, parts_of
 from hyperspy_stereo.lines.record.signs import describe_open_signs, describe_signs
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import has_open_sign, vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import is_of_images
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -173,7 +173,7 @@ def _to_vtp(network: DislocationNetwork) -> str:
         treatment = "They have their burgers_index and 1 in sign_is_open; their burgers is 0."
         texts["burgers_signs"] = _describe_vectors(network, treatment)
         point_arrays = {"burgers_index": index, "burgers": vectors, **point_arrays}
-        if is_of_images(network):
+        if kind_of(network).has_open_signs:
             point_arrays["sign_is_open"] = has_open_sign(network).astype(np.uint8)
     return write_vtp(points, point_arrays, arrays, texts)
 
@@ -224,7 +224,7 @@ def _to_csv(network: DislocationNetwork) -> str:
     if network.view_geometry.is_rotated_scan:
         upright = network.view_geometry.upright(network.points)
         columns |= {"scan_x": upright[:, 0], "scan_y": upright[:, 1]}
-    if is_of_images(network):
+    if kind_of(network).has_open_signs:
         vectors = np.nan_to_num(vectors_up_to_sign(network))
         columns |= dict(zip(("b_u", "b_v", "b_w"), vectors.T, strict=True))
         columns["sign_is_open"] = has_open_sign(network).astype(int)

@@ -98,9 +98,16 @@ def measured_orientation(network: DislocationNetwork) -> FoilOrientation:
             "Only the lines of reconstruct_series() know their whole orientation. Give it: "
             "in_crystal(s.foil_orientation), or a FoilOrientation(crystal, zone_axis, g, azimuth)."
         )
-    structure = series._fit_arrays.get("crystal")
+    structure = (series._fit_arrays or series._posed_arrays).get("crystal")
     material = (
         crystal(frame.name) if structure is None else crystal_of_text(structure.tobytes().decode())
     )
     matrix = np.linalg.solve(material.direct, frame.cell).T
-    return foil_of_matrix(material, matrix, series.reflections[0], "views")
+    reflections = series.reflections[series.reflections.any(axis=1)]
+    if series.reflections[0].any():
+        return foil_of_matrix(material, matrix, reflections[0], "views")
+    # The g of another image may be far from the zone of the first.
+    g = reflections[0]
+    zone_axis = np.cross(g, np.eye(3, dtype=int)[np.abs(g).argmin()])
+    upright = FoilOrientation(material, zone_axis.tolist(), g.tolist())
+    return rotated_foil(upright, matrix @ upright.matrix.T, "views")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import textwrap
+from collections import Counter
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -22,10 +23,16 @@ from hyperspy_stereo.lines.density import (
 from hyperspy_stereo.lines.loops import describe_loops
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.agreement import describe_agreement
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_nodes, find_open_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import Choice, choices_of, is_of_images, series_record
+from hyperspy_stereo.lines.series.record import (
+    Choice,
+    choices_of,
+    is_by_geometry,
+    series_record,
+)
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.summaries import (
     format_explained,
@@ -173,36 +180,44 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     likeliest = likeliest_vectors(network)
     are_crossings = [node.is_crossing(likeliest) for node in nodes if node.n_branches > 2]
     figures = [
-        ("reflections (contrast explained)", _describe_reflections(network)),
+        _describe_reflections(network),
         ("lines with a Burgers vector", vectors),
-        ("junctions", f"{are_crossings.count(False)}"),
-        ("crossings", f"{are_crossings.count(True)}"),
     ]
+    if are_crossings or not is_by_geometry(network):
+        figures.append(("junctions", f"{are_crossings.count(False)}"))
+        figures.append(("crossings", f"{are_crossings.count(True)}"))
+    else:
+        figures.append(("junctions", "not sought"))
     if series.is_open is not None:
         figures.append(("open places", f"{len(find_open_nodes(network))}"))
     if series.agreement is not None:
         figures.insert(1, ("check by tilting", describe_agreement(series.agreement)))
-    if is_of_images(network):
+    if kind_of(network).oriented_by == "notes":
         figures.insert(1, ("signs of b and handedness", describe_handedness(network)))
-    if record.get("courses") == "parallax":
+    if record.get("courses", "contrast") != "contrast":
         figures.insert(1, ("depths", "from the parallax of matched lines, not from the contrast"))
     if series.prediction is not None:
         figures.insert(1, ("check by prediction", describe_prediction(series.prediction)))
-    elif is_of_images(network):
+    elif kind_of(network).check == "prediction":
         figures.insert(1, ("check by prediction", "not made"))
+    if modes := record.get("mode"):
+        images = ", ".join(f"{count} {mode}" for mode, count in Counter(modes).items())
+        if left_out := record.get("left_out"):
+            images += f"; left out: {', '.join(left_out)}"
+        figures.insert(0, ("images", images))
     return figures
 
 
-def _describe_reflections(network: DislocationNetwork) -> str:
-    """Return each g with the contrast that is explained; images of one g are listed together."""
+def _describe_reflections(network: DislocationNetwork) -> tuple[str, str]:
+    """Return each g once, with the contrast that is explained in its recordings, if fitted."""
     record = series_record(network)
-    parts = list(zip(record["g"], map(format_explained, record["explained"]), strict=True))
-    if is_of_images(network):
-        parts = [
-            (g, ", ".join(explained for other, explained in parts if other == g))
-            for g in dict.fromkeys(record["g"])
-        ]
-    return ", ".join(f"{g} ({explained})" for g, explained in parts)
+    if "explained" not in record:
+        return "reflections", ", ".join(g or "unknown" for g in dict.fromkeys(record["g"]))
+    by_reflection: dict[str, list[str]] = {}
+    for g, explained in zip(record["g"], record["explained"], strict=True):
+        by_reflection.setdefault(g, []).append(format_explained(explained))
+    parts = [f"{g} ({', '.join(values)})" for g, values in by_reflection.items()]
+    return "reflections (contrast explained)", ", ".join(parts)
 
 
 def _loop_figures(network: DislocationNetwork) -> list[tuple[str, str]]:

@@ -22,9 +22,11 @@ from hyperspy_stereo.geometry.affine import (
 from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.lines.density import has_fitted_faces
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.poses import scan_poses
-from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_of_images
+from hyperspy_stereo.lines.series.poses import stored_part
+from hyperspy_stereo.lines.series.record import first_image, fitted_pixel_size
+from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
 from hyperspy_stereo.plotting.overlay import (
@@ -72,7 +74,6 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.view3d import View3D
 
 DEFAULT_SIZE = (640, 480)  # px
-MAX_NUMBERED_LINES = 60
 PICTURE_PX = 512  # a browser draws the images about 700 px wide
 
 
@@ -134,9 +135,9 @@ def plot_network(
     'Figure'
     """
     checks = {}
-    if is_of_images(network):
-        if network.series is not None and network.series.images:
-            checks["image 1"] = partial(_check_png, network, size[0], network.series.images[0])
+    if not kind_of(network).has_views:
+        if (first := first_image(network)) is not None:
+            checks["image 1"] = partial(_check_png, network, size[0], first)
     elif scene.get("images") is None and network.refocused_image is not None:
         checks["refocused"] = partial(_check_png, network, size[0])
     elif _is_image_of_scan(network, scene.get("images")):
@@ -174,7 +175,7 @@ def _check_png(network: DislocationNetwork, width: int, image: np.ndarray | None
     height = float(np.clip(0.5 * width * rows / columns, 80, width))
     figure = new_figure(width / 100, height / 100, layout="constrained")
     bare, drawn = figure.subplots(1, 2)
-    if network.series is not None and is_of_images(network):
+    if network.series is not None and first_image(network) is not None:
         show_series_image(bare, network.series, 0)
     else:
         show_refocused(bare, network, image=image)
@@ -315,7 +316,7 @@ def network_scene(
     bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors)
     if images is None:
         pictures: tuple[Picture, ...] = ()
-    elif is_of_images(network):
+    elif not kind_of(network).has_views:
         pictures = _first_image_pictures(network, foil, images)
     elif _is_image_of_scan(network, images):
         pictures = _refocused_pictures(network, foil, np.asarray(images.data))
@@ -324,7 +325,7 @@ def network_scene(
     else:
         pictures = face_pictures(network, foil, *views_of(images))
     if numbers is None:
-        is_numbered_elsewhere = network.refocused_image is not None or is_of_images(network)
+        is_numbered_elsewhere = network.refocused_image is not None or network.series is not None
         numbers = is_numbered_elsewhere and network.n_lines <= MAX_NUMBERED_LINES
     tubes = Lines(network.points, network.line_index, scalars, radius, errors, bool(numbers))
     scene = Scene(
@@ -361,7 +362,7 @@ def network_foil(network: DislocationNetwork) -> Foil:
     shape, back = _searched_field(network)
     if shape is not None:
         corners = apply_affine(back, pixels_of(shape)) * network.pixel_size
-        if is_of_images(network):  # the other images may show lines far beside the first
+        if stored_part(network):  # the other images may show lines far beside that part
             xy = np.vstack([corners, points[:, :2]])
             corners = rectangle(*xy.min(axis=0), *xy.max(axis=0))
     elif len(points):
@@ -381,10 +382,8 @@ def network_foil(network: DislocationNetwork) -> Foil:
 
 def _searched_field(network: DislocationNetwork) -> tuple[tuple[int, int] | None, np.ndarray]:
     """Return the shape of the searched field, and the affine map from its px to the network's."""
-    if is_of_images(network) and (poses := scan_poses(network)) is not None:
-        assert network.series is not None
-        rows, columns = network.series.shapes[0]
-        return (rows, columns), invert_affine(poses[0][:2, [0, 1, 3]])
+    if (part := stored_part(network)) is not None:
+        return part
     if network.scan_shape is not None:
         return network.scan_shape, invert_affine(network.to_scan)
     return network.image_shape, identity_affine()

@@ -18,7 +18,8 @@ from hyperspy_stereo.files.writing import check_writable, write_file
 from hyperspy_stereo.image.fingerprint import image_fingerprint, is_same_image
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.network_files import network_from_bytes, network_to_bytes
-from hyperspy_stereo.lines.series.record import find_scan, is_of_images, recording_noun
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.record import find_scan, recording_noun
 from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
@@ -138,8 +139,8 @@ class EditFile:
         saved = Corrections(start, steps[:n_made], corrected, steps[n_made:], fits=fits)
         if are_same_lines(start, lines):
             return replace(saved, start=lines)
-        if not is_same_source or is_of_images(start) != is_of_images(lines):
-            source = "series" if is_of_images(lines) else self.source
+        if not is_same_source or kind_of(start) != kind_of(lines):
+            source = self.source if kind_of(lines).has_views else "series"
             raise ValueError(
                 f"The corrections in {self.path.name} were made on another {source}, or before "
                 f"this one was changed. Open the file with that {source}, and give each {source} "

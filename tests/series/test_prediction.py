@@ -12,7 +12,7 @@ from hyperspy_stereo.lines.series.prediction import (
     prediction_arrays,
     warn_if_mispredicted,
 )
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.warning_classes import CalibrationWarning
 from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 from tests.series.modelled_images import NAMES, network_of_images, prediction_of
@@ -60,14 +60,14 @@ def test_every_format_keeps_the_prediction(tmp_path, suffix, n_points):
     network.series = replace(network.series, prediction=prediction_of([1] * 6, n_points=n_points))
     loaded = DislocationNetwork.load(network.save(tmp_path / f"network{suffix}"))
     assert_same(network.series.prediction, loaded.series.prediction)
-    assert is_of_images(loaded) and not is_of_images(network_of(junction()))
+    assert recording_noun(loaded) == "image" and recording_noun(network_of(junction())) == "scan"
 
 
-def test_networks_have_format_14_and_format_13_still_opens(tmp_path):
+def test_networks_have_format_15_and_format_13_still_opens(tmp_path):
     path = network_of(junction()).save(tmp_path / "network.csv")
     text = path.read_text(encoding="utf-8")
-    assert "version: 14" in text
-    path.write_text(text.replace("version: 14", "version: 13"), encoding="utf-8")
+    assert "version: 15" in text
+    path.write_text(text.replace("version: 15", "version: 13"), encoding="utf-8")
     assert DislocationNetwork.load(path).series.prediction is None
 
 

@@ -133,6 +133,11 @@ def frame_with_planes(network: DislocationNetwork, method: str) -> CrystalFrame:
     The files of dislocation dynamics name no crystal: it is f.c.c. or b.c.c. by their vectors.
     """
     frame = network.crystal_frame
+    if frame is None and network.series is not None:
+        raise ValueError(
+            f"{method}() needs the orientation of the crystal, and no image of this series has a "
+            "known g. Give the reflections to reconstruct_series(), or use line_table()."
+        )
     if network.burgers is None or frame is None:
         raise ValueError(
             f"{method}() needs Burgers vectors, and these lines have none. They come from "

@@ -13,7 +13,7 @@ from hyperspy_stereo.crystallography.structure.shapes import describe_path
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.lines.series.record import is_by_geometry
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 
 RIM_PX = 4.0  # within which a line ends at the edge of the images
@@ -68,11 +68,15 @@ def _kind_of_end(network: DislocationNetwork, point: int, faces: tuple[float, fl
     xy = network.points[point, :2] / network.pixel_size
     in_scan = apply_affine(network.to_scan, xy[None])[0]
     fields = [(xy, network.image_shape), (in_scan, network.scan_shape)]
-    if network.series is not None and is_of_images(network):  # only a part may have been fitted
-        fields.append((network.series.positions[point, 0], tuple(network.series.shapes[0])))
+    series = network.series
+    if series is not None:  # parallax alone may lose a line at the edge of any image
+        n_limiting = len(series.shapes) if is_by_geometry(network) else 1
+        fields += [(series.positions[point, n], tuple(series.shapes[n])) for n in range(n_limiting)]
     for position, shape in fields:
         if shape is not None and min(*position, *(np.subtract(shape[::-1], 1) - position)) < RIM_PX:
             return "edge"
+    if is_by_geometry(network) and series is not None and series.is_open is not None:
+        return "free" if series.is_open[point] else "surface"  # the faces may be inclined and bent
     low, high = faces
     tolerance = np.hypot(SURFACE_FRACTION * (high - low), network.sigma[point])
     depth = network.points[point, 2]

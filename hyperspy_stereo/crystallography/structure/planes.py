@@ -20,7 +20,7 @@ from hyperspy_stereo.geometry.views import projection_matrices
 from hyperspy_stereo.image.boundary_bands import BoundaryBand
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import LEVELS, SourceImages
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 COLUMNS = (
@@ -60,7 +60,7 @@ def plane_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.D
 
 def find_planes(network: DislocationNetwork) -> list[Plane]:
     """Return the planes of the straight boundaries in the images that a network keeps."""
-    if is_of_images(network):
+    if not kind_of(network).has_views:
         raise ValueError(
             "Boundaries are located in the two views of a pair or a scan, and a series of images "
             "has none. Give two images of one reflection to StereoPair.from_images(), and call "

@@ -85,7 +85,7 @@ def describe_path(
 
 def path_vector(network: DislocationNetwork, path: np.ndarray) -> np.ndarray:
     """Return the Burgers vector (uvw) of most of a path, for its sense; NaN if it has none."""
-    return UNKNOWN if network.burgers is None else _commonest_vector(network.burgers, path)
+    return UNKNOWN if network.burgers is None else _commonest_vector(network.burgers[path], path)
 
 
 def path_vector_up_to_sign(network: DislocationNetwork, path: np.ndarray) -> np.ndarray:
@@ -93,26 +93,32 @@ def path_vector_up_to_sign(network: DislocationNetwork, path: np.ndarray) -> np.
     uvw = path_vector(network, path)
     if network.series is None or np.isfinite(uvw).all():
         return uvw
-    return _commonest_vector(vectors_up_to_sign(network), path)
+    return _commonest_vector(vectors_up_to_sign(network, path), path)
 
 
 def path_label(
-    network: DislocationNetwork, path: np.ndarray, frame: CrystalFrame, sense: int = 1
+    network: DislocationNetwork, path: np.ndarray, frame: CrystalFrame | None, sense: int = 1
 ) -> str:
     """Return the vector of a path as text, for its own `sense` or for -1; "" if it has none."""
+    if frame is None:
+        return ""
     signed = frame.vector_label(sense * path_vector(network, path) + 0.0)
     return signed or unsigned_label(path_vector_up_to_sign(network, path), frame)
 
 
 def _commonest_vector(burgers: np.ndarray, path: np.ndarray) -> np.ndarray:
+    """Return the vector of most steps of a path, given the vectors (n, 3) at its points."""
     steps = np.diff(path)
     is_along_line = np.abs(steps) == 1
     if not is_along_line.any():
         return UNKNOWN
     # A point's vector is that of the step to the next point of its line.
-    vectors = burgers[np.minimum(path[:-1], path[1:])] * steps[:, None]
-    values, counts = np.unique(np.nan_to_num(vectors[is_along_line]), axis=0, return_counts=True)
-    commonest = values[counts.argmax()]
+    vectors = np.where(steps[:, None] > 0, burgers[:-1], -burgers[1:])[is_along_line]
+    vectors[np.isnan(vectors)] = 0
+    commonest = vectors[0]
+    if (vectors != commonest).any():
+        values, counts = np.unique(vectors, axis=0, return_counts=True)
+        commonest = values[counts.argmax()]
     return commonest + 0.0 if commonest.any() else UNKNOWN
 
 

@@ -9,7 +9,6 @@ from dataclasses import replace
 import numpy as np
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.light_field.by_hand.change import Change
 from hyperspy_stereo.light_field.by_hand.drawing import Trace, connection, continuation, drawn_trace
@@ -33,7 +32,8 @@ from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, with_new_labels
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 NO_ANCHORS = np.zeros((0, 3))
@@ -168,7 +168,7 @@ def extend_line(
     is_short = np.hypot(*(to[:2] - tip[:2])) < MIN_DRAWN_PX * network.view_geometry.scan_step
     if host is not None and is_short:
         return _attach(network, cores, traces, end, host)
-    _check_stretch(network, cores, tip[:2], to[:2])
+    _check_stretch(network, tip[:2], to[:2])
     stretch = continuation(cores, line, to[:2], _other_points(traces, number))
     _warn_if_doubtful(network, number, cores, stretch)
     extended = Trace.joined(line, stretch)
@@ -190,7 +190,7 @@ def draw_line(
 
     Its ends snap onto those of some `anchors` (n, 3) that are near.
     """
-    _check_stretch(network, cores, start[:2], end[:2])
+    _check_stretch(network, start[:2], end[:2])
     drawn = drawn_trace(cores, start[:2], end[:2], _other_points(traces_of(network)))
     radius = SNAP_PX * network.view_geometry.scan_step
     tips = [_anchor_near(anchors, position, radius) for position in (start, end)]
@@ -270,26 +270,18 @@ def _other_points(traces: Sequence[Trace], *own: int) -> np.ndarray:
     return np.vstack([np.zeros((0, 3)), *others])
 
 
-def _check_stretch(
-    network: DislocationNetwork, cores: ScanCores, start: np.ndarray, end: np.ndarray
-) -> None:
+def _check_stretch(network: DislocationNetwork, start: np.ndarray, end: np.ndarray) -> None:
     assert network.scan_shape is not None  # these are lines of a scan
     step, units = network.view_geometry.scan_step, network.units
     size = step * np.array(network.scan_shape[::-1])
-    for x, y in (start, end):
-        is_beyond = (np.array([x, y]) > size + step).any()
-        if is_of_images(network):  # only a part of an image may have been fitted
-            corner = apply_affine(invert_affine(cores.to_voxels), np.zeros((1, 2)))[0]
-            if is_beyond or (np.array([x, y]) < corner - MEETING_PX * step).any():
-                raise ValueError(
-                    f"x = {x:.4g}, y = {y:.4g} is outside the fitted image, where x runs from "
-                    f"{corner[0]:.4g} to {size[0]:.4g}, and y from {corner[1]:.4g} to "
-                    f"{size[1]:.4g} {units}."
-                )
-        elif is_beyond or min(x, y) < -MEETING_PX * step:
+    corner = np.array(series_record(network).get("corner", (0, 0)))
+    field = "fitted image" if "corner" in series_record(network) else "scan"
+    for position in (start, end):
+        if (position > size + step).any() or (position < corner - MEETING_PX * step).any():
             raise ValueError(
-                f"x = {x:.4g}, y = {y:.4g} is outside the scan of {size[0]:.4g} x {size[1]:.4g} "
-                f"{units}."
+                f"x = {position[0]:.4g}, y = {position[1]:.4g} is outside the {field}, where x "
+                f"runs from {corner[0]:.4g} to {size[0]:.4g}, and y from {corner[1]:.4g} to "
+                f"{size[1]:.4g} {units}."
             )
     if np.hypot(*(end - start)) < MIN_DRAWN_PX * step:
         raise ValueError(
@@ -306,7 +298,7 @@ def _warn_if_doubtful(
     section = cores.section(new.points[:, :2])
     is_right = section.probability_within(cores.bins_of(new.points[:, 2]), tolerance)
     if new.confidence.mean() < MIN_PROBABILITY:
-        witness = "The images hardly show" if is_of_images(network) else "The scan hardly shows"
+        witness = kind_of(network).no_evidence
         fact = f"{witness} a line there (confidence {new.confidence.mean():.2f})"
         _warn(network, number, f"{fact}, so its depth is a guess.")
     elif is_right.mean() < MIN_PROBABILITY:

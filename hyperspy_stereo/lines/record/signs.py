@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.doubts import Doubt
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign, vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import is_of_images, series_record
+from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.warning_classes import doubts_of
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ DOUBTS_OF_SIGNS = {
 def describe_signs(network: DislocationNetwork) -> str:
     """Return a sentence for an exported file on whether the signs of b can be trusted."""
     is_any_known = not np.isnan(vectors_up_to_sign(network)).all()
-    if is_of_images(network):
+    if kind_of(network).oriented_by == "notes":
         unknown = "" if is_any_known else "No Burgers vector is known. "
         return f"{unknown}Signs of b and the handedness {describe_handedness(network)}."
     if not is_any_known:
@@ -51,6 +52,8 @@ def describe_handedness(network: DislocationNetwork) -> str:
     prediction = None if network.series is None else network.series.prediction
     if prediction is not None and prediction.passed is False:
         return "are not known: the check by prediction failed"
+    if network.crystal_frame is None:
+        return "rest on the holder's sense (which the notes could not check)"
     is_checked = series_record(network).get("is_holder_checked")
     return (
         "rest on the noted arrow of g (which cannot be checked) and on the holder's sense (which "

@@ -72,6 +72,8 @@ def likeliest_vectors(network: DislocationNetwork) -> np.ndarray:
     """Return the vector (N, 3) at each point, also if it is unsure; NaN if it was never fitted."""
     series = network.series
     assert series is not None and network.burgers is not None
+    if len(series.candidates) == 0:
+        return network.burgers
     likeliest = series.candidates[series.probability.argmax(axis=1)]
     likeliest = np.where(series.probability.any(axis=1, keepdims=True), likeliest, np.nan)
     return np.where(np.isnan(network.burgers), likeliest, network.burgers)

@@ -9,6 +9,9 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.geometry.affine import invert_affine
+from hyperspy_stereo.lines.series.record import series_record
+
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
@@ -24,9 +27,22 @@ def scan_poses(network: DislocationNetwork) -> np.ndarray | None:
     if recorded is None or network.series is None:
         return None
     poses = np.reshape(recorded, (-1, 3, 4))
-    positions = np.stack([moved_points(pose, network.points_in_scan) for pose in poses], axis=1)
+    points = network.points_in_scan
+    positions = np.stack([moved_points(pose, points) for pose in poses], axis=1)
     errors = np.abs(positions[..., :2] - network.series.positions)
     return poses if errors.max(initial=0) < MAX_ERROR_PX else None
+
+
+def stored_part(network: DislocationNetwork) -> tuple[tuple[int, int], np.ndarray] | None:
+    """Return the shape of the first recording, and the map (2, 3) from its px to the network's.
+
+    None unless a series has binned or cropped that recording, so that its pixels are others.
+    """
+    if "binning" not in series_record(network) or (poses := scan_poses(network)) is None:
+        return None
+    assert network.series is not None
+    rows, columns = network.series.shapes[0]
+    return (rows, columns), invert_affine(poses[0][:2, [0, 1, 3]])
 
 
 def positions_in_scans(network: DislocationNetwork, points: np.ndarray) -> np.ndarray:

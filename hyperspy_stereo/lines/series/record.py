@@ -12,6 +12,7 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
 from hyperspy_stereo.lines.series.agreement import Agreement, arrays_of
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
     prediction_arrays,
@@ -34,6 +35,7 @@ LATER = (
     "_posed_arrays",
 )
 PREFIX = "series_"
+UNKNOWN_G = "(?)"
 MIN_VISIBILITY = 0.35  # mean probability of a core along a line that a scan shows
 
 
@@ -204,14 +206,14 @@ def series_record(network: DislocationNetwork) -> dict[str, Any]:
     return network.provenance.get("Stereo", {}).get("Series", {})
 
 
-def is_of_images(network: DislocationNetwork) -> bool:
-    """Return whether a network was fitted to a series of images, and not of scans."""
-    return series_record(network).get("kind") == "images"
+def is_by_geometry(network: DislocationNetwork) -> bool:
+    """Return whether a series has its lines from their parallax, without a model of contrast."""
+    return series_record(network).get("courses") == "geometry"
 
 
 def recording_noun(network: DislocationNetwork) -> str:
     """Return what texts call one recording of a series: "image" or "scan"."""
-    return "image" if is_of_images(network) else "scan"
+    return kind_of(network).noun
 
 
 def fitted_pixel_size(network: DislocationNetwork) -> float:
@@ -231,13 +233,39 @@ def choices_of(series: Series) -> np.ndarray:
     return series.chosen_by
 
 
+def first_image(network: DislocationNetwork) -> np.ndarray | None:
+    """Return the first image of a series, unless the network has a refocused one to be drawn on."""
+    if network.series is None or not network.series.images or network.refocused_image is not None:
+        return None
+    return network.series.images[0]
+
+
+def reflection_labels(network: DislocationNetwork) -> list[str]:
+    """Return the g of each recording of a series, such as (1-11), or `UNKNOWN_G`."""
+    assert network.series is not None
+    hexagonal = network.crystal_frame is not None and network.crystal_frame.hexagonal
+    reflections = network.series.reflections.tolist()
+    return [plane_label(hkl, hexagonal) if any(hkl) else UNKNOWN_G for hkl in reflections]
+
+
+def choose_recordings(reflections: np.ndarray, max_count: int) -> list[int]:
+    """Return indices that are spread over a series, and include each of its reflections (S, 3)."""
+    firsts = np.unique(reflections, axis=0, return_index=True)[1]
+    chosen = sorted(firsts.tolist())[:max_count]
+    while len(chosen) < min(max_count, len(reflections)):
+        gaps = np.abs(np.arange(len(reflections))[:, None] - chosen).min(axis=1)
+        chosen.append(int(gaps.argmax()))
+    return sorted(chosen)
+
+
 def scan_names(network: DislocationNetwork) -> list[str]:
     """Return the reflection of each scan, with the number of the scan if another has it too."""
-    assert network.series is not None and network.crystal_frame is not None
-    hexagonal = network.crystal_frame.hexagonal
-    labels = [plane_label(hkl, hexagonal) for hkl in network.series.reflections.tolist()]
+    labels = reflection_labels(network)
     noun = recording_noun(network)
-    return [g if labels.count(g) == 1 else f"{g} {noun} {n}" for n, g in enumerate(labels, 1)]
+    return [
+        g if labels.count(g) == 1 and g != UNKNOWN_G else f"{g} {noun} {n}"
+        for n, g in enumerate(labels, 1)
+    ]
 
 
 def find_unseen_lines(network: DislocationNetwork, scan: int) -> np.ndarray:

@@ -167,6 +167,7 @@ def network_of_geometry(
         "binning": np.rint(steps / given_steps).astype(int),
         "working_pixel_nm": geometry.pixel_size,
         "thickness_nm": posed.measure_thickness(),
+        "foil_slope": posed.measure_slope(),
     }
     sources = [name for image in images for name in image.sources]
     template.note(version=__version__, sources=sources, Series=record | of_geometry)

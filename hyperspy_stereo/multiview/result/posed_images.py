@@ -24,7 +24,7 @@ from hyperspy_stereo.multiview.result.line_map import LineMap
 from hyperspy_stereo.multiview.result.open_ends import find_open_ends
 from hyperspy_stereo.multiview.slab import Slab
 
-N_COLUMNS = 64  # along each side of the first image, by which the searched volume is measured
+N_COLUMNS = 64  # along each side of an image, at which the faces are sampled
 N_DEPTHS = 8  # in each of these columns
 BORDER_PX = 6  # of a searched part, within which a line may end because it leaves that part
 FACE_ERROR_FRACTION = 0.1  # of the thickness, for faces that only the lines give
@@ -97,6 +97,15 @@ class PosedImage:
         pixels = moved_points(self.to_pixels[:2], points)
         is_inside = nearest_values(np.pad(self.is_valid, 1), pixels + 1)
         return np.where(is_inside, LineMap(self.line_map, 1.0).presence_at(pixels), np.nan)
+
+    def map_faces(self, faces: Slab) -> np.ndarray:
+        """Return the depths (2, H, W) of both faces under each pixel, px."""
+        shape = np.array(self.intensity.shape)
+        x, y = np.meshgrid(*np.linspace(0, shape[::-1] - 1, N_COLUMNS).T)
+        points = self.intersect(faces, np.column_stack([x.ravel(), y.ravel()]))
+        coarse = moved_points(self.to_pixels, points)[..., 2].reshape(2, *x.shape)
+        zoom = shape / N_COLUMNS
+        return np.array([ndimage.zoom(face, zoom, order=1, mode="nearest") for face in coarse])
 
     def intersect(self, faces: Slab, pixels: np.ndarray) -> np.ndarray:
         """Return the points (2, n, 3) at which the rays of pixels (n, 2) cross both faces."""
@@ -199,6 +208,12 @@ class PosedImages:
         """Return the mean thickness along the first beam, where lines were sought."""
         top, bottom = self._sample_faces()
         return float(np.linalg.norm(bottom - top, axis=1).mean())
+
+    def measure_slope(self) -> np.ndarray:
+        """Return the mean depth (2,) of the foil per x and per y of the first image."""
+        middles = moved_points(self.images[0].pose, self._sample_faces().mean(axis=0))
+        middles -= middles.mean(axis=0)
+        return np.linalg.lstsq(middles[:, :2], middles[:, 2], rcond=None)[0]
 
     def as_recordings(self, image_shape: tuple[int, int]) -> Recordings:
         """Return what the assembly needs; the first image was given with some `image_shape`."""

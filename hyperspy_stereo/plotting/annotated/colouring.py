@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -28,6 +29,7 @@ UNSURE, UNSURE_COLOUR = "vector unsure", "#c4c4c4"
 # Added to the width of a line, pt: the white rim sets it off from dark ground, the black one from
 # bright ground.
 WHITE_RIM_PT, BLACK_RIM_PT = 1.0, 1.9
+MAX_FULL_WIDTH_LINES = 60
 LEGEND_FONT_SCALE = 0.85
 LEGEND_COLUMN_EM = 8.4  # width of an entry, in units of its font size
 MAX_LEGEND_COLUMNS = 4
@@ -83,17 +85,30 @@ def _by_character(network: DislocationNetwork) -> Colouring:
     return Colouring(colours, scale, options, {UNSURE: UNSURE_COLOUR} if is_unsure.any() else {})
 
 
+def line_scale(n_lines: int) -> float:
+    """Return the factor on the width of lines and arrows that keeps their image visible."""
+    return min(MAX_FULL_WIDTH_LINES / max(n_lines, 1), 1.0) ** 0.4
+
+
 def draw_rimmed_lines(
-    ax: Axes, paths: Sequence[np.ndarray], colours: Sequence[np.ndarray], width: float
+    ax: Axes,
+    paths: Sequence[np.ndarray],
+    colours: Sequence[np.ndarray],
+    width: float,
+    rim_scale: float = 1.0,
 ) -> None:
     """Draw paths (n, 2) with a colour (n, 4) at each point; their `width` is in pt."""
-    steps = [step for path in paths for step in np.stack([path[:-1], path[1:]], axis=1)]
-    step_colours = np.vstack([np.zeros((0, 4)), *(each[:-1] for each in colours)])
+    runs = []
+    run_colours: list[np.ndarray] = []
+    for path, of_points in zip(paths, colours, strict=True):
+        starts = np.flatnonzero(np.diff(of_points[:-1], axis=0, prepend=-1).any(axis=1))
+        runs += [path[start : stop + 1] for start, stop in pairwise([*starts, len(path)])]
+        run_colours.extend(of_points[starts])
     style: dict[str, Any] = {"capstyle": "round", "joinstyle": "round"}
     for collection in (
-        LineCollection(paths, color="0.1", lw=width + BLACK_RIM_PT, **style),
-        LineCollection(paths, color="white", lw=width + WHITE_RIM_PT, **style),
-        LineCollection(steps, colors=step_colours, lw=width, **style),
+        LineCollection(paths, color="0.1", lw=width + rim_scale * BLACK_RIM_PT, **style),
+        LineCollection(paths, color="white", lw=width + rim_scale * WHITE_RIM_PT, **style),
+        LineCollection(runs, colors=np.reshape(run_colours, (-1, 4)), lw=width, **style),
     ):
         ax.add_collection(collection, autolim=False)
 

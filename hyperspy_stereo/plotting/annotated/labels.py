@@ -14,6 +14,8 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.polyline import evenly
 
 ANCHOR_FRACTIONS = np.array([0.5, 0.35, 0.65, 0.2, 0.8, 0.05, 0.95])  # of a line's visible part
+MAX_NUMBERED_LINES = 60  # in view; of more, only the longest get their labels
+ROOM_PER_LABEL_EM2 = 100.0  # of the axes, for each of those
 N_DIRECTIONS = 12
 GAPS_PT = np.array([2.5, 9.0, 20.0, 36.0, 60.0])  # between a line and its label
 PADDING_PT = 2.0  # around a text
@@ -43,6 +45,7 @@ class LineLabels(Artist):
     ) -> None:
         super().__init__()
         self._ax, self._paths, self.obstacles = ax, paths, obstacles
+        self._size = size
         self._placed_for: tuple | None = None
         style: dict[str, Any] = {"size": size, "color": "black", "ha": "center", "va": "center"}
         box = {"boxstyle": "round,pad=0.14", "fc": "white", "ec": "none", "alpha": 0.82}
@@ -70,21 +73,36 @@ class LineLabels(Artist):
             return
         self._placed_for = state
         px_per_pt = renderer.points_to_pixels(1.0)
+        frame = ax.bbox.get_points() / px_per_pt
+        paths = [ax.transData.transform(path) / px_per_pt for path in self._paths]
+        chosen = _choose_labelled(paths, frame, self._size)
+        texts = [self.texts[number] for number in chosen]
+        for text in self.texts:
+            text.set_visible(False)
         centres, anchors = place_labels(
-            [ax.transData.transform(path) / px_per_pt for path in self._paths],
-            np.array([_size_px(text, renderer) for text in self.texts]) / px_per_pt,
-            ax.bbox.get_points() / px_per_pt,
+            [paths[number] for number in chosen],
+            np.array([_size_px(text, renderer) for text in texts]) / px_per_pt,
+            frame,
             [each.get_window_extent(renderer).get_points() / px_per_pt for each in self.obstacles],
         )
         to_data = ax.transData.inverted().transform
         leaders = []
-        for text, centre, anchor in zip(self.texts, centres, anchors, strict=True):
+        for text, centre, anchor in zip(texts, centres, anchors, strict=True):
             text.set_visible(bool(np.isfinite(centre).all()))
             if text.get_visible():
                 text.set_position(tuple(to_data(centre * px_per_pt)))
                 edge = _edge_towards(anchor, centre, _size_px(text, renderer) / px_per_pt)
                 leaders += [*to_data(np.array([anchor, edge]) * px_per_pt), (np.nan, np.nan)]
         self._leaders.set_data(*np.reshape(leaders, (-1, 2)).T)
+
+
+def _choose_labelled(paths: Sequence[np.ndarray], frame: np.ndarray, size: float) -> list[int]:
+    """Return the paths that get a label of some font size: all in a frame, or only the longest."""
+    lengths = np.array([len(_visible_points(path, frame)) for path in paths], int)
+    count = int(np.count_nonzero(lengths))
+    if count > MAX_NUMBERED_LINES:
+        count = min(count, int(np.ptp(frame, axis=0).prod() / size**2 / ROOM_PER_LABEL_EM2))
+    return sorted(np.argsort(-lengths, kind="stable")[:count].tolist())
 
 
 def place_labels(

@@ -18,11 +18,15 @@ from matplotlib.transforms import Affine2D, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import labels_of
-from hyperspy_stereo.lines.series.record import is_of_images, series_record
+from hyperspy_stereo.lines.series.record import (
+    first_image,
+    reflection_labels,
+)
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_legend,
     draw_rimmed_lines,
+    line_scale,
     width_in_em,
 )
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
@@ -39,6 +43,7 @@ if TYPE_CHECKING:
 
 ARROW_HEAD = Path([(0.6, 0), (-0.5, 0.42), (-0.2, 0), (-0.5, -0.42), (0.6, 0)], closed=True)
 ARROW_FRACTION = 0.7  # of the length of a line, at which its arrow stands
+ARROW_EDGE_PT = 0.6
 G_ARROW_PT = 24.0
 LINE_WIDTH = 0.16  # relative to the font size, so that one setting suits a slide or a column
 LEGEND_STYLE: dict[str, Any] = {"frameon": False, "columnspacing": 1.2, "handlelength": 1.4}
@@ -69,10 +74,15 @@ def plot_overlay(
 
     font_size = rcParams["font.size"]
     colours = network.split_by_line(colouring.colours)
-    draw_rimmed_lines(ax, paths, colours, LINE_WIDTH * font_size)
+    scale = line_scale(network.n_lines)
+    draw_rimmed_lines(ax, paths, colours, scale**0.5 * LINE_WIDTH * font_size, scale**2)
     arrow_colours = [each[_arrow_point(path)] for each, path in zip(colours, paths, strict=True)]
-    arrows = sense_arrows(ax, paths, font_size)
-    arrows.set(facecolor=arrow_colours, path_effects=[withStroke(linewidth=2, foreground="white")])
+    arrows = sense_arrows(ax, paths, scale * font_size)
+    arrows.set(
+        facecolor=arrow_colours,
+        path_effects=[withStroke(linewidth=2 * scale**2, foreground="white")],
+    )
+    arrows.set_linewidth(scale * ARROW_EDGE_PT)
     if has_scale:
         assert colouring.scale is not None
         ax.figure.colorbar(colouring.scale, ax=ax, shrink=0.85, pad=0.02, **colouring.scale_options)
@@ -102,7 +112,7 @@ def sense_arrows(ax: Axes, paths: Sequence[np.ndarray], size: float) -> Collecti
         offset_transform=ax.transData,
         transform=IdentityTransform(),
         edgecolor="0.15",
-        linewidth=0.6,
+        linewidth=ARROW_EDGE_PT,
         zorder=5,
     )
     return ax.add_collection(arrows, autolim=False)
@@ -110,8 +120,8 @@ def sense_arrows(ax: Axes, paths: Sequence[np.ndarray], size: float) -> Collecti
 
 def g_arrow(ax: Axes, network: DislocationNetwork, size: float) -> list[Artist]:
     """Draw the direction of g in the scan into a corner, if the lines know it."""
-    if network.series is not None and is_of_images(network):
-        return [draw_g(ax, series_record(network)["g"][0], network.series.azimuths[0], size)]
+    if network.series is not None and first_image(network) is not None:
+        return [draw_g(ax, reflection_labels(network)[0], network.series.azimuths[0], size)]
     record = network.provenance.get("Stereo", {})
     known = record.get("Refinement") or record.get("Crystal") or {}
     if network.refocused_image is None or not {"g", "azimuth"} <= known.keys():
@@ -120,15 +130,19 @@ def g_arrow(ax: Axes, network: DislocationNetwork, size: float) -> list[Artist]:
 
 
 def draw_g(
-    ax: Axes, indices: str, azimuth: float, size: float, prefix: str = ""
+    ax: Axes, indices: str, azimuth: float | None, size: float, prefix: str = ""
 ) -> AnchoredOffsetbox:
     """Draw an arrow at `azimuth` degrees into a corner, with `indices` such as (1-11)."""
-    x, y = G_ARROW_PT * np.cos(np.radians(azimuth)), -G_ARROW_PT * np.sin(np.radians(azimuth))
-    shape: dict[str, Any] = {"width": 1.2, "head_width": 5.5, "length_includes_head": True}
-    start = (G_ARROW_PT - x) / 2, (G_ARROW_PT - y) / 2
-    arrow = DrawingArea(G_ARROW_PT, G_ARROW_PT)
-    arrow.add_artist(FancyArrow(*start, x, y, fc="black", lw=0, **shape))
-    label = f"{prefix}$\\mathbf{{g}}$ = {plane_text(indices)}"
+    arrow = DrawingArea(0, G_ARROW_PT)
+    label = f"{prefix}$\\mathbf{{g}}$ unknown"
+    if azimuth is not None and np.isfinite(azimuth):
+        x = G_ARROW_PT * np.cos(np.radians(azimuth))
+        y = -G_ARROW_PT * np.sin(np.radians(azimuth))
+        shape: dict[str, Any] = {"width": 1.2, "head_width": 5.5, "length_includes_head": True}
+        start = (G_ARROW_PT - x) / 2, (G_ARROW_PT - y) / 2
+        arrow = DrawingArea(G_ARROW_PT, G_ARROW_PT)
+        arrow.add_artist(FancyArrow(*start, x, y, fc="black", lw=0, **shape))
+        label = f"{prefix}$\\mathbf{{g}}$ = {plane_text(indices)}"
     text = TextArea(label, textprops={"size": size, "color": "black"})
     both = HPacker(children=[arrow, text], align="center", pad=0, sep=3)
     box = AnchoredOffsetbox("upper left", child=both, pad=0.3, borderpad=0.5)
@@ -147,7 +161,7 @@ def _show_image_of(
     network: DislocationNetwork, ax: Axes | None, width: float, image: np.ndarray | None
 ) -> tuple[Axes, list[np.ndarray]]:
     """Draw the refocused image, the first of a series or a pair; return the lines in its pixels."""
-    if network.series is not None and network.series.images and is_of_images(network):
+    if network.series is not None and first_image(network) is not None:
         paths = network.split_by_line(network.series.positions[:, 0].astype(float))
         return show_series_image(ax, network.series, 0, width), paths
     if image is not None or network.refocused_image is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 import matplotlib.pyplot as plt
@@ -12,30 +13,35 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.transforms import Bbox
 
-from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import (
+    choose_recordings,
     find_unseen_lines,
-    is_of_images,
     recording_noun,
+    reflection_labels,
     series_of,
 )
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_rimmed_lines,
     legend_handles,
+    line_scale,
 )
-from hyperspy_stereo.plotting.annotated.labels import LineLabels
+from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, MANY_LINES, draw_g, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, scale_bar, show_grey, stretch
 from hyperspy_stereo.plotting.scene import UNNAMED
-from hyperspy_stereo.plotting.style import CellFigure
+from hyperspy_stereo.plotting.style import OKABE_ITO, CellFigure
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 PANEL_INCH, HEADER_INCH, LEGEND_INCH = 3.7, 0.4, 0.55
 MAX_COLUMNS = 3
+MAX_PANELS = 9  # unless the recordings are chosen
+N_LONGEST = 10  # lines that are numbered among many
 LINE_PT = 1.2
 
 
@@ -44,30 +50,39 @@ def plot_scans(
     lines: bool,
     figsize: tuple[float, float] | None,
     figure: Figure | None = None,
+    indices: Sequence[int] | None = None,
 ) -> Figure:
     """See `DislocationNetwork.plot_scans`; it draws into a `figure` if one is given."""
     series = series_of(network, "plot_scans")
-    assert network.burgers is not None and network.crystal_frame is not None
     if not series.images:
         raise ValueError(
             "These lines keep no images of their series. They do when they come from "
             'reconstruct_series(), or from a file that was saved as ".npz".'
         )
-    n_scans = len(series.images)
+    n_all = len(series.images)
+    shown = choose_recordings(series.reflections, MAX_PANELS)
+    if indices is not None:
+        shown = np.ravel(indices).tolist()
+    if not shown or not all(type(index) is int and 0 <= index < n_all for index in shown):
+        raise ValueError(f"indices are whole numbers from 0 to {n_all - 1}; got {indices!r}.")
+    n_scans = len(shown)
     n_columns = 2 if n_scans == 4 else min(n_scans, MAX_COLUMNS)
-    n_rows, aspect = -(-n_scans // n_columns), np.max(np.divide(*series.shapes.T))
+    n_rows, aspect = -(-n_scans // n_columns), np.max(np.divide(*series.shapes[shown].T))
     width = n_columns * PANEL_INCH if figure is None else figure.get_figwidth()
     row_height = min(aspect, 2) * width / n_columns + HEADER_INCH
     size = figsize or (width, n_rows * row_height + LEGEND_INCH * lines)
     figure = figure or plt.figure(FigureClass=CellFigure, layout="constrained")
     figure.set_size_inches(size)
+    if indices is None and n_scans < n_all:
+        figure.suptitle(f"{n_scans} of {n_all} {recording_noun(network)}s", fontsize="medium")
 
-    colouring = colouring_of(network, "burgers")
+    has_vectors = np.isfinite(vectors_up_to_sign(network)).any()
+    colouring = colouring_of(network, "burgers" if has_vectors else OKABE_ITO["orange"])
     colours = network.split_by_line(colouring.colours)
     panels = np.arange(n_rows * n_columns).reshape(n_rows, n_columns)
-    if _has_column_for_each_reflection(series.reflections, n_rows, n_columns):
+    if _has_column_for_each_reflection(series.reflections[shown], n_rows, n_columns):
         panels = panels.T
-    for number, panel in enumerate(panels.ravel()[:n_scans]):
+    for number, panel in zip(shown, panels.ravel(), strict=False):
         draw_scan(figure.add_subplot(n_rows, n_columns, panel + 1), network, number, colours, lines)
     if lines:
         handles = legend_handles(colouring.legend)
@@ -97,15 +112,15 @@ def draw_scan(
 ) -> None:
     """Draw the image of one scan with the numbers of the lines, and perhaps the `lines`."""
     series = network.series
-    assert series is not None and network.crystal_frame is not None
+    assert series is not None
     image = series.images[number]
     grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
     show_grey(ax, grey).set_interpolation("lanczos")
     ax.set_axis_off()
     ax.set_autoscale_on(False)
     size = rcParams["font.size"]
-    label = plane_label(series.reflections[number].tolist(), network.crystal_frame.hexagonal)
-    prefix = f"image {number + 1}, " if is_of_images(network) else ""
+    label = reflection_labels(network)[number]
+    prefix = f"image {number + 1}, " if kind_of(network).is_numbered else ""
     # Above the image, where they cover no line.
     for box, x, corner in (
         (draw_g(ax, label, series.azimuths[number], size, prefix), 0, "lower left"),
@@ -115,13 +130,27 @@ def draw_scan(
         box.loc, box.borderpad = box.codes[corner], 0.1
         box.set_clip_on(False)
     paths = network.split_by_line(series.positions[:, number].astype(float))
+    is_crowded = network.n_lines > MAX_NUMBERED_LINES
+    numbered = np.arange(network.n_lines)
+    if is_crowded:
+        numbered = np.argsort(-network.line_lengths)[:N_LONGEST]
+    numbered_paths = [paths[line] for line in numbered]
     if lines:
-        unseen = find_unseen_lines(network, number)
-        for path, is_unseen, colour in zip(paths, unseen, colours, strict=True):
-            if is_unseen:
-                ax.plot(*path.T, ":", color=colour[0], lw=1.6 * LINE_PT)
-            else:
-                draw_rimmed_lines(ax, [path], [colour], LINE_PT)
-        sense_arrows(ax, paths, 0.7 * size).set_facecolor([colour[0] for colour in colours])
-    texts = [str(label) for label in labels_of(network)]
-    LineLabels(ax, paths, texts, size * (0.65 if network.n_lines > MANY_LINES else 0.8))
+        scale = line_scale(network.n_lines)
+        is_unseen = find_unseen_lines(network, number)
+        for line in np.flatnonzero(is_unseen):
+            width = scale * LINE_PT * (0.8 if is_crowded else 1.6)
+            ax.plot(*paths[line].T, ":", color=colours[line][0], lw=width)[0].set_in_layout(False)
+        visible = np.flatnonzero(~is_unseen)
+        draw_rimmed_lines(
+            ax,
+            [paths[line] for line in visible],
+            [colours[line] for line in visible],
+            scale * LINE_PT,
+            rim_scale=0 if is_crowded else 1,
+        )
+        arrows = sense_arrows(ax, numbered_paths, 0.7 * size)
+        arrows.set_facecolor([colours[line][0] for line in numbered])
+    labels = labels_of(network)
+    texts = [str(labels[line]) for line in numbered]
+    LineLabels(ax, numbered_paths, texts, size * (0.65 if network.n_lines > MANY_LINES else 0.8))

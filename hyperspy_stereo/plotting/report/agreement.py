@@ -12,7 +12,8 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.agreement import VERDICTS, Agreement
-from hyperspy_stereo.lines.series.record import is_of_images, series_of
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.report.prediction import plot_prediction
@@ -31,7 +32,7 @@ MANY_POINTS = 600  # from which the markers shrink
 
 def plot_agreement(network: DislocationNetwork, ax: Axes | None = None) -> Axes:
     """See `DislocationNetwork.plot_agreement`."""
-    if is_of_images(network):
+    if kind_of(network).check == "prediction":
         return plot_prediction(network, ax)
     agreement = series_of(network, "plot_agreement").agreement
     if agreement is None:

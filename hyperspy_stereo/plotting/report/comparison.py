@@ -13,7 +13,7 @@ from matplotlib.figure import Figure
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of
 from hyperspy_stereo.plotting.annotated.scans import draw_scan
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 DEPTH_COLOURS = "viridis"
 IMAGE_DEMO_CAMERA = Camera(azimuth=38, elevation=58)  # by default, its lines hide each other
+MAX_LARGE_PANELS = 4
 SMALL_FONT_PT = 7.5  # above six images in a row
 
 
@@ -86,23 +87,23 @@ def series_comparison_figure(
     The true lines are those of the first scan, as in `comparison_figure`.
     """
     assert network.series is not None
-    of_images = is_of_images(network)
-    heights = (2.4 if of_images else 4.5, 4.1)  # inches
+    is_crowded = len(network.series.images) > MAX_LARGE_PANELS
+    heights = (2.4 if is_crowded else 4.5, 4.1)  # inches
     figure = new_figure(12.5, sum(heights), layout="constrained")
     rows = figure.add_gridspec(2, 1, height_ratios=heights, hspace=0.04)
     upper = figure.add_subfigure(rows[0])
     lower = figure.add_subfigure(rows[1])
     colours = network.split_by_line(colouring_of(network, "burgers").colours)
     for number, ax in enumerate(upper.subplots(1, len(network.series.images))):
-        with rc_context({"font.size": SMALL_FONT_PT} if of_images else {}):
+        with rc_context({"font.size": SMALL_FONT_PT} if is_crowded else {}):
             draw_scan(ax, network, number, colours, lines=False)
 
     in_3d, from_side, check = lower.subplots(1, 3, width_ratios=(1.7, 1.1, 1))
-    camera = IMAGE_DEMO_CAMERA if of_images else Camera()
+    camera = IMAGE_DEMO_CAMERA if is_crowded else Camera()
     network.plot("burgers", backend="matplotlib", ax=in_3d, numbers=True, camera=camera)
     in_3d.set_title("one network, with Burgers vectors")
 
-    height, width = network.pixel_size * network.series.shapes[0]
+    height, width = fitted_pixel_size(network) * network.series.shapes[0]
 
     def side_view(line: np.ndarray) -> np.ndarray:
         """Return x and z of the points within the first image."""
@@ -120,7 +121,8 @@ def series_comparison_figure(
     from_side.spines[["top", "right"]].set_visible(False)
 
     plot_agreement(network, check)
-    check.set_title(check.get_title() if of_images else "the check by tilting")
+    if network.series.agreement is not None:
+        check.set_title("the check by tilting")
     return figure
 
 

@@ -14,9 +14,10 @@ from matplotlib.figure import Figure
 from matplotlib.ticker import MaxNLocator
 
 from hyperspy_stereo.lines.series.agreement import describe_agreement
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import is_of_images
+from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.scans import plot_scans
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
@@ -60,11 +61,7 @@ def figures_html(result: Any) -> str:
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
         figures.append((by_vector, "The same, coloured by Burgers vector."))
     if getattr(result, "series", None) is not None and result.series.images:
-        shown = "The images as they were fitted" if is_of_images(result) else "The refocused scans"
-        caption = f"{shown}. A line has one number in all, and its vector holds for its arrow."
-        with rc_context({"font.size": OVERLAY_FONT_PT}):
-            figure = plot_scans(result, True, None, new_figure(WIDTH_INCH, 3, layout="constrained"))
-        figures.append((figure, caption))
+        figures += _series_figures(result)
     elif getattr(result, "refocused_image", None) is not None:
         things = "numbered lines with their sense" if is_network else "particles"
         caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
@@ -131,7 +128,7 @@ def prediction_html(network: Any) -> str:
     if np.isnan(prediction.distances).all():
         return f"<p>{escape(caption)}</p>"
     caption += (
-        " Each image was left out in turn, and the lines were fitted to the others. The flat "
+        " Images were left out in turn, and the lines were fitted to the others. The flat "
         "network has the same lines in the middle plane of the foil. Bars are medians, and "
         "whiskers join the quartiles."
     )
@@ -147,7 +144,7 @@ def series_matches_html(network: Any) -> str:
     if not matches or len(matches[0].angles) == 0:
         return ""
     figure = new_figure(WIDTH_INCH, 5, layout="constrained")
-    if is_of_images(network):
+    if len(matches[0].angles) == 1:
         caption = (
             "Each image without its slow changes of brightness and any texture that was subtracted,"
             " and what the one fitted network gives for it. The percentage is the contrast above "
@@ -193,6 +190,22 @@ def indexed_pattern_html(indexed: IndexedPattern) -> str:
 def _captioned(figure: Figure, caption: str) -> str:
     image = f'<img alt="{escape(caption)}" src="{_data_address(figure)}">'
     return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
+
+
+def _series_figures(network: Any) -> list[tuple[Figure, str]]:
+    """Return the recordings of a series under its lines; before many lines, the first in large."""
+    figures = []
+    kind = kind_of(network)
+    caption = f"{kind.pictures}. A line has one number in all, and its vector holds for its arrow."
+    with rc_context({"font.size": OVERLAY_FONT_PT}):
+        if network.n_lines > MAX_NUMBERED_LINES:
+            aspect = np.clip(np.divide(*network.series.shapes[0]), 0.4, 1.4)
+            large = new_figure(WIDTH_INCH, 0.9 * aspect * WIDTH_INCH, layout="constrained")
+            network.plot_overlay(large.add_subplot(), vectors=False)
+            figures.append((large, f"The lines on the first {kind.noun}, coloured by depth."))
+            caption = f"{kind.pictures}, with the numbers of the longest lines."
+        panels = plot_scans(network, True, None, new_figure(WIDTH_INCH, 3, layout="constrained"))
+    return [*figures, (panels, caption)]
 
 
 def _refocused(result: Any) -> Figure:

@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
-from hyperspy_stereo.lines.series.record import fitted_pixel_size, series_record
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry, series_record
 from hyperspy_stereo.summaries import format_explained
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
+MODE_NAMES = {
+    "BF-STEM": "bright-field STEM",
+    "ADF-STEM": "annular dark-field STEM",
+    "BF-TEM": "bright-field TEM",
+    "DF-TEM": "dark-field TEM",
+    "WB-TEM": "weak-beam dark-field TEM",
+}
 REGISTRATIONS = {
     "texture": "the texture of the two faces of the foil, each of which gives a correlation peak",
     "lines": "the dislocation lines themselves",
@@ -23,19 +31,31 @@ REGISTRATIONS = {
 def describe_images(network: DislocationNetwork) -> list[str]:
     """Return sentences on how the images were recorded, oriented and registered."""
     record = series_record(network)
-    conditions = [f"convergence semi-angle {_span(record['convergence_angle'], '.3g')} mrad"]
+    conditions = []
+    if convergence := record.get("convergence_angle"):
+        conditions.append(f"convergence semi-angle {_span(convergence, '.3g')} mrad")
     if (collection := record.get("collection_angle")) is not None:
         assumed = "assumed " if record.get("collection_angle_source") == "assumed" else ""
         conditions.append(f"{assumed}collection semi-angle {_span(collection, '.3g')} mrad")
     microscope = network.provenance.get("Acquisition_instrument", {}).get("TEM", {})
     if (energy := microscope.get("beam_energy")) is not None:
         conditions.insert(0, f"{energy:g} keV")
-    reflections = _listed(list(dict.fromkeys(record["g"])))
+    modes = Counter(record.get("mode") or ["BF-STEM"] * len(record["g"]))
+    images = _listed([f"{count} {MODE_NAMES[mode]}" for mode, count in modes.items()]) + " images"
+    if conditions:
+        images += f" ({', '.join(conditions)})"
+    if reflections := [g for g in dict.fromkeys(record["g"]) if g]:
+        images += f" under g = {_listed(reflections)}"
     sentences = [
-        f"One area of {record['crystal']} was recorded in {len(record['g'])} bright-field STEM "
-        f"images ({', '.join(conditions)}) under g = {reflections}, at tilts of up to "
+        f"One area of {record['crystal']} was recorded in {images}, at tilts of up to "
         f"{max(record['tilt']):.0f}° from the first image."
     ]
+    if "contrast" in record.get("mode_source", []):
+        sentences.append("The imaging mode was inferred from the contrast of the images.")
+    if n_unknown := record["g"].count(""):
+        sentences.append(f"For {n_unknown} of the images, g was not known.")
+    if left_out := record.get("left_out"):
+        sentences.append(f"In addition, {_listed(left_out)} could not be placed among them.")
     if n_summed := sum(record.get("is_summed_scan", [])):
         sentences.append(
             f"Of these images, {n_summed} came from 4D-STEM scans by a virtual detector."
@@ -47,24 +67,48 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         )
     if "roi" in record:
         sentences.append(f"Only a region of the first image was fitted: {record['roi']}.")
-    sentences.append(
-        "The orientation of each image was taken from the operator's notes: the reflection, the "
-        "direction of g in the image, the nearest zone axis and the angles of the holder."
-    )
+    notes = "the angles of the holder"
+    if reflections:
+        notes = f"the reflection, its direction in the image, the nearest zone axis and {notes}"
+    sentences.append(f"The orientation of each image was taken from the operator's notes: {notes}.")
     if reindexed := record.get("reindexed"):
         sentences.append(
             f"The noted indices of {len(reindexed)} of the images were replaced by equivalent "
             "ones, so that one indexing fits all angles."
         )
-    sentences.append(f"The images were registered by {REGISTRATIONS[record['registered_by']]}.")
+    registration = REGISTRATIONS[record.get("registered_by", "lines")]
+    sentences.append(f"The images were registered by {registration}.")
     if record.get("is_texture_removed"):
         sentences.append("The texture that the other images show was subtracted from each image.")
+    return sentences
+
+
+def describe_geometry(network: DislocationNetwork) -> list[str]:
+    """Return sentences on the lines by parallax; results of version 0.6 had another start."""
+    record = series_record(network)
+    if "mode" not in record:
+        return []
+    sentences = [
+        "Dislocations were detected in each image by a U-Net [unet], and traced in three "
+        "dimensions from their parallax [parallax] in the images together."
+    ]
+    if is_by_geometry(network):
+        sentences += [
+            "Their courses were fitted to the detected lines, and so were the shift, tilt, "
+            "rotation, magnification and shear of each image.",
+            "The faces of the foil are the closest pair of smooth surfaces that enclose nearly all "
+            "lines.",
+            "No contrast was simulated, and junctions were not sought.",
+            "Errors are one standard deviation, calibrated on simulated images.",
+        ]
     return sentences
 
 
 def describe_image_fit(network: DislocationNetwork) -> list[str]:
     """Return sentences on the model, and on what has given the courses of the lines."""
     record = series_record(network)
+    if is_by_geometry(network):
+        return []
     width = record.get("split_width_nm")
     cores = f"partials {width:g} nm apart" if width else "undissociated cores"
     faces = "with" if record.get("relaxed_faces") else "without"
@@ -101,9 +145,14 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     """Return sentences on when a Burgers vector is given, and on what its sign rests."""
     handedness = f"The signs of b and the handedness of the network {describe_handedness(network)}."
     is_none_given = np.isnan(vectors_up_to_sign(network)).all()
-    if is_none_given and series_record(network)["courses"] == "parallax":
+    if is_none_given and series_record(network)["courses"] != "contrast":
         return ["No Burgers vectors were assigned.", handedness]
+    evidence = (
+        "Burgers vectors were inferred from how strongly each reflection shows a line (the g·b "
+        "criterion [contrast]), and from the glide planes that contain the line."
+    )
     return [
+        *([evidence] if is_by_geometry(network) else []),
         "A signed Burgers vector (FS/RH) is given if its probability, calibrated on simulated "
         f"images, is {series_record(network)['min_probability']:.0%} or more and no junction "
         "contradicts it. Otherwise it is given as ±b if both signs together are that probable.",
@@ -121,10 +170,19 @@ def describe_prediction_check(network: DislocationNetwork) -> list[str]:
             "network, as they do if the sense of the holder is reversed."
         ]
     if prediction.passed is None:
-        return ["There were too few images or lines for a check by prediction."]
-    return [
+        return ["The check by prediction was undecided: too few images or lines test the depths."]
+    procedure = (
         "As a check, each image was left out in turn, the courses of the lines were fitted to the "
-        "other images, and the lines were predicted in the left-out image.",
+        "other images, and the lines were predicted in the left-out image."
+    )
+    if "mode" in series_record(network):  # results of version 0.6 lack it
+        procedure = (
+            "As a check, images were left out in turn. Other images were registered anew, lines "
+            "were traced from their parallax alone, and these lines were predicted in each "
+            "left-out image, of which only the pose was fitted."
+        )
+    return [
+        procedure,
         f"The images showed the lines at a median distance of {prediction.distance:.1f} nm from "
         f"the prediction, and of {prediction.flat_distance:.1f} nm from the same network flattened "
         f"into the middle plane of the foil{'' if prediction.passed else ': the check failed'}.",

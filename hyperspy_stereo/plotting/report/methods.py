@@ -12,7 +12,8 @@ from typing import Any
 from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
-from hyperspy_stereo.lines.series.record import is_of_images, recording_noun
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.plotting.report import image_methods
 from hyperspy_stereo.plotting.report.series_methods import (
     describe_check,
@@ -61,10 +62,10 @@ def methods_of(result: Any, things: str) -> tuple[str, list[str]]:
         *([DEVELOPMENT] if ".dev" in str(version) else []),
         *_scan(stereo),
     ]
-    if is_of_images(result):
+    if kind_of(result).oriented_by == "notes":
         paragraphs = [
             [*of_data, *image_methods.describe_images(result)],
-            image_methods.describe_image_fit(result),
+            [*image_methods.describe_geometry(result), *image_methods.describe_image_fit(result)],
             image_methods.describe_image_vectors(result),
             image_methods.describe_prediction_check(result),
         ]

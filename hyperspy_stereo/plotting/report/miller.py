@@ -7,7 +7,7 @@ import re
 
 def plane_text(label: str) -> str:
     """Return a label such as (1-11) as matplotlib's mathtext, without its brackets."""
-    return f"${_with_bars(label.strip('()'))}$"
+    return f"${_with_bars(label.strip('()') or '?')}$"
 
 
 def vector_text(label: str) -> str:

@@ -7,12 +7,16 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
+import numpy as np
+
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.lines.series.record import is_of_images, recording_noun
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
+from hyperspy_stereo.plotting.annotated.scans import MAX_PANELS
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
 from hyperspy_stereo.plotting.report.figures import (
     agreement_html,
@@ -28,6 +32,7 @@ from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
 from hyperspy_stereo.summaries import html_table
 
 MAX_ROWS = 500
+MAX_UNSCROLLED_ROWS = 60
 CRYSTAL_COLUMNS = (
     *("burgers", "g_dot_b", "g_dot_b_probability", "support", "refuted", "character"),
     *("direction", "plane", "plane_error", "loop", "next_g", "candidates"),
@@ -44,6 +49,8 @@ table { border-collapse: collapse; font-size: 0.85rem; font-variant-numeric: tab
 th, td { padding: 0.15rem 0.6rem; text-align: right; border: 0; border-bottom: 1px solid #e3e6ec }
 th { font-weight: 600 } thead th { border-bottom: 1px solid #1d2433 } .wide { overflow-x: auto }
 .wide .dataframe td { white-space: nowrap } .wide .dataframe :is(td, th) { padding: 0.15rem 0.4rem }
+@media screen { .long { max-height: 24rem; overflow-y: auto }
+  .long thead th { position: sticky; top: 0; background: white; box-shadow: 0 1px #1d2433 } }
 .warning { border-left: 3px solid #D55E00; padding-left: 0.8rem }
 """
 PAGE = """<!DOCTYPE html>
@@ -66,17 +73,17 @@ def write_report(result: Any, path: str | Path) -> Path:
     methods, references = methods_of(result, things)
     warnings = [f'<p class="warning">{escape(text)}</p>' for text in stereo.get("warnings", [])]
     is_series = getattr(result, "series", None) is not None
-    has_images = is_series and is_of_images(result)
-    has_scans = is_series and not has_images
+    kind = kind_of(result)
+    matches = {f"Match with each {kind.noun}": series_matches_html(result)} if is_series else {}
+    has_notes = is_series and kind.oriented_by == "notes"
     sections = {
-        "Check by prediction": prediction_html(result) if has_images else "",
-        "Check by tilting": agreement_html(result) if has_scans else "",
-        "Match with each scan": series_matches_html(result) if has_scans else "",
+        "Check by prediction": prediction_html(result) if is_series else "",
+        "Check by tilting": agreement_html(result) if is_series else "",
+        **({} if has_notes else matches),
         "Match with the scan": match_html(result.match) if is_network else "",
         "Summary": html_table("", (summary_figures if is_network else cloud_figures)(result)),
         "Warnings": "".join(warnings) or "<p>None were recorded.</p>",
-        "Images": _table(image_table(result), "nm") if has_images else "",
-        "Match with each image": series_matches_html(result) if has_images else "",
+        **({"Images": _table(image_table(result), "nm"), **matches} if has_notes else {}),
         "Calibration and cleaning of the scan": _scan_section(result, record),
         "Figures": figures_html(result),
         "Methods": "".join(f"<p>{escape(text)}</p>" for text in methods.split("\n\n")),
@@ -113,31 +120,40 @@ def _line_tables(network: Any) -> str:
 
 def _series_tables(network: Any) -> dict[str, str]:
     """Return the sections that only the lines of a series have."""
+    sections = {"Contrast under each reflection": _contrast_section(network)}
+    if network.crystal_frame is not None:
+        sections |= _metallurgy_tables(network)
+    if network.series.is_open is not None:
+        sections["Open places"] = _table(network.open_places(), network.units)
+    return sections
+
+
+def _metallurgy_tables(network: Any) -> dict[str, str]:
     slip = network.slip_table()
     densities = zip(slip.density, slip.pop("density_error"), strict=True)
     unit = network.density_units
     slip["density"] = [f"{value:.2g} ± {error:.1g} {unit}" for value, error in densities]
     junctions = network.junction_table()
     junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
-    sections = {
-        "Contrast under each reflection": _contrast_section(network),
+    return {
         "Whole dislocations": _table(network.dislocation_table(), network.units),
         "Slip systems": _table(slip, network.units),
         "Junctions": _table(junctions, network.units),
     }
-    if network.series.is_open is not None:
-        sections["Open places"] = _table(network.open_places(), network.units)
-    return sections
 
 
 def _contrast_section(network: Any) -> str:
     by_image, by_reflection = contrast_tables(network)
     noun = recording_noun(network)
-    measured = (
-        f"Lengths are in {network.units}. In brackets is the g·b that one {noun} alone gives."
-    )
+    measured = f"Lengths are in {network.units}."
+    if np.isfinite(network.series.g_dot_b).any():
+        measured += f" In brackets is the g·b that one {noun} alone gives."
+    if len(network.series.steps) > MAX_PANELS:
+        measured += f" These are {MAX_PANELS} of the {noun}s; contrast_table() has all."
+    if network.crystal_frame is None:
+        return _table(by_image, network.units, measured)
     decided = "The g·b of each line's vector."
-    if is_of_images(network):
+    if kind_of(network).has_open_signs:
         decided += " The probability of ±b is that of both signs together."
     return _table(by_image, network.units, measured) + _table(by_reflection, network.units, decided)
 
@@ -191,7 +207,8 @@ def _table(table: Any, units: str, note: str = "") -> str:
     )
     html = shown.to_html(index=False, na_rep="", float_format=_number, border=0)
     html = html.replace("%, ", "%<br>")  # each candidate vector on a row of its own
-    return f'<p class="note">{escape(note)}</p><div class="wide">{html}</div>'
+    classes = "wide long" if len(table) > MAX_UNSCROLLED_ROWS else "wide"
+    return f'<p class="note">{escape(note)}</p><div class="{classes}">{html}</div>'
 
 
 def _rejected(network: Any) -> str:

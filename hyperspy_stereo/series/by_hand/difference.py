@@ -4,21 +4,38 @@ from __future__ import annotations
 
 import numpy as np
 from scipy import ndimage
+from scipy.spatial import cKDTree
 
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
 from hyperspy_stereo.series.by_hand.refit import is_by_parallax, simulate_matches
+from hyperspy_stereo.series.result.stored_fit import posed_images_of
 
+SAME_LINE_PX = 4.5  # working pixels, from a line to the rim of its image
 NOISE_SIGMA_PX = 0.7  # of a blur that suppresses noise more than lines
 BLACK_QUANTILE, BLACK_FRACTION = 0.99, 0.8  # of the measured contrast
 
 
 def difference_image(network: DislocationNetwork, index: int) -> np.ndarray:
     """Return an image (H, W) that is 1 where all is explained, and 0 on a line that is missing."""
+    if is_by_geometry(network):
+        return 1 - _find_unexplained(network, index)
     match = _present_match(network, index)
     of_lines = BLACK_FRACTION * np.quantile(_amplitude(match.measured), BLACK_QUANTILE)
     return np.clip(1 - _amplitude(match.difference) / (of_lines or 1.0), 0, 1)
+
+
+def _find_unexplained(network: DislocationNetwork, index: int) -> np.ndarray:
+    """Return the line map of an image without the lines of the network."""
+    series = series_of(network, "inspect")
+    posed = posed_images_of(series)
+    image = posed.images[index]
+    is_line = image.line_map > 0
+    distances, _ = cKDTree(series.positions[:, index]).query(np.argwhere(is_line)[:, ::-1])
+    unexplained = image.line_map.copy()
+    unexplained[is_line] *= distances * image.step > SAME_LINE_PX * posed.working_pixel
+    return unexplained
 
 
 def _present_match(network: DislocationNetwork, index: int) -> Match:

@@ -1,4 +1,4 @@
-"""Fits corrected lines to all scans of their series again.
+"""Fits corrected lines to all scans or images of their series again.
 
 The user has decided which lines there are and where they meet, so that only courses and vectors are
 fitted. The foil, the poses and the imaging stay as the series has found them.
@@ -14,6 +14,7 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.geometry.polyline import loop_diameter
+from hyperspy_stereo.light_field.by_hand.junctions import with_end_at
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
@@ -22,6 +23,9 @@ from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
+from hyperspy_stereo.multiview.reconstruction import refit_lines
+from hyperspy_stereo.multiview.result.of_geometry import assemble_on_images, list_named_segments
+from hyperspy_stereo.multiview.result.posed_images import PosedImage
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.result import match_of_fit
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
@@ -36,12 +40,13 @@ from hyperspy_stereo.series.result.assembly import assemble_network
 from hyperspy_stereo.series.result.image_calibration import image_calibration
 from hyperspy_stereo.series.result.probabilities import vector_probabilities
 from hyperspy_stereo.series.result.segments import Segment, find_given
-from hyperspy_stereo.series.result.stored_fit import StoredFit
+from hyperspy_stereo.series.result.stored_fit import StoredFit, posed_images_of
 from hyperspy_stereo.series.topology.fixed_nodes import choose_vectors
 from hyperspy_stereo.threads import one_blas_thread
 
 STEPS_PER_ROUND = (2, 2, 0)  # of the courses, after each choice of the vectors
 MAX_EXTENSION_NM = 6.0  # of an end towards a face; more would restore what the user has cut off
+NO_LINES = "There are no lines to refine: draw one, or call undo()."
 NOT_BY_CONTRAST = (
     "These lines are those of matched pairs, as the contrast of their images cannot improve them "
     "or name their vectors. Your corrections hold without refine()."
@@ -56,7 +61,7 @@ class _Stretch(NamedTuple):
 
 
 def is_by_parallax(network: DislocationNetwork) -> bool:
-    """Return whether a series of images gave its lines without a fit of their contrast."""
+    """Return whether lines are the matched pairs on which version 0.6 could fall back."""
     return series_record(network).get("courses") == "parallax"
 
 
@@ -89,7 +94,7 @@ def refit_network(
     """
     series, stored = series_of(network, "refine"), stored_fit_of(network)
     if network.n_lines == 0:
-        raise ValueError("There are no lines to refine: draw one, or call undo().")
+        raise ValueError(NO_LINES)
     points, stretches = stored.points_of(network), _split_at_nodes(network)
     max_diameter = MAX_DIAMETER_PX * stored.views[0].step
     is_loop = [loop_diameter(points[each.points]) < max_diameter for each in stretches]
@@ -114,19 +119,78 @@ def refit_network(
     result = assemble_network(
         network, search.state, stored, segments, series.images, series.agreement, series.prediction
     )
-    choices = Choice.HAND * is_by_hand[[each.points[0] for each in stretches]]
-    result.series = replace(
-        series_of(result, "refine"),
-        steps=series.steps,
-        chosen_by=choices[result.line_index].astype(np.uint8),
-    )
-    set_labels(result, with_new_labels(labels_of(network), result.n_lines))
-    record = result.provenance["Stereo"]
-    refits = [*record["Series"].get("refits", []), len(record.get("edits", []))]
     before = series_record(network)["explained"]
-    result.note(Series=record["Series"] | {"refits": refits, "explained_before": before})
-    apply_conservation(result)
+    result.note(Series=series_record(result) | {"explained_before": before})
+    _hand_on_decisions(network, result, stretches)
     return result
+
+
+def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
+    """Like `refit_network`, by the parallax and the visibility of the lines in their images."""
+    from hyperspy_stereo.multiview.visibility.naming import name_vectors
+
+    series = series_of(network, "refine")
+    record = series_record(network)
+    posed = posed_images_of(series)
+    if network.n_lines == 0:
+        raise ValueError(NO_LINES)
+    points = posed.points_of(network)
+    stretches = _split_at_nodes(network)
+    geometry = refit_lines(
+        list(map(PosedImage.as_recorded, posed.images, record["names"])),
+        np.array([image.camera for image in posed.images]),
+        posed.groups,
+        posed.faces,
+        [points[stretch.points] for stretch in stretches],
+        posed.working_pixel,
+    )
+    geometry = replace(geometry, lines=_close_nodes(geometry.lines, stretches))
+    foils = [image.foil for image in posed.images]
+    modes = [image.mode for image in posed.images]
+    named = name_vectors(geometry, foils, modes, posed.crystal_to_foil, may_cut=False)
+    segments = list_named_segments(geometry, named, posed.images[0].step, record["min_probability"])
+
+    assert network.burgers is not None
+    junctions = _junction_probabilities(network)
+    is_by_hand = choices_of(series) == Choice.HAND
+    for number, stretch in enumerate(stretches):
+        ends = stretch.points[[0, -1]]
+        burgers = network.burgers[ends[0]] if is_by_hand[ends[0]] else segments[number].burgers
+        segments[number] = replace(segments[number], burgers=burgers, junctions=junctions[ends])
+    result = assemble_on_images(network, segments, named.candidates, posed, series.prediction)
+    _hand_on_decisions(network, result, stretches)
+    return result
+
+
+def _close_nodes(lines: Sequence[np.ndarray], stretches: Sequence[_Stretch]) -> list[np.ndarray]:
+    """Return fitted lines, in px, with all ends of each node at their mean position."""
+    nodes = np.array([stretch.ends for stretch in stretches])
+    tips = np.array([line[[0, -1]] for line in lines])
+    closed = list(lines)
+    for number, side in np.argwhere(nodes != LOOSE):
+        position = tips[nodes == nodes[number, side]].mean(axis=0)
+        sense = 1 if side else -1
+        closed[number] = with_end_at(closed[number][::sense], position, 1.0)[::sense]
+    return closed
+
+
+def _hand_on_decisions(
+    before: DislocationNetwork, after: DislocationNetwork, stretches: Sequence[_Stretch]
+) -> None:
+    """Give the fitted stretches their numbers and what was set by hand, and record the fit."""
+    series = series_of(before, "refine")
+    is_by_hand = choices_of(series) == Choice.HAND
+    choices = Choice.HAND * is_by_hand[[each.points[0] for each in stretches]]
+    after.series = replace(
+        series_of(after, "refine"),
+        steps=series.steps,
+        chosen_by=choices[after.line_index].astype(np.uint8),
+    )
+    set_labels(after, with_new_labels(labels_of(before), after.n_lines))
+    record = after.provenance["Stereo"]
+    refits = [*record["Series"].get("refits", []), len(record.get("edits", []))]
+    after.note(Series=record["Series"] | {"refits": refits})
+    apply_conservation(after)
 
 
 @one_blas_thread()
@@ -158,6 +222,16 @@ def _split_at_nodes(network: DislocationNetwork) -> list[_Stretch]:
         longest += stretches[:1]
         others += stretches[1:]
     return [*longest, *others]
+
+
+def _junction_probabilities(network: DislocationNetwork) -> np.ndarray:
+    """Return the probability (N,) of a junction at each point; one made by hand is certain."""
+    series = series_of(network, "refine")
+    junctions = np.zeros(len(network.points))
+    for node in find_nodes(network):
+        if node.n_branches > 1:  # two lines stay connected where a third was deleted
+            junctions[node.points] = series.junctions[node.points].max() or node.n_branches > 2
+    return junctions
 
 
 def _with_arms(
@@ -199,10 +273,7 @@ def _describe_arms(
     certainty = np.where(is_fixed, 1.0, probability.max(axis=1))
     is_given = is_fixed | find_given(state.arms, state.vectors.uvw, certainty, min_probability)
 
-    junctions = np.zeros(len(before.points))
-    for node in find_nodes(before):
-        if node.n_branches > 1:  # two lines stay connected where a third was deleted
-            junctions[node.points] = series.junctions[node.points].max() or node.n_branches > 2
+    junctions = _junction_probabilities(before)
     segments = []
     for number, (arm, stretch) in enumerate(zip(state.arms, stretches, strict=True)):
         whole = Segment.of_arm(state, arm, evidence[number], probability[number], calibration)

@@ -16,6 +16,7 @@ from scipy.special import expit
 
 from hyperspy_stereo.light_field.cores import CoreVolume
 from hyperspy_stereo.light_field.scan_cores import ScanCores
+from hyperspy_stereo.lines.series.record import choose_recordings
 
 BINS_PER_FOIL, BIN_LIMITS_PX = 22, (1.0, 2.5)
 # An inclined foil under a large image spans many depths. Planes then get more bins, and at last
@@ -29,6 +30,7 @@ INVISIBLE_PROBABILITY = 0.35  # that g·b = 0 under another reflection
 MIN_LINE_FRACTION = 0.02  # of the pixels; no coincidence counts as rarer
 UNCONFIRMED_ODDS = 0.1  # that a detected line is dirt or noise, before the other images are asked
 MIN_PRESENCE = 0.02  # below it, the depth of a pixel is not worked out
+MAX_SWEPT_IMAGES = 12
 PIXELS_PER_BATCH = 4096
 
 
@@ -40,7 +42,7 @@ class SweptProbability:
     line_maps : sequence of ndarray
         Probability of a line in each of the S images.
     reflections : (S, 3) ndarray
-        Indices of the g of each image.
+        Indices of the g of each image; zeros where it is not known.
     poses : (S, 3, 4) ndarray
         Maps from x, y and depth in px of the shown image to the px of each image.
     shown : int
@@ -67,11 +69,13 @@ class SweptProbability:
         self._faces = faces
         self._depths = depths
         is_same_g = np.linalg.norm(np.cross(reflections[:, None], reflections), axis=2) == 0
+        is_known = reflections.any(axis=1)
+        is_same_g &= np.outer(is_known, is_known) | np.eye(len(reflections), dtype=bool)
         self._group = is_same_g.argmax(axis=1)
         self._shown_group = self._group[shown]
         self._ratios = {
-            number: _likelihood_ratio(line_map, is_same_g[shown, number])
-            for number, line_map in enumerate(line_maps)
+            number: _likelihood_ratio(line_maps[number], is_same_g[shown, number])
+            for number in choose_recordings(reflections, MAX_SWEPT_IMAGES)
             if number != shown
         }
 

@@ -25,7 +25,7 @@ def with_min_probability(network: DislocationNetwork, min_probability: float) ->
     """See `DislocationNetwork.with_min_probability`."""
     series = series_of(network, "with_min_probability")
     check_probability(min_probability)
-    certainty = series.probability.max(axis=1)
+    certainty = series.probability.max(axis=1, initial=0)
     is_by_hand = choices_of(series) == Choice.HAND
     is_given = is_by_hand | (certainty >= min_probability)
     burgers = np.where(is_given[:, None], likeliest_vectors(network), np.nan)

@@ -31,7 +31,11 @@ CONTRADICTION = "A vector that was set by hand is contradicted"  # begins a warn
 def find_candidate(network: DislocationNetwork, uvw: ArrayLike | str) -> np.ndarray:
     """Return the Burgers vector (3,) with a label, or in the direction of some indices."""
     candidates, frame = series_of(network, "set_vector").candidates, network.crystal_frame
-    assert frame is not None
+    if frame is None:
+        raise ValueError(
+            "No image of this series has a known g, so that a vector has no indices. Give the "
+            "reflections to reconstruct_series()."
+        )
     if isinstance(uvw, str):
         label = uvw.replace("½", "1/2").replace("⅓", "1/3").replace(" ", "")
         is_meant = np.array([frame.vector_label(each) == label for each in candidates])

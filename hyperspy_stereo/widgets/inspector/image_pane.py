@@ -11,6 +11,7 @@ from matplotlib.backends.backend_agg import RendererAgg
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.annotated.labels import LineLabels
 from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
@@ -20,6 +21,7 @@ from hyperspy_stereo.widgets.editor_canvas import EditorCanvas
 WIDTH_PX = 352  # and the greatest height
 ARROW_SIZE_PT = 9.0
 MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
+RING_SIZE_PT = 13.0
 LABEL_SIZE_PT = 8.0
 DOTTED = (0, (0.1, 2.2))
 
@@ -35,7 +37,7 @@ class ImagePane(EditorCanvas):
         self.ax.images[0].set_interpolation("bicubic" if is_coarse else "bilinear")
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
-        (self._rings,) = self.ax.plot([], [], "o", ms=13, mfc="none", mec=OKABE_ITO["sky"], mew=2)
+        (self._rings,) = self.ax.plot([], [], "o", mfc="none", mec=OKABE_ITO["sky"])
         self._labels: LineLabels | None = None
         self._corner: list[Artist] = []
         self._notes = _Layer()
@@ -62,17 +64,16 @@ class ImagePane(EditorCanvas):
         """Show lines with their numbers and their sense, and rings around some of their points."""
         self._lines.set_linewidth(1.0)  # matplotlib repeats widths and styles to a common length
         self._lines.set_linestyle([DOTTED if each else "-" for each in is_dotted] or "-")
-        self._lines.set_linewidth(np.where(is_dotted, 1.8, 1.1).tolist() or 1.1)
         self._is_dotted = is_dotted
         self._rings.set_data(*lines.points_in_scan[ringed, :2].T)
         paths = lines.split_by_line(lines.points_in_scan[:, :2])
-        arrows = sense_arrows(self.ax, paths, ARROW_SIZE_PT)
-        arrows.set_facecolor(OKABE_ITO["orange"])
+        self._arrows = sense_arrows(self.ax, paths, ARROW_SIZE_PT)
+        self._arrows.set_facecolor(OKABE_ITO["orange"])
         self._corner = g_arrow(self.ax, lines, 9.0)
         numbers = [str(label) for label in labels_of(lines)]
         obstacles = [self._bar, *self._corner]
         self._labels = LineLabels(self.ax, paths, numbers, LABEL_SIZE_PT, obstacles)
-        self._notes.take_over([arrows, *self._corner, *self._labels.parts])
+        self._notes.take_over([self._arrows, *self._corner, *self._labels.parts])
         self.show(paths, [], [])
 
     def mark(self, number: int | None, clicks: list[np.ndarray]) -> None:
@@ -95,10 +96,23 @@ class ImagePane(EditorCanvas):
             artist.set_visible(is_visible)
         self._redraw()
 
+    def _redraw(self) -> None:
+        if self._labels is not None:
+            self._scale_marks()
+        super()._redraw()
+
     def _set_limits(self, limits: np.ndarray) -> None:
         super()._set_limits(limits)
         if self._labels is not None:
             self._labels.obstacles = [self._bar, *self._corner]
+
+    def _scale_marks(self) -> None:
+        """Thin the lines and rings, and hide the arrows, while many lines are in view."""
+        zoom = np.ptp(self._whole[0]) / np.ptp(self.ax.get_xlim())
+        scale = line_scale(round(len(self._is_dotted) / zoom**2))
+        self._lines.set_linewidth((scale * np.where(self._is_dotted, 1.8, 1.1)).tolist() or 1.1)
+        self._rings.set(markersize=RING_SIZE_PT * scale**2, markeredgewidth=2 * scale**2)
+        self._arrows.set_visible(scale == 1)
 
 
 def move_image(ax: Axes, corner: np.ndarray) -> np.ndarray:

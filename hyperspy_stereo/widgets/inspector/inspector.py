@@ -14,8 +14,8 @@ from hyperspy_stereo.light_field.by_hand import corrections
 from hyperspy_stereo.light_field.by_hand.change import Change, changed_network
 from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
-from hyperspy_stereo.lines.series.record import is_of_images
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
@@ -48,7 +48,7 @@ TOOLS = {
     "delete": Tool("Click a false line.", 1),
     "drag": Tool("Drag the line in the section.", 2),
     "set_vector": Tool("Click a candidate for the vector of the selected line.", 1),
-    "refine": Tool("Fit the contrast of the lines, and find their Burgers vectors.", 0),
+    "refine": Tool("Fit the lines again, and find their Burgers vectors.", 0),
 }
 
 
@@ -104,7 +104,7 @@ class Inspector(Editor):
         if lines is None:
             lines = scan.reconstruct(show_progressbar=show_progressbar)
         check_type(lines)
-        if is_of_images(lines):
+        if not kind_of(lines).has_views:
             raise ValueError(
                 "These lines were fitted to a series of images. Open them with all of those: "
                 "network.inspect(images)."
@@ -231,7 +231,7 @@ class Inspector(Editor):
         self.selected, _ = point_at(self._seen, position)
         lines = vectors.with_vector(self.lines, self.selected, vector)
         vectors.apply_conservation(lines)
-        assert lines.crystal_frame is not None  # a series has one
+        assert lines.crystal_frame is not None  # or no candidate would have been found
         label = lines.crystal_frame.vector_label(vector)
         return self._changed("set_vector", lines, position, vector=label)
 

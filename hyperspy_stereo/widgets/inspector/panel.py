@@ -15,6 +15,7 @@ from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.record import find_unseen_lines, recording_noun
+from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
 from hyperspy_stereo.plotting.network_scene import network_scene
@@ -75,7 +76,8 @@ class Panel:
         self._clicks: list[np.ndarray] = []
         self._sighting: tuple[int, np.ndarray] | None = None  # scan and point that await a depth
         self._panes_by_scan: dict[int, _ScanPanes] = {}
-        self.view = inspector.lines.plot(size=SCENE_SIZE_PX, show=False, numbers=True)
+        self._has_numbers = inspector.lines.n_lines <= MAX_NUMBERED_LINES
+        self.view = inspector.lines.plot(size=SCENE_SIZE_PX, show=False, numbers=self._has_numbers)
         self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
         self.table = LineList(LIST_SIZE_PX, inspector.select)
         self.status = _text(SELECT_HINT, STATUS_HEIGHT_PX)
@@ -169,7 +171,9 @@ class Panel:
             self._has_jump = [False] * lines.n_lines
             g_dot_b = network.series.g_dot_b[:, scan]
         self.table.show(network, lines.points[:, 2], self._has_jump, g_dot_b)
-        scene = network_scene(network, radius=self.view.scene.lines.radius, numbers=True)
+        scene = network_scene(
+            network, radius=self.view.scene.lines.radius, numbers=self._has_numbers
+        )
         self._tubes = upright(scene, network.view_geometry).lines
 
     def _show_difference(self) -> None:

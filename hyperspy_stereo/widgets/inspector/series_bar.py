@@ -14,10 +14,12 @@ import pandas as pd
 from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 from hyperspy_stereo.lines.series.record import (
-    is_of_images,
+    is_by_geometry,
+    reflection_labels,
     scan_names,
     series_of,
     series_record,
@@ -30,6 +32,8 @@ if TYPE_CHECKING:
 N_CANDIDATES, MIN_PROBABILITY = 3, 0.005  # of the vectors that get a button
 LEFT_PX, RIGHT_PX, CANDIDATE_PX = 352, 472, 124
 MAX_IMAGES_IN_ROW = 3  # of buttons with their full labels
+MAX_BUTTONS = 8
+MAX_ROOMY_COLUMNS = 4  # of the table; more get a smaller font
 HEAD_PX, MIN_CELL_PX = 84, 63  # columns of the table; more than six scroll
 CHOSEN_BY = {"hand": "set by hand", "conservation": "follows from a vector set by hand"}
 TABLE = """<table style="border-collapse: collapse; line-height: 13px; width: 100%;
@@ -52,8 +56,9 @@ class SeriesBar:
         self._place = -1
         self._visited: set[int] = set()  # the labels of doubtful lines
         lines = inspector.lines
-        assert lines.series is not None and lines.crystal_frame is not None
-        self._vectors = [lines.crystal_frame.vector_label(uvw) for uvw in lines.series.candidates]
+        frame = lines.crystal_frame
+        candidates = series_of(lines, "inspect").candidates
+        self._vectors = [frame.vector_label(uvw) for uvw in candidates] if frame else []
 
         self.scans = _scan_buttons(lines, inspector._scan_indices)
         self.scans.observe(lambda change: on_scan(change["new"]), "value")
@@ -61,7 +66,7 @@ class SeriesBar:
         self.next_doubt = widgets.Button(layout=half, tooltip="The most doubtful line comes first")
         self.next_doubt.on_click(self._go_to_next_doubt)
         self.difference = widgets.Checkbox(description="Difference", indent=False)
-        self.difference.tooltip = "Measured minus simulated: what the lines do not explain is dark"
+        self.difference.tooltip = "What the lines do not explain is dark"
         self.difference.layout = rigid(92) | {"margin": "0 0 0 4px"}
         self.next_place = widgets.Button(layout=half)
         self.next_place.on_click(self._go_to_next_place)
@@ -74,7 +79,7 @@ class SeriesBar:
         self.facts = widgets.HTML(layout={"height": "78px", "margin": "0 2px", "overflow": "auto"})
         self.candidates = [widgets.Button() for _ in range(N_CANDIDATES)]
         for button in self.candidates:
-            button.layout = rigid(CANDIDATE_PX) | {"padding": "0"}
+            button.layout = rigid(CANDIDATE_PX) | {"padding": "0", "display": "none"}
             button.tooltip = "Give the line this vector, for the sense of its arrow"
             button.on_click(lambda button: on_vector(button.description.partition("]")[0] + "]"))
         self.other = widgets.Dropdown(options=["set b…", *self._vectors], layout=rigid(82))
@@ -101,11 +106,11 @@ class SeriesBar:
             self.next_place.description = f"Next open place ({n_open})"
             self.next_place.disabled = n_open == 0
         self.scans.value = self._inspector._scan_index
-        self.other.index, self.other.disabled = 0, number is None
+        self.other.index, self.other.disabled = 0, number is None or not self._vectors
 
         probability = np.zeros(len(self._vectors))
         self.facts.value = "" if number is None else _describe(lines, self._table.iloc[number])
-        if number is not None:
+        if number is not None and self._vectors:
             probability = series_of(lines, "inspect").probability[lines.line_index == number][0]
         for button, vector in zip(self.candidates, np.argsort(-probability), strict=False):
             button.description = f"{self._vectors[vector]} {probability[vector]:.0%}"
@@ -136,22 +141,25 @@ class SeriesBar:
         self._on_place(nodes[self._place].points[0], text)
 
 
-def _scan_buttons(lines: DislocationNetwork, indices: Sequence[int]) -> widgets.ToggleButtons:
-    """Return a button for each scan or image of a series that has one of the `indices`."""
+def _scan_buttons(lines: DislocationNetwork, indices: Sequence[int]) -> widgets.Widget:
+    """Return a button for each scan or image that has one of the `indices`, or a menu."""
     names = _short_names(lines)
     n_columns = len(names)
     labels = tooltips = [f"g = {name}" for name in names]
-    if is_of_images(lines):
+    if kind_of(lines).is_numbered:
         record = series_record(lines)
         if len(names) > MAX_IMAGES_IN_ROW:
             n_columns = math.ceil(len(names) / 2)
         labels = names if n_columns > MAX_IMAGES_IN_ROW else [f"Image {name}" for name in names]
         tooltips = [
-            f"{name}, near {zone}, tilted by {tilt:.0f}° from the first"
+            f"{name}{f', near {zone}' if zone else ''}, tilted by {tilt:.0f}° from the first"
             for name, zone, tilt in zip(
                 record["names"], record["zone_axis"], record["tilt"], strict=True
             )
         ]
+    if len(names) > MAX_BUTTONS:
+        options = [(f"{names[index]} {tooltips[index]}", index) for index in indices]
+        return widgets.Dropdown(options=options, layout=rigid(LEFT_PX - 8))
     buttons = widgets.ToggleButtons(
         options=[(labels[index], index) for index in indices],
         tooltips=[tooltips[index] for index in indices],
@@ -162,9 +170,9 @@ def _scan_buttons(lines: DislocationNetwork, indices: Sequence[int]) -> widgets.
 
 def _short_names(lines: DislocationNetwork) -> list[str]:
     """Return the names of the scans; the more numerous images get their number and their g."""
-    if not is_of_images(lines):
+    if not kind_of(lines).is_numbered:
         return scan_names(lines)
-    return [f"{number}: {g}" for number, g in enumerate(series_record(lines)["g"], 1)]
+    return [f"{number}: {g}" for number, g in enumerate(reflection_labels(lines), 1)]
 
 
 def _describe(lines: DislocationNetwork, row: pd.Series) -> str:
@@ -175,23 +183,25 @@ def _describe(lines: DislocationNetwork, row: pd.Series) -> str:
         vector = f"b = {row.burgers} ({row.probability:.0%})"
     elif row.probability:
         vector = "b is unsure"
-    elif is_of_images(lines):  # also a line that only its parallax has given
+    elif "courses" in series_record(lines):  # also a line that only its parallax has given
         vector = "no vector was fitted to it"
     else:
         vector = "not fitted since it was changed"
     names = scan_names(lines)
     cells = {
-        "image: g" if is_of_images(lines) else "g": _short_names(lines),
+        "image: g" if kind_of(lines).is_numbered else "g": _short_names(lines),
         "appears": [row[name] for name in names],
         "measured g·b": [_signed(row[f"measured {name}"]) for name in names],
         "g·b of its b": _products(lines, row),
     }
+    if is_by_geometry(lines):
+        del cells["measured g·b"]
     first_cell = f'<td style="text-align: left; width: {HEAD_PX}px">'
     rows = "".join(
         f"<tr>{first_cell}{head}</td><td>{'</td><td>'.join(texts)}</td></tr>"
         for head, texts in cells.items()
     )
-    font_px = 11 if is_of_images(lines) else 12
+    font_px = 11 if len(names) > MAX_ROOMY_COLUMNS else 12
     table = TABLE.format(rows=rows, font=font_px, width=HEAD_PX + MIN_CELL_PX * len(names))
     length = f"{row.length:.3g} {escape(lines.units)}"
     return f"<b>Line {labels_of(lines)[row.line]}</b>: {length}; {vector}{table}"
@@ -202,8 +212,9 @@ def _products(lines: DislocationNetwork, row: pd.Series) -> list[str]:
     if not row.burgers.startswith("±"):
         return [_signed(row[f"g·b {name}"]) for name in scan_names(lines)]
     vector = open_sign_vectors(lines)[lines.line_index == row.line][0]
-    sizes = np.abs(series_of(lines, "inspect").reflections @ vector).round(3)
-    return [f"±{size:g}" if size else "0" for size in sizes]
+    reflections = series_of(lines, "inspect").reflections
+    sizes = np.where(reflections.any(axis=1), np.abs(reflections @ vector).round(3), np.nan)
+    return [_signed(size).replace("+", "±") for size in sizes]
 
 
 def _signed(value: float) -> str:

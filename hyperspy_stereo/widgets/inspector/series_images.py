@@ -13,9 +13,9 @@ from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.lines.series.poses import inverse_pose, scan_poses
-from hyperspy_stereo.lines.series.record import series_of, series_record
+from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
-from hyperspy_stereo.series.result.stored_fit import StoredFit
+from hyperspy_stereo.series.result.stored_fit import posed_images_of
 from hyperspy_stereo.signals.series.images.pixels import check_kind, image_of
 from hyperspy_stereo.widgets.inspector.other_scan import OtherScan
 
@@ -51,12 +51,7 @@ class ImageEvidence:
 
 def check_fit(lines: DislocationNetwork) -> None:
     """Refuse the lines of images if they lack what the inspector shows."""
-    series = series_of(lines, "inspect")
-    if not series.images or not series._fit_arrays:
-        raise ValueError(
-            "These lines do not keep the fit of their images: they were read from .csv or .vtp. "
-            'Load them from ".npz", or call reconstruct_series() again.'
-        )
+    posed_images_of(series_of(lines, "inspect"))
     _poses_of(lines)
 
 
@@ -68,7 +63,9 @@ def first_of_images(signals: Sequence[Signal2D], lines: DislocationNetwork) -> n
             f"Give the list of the {len(record['names'])} loaded images that reconstruct_series() "
             "got: network.inspect(images)."
         )
-    detector_radius = record["collection_angle"] / record["convergence_angle"][0]
+    detector_radius = 1.0
+    if record.get("collection_angle") and record.get("convergence_angle"):
+        detector_radius = record["collection_angle"] / np.ravel(record["convergence_angle"])[0]
     by_index, refusals = {}, []
     for number, signal in enumerate(signals):
         try:
@@ -82,7 +79,7 @@ def first_of_images(signals: Sequence[Signal2D], lines: DislocationNetwork) -> n
             if is_same_image(fingerprint, recorded):
                 by_index[index] = image
     missing = [
-        f"{name} under g = {g}"
+        f"{name} under g = {g}" if g else name
         for index, (name, g) in enumerate(zip(record["names"], record["g"], strict=True))
         if index not in by_index
     ]
@@ -100,6 +97,12 @@ def check_same_parts(stored: DislocationNetwork, present: DislocationNetwork, na
     shapes = series_of(stored, "inspect").shapes
     has_same_shapes = np.array_equal(shapes, series_of(present, "inspect").shapes)
     corner_shift = _poses_of(stored)[0, :2, 3] - _poses_of(present)[0, :2, 3]
+    if is_by_geometry(stored) != is_by_geometry(present):
+        raise ValueError(
+            f"The corrections in {name} were made on lines "
+            f"{'without' if is_by_geometry(stored) else 'after'} a fit of their contrast, unlike "
+            "these. Open the file with that network, or give another file."
+        )
     if not has_same_shapes or np.abs(corner_shift).max() > MAX_CORNER_ERROR_PX:
         raise ValueError(
             f"The corrections in {name} were made on a fit of other parts of the images, as with "
@@ -115,18 +118,15 @@ def open_image(lines: DislocationNetwork, index: int) -> tuple[ImageEvidence, Ot
     lines. Those in any other count from the first pixel that was fitted.
     """
     series = series_of(lines, "inspect")
-    stored = StoredFit(series._fit_arrays)
-    scans = stored.restore_state().scans
-    model = scans[index].model
-    step_nm = model.views.step
-    corner = stored.origin[:2] / step_nm if index == 0 else np.zeros(2)
-    step = step_nm * stored.units_per_nm(lines)
+    posed = posed_images_of(series)
+    image = posed.images[index]
+    corner = image.corner / image.step if index == 0 else np.zeros(2)
+    step = image.step * lines.view_geometry.scan_step / posed.pixel_size
 
     poses = _poses_of(lines)
     to_first = np.vstack([inverse_pose(poses[index]), [0, 0, 0, 1]])
-    y, x = step_nm * np.indices(model.views.shape).reshape(2, -1)
-    faces = model.foil.faces(np.column_stack([x, y])).reshape(2, *model.views.shape) / step_nm
-    line_maps = [scan.line_map.probability for scan in scans if scan.line_map is not None]
+    faces = image.map_faces(posed.faces)
+    line_maps = [each.line_map for each in posed.images]
     cores = sweep_cores(line_maps, series.reflections, poses @ to_first, index, faces, step, corner)
 
     evidence = ImageEvidence(series.images[index], corner, cores)
@@ -157,7 +157,7 @@ def _frame_of(
     azimuth = series_of(lines, "inspect").azimuths[index]
     frame.note(
         Crystal={"g": series_record(lines)["g"][index], "azimuth": azimuth},
-        Series={"kind": "images"},
+        Series={"kind": "images", "corner": step * evidence.corner},
     )
     return frame
 

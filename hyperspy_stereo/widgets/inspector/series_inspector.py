@@ -14,9 +14,10 @@ from numpy.typing import ArrayLike
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points, scan_poses
 from hyperspy_stereo.lines.series.record import (
-    is_of_images,
+    is_by_geometry,
     recording_noun,
     scan_names,
     series_of,
@@ -24,7 +25,12 @@ from hyperspy_stereo.lines.series.record import (
 )
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import variable_name
-from hyperspy_stereo.series.by_hand.refit import refit_network, simulate_matches, stored_fit_of
+from hyperspy_stereo.series.by_hand.refit import (
+    refit_geometry,
+    refit_network,
+    simulate_matches,
+    stored_fit_of,
+)
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
@@ -62,7 +68,7 @@ class SeriesInspector(Inspector):
     ) -> None:
         series_of(lines, "inspect")
         self._foil, self._show_progressbar = None, show_progressbar
-        if is_of_images(lines):
+        if not kind_of(lines).has_views:
             self._open_images(scans, lines, path)
             return
         if not isinstance(scans, Sequence) or not all(hasattr(s, "calibrate_disc") for s in scans):
@@ -92,6 +98,7 @@ class SeriesInspector(Inspector):
             saved = file.corrections_for(lines, first)
             series_images.check_same_parts(saved.start, lines, file.path.name)
         Editor.__init__(self, saved.start, _call_of(images, lines))
+        self._scans = []
         self._open_scans = {}
         self._read_scan(0)
         self._begin(file, saved, lines)
@@ -167,7 +174,7 @@ class SeriesInspector(Inspector):
         """Return a scan or an image with its evidence, which is read when it is first needed."""
         if index in self._open_scans:
             return self._open_scans[index]
-        if is_of_images(self._start):
+        if not self._scans:
             self._open_scans[index] = OpenScan(None, *series_images.open_image(self._start, index))
         else:
             scan = self._scans[index]
@@ -180,6 +187,9 @@ class SeriesInspector(Inspector):
         return self._open_scans[index]
 
     def _fit(self, show_progressbar: bool | None) -> DislocationNetwork:
+        if is_by_geometry(self.lines):
+            with stages(["Fitting all images"], "Refined", checks.wanted(show_progressbar)):
+                return refit_geometry(self.lines)
         views = stored_fit_of(self.lines).views
         noun = recording_noun(self.lines)
         reading, fitting = f"Reading the {noun}s", f"Fitting all {noun}s"
