@@ -129,6 +129,8 @@ def accuracy(areas: list[Area], fits: Path) -> None:
     for name, groups, load in areas:
         images, given, truths = load()
         truths = truths[:3]
+        is_recalled = (fits / f"{name}.pickle").exists()
+        start = time.process_time()
         try:
             network = reconstruct_once(images, given, fits / f"{name}.pickle")
         except ValueError as refusal:
@@ -137,6 +139,7 @@ def accuracy(areas: list[Area], fits: Path) -> None:
         else:
             if network is None:
                 continue
+            duration = "" if is_recalled else f", {time.process_time() - start:.0f} CPU s"
             network.save(fits / f"{name}.npz")
             scores, record = series_scores(network, truths), network.metadata.Stereo.Series
             vectors += list(vector_verdicts(network, truths))
@@ -148,7 +151,8 @@ def accuracy(areas: list[Area], fits: Path) -> None:
             print(
                 f"{score_row(name, [scores])}  by {record.registered_by}, thickness "
                 f"{thickness[-1]:+.0%}, predicted {prediction.distance:.1f} of "
-                f"{prediction.flat_distance:.1f} nm, {prediction.passed}{', warns' * has_warning}",
+                f"{prediction.flat_distance:.1f} nm, {prediction.passed}{', warns' * has_warning}"
+                f"{duration}",
                 flush=True,
             )
         for group in [*groups, "all"]:
@@ -187,10 +191,15 @@ def mistakes(paths: list[Path], fits: Path) -> None:
         for case, (signals, arguments) in cases.items():
             try:
                 network = reconstruct_once(signals, arguments, fits / f"{path.stem} {case}.pickle")
-                outcome = "" if network is None else repr(network.series.prediction)
+                outcome = "" if network is None else _describe_outcome(network)
             except ValueError as refusal:
                 outcome = f"refused: {str(refusal)[:60]}"
             print(f"{path.stem:14s} {case:26s} {outcome}", flush=True)
+
+
+def _describe_outcome(network: DislocationNetwork) -> str:
+    record = network.provenance["Stereo"]["Series"]
+    return f"images {record['images']} with notes {record['notes_of']} {network.series.prediction}"
 
 
 def speed(folder: Path, earlier: Path | None) -> None:
@@ -199,7 +208,7 @@ def speed(folder: Path, earlier: Path | None) -> None:
     for path in (area_paths("frozen", folder, 1)[0], large_area_path(folder)):
         images, given, truths = load_area(path)
         start = time.process_time()
-        network = reconstruct_series(images, **given)
+        network = reconstruct_series(images, **given, refine=True)
         seconds.append(time.process_time() - start)
         side = truths[0]["shape"][0]
         print(score_row(f"{side} x {side}", [series_scores(network, truths[:3])]), flush=True)
@@ -224,7 +233,7 @@ def calibrate(areas: list[Area], fits: Path) -> None:
                 reconstruct_once(images, given, fits / f"{name}.pickle")
             except ValueError:
                 continue
-        fitted += [image_fit.FittedArea(*call[:3], truths[:3]) for call in calls]
+        fitted += [image_fit.FittedArea(*call[:2], truths[:3]) for call in calls]
     calibration = vars(image_fit.fit_calibration(fitted))
     rows = [f" {json.dumps(name)}: {json.dumps(numbers)}" for name, numbers in calibration.items()]
     FILE.write_text("{\n" + ",\n".join(rows) + "\n}\n", encoding="utf-8")

@@ -77,9 +77,6 @@ def main() -> None:
         f"{network.n_lines} lines; {np.isfinite(differences).mean():.2f} of their points are on "
         f"those of the pair, and differ by {np.nanmedian(differences):.1f} px in the median"
     )
-    explained = " and ".join(f"{match.explained:.2f}" for match in network.series.matches)
-    n_vectors = (network.contrast_table().burgers != "").sum()
-    print(f"the model explains {explained} of the contrast, and {n_vectors} lines get a vector")
     if options.out:
         options.out.mkdir(parents=True, exist_ok=True)
         network.save(options.out / "network.npz")

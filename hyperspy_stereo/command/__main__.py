@@ -35,9 +35,10 @@ With --series it simulates three scans of one area, saves them, and does what "s
 SERIES_HELP = """\
 It needs --crystal. --g, --zone-axis and --kikuchi are optional, and are given once for each scan.
 --alpha, --pixel, --shape, --rotation and --vacuum are given once for all, or once for each.
-Bright-field images need --notes and --holder-axis. The table has a row for each file, with the
-columns file, g, zone axis, g azimuth, and the holder's alpha and beta in degrees; pixel size and
-energy are optional. Without FILE, all files of the table are taken, relative to it."""
+Images need --notes and --holder-axis. The table has a row for each file, with the columns file, g,
+zone axis, g azimuth, and the holder's alpha and beta in degrees; mode, pixel size and energy are
+optional, and so is g. Without FILE, all files of the table are taken, relative to it. Images need
+--alpha, the angle of the probe, only for the fit of their contrast."""
 BATCH_HELP = """\
 The table has a row for each job, and may be saved by any spreadsheet. Its columns are the options
 of "pair" (left, right, angle, pixel, ...) or of "scan" (scan, alpha, defocus_sign, ...), and an
@@ -115,7 +116,7 @@ def _single(options: argparse.Namespace) -> int:
 
 
 def _series(options: argparse.Namespace) -> int:
-    given = {name: value for name, value in vars(options).items() if value}
+    given = {name: value for name, value in vars(options).items() if value or value is False}
     texts = {name: given[name] for name in SHARED_OPTIONS if name in given}
     per_scan = {name: given[name] for name in PER_SCAN_OPTIONS if name in given}
     with _seldom_collecting_garbage():
@@ -189,12 +190,18 @@ def _parser() -> argparse.ArgumentParser:
                     f"--{field.name.replace('_', '-')}", help=field.metadata["help"]
                 )
     series.add_argument(
-        "scans", nargs="*", metavar="FILE", help="two or more 4D-STEM scans or bright-field images"
+        "scans", nargs="*", metavar="FILE", help="two or more 4D-STEM scans or images"
     )
     series.add_argument(
         "--min-probability",
         type=float,
-        help="from which a line gets its Burgers vector, from 0 to 1 (scans: 0.75, images: 0.5)",
+        help="from which a line gets its Burgers vector, from 0 to 1 (scans: 0.75, images: 0.6, "
+        "or 0.5 if refined)",
+    )
+    series.add_argument(
+        "--refine",
+        action=argparse.BooleanOptionalAction,
+        help="fit the contrast of bright-field STEM images; by default in small areas",
     )
     for name, description in NOTES_OPTIONS.items():
         series.add_argument(f"--{name.replace('_', '-')}", help=description)

@@ -13,12 +13,14 @@ from typing import Any
 from hyperspy_stereo.command.cells import read_number
 from hyperspy_stereo.command.job import Job, checked_scan, set_step
 from hyperspy_stereo.command.notes_table import WANTED, NotesRow, read_notes_table
+from hyperspy_stereo.image.modes import MODES
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 NOTES_OPTIONS = {
     "notes": "table with the reflection and the holder's angles of each image, as a .csv file",
     "holder_axis": "direction of the holder's rod in the images, in degrees clockwise from the "
     "right; or of the axes of alpha and beta, such as 30,-60",
+    "mode": f"imaging mode, {WANTED['mode']}; by default from the files or the contrast",
     "collection_angle": "semi-angle of the bright-field detector in mrad; by default --alpha",
     "roi": "part of the first image to fit, in nm from its top left: left,top,right,bottom",
 }
@@ -33,12 +35,14 @@ class NotedSeries:
     holder_axis: list[float]
     collection_angle: float | None
     rectangle: list[float] | None  # left, top, right and bottom, nm
+    mode: str | None = None
+    refine: bool | None = None
 
     @classmethod
     def of_options(cls, given: Mapping[str, Any], files: Sequence[str]) -> NotedSeries | None:
         """Read the table of the `given` options, and choose the rows of `files`; None without."""
         if "notes" not in given:
-            if orphans := [name for name in NOTES_OPTIONS if name in given]:
+            if orphans := [name for name in (*NOTES_OPTIONS, "refine") if name in given]:
                 raise ValueError(f"{_option(orphans[0])} belongs to images: give --notes as well.")
             return None
         if twice := [name for name in ("g", "zone_axis") if name in given]:
@@ -54,13 +58,16 @@ class NotedSeries:
             raise ValueError(f"--roi is {given['roi']!r}; it must be: {NOTES_OPTIONS['roi']}.")
         collection_angle = _numbers(given, "collection_angle", (1,))
         holder_axis = _numbers(given, "holder_axis", (1, 2))
+        mode = given["mode"].upper() if "mode" in given else None
+        if mode not in (None, *MODES):
+            raise ValueError(f"--mode is {given['mode']!r}; it must be {WANTED['mode']}.")
         table = Path(given["notes"])
         rows = read_notes_table(table)
         if files:
             rows = [_row_of(Path(file), rows, table) for file in files]
         _check_files(rows)
         angle = collection_angle[0] if collection_angle else None
-        return cls(table, rows, holder_axis, angle, rectangle or None)
+        return cls(table, rows, holder_axis, angle, rectangle or None, mode, given.get("refine"))
 
     @property
     def files(self) -> list[str]:
@@ -92,7 +99,8 @@ class NotedSeries:
                 "column 'energy'."
             )
         has_angle = any(signal.metadata.get_item(CONVERGENCE_ANGLE) for signal in signals)
-        if jobs[0].alpha is None and not has_angle:
+        needs_angle = self.refine or all(each.axes_manager.navigation_dimension for each in signals)
+        if needs_angle and jobs[0].alpha is None and not has_angle:
             raise ValueError("The files lack the convergence semi-angle: give --alpha, in mrad.")
         is_double_tilt = any(row.beta is not None for row in self.rows)
         for row, signal in zip(self.rows, signals, strict=True):
@@ -107,7 +115,10 @@ class NotedSeries:
 
     def arguments(self, first: Any) -> dict[str, Any]:
         """Return the arguments of ``reconstruct_series`` that only noted series have."""
+        modes = [row.mode or self.mode for row in self.rows]
         return {
+            "mode": modes if any(modes) else None,
+            "refine": self.refine,
             "g_azimuth": [row.g_azimuth for row in self.rows],
             "holder_angles": [(row.alpha, row.beta) for row in self.rows],
             "holder_axis": self.holder_axis,

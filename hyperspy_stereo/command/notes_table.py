@@ -18,6 +18,7 @@ from hyperspy_stereo.command.spreadsheet import (
     stripped,
     table_text,
 )
+from hyperspy_stereo.image.modes import MODES
 
 # Headings in small letters, without blanks, punctuation and units.
 HEADINGS = {
@@ -29,8 +30,9 @@ HEADINGS = {
     "beta": r"(holder|stage)?(tilt)?(beta|β)(tilt|angle)?|tilty|ytilt|ty",
     "pixel size": r"pixel(size)?|pxsize|step(size)?",
     "energy": r"(beam)?energy|(accelerating|acceleration)?voltage|hightension|ht|kv|kev",
+    "mode": r"(imaging)?mode",
 }
-REQUIRED = ("file", "g", "zone axis", "g azimuth")
+OF_REFLECTION = ("g", "zone axis", "g azimuth")  # a table or a row may do without a reflection
 DEGREES = {"°": 1.0, "deg": 1.0, "degree": 1.0, "degrees": 1.0, "rad": math.degrees(1)}
 NANOMETRES = {"nm": 1.0, "pm": 1e-3, "å": 0.1, "um": 1e3, "\N{GREEK SMALL LETTER MU}m": 1e3}
 UNITS = {
@@ -53,6 +55,7 @@ WANTED = {
     "beta": "the holder's second tilt in degrees",
     "pixel size": "the size of a pixel in nm",
     "energy": "the energy of the electrons in keV, such as 200",
+    "mode": f"one of {', '.join(MODES)}",
 }
 # What follows the name in a heading: a remark in brackets, or a unit after a separator.
 HEADING_UNIT = re.compile(
@@ -69,13 +72,14 @@ class NotesRow:
 
     place: str  # how messages call the row
     file: Path
-    g: tuple[int, ...]
-    zone_axis: tuple[int, ...]
-    g_azimuth: float
+    g: tuple[int, ...] | None
+    zone_axis: tuple[int, ...] | None
+    g_azimuth: float | None
     alpha: float | None
     beta: float | None
     pixel: float | None
     beam_energy: float | None
+    mode: str | None = None
 
 
 @dataclass(frozen=True)
@@ -173,7 +177,8 @@ def _columns(path: Path, headings: list[str]) -> dict[str, Column]:
             columns[name] = Column(index, unit)
         elif heading:
             unknown.append(heading)
-    if missing := [name for name in REQUIRED if name not in columns]:
+    required = ["file", *OF_REFLECTION] if columns.keys() & OF_REFLECTION else ["file"]
+    if missing := [name for name in required if name not in columns]:
         wanted = "; ".join(f"{name!r} with {WANTED[name]}" for name in missing)
         unused = f" These columns are not known: {', '.join(unknown)}." if unknown else ""
         raise ValueError(f"{path.name} lacks a column: {wanted}.{unused}")
@@ -216,10 +221,15 @@ def _read_row(
             "as 1 -1 1, and numbers with a decimal point, or separate the columns by semicolons."
         )
     values: dict[str, Any] = dict.fromkeys(HEADINGS)
+    cells = [*cells, *[""] * width]
+    has_g = "g" in columns and not _is_empty(cells[columns["g"].index])
     for name, column in columns.items():
-        cell = cells[column.index] if column.index < len(cells) else ""
-        if plain_text(cell).casefold() in EMPTY:
-            if name in REQUIRED:
+        cell = cells[column.index]
+        if name == "mode":
+            values[name] = _read_mode(place, cell)
+            continue
+        if _is_empty(cell):
+            if name == "file" or (has_g and name in OF_REFLECTION):
                 content = repr(cell) if cell else "empty"
                 raise ValueError(f"{place}, column {name!r} is {content}. Give {WANTED[name]}.")
             continue
@@ -232,6 +242,18 @@ def _read_row(
                 f"{place}, column {name!r} is {cell!r}.{cause} Give {WANTED[name]}."
             ) from None
     return NotesRow(place, *values.values())
+
+
+def _is_empty(cell: str) -> bool:
+    return plain_text(cell).casefold() in EMPTY
+
+
+def _read_mode(place: str, cell: str) -> str | None:
+    """Return the mode in a cell; a logbook may have other words under that heading."""
+    mode = re.sub(r"[\s_]+", "-", plain_text(cell)).upper()
+    if mode not in MODES and not _is_empty(cell):
+        print_warning(f"{place}, column 'mode' is {cell!r}, and not used. Give {WANTED['mode']}.")
+    return mode if mode in MODES else None
 
 
 def _file(cell: str, folder: Path) -> Path:

@@ -206,6 +206,9 @@ def _write_series_files(network: DislocationNetwork, out: Path) -> None:
     prediction = network.series.prediction
     if prediction is None or prediction.passed is not None:  # two images have no check
         save_figure(network.plot_agreement().figure, out / AGREEMENT_FIGURE)
+    if network.crystal_frame is None:  # no image has a known g
+        write_table(network.contrast_table(), out / SERIES_TABLES[0])
+        return
     tables = (
         network.contrast_table(),
         network.slip_table(),
@@ -301,11 +304,19 @@ def print_result(result: Result) -> None:
         print_row("vectors", f"signed g·b of {table.g_dot_b.notna().sum()} lines")
     if network.series is not None:
         table = network.line_table()
-        print_row("reflections", ", ".join(network.provenance["Stereo"]["Series"]["g"]))
+        record = network.provenance["Stereo"]["Series"]
+        print_row("reflections", ", ".join(label or "unknown" for label in record["g"]))
+        if "mode" in record:
+            modes = dict.fromkeys(zip(record["mode"], record["mode_source"], strict=True))
+            print_row("mode", ", ".join(f"{mode} ({source})" for mode, source in modes))
+        if "why_unrefined" in record:
+            print_row("contrast", f"not fitted, because {record['why_unrefined']}")
         if network.series.agreement is not None:
             print_row("tilt check", describe_agreement(network.series.agreement))
         if network.series.prediction is not None:
             print_row("prediction", describe_prediction(network.series.prediction))
+        if network.crystal_frame is None:
+            return
         is_crossing = network.junction_table().kind == "crossing"
         print_row("junctions", f"{(~is_crossing).sum()}, and {is_crossing.sum()} crossings")
         print_row("vectors", f"of {(table.burgers != '').sum()} lines")

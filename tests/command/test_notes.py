@@ -94,7 +94,7 @@ class Reached(Exception):
 def run(tmp_path, monkeypatch):
     def read_only(signals, name, convergence_angle, _, **given):
         keys = "collection_angle", "g", "zone_axis", "g_azimuth", "holder_angles", "holder_axis"
-        notes = [given[key] for key in (*keys, "roi")]
+        notes = [given[key] for key in (*keys, "roi", "mode")]
         raise Reached(read_images(signals, crystal(name), convergence_angle, *notes))
 
     monkeypatch.setattr(reconstructing, "reconstruct_series", read_only)
@@ -125,6 +125,14 @@ def test_the_table_alone_names_the_files(run):
     assert (recorded.notes.holder_axis, recorded.collection_angle) == (-30, 18.4)
     assert recorded.region[:20, 10:50].all()
     assert recorded.region.sum() == 20 * 40
+
+
+def test_a_row_may_lack_its_g_and_have_its_own_mode(run):
+    table = "file,g,zone,azimuth,alpha,mode\na.tif,,,,-7\nb.tif,200,011,5,7,wb tem\n"
+    options = ["--crystal", "Ni", "--holder-axis", "5", "--mode", "BF-TEM"]
+    recorded = images_of(run, *options, *CALIBRATION, table=table)
+    assert recorded.notes.has_g.tolist() == [False, True]
+    assert recorded.record["mode"] == ["BF-TEM", "WB-TEM"]
 
 
 def test_files_on_the_command_line_choose_the_rows_and_their_order(run):
@@ -159,6 +167,8 @@ def test_the_files_fill_empty_cells_and_typed_values_win(run):
         (OPTIONS + CALIBRATION, TABLE.replace(",1.5", ","), "row 2 has nothing in the column 'be"),
         (["area/a.tif", "x.tif", *OPTIONS], TABLE, "has no row for x.tif"),
         ([*OPTIONS, "--roi", "1,2,3"], TABLE, "left,top,right,bottom"),
+        ([*OPTIONS, "--mode", "dark"], TABLE, "one of BF-STEM"),
+        ([*OPTIONS[:2], *OPTIONS[4:], *CALIBRATION, "--refine"], TABLE, "give --alpha"),
     ],
 )
 def test_what_is_missing_is_asked_for(run, capsys, arguments, table, words):

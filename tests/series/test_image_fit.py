@@ -1,4 +1,4 @@
-"""The moves and the check of a fit of images, on images that the model itself has made."""
+"""The moves of a fit of images, on images that the model itself has made."""
 
 from copy import copy
 from dataclasses import replace
@@ -12,18 +12,14 @@ from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.image_model import measure_images
-from hyperspy_stereo.series.images.matched_pairs import MatchedPair
-from hyperspy_stereo.series.images.parallax_lines import find_unexplained
+from hyperspy_stereo.series.images.courses import Course, find_unexplained
 from hyperspy_stereo.series.images.quality import measure_coverage
 from hyperspy_stereo.series.images.search import ImageSearch
 from hyperspy_stereo.series.joint.arms import Arm
 from hyperspy_stereo.series.joint.vector_set import VectorSet
-from hyperspy_stereo.series.matching import Copies
 from hyperspy_stereo.series.moves.geometry import fit_courses
 from hyperspy_stereo.series.moves.imaging_search import search_imaging
 from hyperspy_stereo.series.moves.indexing_choice import choose_indexing
-from hyperspy_stereo.series.registration import Pose
-from hyperspy_stereo.series.result.prediction_check import check_by_prediction
 from tests.series.fitted_images import junction_in_images
 
 
@@ -43,13 +39,12 @@ def test_coverage_is_the_fraction_of_the_detected_lines_on_arms(state):
     assert 0.1 < measure_coverage(state.with_arms(state.arms[:1])) < 0.6
 
 
-def test_a_matched_line_is_kept_only_if_no_arm_explains_it(state):
+def test_a_traced_line_is_kept_only_if_no_arm_explains_it(state):
     points = evenly(state.arms[0].points, 3.0)
-    ones, beams = np.ones(len(points)), np.tile([0.0, 0.0, 1.0], (len(points), 1))
-    showing = np.flatnonzero([scan.orders[state.arms[0].vector] for scan in state.scans])
-    pair = MatchedPair(tuple(showing[:2]), Copies(points, beams, ones, ones, 0 * ones, 3.5))
-    assert find_unexplained(state, [pair]) == []
-    assert len(find_unexplained(state.with_arms(state.arms[1:]), [pair])) == 1
+    is_shown = np.array([[scan.orders[state.arms[0].vector] != 0] for scan in state.scans])
+    course = Course(points, np.ones(len(points)), 1.0, is_shown.repeat(len(points), axis=1))
+    assert find_unexplained(state, [course]) == []
+    assert len(find_unexplained(state.with_arms(state.arms[1:]), [course])) == 1
 
 
 def test_the_deviation_of_an_image_is_found_from_the_middle_of_its_band(state):
@@ -77,7 +72,7 @@ def vector_along(state, true):
 
 
 @pytest.mark.slow
-def test_a_matched_line_gets_its_signed_vector(state):
+def test_a_traced_line_gets_its_signed_vector(state):
     true = state.arms[0]
     search = ImageSearch(state.with_arms(state.arms[1:]), [true.points], np.ones(2, bool))
     search.seek_lines()
@@ -105,31 +100,6 @@ def test_blurred_images_count_as_fewer_measurements_than_noisy_ones(state):
 
     noisy, mixed, blurred = (correlated_positions(*blurs) for blurs in [(0, 0), (0, 1), (1, 1)])
     assert noisy[0] < 2 < mixed[0] == mixed[1] < 4 < blurred[0]
-
-
-def test_left_out_images_confirm_the_true_network(state):
-    prediction = check_by_prediction(state)
-    assert prediction.passed
-    assert prediction.distance < 1 < prediction.flat_distance
-
-
-def test_the_prediction_fails_for_a_misplaced_image_and_names_it(state):
-    pose = state.scans[3].pose
-    moved = pose.after(Pose(np.eye(3), np.array([7.0, -7.0, 0.0])))  # across its lines
-    prediction = check_by_prediction(with_scan(state, 3, pose=moved).with_faces(state.faces))
-    assert prediction.passed is False
-    assert prediction.worst_image == 3
-
-
-def test_the_prediction_fails_for_an_image_of_which_nothing_is_explained(state):
-    scan = state.scans[3]
-    measurement = copy(scan.measurement)
-    turned = np.rot90(measurement.data.reshape(scan.model.views.shape))
-    measurement.data = turned.reshape(-1, 1)
-    faint = replace(scan.model, expected_gain=0.02)
-    prediction = check_by_prediction(with_scan(state, 3, measurement=measurement, model=faint))
-    assert prediction.passed is False
-    assert prediction.worst_image == 3
 
 
 def iron_along_111(sign):

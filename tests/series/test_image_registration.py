@@ -9,27 +9,21 @@ from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.multiview.notes.orienting import Orientations
 from hyperspy_stereo.multiview.recorded import RecordedImage
-from hyperspy_stereo.series.images import registering
-from hyperspy_stereo.series.images.by_lines import LineRegistration
+from hyperspy_stereo.series.images.area import Area, Optics
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.face_layers import remove_face_texture
 from hyperspy_stereo.series.images.placement import Placement
-from hyperspy_stereo.series.images.registering import register_images
+from hyperspy_stereo.series.images.registering import Registration, register_images
 
 SIDE, STEP, THICKNESS, NOISE = 72, 3.5, 150.0, 0.01
 TILTS_DEG = [(0, -8), (-7, 4), (6, 6), (0, 8), (7, -4), (-6, -6)]
 SHIFTS_PX = np.array([(0, 0), (7, -5), (-6, 3), (2, 8), (-8, -4), (5, 5)])
-IS_SAME_G = np.equal.outer(np.arange(6) % 3, np.arange(6) % 3)
 PIXELS = STEP * np.dstack(np.indices((SIDE, SIDE))[::-1])
 
 ROTATIONS = Rotation.from_euler("xy", TILTS_DEG, degrees=True).as_matrix()
-UNSHIFTED = Placement.unshifted(
-    ROTATIONS[0] @ ROTATIONS.swapaxes(1, 2),
-    ROTATIONS[0][:, 2],
-    np.full(6, STEP),
-    np.full((6, 2), SIDE),
-)
+UNSHIFTED = Placement.unshifted(ROTATIONS, np.full(6, STEP), np.full((6, 2), SIDE))
 TRUE = UNSHIFTED.shifted(SHIFTS_PX, np.array([-0.5, 0.5]) * THICKNESS / STEP)
 
 
@@ -64,8 +58,15 @@ def area(texture, seed=0):
     return images, detections
 
 
-def register(images, detections):
-    return register_images(images, detections, IS_SAME_G, UNSHIFTED, UNSHIFTED.sizes[0] / 2)
+def as_area(images):
+    orientations = Orientations([None] * 6, ROTATIONS, np.arange(6) % 3)
+    return Area.of_images(images, orientations, images[0].is_valid, Optics(200, 10, 10))
+
+
+def register(images, detections, start=None):
+    """Register some images, which their lines have put at a start, or nowhere."""
+    by_lines = None if start is None else Registration(as_area(images), start)
+    return register_images(by_lines, as_area(images), dict(enumerate(detections)))
 
 
 def misplacement_nm(placement):
@@ -91,7 +92,7 @@ def test_a_flattened_image_shows_a_point_at_its_parallax():
 def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
     images, detections = area(texture=0.02)
     images[2] = replace(images[2], intensity=3000 * images[2].intensity - 2000)
-    placement, has_face = register(images, detections)
+    _, placement, has_face = register(images, detections)
     assert has_face.all()
     assert placement.thickness == pytest.approx(THICKNESS, rel=0.1)
     assert misplacement_nm(placement) < STEP / 2
@@ -99,36 +100,49 @@ def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
 
 @pytest.mark.slow
 def test_without_texture_the_lines_give_the_shifts():
-    placement, has_face = register(*area(texture=0.0))
+    _, placement, has_face = register(*area(texture=0.0), TRUE)
     assert not has_face.any()
-    assert misplacement_nm(placement) < 1.5 * STEP
+    assert placement is TRUE
 
 
 @pytest.mark.slow
-def test_the_texture_corrects_a_group_of_images_that_the_lines_have_misplaced(monkeypatch):
+def test_the_texture_corrects_a_group_of_images_that_the_lines_have_misplaced():
     offsets_px = np.outer([0, 0, 1, 0, 1, 1], (12, -10))
     misled = UNSHIFTED.shifted(SHIFTS_PX + offsets_px, TRUE.faces[:, 0] / STEP)
-    by_lines = LineRegistration(misled, 50.0, np.full(6, 5.0), np.full(6, 10.0))
-    monkeypatch.setattr(registering, "register_by_lines", lambda *_: by_lines)
-    placement, has_face = register(*area(texture=0.04))
+    _, placement, has_face = register(*area(texture=0.04), misled)
     assert has_face.all()
     assert misplacement_nm(placement) < STEP / 2
 
 
 @pytest.mark.slow
-def test_an_image_of_another_area_is_refused_by_its_name():
+@pytest.mark.parametrize("start", [None, TRUE])
+def test_an_image_of_another_area_is_left_out(start):
     (images, detections), (others, their_detections) = area(0.02), area(0.02, seed=1)
     images[4], detections[4] = others[4], their_detections[4]
-    with pytest.raises(ValueError, match="image e cannot be placed"):
-        register(images, detections)
+    assert register(images, detections, start).area.indices.tolist() == [0, 1, 2, 3, 5]
 
 
 @pytest.mark.slow
-def test_exchanged_tilts_of_a_reflection_are_refused_by_their_names():
+def test_exchanged_tilts_of_a_reflection_get_their_own_notes():
     order = [0, 4, 2, 3, 1, 5]
     images, detections = ([each[number] for number in order] for each in area(texture=0.02))
-    with pytest.raises(ValueError, match="image e and image b seem to be exchanged"):
-        register(images, detections)
+    assert register(images, detections).area.notes_of.tolist() == order
+
+
+def test_a_placement_keeps_its_faces_in_a_rotated_frame():
+    rotated = TRUE.rotated(ROTATIONS[2])
+    points = rotated.on_faces(PIXELS[5]) @ ROTATIONS[2].T
+    np.testing.assert_allclose(np.abs(points[..., 2]), THICKNESS / 2)
+
+
+def test_cropped_images_keep_their_poses():
+    whole = as_area(area(texture=0.0)[0])
+    region = np.linalg.norm(PIXELS - (150, 110), axis=2) < 35
+    part = replace(whole, region=region).crop(TRUE.cameras, TRUE.slab)
+    placement = part.place(TRUE.cameras, TRUE.slab)
+    assert part.region.sum() == region.sum() and part.region.size < region.size / 2
+    assert placement.thickness == pytest.approx(THICKNESS)
+    assert misplacement_nm(replace(placement, origins=placement.origins + part.corners)) < 1e-6
 
 
 def test_the_texture_is_removed_and_the_lines_stay():

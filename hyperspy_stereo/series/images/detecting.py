@@ -10,6 +10,7 @@ from scipy import ndimage
 
 from hyperspy_stereo.lines.detection.neural_detector import unet_probability
 from hyperspy_stereo.multiview.recorded import RecordedImage
+from hyperspy_stereo.series.images.area import Area
 
 SCALES = (1.0, 2.0)  # binned images have lines of 1 to 5 px, and the detector prefers wider ones
 # A boundary is left out of the fit if it is this probable and this long. Shorter ones are mostly
@@ -34,6 +35,12 @@ def detect_lines(image: RecordedImage, device: str | None = None) -> Detection:
         _, boundary = detect()
         is_boundary = _keep_long_parts(boundary > MIN_BOUNDARY_PROBABILITY)
     return Detection(lines * image.is_valid * ~is_boundary, is_boundary)
+
+
+def detect_area(area: Area, device: str | None = None) -> dict[int, Detection]:
+    """Return the detection in each image of an area, by its index in the series."""
+    detections = [detect_lines(image, device) for image in area.images]
+    return dict(zip(area.indices.tolist(), detections, strict=True))
 
 
 def _keep_long_parts(mask: np.ndarray) -> np.ndarray:

@@ -16,6 +16,7 @@ from numpy.typing import ArrayLike
 from scipy import ndimage
 from scipy.spatial.transform import Rotation
 
+from hyperspy_stereo.multiview.slab import Slab
 from hyperspy_stereo.series.registration import Pose
 
 MAX_SHIFT_FRACTION = 0.33  # of the field, between two images
@@ -46,13 +47,20 @@ class Placement:
     sizes: np.ndarray
 
     @classmethod
-    def unshifted(
-        cls, to_first: np.ndarray, normal: np.ndarray, steps: np.ndarray, shapes: np.ndarray
-    ) -> Placement:
-        """Return images that show one point in their middles, given their rotations `to_first`."""
-        from_foil = Rotation.align_vectors([normal], [[0, 0, 1]])[0].as_matrix()
+    def unshifted(cls, rotations: np.ndarray, steps: np.ndarray, shapes: np.ndarray) -> Placement:
+        """Return images of some shapes (S, 2) that show one point in their middles."""
         sizes = steps[:, None] * (shapes[:, ::-1] - 1)
-        return cls(to_first.swapaxes(1, 2) @ from_foil, sizes / 2, np.zeros((2, 3)), steps, sizes)
+        return cls(rotations, sizes / 2, np.zeros((2, 3)), steps, sizes)
+
+    @property
+    def cameras(self) -> np.ndarray:
+        """The poses as the cameras (S, 2, 4) of a geometry."""
+        return np.dstack([self.rotations[:, :2], self.origins])
+
+    @property
+    def slab(self) -> Slab:
+        """The faces as those of a geometry."""
+        return Slab(np.pad(self.faces, ((0, 0), (0, 3))))
 
     @property
     def step(self) -> float:
@@ -125,8 +133,23 @@ class Placement:
         """Return the placement in the frame that has the mean normal of both faces as its z."""
         slope = self.faces[:, 1:].mean(axis=0)
         turn = Rotation.align_vectors([np.append(-slope, 1)], [[0, 0, 1]])[0].as_matrix()
-        faces = self.faces - np.append(0, slope)
-        return replace(self, rotations=self.rotations @ turn, faces=faces)
+        return self.rotated(turn)
+
+    def rotated(self, to_present: np.ndarray) -> Placement:
+        """Return the same placement in the frame that a rotation (3, 3) takes to this one."""
+        normals = np.column_stack([-self.faces[:, 1:], np.ones(2)]) @ to_present
+        faces = np.column_stack([self.faces[:, 0], -normals[:, :2]]) / normals[:, 2:]
+        return replace(self, rotations=self.rotations @ to_present, faces=faces)
+
+    def select(self, indices: np.ndarray) -> Placement:
+        """Return the placement of some of the images."""
+        return replace(
+            self,
+            rotations=self.rotations[indices],
+            origins=self.origins[indices],
+            steps=self.steps[indices],
+            sizes=self.sizes[indices],
+        )
 
     def centred_on(self, xy: np.ndarray) -> Placement:
         """Return the same placement with its origin where the first image has a position (2,)."""

@@ -1,13 +1,12 @@
-"""Finds the poses of the images and the faces of their foil, or names the image that fits nowhere.
+"""Sharpens the poses that the lines have given, by the texture of the foil's faces.
 
-The lines give the shifts to a few nm in any foil. The texture of the faces, where it is clear,
-gives them to a nm, and the faces too.
+Where the texture is clear, it gives the shifts to a nm, and the faces too. It also places the
+images of a small area whose few lines are misleading.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Mapping
 from typing import NamedTuple
 
 import numpy as np
@@ -15,157 +14,193 @@ from scipy import ndimage
 
 from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.registration.texture import isolate_texture
-from hyperspy_stereo.series.images.by_lines import MIN_PROBABILITY, register_by_lines
-from hyperspy_stereo.series.images.by_texture import TextureRegistration, register_by_texture
+from hyperspy_stereo.series.images.area import Area
+from hyperspy_stereo.series.images.by_texture import (
+    THICKNESS_RANGE_NM,
+    TextureRegistration,
+    register_by_texture,
+)
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.placement import MAX_SHIFT_FRACTION, Placement
 
+LINE_PROBABILITY = 0.35  # of a pixel that tells nothing of the faces
 NEAR_LINES_PX = 4  # within which the texture is searched about the shifts of the lines
-# The lines span less than the foil: it is thicker by this factor, and by so many nm at most.
-MIN_THICKNESS_FACTOR, MAX_THICKNESS_FACTOR, MAX_THICKNESS_EXCESS_NM = 0.9, 1.4, 100.0
-# In standard deviations: of both faces together, of one that counts as seen, and of each image.
-# Without any texture, the best of all shifts of six images reaches up to 10 and 7.
-MIN_FACES_SIGMAS, MIN_FACE_SIGMAS, MIN_IMAGE_SIGMAS = 12.0, 6.5, 5.0
-# Of the correlation of a usual image; the second for one whose lines do not fit either.
-MIN_IMAGE_FRACTION, MIN_DOUBTED_FRACTION = 0.35, 0.65
+# The range of thicknesses that is searched, about that of the lines or a measured one.
+MIN_THICKNESS_FACTOR = 0.7
+MAX_THICKNESS_FACTOR = 1.4
+MAX_EMPTY_DEPTH_NM = 100.0  # that the lines may leave besides
+# Without any texture, the best of all shifts of six images reaches 10 sigma, and 7 for one face.
+MIN_FACES_SIGMAS = 12.0
+MIN_FACE_SIGMAS = 6.5
+MIN_IMAGE_SIGMAS = 5.0
+PAIR_FACTOR = 0.7  # on those three for two images, which leave a search less freedom
+MIN_IMAGE_FRACTION = 0.35  # of the median correlation of an image
+MIN_DOUBTED_FRACTION = 0.65  # the same for an image that its lines have not placed
 MIN_COHESION = 0.6  # below it, the lines may have misled a group of images
-MIN_GAIN_FRACTION = 0.5  # of the score of a like image, below which the lines of one do not fit
-PAIR_FACTOR = 0.7  # on those for two images, which leave a search less freedom
-MIN_LINE_MARGIN = 1.5  # logarithm of the odds against the next best shift of an image
 MIN_EXCHANGE_IMAGES = 5  # so that the other images outnumber an exchanged pair
 SUSPECT_FRACTION = 0.9  # of the other images' correlation, below which a pair is tried exchanged
 MIN_EXCHANGE_FACTOR = 1.15  # by which that exchange must raise the correlation of all images
 
 
 class Registration(NamedTuple):
-    """A `placement`, and which (2,) of its faces the texture shows.
+    """The placed images of an `area`, their `placement`, and which faces (2,) show a texture."""
 
-    If it shows neither, the shifts are those of the lines, and the faces enclose most of them.
-    """
-
+    area: Area
     placement: Placement
-    has_face: np.ndarray
+    has_face: np.ndarray = np.zeros(2, bool)
+
+
+class _Search(NamedTuple):
+    """The `outcome` of a search of the texture in the images of an `area`."""
+
+    area: Area
+    outcome: TextureRegistration
+
+    @property
+    def leniency(self) -> float:
+        return float(np.interp(len(self.area.images), (2, 6), (PAIR_FACTOR, 1)))
+
+    @property
+    def has_face(self) -> np.ndarray:
+        return self.outcome.by_face > self.leniency * MIN_FACE_SIGMAS
+
+    @property
+    def has_texture(self) -> bool:
+        return bool(np.linalg.norm(self.outcome.by_face.clip(0)) > self.leniency * MIN_FACES_SIGMAS)
+
+    def find_outliers(self, trusted: np.ndarray) -> np.ndarray:
+        """Return which images correlate far less than the others; `trusted` are some indices."""
+        is_trusted = np.isin(self.area.indices, trusted)
+        fractions = np.where(is_trusted, MIN_IMAGE_FRACTION, MIN_DOUBTED_FRACTION)
+        return self.outcome.by_image <= fractions * np.median(self.outcome.by_image)
+
+    def is_clear(self, trusted: np.ndarray) -> bool:
+        """Return whether the faces show in every image."""
+        is_faint = self.outcome.by_image <= self.leniency * MIN_IMAGE_SIGMAS
+        return self.has_texture and not (is_faint | self.find_outliers(trusted)).any()
 
 
 def register_images(
-    images: Sequence[RecordedImage],
-    detections: Sequence[Detection],
-    is_same_g: np.ndarray,
-    unshifted: Placement,
-    centre: np.ndarray,
-) -> Registration:
-    """Place some images; `centre` (2,) is the middle in nm of what is fitted in the first.
+    by_lines: Registration | None,
+    as_noted: Area | None,
+    detections: Mapping[int, Detection],
+    thickness: float | None = None,
+) -> Registration | None:
+    """Return the registration by the texture if that is clear, and else the one by the lines.
 
-    Raises
-    ------
-    ValueError
-        If neither the texture nor the lines are sure of the position of an image, or if the texture
-        shows that the two tilts of a reflection are exchanged.
+    Parameters
+    ----------
+    by_lines : Registration or None
+        The images that the geometry has placed.
+    as_noted : Area or None
+        All images, whose shifts are searched widely if those of the lines are in doubt. Without
+        them, no image is left out or given other notes.
+    detections : dict of Detection
+        The lines of each image, by its index in the series.
+    thickness : float, optional
+        A measured thickness along the first beam, nm.
     """
-    textures = [_texture_between_lines(*each) for each in zip(images, detections, strict=True)]
-    by_lines = register_by_lines([each.lines for each in detections], is_same_g, unshifted)
-    is_doubted = np.zeros(len(images), bool)
+
+    def search(area: Area, start: Placement | None = None) -> _Search:
+        return _search_texture(area, detections, start, thickness)
+
+    trusted = np.zeros(0, int)
     searches = []
     if by_lines is not None:
-        is_doubted = _find_doubted(by_lines.gains, is_same_g)
-        start = by_lines.placement.centred_on(centre)
-        thickest = MAX_THICKNESS_FACTOR * start.thickness + MAX_THICKNESS_EXCESS_NM
-        limits = MIN_THICKNESS_FACTOR * start.thickness, thickest
-        searches.append(register_by_texture(textures, start, NEAR_LINES_PX, limits))
-    if not any(_is_sure(each, is_doubted) and each.cohesion > MIN_COHESION for each in searches):
-        max_shift = int(MAX_SHIFT_FRACTION * unshifted.field_px)
-        searches.append(register_by_texture(textures, unshifted, max_shift))
-    if sure := [each for each in searches if _is_sure(each, is_doubted)]:
-        clearest = max(sure, key=lambda each: each.by_face.sum())
-        if pair := _find_exchanged(textures, clearest, is_same_g, unshifted):
-            raise ValueError(
-                f"{images[pair[0]].name} and {images[pair[1]].name} seem to be exchanged: the "
-                "texture of the foil fits much better if each has the holder angles of the other. "
-                "Check the order of the files, and that of their notes."
-            )
-        return _of_texture(clearest, centre, 0.0 if by_lines is None else start.thickness)
-    if by_lines is not None and by_lines.margins.min() > MIN_LINE_MARGIN and not is_doubted.any():
-        return Registration(start, np.zeros(2, bool))
+        trusted = by_lines.area.indices
+        searches.append(search(by_lines.area, by_lines.placement))
+    if as_noted is not None and not any(_confirms_notes(each, as_noted) for each in searches):
+        searches.append(search(as_noted))
+    if as_noted is not None and not any(each.is_clear(trusted) for each in searches):
+        rests = [_leave_out_outlier(each, trusted) for each in searches]
+        searches = [search(rest.area, rest.placement) for rest in rests if rest is not None]
+    searches = [each for each in searches if each.is_clear(trusted)]
+    if not searches:
+        return by_lines
 
-    anywhere = searches[-1]
-    by_image = anywhere.by_image if by_lines is None or _has_faces(anywhere) else by_lines.gains
-    worst = int(by_image.argmin())
-    raise ValueError(
-        f"{images[worst].name} cannot be placed among the other images: neither its lines nor the "
-        "texture of the foil fit at any shift up to a third of the field. Check that it shows the "
-        "same area at the same magnification and scan rotation, and that its holder angles are "
-        "right. If it does, leave it out, or record a wider field."
-    )
+    best = max(searches, key=lambda each: (len(each.area.images), each.outcome.by_face.sum()))
+    for exchanged in _list_exchanges(best) if as_noted is not None else []:
+        trial = search(exchanged)
+        gain = trial.outcome.by_image.sum() / best.outcome.by_image.sum()
+        if gain > MIN_EXCHANGE_FACTOR and trial.has_face.all() and trial.is_clear(trusted[:0]):
+            best = trial
+            break
+
+    # A face that the texture does not show lies behind the lines.
+    placement = best.outcome.placement
+    if by_lines is not None:
+        excess = max(by_lines.placement.thickness - placement.thickness, 0)
+        placement = placement.lowered(excess * ~best.has_face * np.array([-1, 1]))
+    # The search has levelled the foil, whereas the crystal is known in the frame of the cradle.
+    placement = placement.rotated(placement.rotations[0].T @ best.area.orientations.rotations[0])
+    placement = placement.centred_on(best.area.outline.mean(axis=0))
+    return Registration(best.area, placement, best.has_face)
+
+
+def _search_texture(
+    area: Area,
+    detections: Mapping[int, Detection],
+    start: Placement | None,
+    thickness: float | None,
+) -> _Search:
+    """Search the shifts near a start, or all of them without one."""
+    textures = [
+        _texture_between_lines(image, detections[index])
+        for image, index in zip(area.images, area.indices, strict=True)
+    ]
+    if start is None:
+        start = area.unshifted
+        max_shift = int(MAX_SHIFT_FRACTION * start.field_px)
+        limits = THICKNESS_RANGE_NM
+    else:
+        start = start.levelled()
+        max_shift = NEAR_LINES_PX
+        thickest = MAX_THICKNESS_FACTOR * start.thickness + MAX_EMPTY_DEPTH_NM
+        limits = MIN_THICKNESS_FACTOR * start.thickness, thickest
+    if thickness is not None:
+        along_normal = thickness * start.rotations[0, 2, 2]
+        limits = MIN_THICKNESS_FACTOR * along_normal, MAX_THICKNESS_FACTOR * along_normal
+    return _Search(area, register_by_texture(textures, start, max_shift, limits))
 
 
 def _texture_between_lines(image: RecordedImage, detection: Detection) -> np.ndarray:
-    is_line = ndimage.binary_dilation(detection.lines > MIN_PROBABILITY)
+    is_line = ndimage.binary_dilation(detection.lines > LINE_PROBABILITY)
     is_clear = image.is_valid & ~is_line & ~detection.is_boundary
     return isolate_texture(image.intensity, is_clear if is_clear.any() else image.is_valid)
 
 
-def _limit(sigmas: float, by_texture: TextureRegistration) -> float:
-    return sigmas * float(np.interp(len(by_texture.by_image), (2, 6), (PAIR_FACTOR, 1)))
+def _confirms_notes(search: _Search, as_noted: Area) -> bool:
+    """Return whether a search has placed all images beyond doubt, each under its own notes."""
+    is_complete = np.array_equal(search.area.notes_of, as_noted.notes_of)
+    is_cohesive = search.outcome.cohesion > MIN_COHESION
+    return is_complete and is_cohesive and search.is_clear(as_noted.indices)
 
 
-def _has_faces(by_texture: TextureRegistration) -> bool:
-    return bool(np.linalg.norm(by_texture.by_face.clip(0)) > _limit(MIN_FACES_SIGMAS, by_texture))
-
-
-def _find_doubted(gains: np.ndarray, is_same_g: np.ndarray) -> np.ndarray:
-    """Return which images fit by their lines far less than both their partners and a usual one.
-
-    Some lines of any area fit by chance. And a reflection may show few lines, at both its tilts.
-    """
-    is_partner = is_same_g & ~np.eye(len(gains), dtype=bool)
-    of_partners = np.where(is_partner, gains, np.inf).min(axis=1)
-    expected = np.minimum(of_partners, np.median(gains))
-    return is_partner.any(axis=1) & (gains < MIN_GAIN_FRACTION * expected)
-
-
-def _is_sure(by_texture: TextureRegistration, is_doubted: np.ndarray) -> bool:
-    """Return whether the faces show, and each image correlates about as well as the others."""
-    fractions = np.where(is_doubted, MIN_DOUBTED_FRACTION, MIN_IMAGE_FRACTION)
-    of_usual_image = np.median(by_texture.by_image)
-    limits = np.maximum(_limit(MIN_IMAGE_SIGMAS, by_texture), fractions * of_usual_image)
-    return _has_faces(by_texture) and bool((by_texture.by_image > limits).all())
-
-
-def _find_exchanged(
-    textures: Sequence[np.ndarray],
-    given: TextureRegistration,
-    is_same_g: np.ndarray,
-    unshifted: Placement,
-) -> list[int] | None:
-    """Return two images of one reflection that fit clearly better at each other's tilt, if any.
-
-    Their parallax is reversed, so that only one of their faces can be in register with the others.
-    """
-    if len(textures) < MIN_EXCHANGE_IMAGES:
+def _leave_out_outlier(search: _Search, trusted: np.ndarray) -> Registration | None:
+    """Return the other images, if one image lacks a texture that all of them share."""
+    is_outlier = search.find_outliers(trusted)
+    bears_region = is_outlier[0] and not search.area.region.all()
+    if not search.has_texture or is_outlier.sum() != 1 or bears_region:
         return None
-    lacks_face = given.by_face.min() < _limit(MIN_FACE_SIGMAS, given)
-    max_shift = int(MAX_SHIFT_FRACTION * unshifted.field_px)
-    for pair in np.argwhere(np.triu(is_same_g, 1)).tolist():
-        of_others = np.delete(given.by_image, pair).mean()
-        if not lacks_face and given.by_image[pair].mean() > SUSPECT_FRACTION * of_others:
-            continue
-        rotations = unshifted.rotations.copy()
-        rotations[pair] = rotations[pair[::-1]]
-        trial = register_by_texture(textures, replace(unshifted, rotations=rotations), max_shift)
-        has_both_faces = trial.by_face.min() > _limit(MIN_FACE_SIGMAS, trial)
-        is_better = trial.by_image.sum() > MIN_EXCHANGE_FACTOR * given.by_image.sum()
-        if has_both_faces and is_better and _is_sure(trial, np.ones(len(textures), bool)):
-            return pair
-    return None
+    kept = np.flatnonzero(~is_outlier)
+    return Registration(search.area.select(kept, kept), search.outcome.placement.select(kept))
 
 
-def _of_texture(
-    by_texture: TextureRegistration, centre: np.ndarray, depth_of_lines: float
-) -> Registration:
-    """Return a registration by texture; a face that it does not show lies behind the lines."""
-    placement = by_texture.placement
-    has_face = by_texture.by_face > _limit(MIN_FACE_SIGMAS, by_texture)
-    if not has_face.all():
-        excess = max(depth_of_lines - placement.thickness, 0)
-        placement = placement.lowered(excess * ~has_face * np.array([-1, 1]))
-    return Registration(placement.centred_on(centre), has_face)
+def _list_exchanges(search: _Search) -> list[Area]:
+    """Return the area with the notes exchanged, for each suspect pair of one reflection.
+
+    Exchanged tilts reverse the parallax, so that only one face is in register with the others.
+    """
+    by_image = search.outcome.by_image
+    if len(by_image) < MIN_EXCHANGE_IMAGES:
+        return []
+    groups = search.area.orientations.groups
+    in_order = np.arange(len(groups))
+    exchanges = []
+    for pair in np.argwhere(np.triu(groups[:, None] == groups, 1)):
+        is_faint = by_image[pair].mean() <= SUSPECT_FRACTION * np.delete(by_image, pair).mean()
+        if is_faint or not search.has_face.all():
+            notes = in_order.copy()
+            notes[pair] = pair[::-1]
+            exchanges.append(search.area.select(in_order, notes))
+    return exchanges

@@ -1,4 +1,4 @@
-"""The order of the moves for images: from matched lines in an empty foil to one network."""
+"""The order of the moves for images: from traced lines in an empty foil to one network."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ from hyperspy_stereo.series.moves.splitting import choose_split_width
 from hyperspy_stereo.series.seeking.image_seeker import ImageSeeker
 from hyperspy_stereo.series.seeking.vector_trials import KnownCourse
 
-SAME_COURSE_NM = np.array([7.0, 7.0, 18.0])  # along x, y and z, from a matched line to its arm
-MIN_NEW_FRACTION = 0.2  # of a matched line that is tried again
+SAME_COURSE_NM = np.array([7.0, 7.0, 18.0])  # along x, y and z, from a traced line to its arm
+MIN_NEW_FRACTION = 0.2  # of a traced line that is tried again
 MIN_WITNESSES, END_POINTS = 3, 4  # images that show a point, and the points of an end
 MIN_PRESENCE = 0.55  # mean probability of a line, in the images that should show a point
 
@@ -36,7 +36,7 @@ class ImageSearch(JointSearch):
     state : JointState
         An empty foil.
     courses : sequence of (m, 3) ndarray
-        Lines of matched pairs, nm.
+        Lines of the geometry, nm.
     has_face : (2,) bool ndarray
         Which faces of the state are measured; the others lie far beyond all lines.
     rivals : sequence of sequences of FoilOrientation
@@ -70,13 +70,13 @@ class ImageSearch(JointSearch):
         ]
 
     def sketch_lines(self) -> None:
-        """Find a first imaging under all matched lines, and leave the foil empty."""
+        """Find a first imaging under all traced lines, and leave the foil empty."""
         sketch = self.state.with_arms(self._seeker.sketch(self.state, self._courses))
         self.state = search_imaging(sketch).with_arms([])
         self._seeker.renew_templates(self.state)
 
     def seek_lines(self) -> None:
-        """Look for the lines that are missing, also along the matched ones."""
+        """Look for the lines that are missing, also along the traced ones."""
         seeds = [KnownCourse(course) for course in _away_from(self._courses, self.state.arms)]
         self._take_arms(self._seeker.seek(self.state, seeds))
 

@@ -8,8 +8,6 @@ from typing import NamedTuple
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.multiview.result.line_map import LineMap
 from hyperspy_stereo.refinement.beams import Row
 from hyperspy_stereo.refinement.foil import Foil, legendre_degrees
@@ -19,6 +17,7 @@ from hyperspy_stereo.refinement.image_model import (
     image_views,
     measure_images,
 )
+from hyperspy_stereo.series.images.area import MIN_SIDE_PX, Area, RegionError
 from hyperspy_stereo.series.images.detecting import Detection
 from hyperspy_stereo.series.images.placement import Placement
 from hyperspy_stereo.series.joint.faces import Faces
@@ -31,7 +30,6 @@ from hyperspy_stereo.series.registration import Pose
 # Smaller than the error of the holder's angles: all tilts together trade against the scale of the
 # depths, and errors of the model would draw them further off than the notes are.
 TILT_SIGMA_DEG = 0.15
-MIN_SIDE_PX = 16  # of the part of an image that is fitted
 
 
 class Part(NamedTuple):
@@ -46,28 +44,22 @@ class Part(NamedTuple):
         return np.array([self.box[1].start, self.box[0].start])
 
 
-def choose_parts(
-    recorded: ImageSet, detections: Sequence[Detection], placement: Placement
-) -> list[Part]:
+def choose_parts(area: Area, detections: Sequence[Detection], placement: Placement) -> list[Part]:
     """Return the part of each image that shows the region of the first, without boundaries.
 
     Raises
     ------
-    ValueError
+    RegionError
         If an image shows next to nothing of that region.
     """
     parts = []
-    for number, (image, detection) in enumerate(zip(recorded.images, detections, strict=True)):
+    for number, (image, detection) in enumerate(zip(area.images, detections, strict=True)):
         is_fitted = image.is_valid & ~detection.is_boundary
-        if not recorded.region.all():
-            is_fitted &= _shows_region(recorded.region, placement, number, is_fitted.shape)
+        if not area.region.all():
+            is_fitted &= _shows_region(area.region, placement, number, is_fitted.shape)
         boxes = ndimage.find_objects(is_fitted.astype(int))
         if not boxes or min(is_fitted[boxes[0]].shape) < MIN_SIDE_PX:
-            raise ValueError(
-                f"{image.name} shows less than {MIN_SIDE_PX} x {MIN_SIDE_PX} binned pixels of the "
-                "region that is to be fitted. Choose a larger roi that all images contain, or "
-                "leave this image out."
-            )
+            raise RegionError(image.name)
         parts.append(Part(boxes[0], is_fitted[boxes[0]]))
     return parts
 
@@ -93,19 +85,19 @@ def frame_of_fit(placement: Placement, parts: Sequence[Part]) -> list[Pose]:
 
 
 def empty_state(
-    recorded: ImageSet,
+    area: Area,
     detections: Sequence[Detection],
     parts: Sequence[Part],
-    foils: Sequence[FoilOrientation],
     placement: Placement,
 ) -> JointState:
     """Return the state without lines, in the frame of the first part."""
     to_foil = frame_of_fit(placement, parts)
-    to_fit, aperture = to_foil[0].inverse, 1e-3 * recorded.convergence_angle
-    rows = [Row.of_foil(foil, recorded.beam_energy) for foil in foils]
+    to_fit, aperture = to_foil[0].inverse, 1e-3 * area.optics.convergence_angle
+    foils = area.foils
+    rows = [Row.of_foil(foil, area.optics.beam_energy) for foil in foils]
     all_views = [
         image_views(image.intensity[part.box], part.is_fitted, image.step, aperture, row)
-        for image, part, row in zip(recorded.images, parts, rows, strict=True)
+        for image, part, row in zip(area.images, parts, rows, strict=True)
     ]
     scans = []
     for number, measurement in enumerate(measure_images(all_views, rows)):
@@ -118,7 +110,7 @@ def empty_state(
             Foil(views.size, zeros, zeros, zeros),
             foil.crystal.poisson_ratio,
             choose_direction_step(row, path),
-            detector=1e-3 * recorded.collection_angle,
+            detector=1e-3 * area.optics.collection_angle,
         )
         scan = PlacedScan(
             measurement=measurement,

@@ -48,5 +48,7 @@ class GivenThickness(NamedTuple):
                 CalibrationWarning,
                 stacklevel=3,
             )
+        if network.series is not None:
+            network.note(Series=series_record(network) | {"given_thickness_nm": list(self)})
         units_per_nm = METRES["nm"] / METRES[network.units]
         network.set_foil_thickness(units_per_nm * self.value, units_per_nm * self.error)

@@ -53,9 +53,7 @@ STAGE_COSTS = {
     JOINT_STAGE: (1.0, 7.5),
 }
 MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
-# Few vectors from images reach the threshold of scans, which would withhold many right ones.
-MIN_PROBABILITY_IN_IMAGES = 0.5
-ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi")
+ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi", "mode", "refine")
 UNEXPLAINED = (
     "The network that fits the other scans explains nothing of its contrast. Its reflection may be "
     "wrong, or too faint: give g, zone_axis and holder_angles."
@@ -72,11 +70,13 @@ def reconstruct_series(
     convergence_angle: float | None = None,
     defocus_sign: int | None = None,
     *,
-    g: Sequence[Sequence[int] | None] | None = None,
-    zone_axis: Sequence[Sequence[float] | None] | None = None,
-    g_azimuth: Sequence[float] | None = None,
+    g: Sequence[Sequence[int] | None] | Sequence[int] | None = None,
+    zone_axis: Sequence[Sequence[float] | None] | Sequence[float] | None = None,
+    g_azimuth: Sequence[float | None] | float | None = None,
     holder_angles: Sequence[Sequence[float] | float | None] | None = None,
     holder_axis: float | Sequence[float] | None = None,
+    mode: str | Sequence[str | None] | None = None,
+    refine: bool | None = None,
     collection_angle: float | None = None,
     roi: BaseROI | None = None,
     foil_thickness: float | Sequence[float] | None = None,
@@ -87,9 +87,12 @@ def reconstruct_series(
 ) -> DislocationNetwork:
     """Find all dislocations of an area, with their Burgers vectors, from several reflections.
 
-    One network in one foil is fitted to the contrast of all recordings, with Burgers vectors that
-    are conserved at its junctions. They are either three 4D scans under a wide probe, or six
-    bright-field STEM images with the operator's notes: three reflections at two tilts each.
+    The recordings are tilted images of any mode with the operator's notes, or 4D scans under a
+    wide probe.
+
+    Images give the lines by their parallax, and the Burgers vectors by the reflections that show
+    each line. In a small area of bright-field STEM, and always for scans, one network in one foil
+    is then fitted to the contrast, with Burgers vectors that are conserved at its junctions.
 
     Scans are calibrated together, and their calibrations stay in their metadata, as after
     ``reconstruct()``; a series that fails or is interrupted leaves its scans as they were, and the
@@ -99,41 +102,50 @@ def reconstruct_series(
     Parameters
     ----------
     scans : sequence of Diffraction4DStereo or Signal2D
-        Two or more scans or images, lazy or not, of one area in one grain, each under another
-        reflection or at another tilt. Between them the specimen may have been shifted, and tilted
-        by some 30 degrees in a double-tilt holder; 4D scans may also have been rotated. They need
-        their step in a unit of length, and the beam energy in their metadata.
+        Two or more scans, or 2 to 60 images, lazy or not, of one area in one grain, each under
+        another reflection or at another tilt. Between them the specimen may have been shifted and
+        tilted; 4D scans may also have been rotated. They need their step in a unit of length, and
+        the beam energy in their metadata. An image has at most 8192 pixels on a side, and at most
+        6 µm without a `roi`.
     crystal : str, path or Crystal
         Name of a built-in crystal, such as "Ni", or a ``.cif`` file.
     convergence_angle : float, optional
-        Semi-angle of the probe in mrad; needed unless it is in the metadata.
+        Semi-angle of the probe in mrad; by default that in the metadata. Scans need it, and images
+        only for the fit of their contrast.
     defocus_sign : {-1, 1}, optional
         Whether the specimen lies mostly beyond (+1) or before (-1) the focus in all scans. Images
         do not need it.
     g, zone_axis : sequence of indices, optional
         The excited reflection and the nearest zone axis of each recording; signs do not matter.
-        Those of the first choose the indices of the result. Images need them; for a scan they are
+        Those of the first choose the indices of the result. For images, one set of indices may
+        stand for all, and an image whose g is None serves only the geometry. For a scan they are
         the hints of ``calibrate_crystal``, or None.
-    g_azimuth : sequence of float, optional
+    g_azimuth : float or sequence of float, optional
         For each image, the direction of the excited g in degrees clockwise from the right. The
         signs of all Burgers vectors rest on it.
     holder_angles : sequence of (float, float), optional
         For each recording, the holder's α and β in degrees; by default those in its file. Images
-        need them, and they help to index scans.
+        need them, and they help to index scans. For a single-tilt holder, give α alone.
     holder_axis : float or (float, float), optional
         Direction of the axis of α in the images, or of the axes of α and β, in degrees clockwise
         from the right, as for ``next_reflections``. Scans do not need it.
+    mode : {"BF-STEM", "ADF-STEM", "BF-TEM", "DF-TEM", "WB-TEM"} or sequence, optional
+        The imaging mode of all images, or of each. By default it comes from the files, or else
+        from the contrast; ``metadata.Stereo.Series`` says which.
+    refine : bool, optional
+        Whether the contrast of images is fitted, which needs bright-field STEM under at least two
+        reflections. By default it is fitted where that takes a few minutes: up to about 0.5 µm on
+        a side. ``DislocationNetwork.refine_region`` fits a part of a larger field afterwards.
     collection_angle : float, optional
         Semi-angle of the bright-field detector in mrad; by default that of the probe.
     roi : RectangularROI, CircleROI or PolygonROI, optional
-        The grain or the part of the first image that is fitted.
+        The grain or the part of the first image that is reconstructed.
     foil_thickness : float or (float, float), optional
-        A measured thickness along the first beam in nm, and maybe its error. The fit sets its faces
-        to it, and the density uses it.
+        A measured thickness along the first beam in nm, and maybe its error. The registration
+        starts from it, the fit of the contrast sets its faces to it, and the density uses it.
     min_probability : float, optional
-        Probability from which a line is given its Burgers vector, from 0 to 1. For scans the
-        default is 0.75, at which nearly nine in ten of the given vectors are right. For images it
-        is 0.5, at which at least three in four are right.
+        Probability from which a line is given its Burgers vector, from 0 to 1. The default is 0.75
+        for scans, 0.5 for images whose contrast is fitted, and 0.6 for other images.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.
@@ -149,22 +161,25 @@ def reconstruct_series(
     Raises
     ------
     ValueError
-        If a recording is of another area or grain, its notes do not fit, or none can be used.
+        If a scan is of another area or grain, the notes do not fit, too few recordings can be
+        used, or `refine` is True for images whose contrast has no model.
 
     Warns
     -----
     UserWarning
-        If a scan cannot be used and is left out, the registration is uncertain, or the check by
-        tilting or by prediction fails. Those of the single recordings begin with their names.
+        If a recording is left out, a mode is guessed, the registration is uncertain, or the check
+        by tilting or by prediction fails. Those of the single recordings begin with their names.
 
     Examples
     --------
     >>> network = reconstruct_series([a, b, c], "Ni", 45, defocus_sign=1)  # doctest: +SKIP
-    >>> network = reconstruct_series(images, "Ni", **notes)  # doctest: +SKIP
+    >>> network = reconstruct_series(images, "Ni", mode="WB-TEM", **notes)  # doctest: +SKIP
     """
     scans = _checked_sequence(scans)
     if min_probability is not None:
         check_probability(min_probability)
+    if not isinstance(refine, bool | np.bool_ | None):
+        raise TypeError(f"refine must be True, False or None, got {refine!r}. A region is a roi.")
     measured = None if foil_thickness is None else GivenThickness.checked(foil_thickness)
     thickness = None if measured is None else measured.value
     of_images = {
@@ -173,6 +188,7 @@ def reconstruct_series(
         "holder_axis": holder_axis,
         "collection_angle": collection_angle,
         "roi": roi,
+        "mode": mode,
     }
     has_notes = g_azimuth is not None
     are_images = any(map(is_image, scans))
@@ -187,9 +203,10 @@ def reconstruct_series(
             "g": g,
             "zone_axis": zone_axis,
         }
-        threshold = MIN_PROBABILITY_IN_IMAGES if min_probability is None else min_probability
         with remarks.of():
-            return reconstruct_images(scans, material, settings, threshold, show, device, thickness)
+            return reconstruct_images(
+                scans, material, settings, min_probability, show, device, thickness, refine
+            )
 
     def from_scans() -> DislocationNetwork:
         given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
@@ -209,7 +226,8 @@ def reconstruct_series(
             )
         if network.series is not None:
             _judge_network(network, remarks)
-        if unused := [name for name in ONLY_FOR_IMAGES if of_images[name] is not None]:
+        arguments = of_images | {"refine": refine}
+        if unused := [name for name in ONLY_FOR_IMAGES if arguments[name] is not None]:
             remarks.add(
                 f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning
             )

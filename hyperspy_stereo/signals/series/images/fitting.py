@@ -1,199 +1,224 @@
-"""The network of a series of bright-field images, in the frame of the first, with its record."""
+"""A series of images from end to end: the geometry first, and then the contrast where it pays."""
 
 from __future__ import annotations
 
 import warnings
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
 
-from hyperspy_stereo._version import __version__
-from hyperspy_stereo.crystal.burgers import visible_fraction
-from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
+from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.multiview import reconstruction
+from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.notes.orienting import Orientations, orient_images
-from hyperspy_stereo.multiview.recorded import ImageSet
+from hyperspy_stereo.multiview.preparing import binning_for
+from hyperspy_stereo.multiview.reconstruction import PlacementError, reconstruct_geometry
+from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.progress import stages
-from hyperspy_stereo.refinement.image_model import ImageModel
 from hyperspy_stereo.series.images import fitting
-from hyperspy_stereo.series.images.fitting import ImageFit, mean_explained
-from hyperspy_stereo.series.images.quality import measure_confirmation, measure_coverage
-from hyperspy_stereo.series.inputs import reflection_label
-from hyperspy_stereo.series.joint.placed_scan import PlacedScan
-from hyperspy_stereo.series.one_zone import warn_of_one_zone
-from hyperspy_stereo.series.result.assembly import assemble_network
-from hyperspy_stereo.series.result.image_calibration import ImageCalibration, image_calibration
-from hyperspy_stereo.series.result.prediction_check import check_by_prediction
-from hyperspy_stereo.series.result.segments import Segment, list_segments
-from hyperspy_stereo.series.result.stored_fit import StoredFit
+from hyperspy_stereo.series.images.area import Area, Optics, RegionError
+from hyperspy_stereo.series.images.detecting import Detection, detect_area
+from hyperspy_stereo.series.images.registering import Registration, register_images
+from hyperspy_stereo.signals.series.images import by_contrast, by_geometry
+from hyperspy_stereo.signals.series.images.modes import checked_modes
 from hyperspy_stereo.signals.series.images.reading import read_images
-from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
+from hyperspy_stereo.signals.series.images.record import describe_images
+from hyperspy_stereo.signals.series.remarks import Remarks
+from hyperspy_stereo.threads import one_blas_thread
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
-READING = "Reading the images"
-NOMINAL_INCIDENCE_MRAD = [(100.0, 0.0), (-100.0, 0.0)]  # of a pair of views; a series has none
-# Relative standard deviations on the development areas: of the thickness by the texture and by the
-# lines, and of the found length. The second is widened, as an independent area erred by 75 %.
-THICKNESS_ERRORS, LENGTH_ERROR = {True: 0.05, False: 0.4}, 0.16
-# A result warns if it explains less of the contrast, if fewer of the detected lines are on it, or
-# if less of it is seen in three images.
-MIN_EXPLAINED, MIN_COVERAGE, MIN_CONFIRMATION = 0.3, 0.7, 0.5
-TWIN_WARNING = (
-    "The notes fit the crystal and its twin about the zone axis alike. The one was chosen in which "
-    "more lines are screws or lie in glide planes, but the indices of vectors and planes may be "
-    "the twin's. A reflection from a second zone decides, and so do indices with the signs of the "
-    "Kikuchi pattern."
-)
+# Up to these sizes the contrast fit takes a few minutes, and runs by default.
+MAX_REFINED_AREA_NM2 = 560.0**2
+MAX_REFINED_PX = 140_000  # binned pixels of all images together
+MAX_REFINED_IMAGES = 12
 
 
 def reconstruct_images(
     signals: Sequence[Any],
     crystal: Crystal,
     settings: dict[str, Any],
-    min_probability: float,
+    min_probability: float | None,
     show_progressbar: bool,
     device: str | None,
     thickness: float | None = None,
+    refine: bool | None = None,
 ) -> DislocationNetwork:
     """See ``reconstruct_series``; the `settings` are its arguments that `read_images` takes."""
-    with stages([READING, *fitting.STAGES], "Reconstructed", show_progressbar) as job:
-        recorded = read_images(signals, crystal, **settings)
-        orientations = orient_images(recorded.notes, crystal, recorded.beam_energy)
-        fit = fitting.fit_images(recorded, orientations, job.begin, device, thickness)
-        network = as_network(fit, recorded, orientations, image_calibration(), min_probability)
+    if refine:
+        _refuse_refining(
+            by_contrast.name_other_modes(checked_modes(settings["mode"], len(signals)))
+        )
+    recorded = read_images(signals, crystal, **settings)
+    orientations = orient_images(recorded.notes, crystal, recorded.beam_energy)
+    record = describe_images(recorded, orientations, crystal)
+    if min_probability is not None:
+        record["min_probability"] = min_probability
+
+    obstacle = by_contrast.find_obstacle(record["mode"], recorded.convergence_angle, orientations)
+    if refine:
+        _refuse_refining(obstacle)
+    elif refine is not None:
+        obstacle = "refine=False was given"
+    elif not (obstacle or _is_small(recorded.images, recorded.region)):
+        obstacle = "it would take more than a few minutes"
+
+    names = [*reconstruction.STAGES, *([] if obstacle else by_contrast.STAGES), by_geometry.STAGE]
+    with one_blas_thread(), stages(names, "Reconstructed", show_progressbar) as bar:
+        job = _Job(recorded, orientations, crystal, record, thickness, device, bar.begin)
+        network = job.keep_geometry(job.find_geometry(), obstacle) if obstacle else job.refine()
+
     assert network.series is not None
-    warn_if_mispredicted(network.series.prediction, recorded.notes.names)
-    _warn_of_doubts(fit, network.provenance["Stereo"]["Series"])
-    if fit.is_by_contrast:
-        warn_of_one_zone([scan.vectors.orientation for scan in fit.state.scans])
-    if orientations.open_rivals:
-        warnings.warn(TWIN_WARNING, CalibrationWarning, stacklevel=2)
+    placed = series_record(network)["names"]
+    warn_if_mispredicted(network.series.prediction, placed)
+    if placed[0] != record["names"][0]:
+        message = f"The result is in the frame of {placed[0]}, as the first image is left out."
+        warnings.warn(message, CalibrationWarning, stacklevel=2)
     return network
 
 
-def as_network(
-    fit: ImageFit,
-    recorded: ImageSet,
-    orientations: Orientations,
-    calibration: ImageCalibration,
-    min_probability: float,
-) -> DislocationNetwork:
-    """Return the fit of some images as a network, with their record."""
-    state, first = fit.state, recorded.images[0]
-    segments = []
-    if fit.is_by_contrast:
-        segments = list_segments(state, fit.evidence, calibration, min_probability)
-    for line in fit.matched:
-        segments.append(Segment.without_vector(state, line.points, line.sigma, line.confidence))
-    if not segments:
+def _refuse_refining(obstacle: str) -> None:
+    if obstacle:
         raise ValueError(
-            "No line is found in more than one image. Check the holder's angles and holder_axis, "
-            "and that the images show dislocations as dark lines under their reflections."
+            f"refine=True was given, but {obstacle}. {by_contrast.REQUIREMENTS} Without refine, "
+            "the lines come from their parallax, and the vectors from their visibility."
         )
-    pixel_size = first.step / first.binning
-    template = DislocationNetwork(
-        np.zeros((0, 3)),
-        [],
-        units="nm",
-        pixel_size=pixel_size,
-        incidence=NOMINAL_INCIDENCE_MRAD,
-        image_shape=first.original_shape,
+
+
+def _is_small(images: Sequence[RecordedImage], region: np.ndarray) -> bool:
+    """Return whether the contrast under a mask of the first image is fitted in a few minutes."""
+    first = images[0]
+    n_pixels = np.count_nonzero(region & first.is_valid)
+    n_fitted = len(images) * n_pixels / binning_for(region.shape, first.step) ** 2
+    return bool(
+        n_pixels * first.step**2 <= MAX_REFINED_AREA_NM2
+        and n_fitted <= MAX_REFINED_PX
+        and len(images) <= MAX_REFINED_IMAGES
     )
-    template.crystal_frame = CrystalFrame.of_foil(state.vectors.orientation)
-    microscope = {
-        "beam_energy": recorded.beam_energy,
-        "convergence_angle": recorded.convergence_angle,
-    }
-    template.provenance = {"Acquisition_instrument": {"TEM": microscope}}
-    template.note(
-        version=__version__,
-        sources=[name for image in recorded.images for name in image.sources],
-        Series=_describe_series(fit, recorded, orientations) | {"min_probability": min_probability},
-    )
-    corner = first.step * fit.parts[0].corner + (first.step - pixel_size) / 2
-    stored = StoredFit.of_state(state, [0.0] * len(state.scans)).in_image(corner, pixel_size)
-    parts = [
-        image.intensity[part.box] for image, part in zip(recorded.images, fit.parts, strict=True)
-    ]
-    prediction = check_by_prediction(state, orientations.contradicts_holder)
-    return assemble_network(template, state, stored, segments, parts, None, prediction)
 
 
-def _describe_series(fit: ImageFit, recorded: ImageSet, orientations: Orientations) -> dict:
-    state, notes = fit.state, recorded.notes
-    foils = [scan.vectors.orientation for scan in state.scans]
-    crystal, thickness = foils[0].crystal, state.scans[0].model.foil.thickness
-    beams = np.array([scan.beam for scan in state.scans])
-    known = {name: value for name, value in recorded.record.items() if value is not None}
-    return known | {
-        "kind": "images",
-        "names": notes.names,
-        "crystal": crystal.name,
-        "g": [reflection_label(foil) for foil in foils],
-        "zone_axis": [direction_label(foil.zone_axis, crystal.hexagonal) for foil in foils],
-        "tilt": np.degrees(np.arccos(beams[:, 2].clip(-1, 1))),
-        "convergence_angle": [recorded.convergence_angle] * len(foils),
-        "holder_axis": notes.holder_axis,
-        "g_azimuth": notes.g_azimuth,
-        "reindexed": orientations.reindexed,
-        "is_holder_checked": orientations.is_holder_checked,
-        "deviation_mrad": [_deviation_mrad(scan) for scan in state.scans],
-        "registered_by": "texture" if fit.has_face.any() else "lines",
-        "is_texture_removed": fit.is_texture_removed,
-        "courses": "contrast" if fit.is_by_contrast else "parallax",
-        "thickness_nm": thickness,
-        "thickness_error_nm": THICKNESS_ERRORS[bool(fit.has_face.all())] * thickness,
-        "length_error": LENGTH_ERROR,
-        "coverage": measure_coverage(state),
-        "confirmation": measure_confirmation(state),
-        "split_width_nm": state.split_width,
-        "foil_slope": state.scans[0].model.foil.slope,
-        "relaxed_faces": state.is_relaxed,
-        "visible_fraction": visible_fraction(crystal, *(foil.g for foil in foils)),
-        "fingerprints": [image.fingerprint for image in recorded.images],
-    }
+@dataclass(frozen=True)
+class _Job:
+    """All that is known of a series before its lines; `begin` is told of each stage."""
 
+    recorded: ImageSet
+    orientations: Orientations
+    crystal: Crystal
+    record: dict[str, Any]
+    thickness: float | None
+    device: str | None
+    begin: Callable[[str], None]
 
-def _deviation_mrad(scan: PlacedScan) -> float:
-    assert isinstance(scan.model, ImageModel)
-    return 1e3 * (scan.model.tilt_from_band - scan.bragg_angle)
-
-
-def _warn_of_doubts(fit: ImageFit, record: dict[str, Any]) -> None:
-    if not fit.is_by_contrast:
-        warnings.warn(
-            "The lines are those of matched pairs, and have no Burgers vectors. Vectors need "
-            "images under at least two reflections, in a foil below "
-            f"{fitting.MAX_MODELLED_NM:.0f} nm whose contrast the model explains.",
-            ImageQualityWarning,
-            stacklevel=3,
+    def find_geometry(self) -> Geometry:
+        """Place the images by their lines, and trace these."""
+        return reconstruct_geometry(
+            self.recorded.images,
+            self.orientations.rotations,
+            self.orientations.groups,
+            self.recorded.region,
+            self.thickness,
+            self.device,
+            self.begin,
         )
-        return
-    if not fit.has_face.any():
-        warnings.warn(
-            "The faces of the foil show no texture, so that only the lines give the shifts and the "
-            "thickness. Depths, density and Burgers vectors are less certain. A higher dose may "
-            "show the texture, and a measured foil_thickness corrects the density.",
-            ImageQualityWarning,
-            stacklevel=3,
+
+    def keep_geometry(
+        self, geometry: Geometry, reason: str, registered_by: str = "lines"
+    ) -> DislocationNetwork:
+        """Return the network of a geometry, whose contrast is not fitted for some reason."""
+        self.begin(by_geometry.STAGE)
+        record = self.record | {"why_unrefined": reason, "registered_by": registered_by}
+        return by_geometry.finish_geometry(
+            geometry, self.recorded, self.orientations, self.crystal, record
         )
-    explained, doubts = mean_explained(fit.state), []
-    if explained < MIN_EXPLAINED:
-        doubts.append(f"it explains only {explained:.0%} of the contrast")
-    if record["coverage"] < MIN_COVERAGE:
-        doubts.append(
-            f"it contains only {record['coverage']:.0%} of the lines that the images show"
+
+    def refine(self) -> DislocationNetwork:
+        """Return the network of the contrast fit, or that of the geometry if the fit fails."""
+        # The texture may still place what the lines cannot, so that their verdict is held back.
+        of_lines = Remarks()
+        geometry = None
+        refusal = PlacementError("Fewer than two images with a known g can be placed.")
+        try:
+            with of_lines.of():
+                geometry = self.find_geometry()
+        except PlacementError as error:
+            refusal = error
+
+        registration = None
+        try:
+            self.begin(by_contrast.STAGES[0])
+            registration, detections = self._register(geometry)
+            if registration is None:
+                raise fitting.UnexplainedError("too few images with a known g are placed")
+            self.begin(by_contrast.STAGES[1])
+            fit = fitting.fit_images(registration, detections, self.device, self.thickness)
+        except RegionError as error:
+            reason = f"{error.args[0]} shows too little of the roi"
+        except fitting.UnexplainedError as error:
+            reason = str(error)
+        else:
+            self._warn_of_placement(fit.area)
+            return by_contrast.finish_fit(fit, self.record)
+
+        if registration is not None and registration.has_face.any() and self._is_small_field:
+            self._warn_of_placement(registration.area)
+            by_contrast.warn_of_kept_geometry(reason)
+            return self.keep_geometry(self._trace_registered(registration), reason, "texture")
+        if geometry is None:
+            raise refusal
+        for text, category in of_lines.messages:
+            warnings.warn(text, category, stacklevel=2)
+        by_contrast.warn_of_kept_geometry(reason)
+        return self.keep_geometry(geometry, reason)
+
+    @property
+    def _is_small_field(self) -> bool:
+        """Whether the whole images may have too few lines to be placed by them."""
+        return _is_small(self.recorded.images, self.recorded.images[0].is_valid)
+
+    def _register(
+        self, geometry: Geometry | None
+    ) -> tuple[Registration | None, dict[int, Detection]]:
+        """Return the poses of the images with a known g, and the lines that each shows."""
+        recorded = self.recorded
+        assert recorded.convergence_angle is not None and recorded.collection_angle is not None
+        optics = Optics(recorded.beam_energy, recorded.convergence_angle, recorded.collection_angle)
+        whole = Area.of_images(recorded.images, self.orientations, recorded.region, optics)
+        has_g = self.orientations.has_g
+        indexed = np.flatnonzero(has_g)
+        as_noted = whole.select(indexed, indexed) if self._is_small_field else None
+
+        by_lines = None
+        if geometry is not None and has_g[geometry.notes_of].sum() >= 2:
+            is_fitted = has_g[geometry.notes_of]
+            area = whole.select(geometry.images[is_fitted], geometry.notes_of[is_fitted])
+            cameras = geometry.cameras_nm[is_fitted]
+            faces = geometry.faces.scaled(geometry.pixel_size)
+            if as_noted is None:
+                whole = area = area.crop(cameras, faces)
+            by_lines = Registration(area, area.place(cameras, faces))
+        elif as_noted is None:
+            return None, {}
+        detections = detect_area(whole, self.device)
+        return register_images(by_lines, as_noted, detections, self.thickness), detections
+
+    def _trace_registered(self, registration: Registration) -> Geometry:
+        """Return the geometry of the finely binned images under the poses of their texture."""
+        area, placement, _ = registration
+        placement = replace(placement, origins=placement.origins + area.corners)
+        geometry = reconstruct_geometry(
+            [self.recorded.images[index] for index in area.indices],
+            area.orientations.rotations,
+            area.orientations.groups,
+            self.recorded.region,
+            device=self.device,
+            cameras=placement.cameras,
+            faces=placement.slab,
         )
-    if record["confirmation"] < MIN_CONFIRMATION:
-        doubts.append(f"only {record['confirmation']:.0%} of its length shows in three images")
-    if doubts:
-        warnings.warn(
-            f"Much of the network may be missing or at a wrong depth: {', and '.join(doubts)}. "
-            "Compare it with the images in plot_scans(). Six images under three strong "
-            "reflections, each a little beyond its Bragg condition, give the best result.",
-            ImageQualityWarning,
-            stacklevel=3,
-        )
+        return replace(geometry, images=area.indices, notes_of=area.notes_of)
+
+    def _warn_of_placement(self, area: Area) -> None:
+        by_contrast.warn_of_placement(area, self.record["names"], self.orientations.has_g.tolist())
