@@ -27,11 +27,13 @@ ENDLESS_NM = 20_000.0
 MIN_RADIUS_SQUARED = np.float32(1e-4)  # nm**2; keeps columns through a core finite
 
 
-def straight_segments(lines: Sequence[Dislocation]) -> np.ndarray:
+def straight_segments(
+    lines: Sequence[Dislocation], tolerance: float = SHAPE_TOLERANCE_NM
+) -> np.ndarray:
     """Return start, end and Burgers vector (n, 3, 3) of all segments, in nm."""
     segments = [np.zeros((0, 3, 3))]
     for line in lines:
-        points = simplified(line.points, SHAPE_TOLERANCE_NM)
+        points = simplified(line.points, tolerance)
         if line.extend and not line.closed:
             outwards = line.points[[0, -1]] - line.points[[1, -2]]
             outwards *= ENDLESS_NM / np.linalg.norm(outwards, axis=1, keepdims=True)
@@ -49,6 +51,7 @@ def displacement_steps(
     x: np.ndarray,
     y: np.ndarray,
     z: np.ndarray,
+    block_side: int = BLOCK_SIDE,
 ) -> np.ndarray:
     """Return how two components of the displacement change from each depth to the next.
 
@@ -62,6 +65,8 @@ def displacement_steps(
         Poisson's ratio of the isotropic crystal.
     x, y, z : ndarray
         Rising coordinates of the grid in nm; `z` is even.
+    block_side : int
+        Largest number of columns along a side of a block.
 
     Returns
     -------
@@ -85,29 +90,30 @@ def displacement_steps(
         rows, columns = block
         xs, ys = x[columns], y[rows]
         side = max(np.ptp(xs), np.ptp(ys))
-        is_near = _distance_in_image(segments, (xs.mean(), ys.mean())) < NEAR_DISTANCE * side
-        (x_nodes, to_x), (y_nodes, to_y) = _chebyshev_nodes(xs), _chebyshev_nodes(ys)
+        is_near = distance_in_image(segments, (xs.mean(), ys.mean())) < NEAR_DISTANCE * side
+        (x_nodes, to_x), (y_nodes, to_y) = chebyshev_nodes(xs), chebyshev_nodes(ys)
         far = to_y @ in_columns(~is_near, x_nodes, y_nodes) @ to_x.T
-        steps[:, :, rows, columns] = far + in_columns(is_near, xs, ys)
+        steps[:, :, rows, columns] = far + in_columns(is_near, xs, ys) if is_near.any() else far
 
     if len(segments):
-        in_threads(fill_block, product(_blocks(len(y)), _blocks(len(x))))
+        in_threads(fill_block, product(_blocks(len(y), block_side), _blocks(len(x), block_side)))
     return steps
 
 
-def _blocks(size: int) -> list[slice]:
-    parts = np.array_split(np.arange(size), -(-size // BLOCK_SIDE))
+def _blocks(size: int, block_side: int) -> list[slice]:
+    parts = np.array_split(np.arange(size), -(-size // block_side))
     return [slice(part[0], part[-1] + 1) for part in parts]
 
 
-def _distance_in_image(segments: np.ndarray, position: tuple[float, float]) -> np.ndarray:
+def distance_in_image(segments: np.ndarray, position: tuple[float, float]) -> np.ndarray:
+    """Return how far each segment (n, 2 or 3, 3) passes from a vertical column."""
     offset = position - segments[:, 0, :2]
     chord = segments[:, 1, :2] - segments[:, 0, :2]
     fraction = (offset * chord).sum(axis=1) / ((chord**2).sum(axis=1) + 1e-12)
     return np.linalg.norm(offset - fraction.clip(0, 1)[:, None] * chord, axis=1)
 
 
-def _chebyshev_nodes(positions: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+def chebyshev_nodes(positions: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
     """Return nodes that span rising positions, and the matrix that interpolates from them."""
     middle, half = positions.mean(), max(np.ptp(positions) / 2, 1e-3)
     nodes = chebpts1(N_NODES)

@@ -129,7 +129,7 @@ def strain_volume(
     _add_faults(steps, faults, basis, x, y, z)
     steps += (height * foil.bending_at(x, y[:, None])).astype(np.float32)
     deviations = _typical_deviations(steps, height, grains)
-    _add_grains(steps[:, 0], foil, x, y, depths)
+    add_grains(steps[:, 0], foil, x, y, depths)
     if foil.cluster_radius:
         _add_clusters(steps[:, 0], foil, float(np.linalg.norm(basis[0])), x, y, z)
     for inclusion in foil.inclusions:
@@ -223,7 +223,7 @@ def _add_faults(
             np.add.at(steps[:, component, row], (level, column), crossed[:, 2])
 
 
-def _add_grains(
+def add_grains(
     phase: np.ndarray, foil: PreparedFoil, x: np.ndarray, y: np.ndarray, depths: np.ndarray
 ) -> None:
     """Add the excitation error of each grain; a voxel on a boundary has its part of both."""
@@ -277,7 +277,7 @@ def _add_clusters(
     below = rng.uniform(*CLUSTER_DEPTHS_NM, n_clusters)
     depths = np.where(rng.random(n_clusters) < 0.5, top + below, bottom - below)
     for (x0, y0), z0 in zip(positions, depths, strict=True):
-        cut_x, cut_y, cut_z = _box_around(np.array([x0, y0, z0]), CLUSTER_RANGE_NM, x, y, z)
+        cut_x, cut_y, cut_z = box_around(np.array([x0, y0, z0]), CLUSTER_RANGE_NM, x, y, z)
         dz, dy, dx = np.ix_(z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)
         radius = foil.cluster_radius * rng.lognormal(0, 0.25)
         # The field of a centre of pressure, with an axis of its own as that of a loop has.
@@ -288,7 +288,7 @@ def _add_clusters(
         phase[cut_z.start : cut_z.start + len(gained), cut_y, cut_x] += gained
 
 
-def _box_around(centre: np.ndarray, radius: float, *axes: np.ndarray) -> list[slice]:
+def box_around(centre: np.ndarray, radius: float, *axes: np.ndarray) -> list[slice]:
     """Return the part of each of the axes x, y and z that is within `radius` of a point."""
     return [
         slice(*np.searchsorted(axis, [middle - radius, middle + radius]))
@@ -309,7 +309,7 @@ def _add_misfit(
         return
     x0, y0, z0 = inclusion.centre
     extent = INCLUSION_RANGE_RADII * inclusion.radius
-    cut_x, cut_y, cut_z = _box_around(inclusion.centre, extent, x, y, z)
+    cut_x, cut_y, cut_z = box_around(inclusion.centre, extent, x, y, z)
     dz, dy, dx = np.ix_(*map(np.float32, (z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)))
     squared_radii = (dx**2 + dy**2 + dz**2) / np.float32(inclusion.radius**2)
     squared_radii = squared_radii.clip(1, INCLUSION_RANGE_RADII**2)
@@ -328,7 +328,7 @@ def _emptiness(
     emptiness = np.zeros((len(z), len(y), len(x)), np.float32)
     for inclusion in inclusions:
         x0, y0, z0 = inclusion.centre
-        cut_x, cut_y, cut_z = _box_around(inclusion.centre, inclusion.radius + height, x, y, z)
+        cut_x, cut_y, cut_z = box_around(inclusion.centre, inclusion.radius + height, x, y, z)
         dz, dy, dx = np.ix_(z[cut_z] - z0, y[cut_y] - y0, x[cut_x] - x0)
         half_chord = np.sqrt(np.maximum(inclusion.radius**2 - dx**2 - dy**2, 0))
         overlap = np.minimum(dz + height / 2, half_chord) - np.maximum(dz - height / 2, -half_chord)

@@ -100,6 +100,8 @@ class PreparedFoil:
         The crystal of `specimen` ends here; the normal points out of it.
     second_grain : Specimen, optional
         The crystal beyond `boundary`, with the same size and faces.
+    sag : float
+        Depth of both faces at the middle of each side of the field, below that at its centre.
     """
 
     specimen: Specimen
@@ -116,6 +118,7 @@ class PreparedFoil:
     inclusions: tuple[Inclusion, ...] = ()
     boundary: Boundary | None = None
     second_grain: Specimen | None = None
+    sag: float = 0.0
 
     @property
     def grains(self) -> list[Specimen]:
@@ -129,6 +132,9 @@ class PreparedFoil:
         # The polynomial of the wedge means nothing far from the field.
         near_field = np.clip(x, -width / 2, 1.5 * width), np.clip(y, -height / 2, 1.5 * height)
         thickness = np.maximum(self.specimen.thickness_at(*near_field), 0)
+        if self.sag:
+            u, v = 2 * near_field[0] / width - 1, 2 * near_field[1] / height - 1
+            top = top + self.sag * (u**2 + v**2)
         if self.rim is None:
             return top, top + thickness
         thinned = np.clip(self.rim.gradient * self.rim.distance(x, y), 0, thickness)

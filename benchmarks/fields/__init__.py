@@ -1,0 +1,1 @@
+"""Whole micrographs of every imaging mode, with their truth."""
