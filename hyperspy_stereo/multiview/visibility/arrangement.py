@@ -1,0 +1,104 @@
+"""Evidence from the arrangement of M segments: glide planes, nodes, pile-ups and active slip.
+
+The second half of the K candidates is opposite to the first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+from scipy import sparse
+from scipy.sparse.csgraph import connected_components
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.crystallography.likelihood import OFF_GLIDE_PLANE, Candidate
+from hyperspy_stereo.multiview.polylines import Polylines, normalise
+
+DEPTH_WEIGHTS = np.array([1, 1, 0.4])  # of x, y and z in a distance: depths are less certain
+NODE_RADIUS_PX = 8.0
+FALSE_NODE_PROBABILITY = 0.3
+POSITION_SIGMAS_PX = np.array([0.35, 0.35, 1.0])  # of points about their plane
+WANDER_RAD = 0.02  # of a line about its plane, with the error of the orientation
+DEPTH_SCALE_ERROR = 0.03
+N_RANDOM_PLANES = 600
+N_COMPANIONS = 6  # nearest segments, which may belong to the same pile-up
+COMPANION_DISTANCE_PX = 70.0
+COMPANION_ANGLE_RAD = 0.25
+COMPANION_PROBABILITY = 0.85  # that close and parallel segments of one length share their vector
+POPULATION_PRIOR_SEGMENTS = 2.0  # for each candidate
+
+
+def weigh_glide(segments: Polylines, candidates: Sequence[Candidate]) -> np.ndarray:
+    """Return the log ratio (M, C) by which a candidate's planes fit better than random planes."""
+    centred = segments.points.T - segments.mean(segments.points.T)[:, segments.line]
+    scatter = segments.mean(centred[:, None] * centred)
+    variances = POSITION_SIGMAS_PX[:, None] ** 2 + WANDER_RAD**2 * np.trace(scatter)
+    variances[2] += DEPTH_SCALE_ERROR**2 * scatter[2, 2]
+
+    def fit_planes(normals: np.ndarray) -> np.ndarray:
+        squared_distance = np.tensordot(normals[:, None] * normals[..., None], scatter)
+        chi2 = squared_distance / (normals**2 @ variances)
+        return np.mean((1 + chi2 / 3) ** -2.5, axis=0)  # Student's, for the two angles of a plane
+
+    by_chance = fit_planes(normalise(np.random.default_rng(0).normal(size=(N_RANDOM_PLANES, 3))))
+    ratios = np.ones((len(candidates), len(by_chance)))
+    for ratio, candidate in zip(ratios, candidates, strict=True):
+        if len(candidate.glide_normals):
+            ratio[:] = fit_planes(candidate.glide_normals) / by_chance
+    return np.log(OFF_GLIDE_PLANE + (1 - OFF_GLIDE_PLANE) * ratios.T)
+
+
+def weigh_nodes(segments: Polylines, probability: np.ndarray, uvw: np.ndarray) -> np.ndarray:
+    """Return the log likelihood (M, K) that vectors add up wherever just three segments end."""
+    ends = np.vstack(_find_ends(segments)) * DEPTH_WEIGHTS
+    pairs = cKDTree(ends).query_pairs(NODE_RADIUS_PX, output_type="ndarray")
+    links = sparse.coo_matrix((np.ones(len(pairs)), tuple(pairs.T)), shape=(len(ends),) * 2)
+    _, node = connected_components(links, directed=False)
+    by_node = np.argsort(node, kind="stable")
+    arms = by_node[np.bincount(node)[node[by_node]] == 3].reshape(-1, 3)
+    arms = arms[np.diff(np.sort(arms % len(probability))).all(axis=1)]
+
+    outwards = np.vstack([probability, reverse_sense(probability)])
+    conserving = np.argwhere(np.isclose(uvw[:, None, None] + uvw[:, None], -uvw).all(axis=3))
+    first, second, third = conserving.T
+    of_others = (
+        outwards[np.roll(arms, 1, 1)][..., first] * outwards[np.roll(arms, 2, 1)][..., second]
+    )
+    ratios = of_others @ np.eye(len(uvw))[third] * len(uvw) ** 3 / max(len(conserving), 1)
+    evidence = np.zeros_like(outwards)
+    evidence[arms] = np.log(FALSE_NODE_PROBABILITY + (1 - FALSE_NODE_PROBABILITY) * ratios)
+    at_start, at_end = np.split(evidence, 2)
+    return at_start + reverse_sense(at_end)
+
+
+def weigh_companions(segments: Polylines, probability: np.ndarray) -> np.ndarray:
+    """Return the log likelihood (M, K) from like segments nearby, as a pile-up has them."""
+    starts, ends = _find_ends(segments)
+    middles = (starts + ends) / 2
+    distances, nearest = cKDTree(middles).query(middles, range(2, N_COMPANIONS + 2))
+    nearest = nearest.clip(max=len(middles) - 1)  # missing neighbours are infinitely far away
+    directions = normalise(ends - starts)
+    cosines = np.einsum("mi,mni->mn", directions, directions[nearest])
+    misfit = (1 - cosines**2) / COMPANION_ANGLE_RAD**2 + (distances / COMPANION_DISTANCE_PX) ** 2
+    misfit += np.log(segments.sizes[nearest] / segments.sizes[:, None]) ** 2
+    kinship = COMPANION_PROBABILITY * np.exp(-misfit / 2)[..., None]
+    theirs = probability[nearest]
+    theirs = np.where(cosines[..., None] > 0, theirs, reverse_sense(theirs))
+    evidence = np.log(1 - kinship + kinship * theirs * probability.shape[1]).sum(axis=1)
+    return evidence / np.sqrt(np.maximum(kinship.sum(axis=1), 1))  # companions err alike
+
+
+def weigh_population(probability: np.ndarray) -> np.ndarray:
+    """Return the logarithm (M, K) of how many of the other segments have each ±b."""
+    of_either_sign = probability + reverse_sense(probability)
+    return np.log(of_either_sign.sum(axis=0) - of_either_sign + POPULATION_PRIOR_SEGMENTS)
+
+
+def reverse_sense(values: np.ndarray) -> np.ndarray:
+    """Return values (..., K) of the candidates for the opposite sense of a line."""
+    return np.roll(values, values.shape[-1] // 2, axis=-1)
+
+
+def _find_ends(segments: Polylines) -> tuple[np.ndarray, np.ndarray]:
+    return segments.points[segments.starts], segments.points[segments.starts + segments.sizes - 1]
