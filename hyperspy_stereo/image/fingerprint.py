@@ -16,9 +16,13 @@ MIN_AGREEMENT = 0.8  # fraction of the samples; unrelated images agree in 0.45 t
 def image_fingerprint(image: np.ndarray) -> str:
     """Return the shape of an image, and which of some pixels are brighter than their surround."""
     values = np.nan_to_num(np.asarray(image, np.float32))
-    fine, coarse = (ndimage.gaussian_filter(values, sigma) for sigma in DETAIL_SIGMAS_PX)
     row_step, column_step = -(-np.array(values.shape) // MAX_SAMPLES)
-    is_bright = (fine > coarse)[::row_step, ::column_step]
+
+    def sample_blurred(sigma: float) -> np.ndarray:
+        columns = ndimage.gaussian_filter1d(values, sigma, axis=1)[:, ::column_step]
+        return ndimage.gaussian_filter1d(columns, sigma, axis=0)[::row_step]
+
+    is_bright = np.greater(*map(sample_blurred, DETAIL_SIGMAS_PX))
     return f"{values.shape[0]}x{values.shape[1]} {np.packbits(is_bright).tobytes().hex()}"
 
 

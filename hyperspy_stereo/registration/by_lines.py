@@ -245,6 +245,10 @@ def refine_by_lines(
     return LineFit(refined, float(np.degrees(angle)), agreement, np.bincount(piece, loss * counts))
 
 
+class NoAgreementError(ValueError):
+    """Neither the features nor the overlaid lines of two images agree on one transform."""
+
+
 def first_fit(
     left: np.ndarray,
     right: np.ndarray,
@@ -273,7 +277,7 @@ def first_fit(
             np.hypot(*(targets - apply_affine(overlay, points)).T) < 2 * LIMITS.tolerance * size
         )
     elif few:
-        raise ValueError(
+        raise NoAgreementError(
             f"The two images could not be aligned: of {len(points)} feature matches only "
             f"{inliers.sum()} agree with one rotation, scale and shift; at least {min_inliers} are "
             "needed, or lines that fit in one way only. Check that both show the same area at the "

@@ -318,18 +318,7 @@ def align_tilted(
     to_small = np.array([[scale, 0, (scale - 1) / 2], [0, scale, (scale - 1) / 2]])
     matrix = compose_affine(invert_affine(to_small), compose_affine(matrix, to_small))
 
-    # Rotate by the tilt axis, crop to what both views cover, and resample.
-    rotation = rotation_affine(-azimuth, (np.array(left.shape[::-1]) - 1) / 2)
-    to_aligned = np.array([rotation, compose_affine(rotation, invert_affine(matrix))])
-    box = common_rectangle(list(to_aligned), [left.shape, right.shape])
-    if box is None or min(box[2] - box[0], box[3] - box[1]) + 1 < SMALLEST:
-        size = "nothing" if box is None else f"{box[2] - box[0] + 1} x {box[3] - box[1] + 1} px"
-        raise ValueError(
-            f"The two images have {size} in common; {SMALLEST} x {SMALLEST} px are needed. "
-            f"Shift found: ({matrix[0, 2]:.0f}, {matrix[1, 2]:.0f}) px."
-        )
-    shape = (box[3] - box[1] + 1, box[2] - box[0] + 1)
-    to_aligned[:, :, 2] -= box[:2]
+    to_aligned, shape = common_grid(matrix, azimuth, left.shape)
     return Alignment(
         matrix_left_to_right=matrix,
         tilt_axis=float(azimuth),
@@ -343,6 +332,24 @@ def align_tilted(
         left=resampled(left, to_aligned[0], shape),
         right=resampled(right, to_aligned[1], shape),
     )
+
+
+def common_grid(
+    matrix: np.ndarray, azimuth: float, shape: tuple[int, int]
+) -> tuple[np.ndarray, tuple[int, int]]:
+    """Return the maps (2, 2, 3) of two views to the upright area that both cover, and its shape."""
+    rotation = rotation_affine(-azimuth, (np.array(shape[::-1]) - 1) / 2)
+    to_aligned = np.array([rotation, compose_affine(rotation, invert_affine(matrix))])
+    box = common_rectangle(list(to_aligned), [shape, shape])
+    if box is None or min(box[2] - box[0], box[3] - box[1]) + 1 < SMALLEST:
+        size = "nothing" if box is None else f"{box[2] - box[0] + 1} x {box[3] - box[1] + 1} px"
+        raise ValueError(
+            f"The two images have {size} in common; {SMALLEST} x {SMALLEST} px are needed. "
+            f"Shift found: ({matrix[0, 2]:.0f}, {matrix[1, 2]:.0f}) px."
+        )
+    shape = (box[3] - box[1] + 1, box[2] - box[0] + 1)
+    to_aligned[:, :, 2] -= box[:2]
+    return to_aligned, shape
 
 
 def lines_of(image: np.ndarray) -> Lines:

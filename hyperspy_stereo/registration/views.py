@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,8 +12,16 @@ import numpy as np
 from hyperspy_stereo.geometry.affine import compose_affine, invert_affine
 from hyperspy_stereo.geometry.views import rotate_incidence
 from hyperspy_stereo.image.burnt_in import without_text
+from hyperspy_stereo.registration.by_lines import NoAgreementError
 from hyperspy_stereo.registration.by_particles import register_by_particles
-from hyperspy_stereo.registration.pair import align_tilted, checked_image, on_working_grid
+from hyperspy_stereo.registration.pair import (
+    Alignment,
+    align_tilted,
+    checked_image,
+    common_grid,
+    on_working_grid,
+    resampled,
+)
 from hyperspy_stereo.registration.tilt_series import align_series, on_one_grid
 from hyperspy_stereo.warning_classes import AlignmentWarning
 
@@ -20,6 +29,8 @@ MAX_SCALE_CHANGE = 0.018  # relative, between two tilts at one magnification
 MAX_ROTATION_DEG = 3.0
 MAX_RESIDUAL = 0.008  # across the parallax, as a fraction of the longer side
 PARTICLE_GRID_PX = 768  # larger images are reduced to this side before particles are sought
+
+ShiftFinder = Callable[[np.ndarray, np.ndarray, float], np.ndarray | None]
 
 
 @dataclass(frozen=True, eq=False)
@@ -33,9 +44,16 @@ class RegisteredViews:
 
 
 def register_views(
-    images: np.ndarray, incidence: np.ndarray, tilt_axis: float | None, min_inliers: int
+    images: np.ndarray,
+    incidence: np.ndarray,
+    tilt_axis: float | None,
+    min_inliers: int,
+    find_shift: ShiftFinder | None = None,
 ) -> RegisteredViews:
-    """Register images (V, H, W) of `incidence` (V, 2); the arguments are those of ``align()``."""
+    """Register images (V, H, W) of `incidence` (V, 2); the arguments are those of ``align()``.
+
+    A pair that is refused is given to `find_shift`, with its tilts and their azimuth.
+    """
     # Direction of the parallax, degrees: towards the first view from the farthest one.
     step = incidence[0] - incidence
     x, y = step[np.hypot(*step.T).argmax()]
@@ -54,7 +72,13 @@ def register_views(
     if (by_particles := _by_particles(images, tilts[:, 0] / 1000, tilt_axis)) is not None:
         stack, to_input, report = by_particles
     elif len(images) == 2:
-        pair = align_tilted(images[0], images[1], tilt_axis, min_inliers)
+        try:
+            pair = align_tilted(images[0], images[1], tilt_axis, min_inliers)
+        except NoAgreementError:
+            shift = find_shift(images, tilts[:, 0] / 1000, tilt_axis or 0.0) if find_shift else None
+            if shift is None:
+                raise
+            pair = _shifted_pair(images, shift, tilt_axis)
         stack, to_input = np.stack([pair.left, pair.right]), invert_affine(pair.left_to_aligned)
         names = ["tilt_axis", "tilt_axis_known", "n_inliers", "n_matches", "residual"]
         names += ["parallax", "left_to_aligned", "right_to_aligned"]
@@ -99,6 +123,26 @@ def register_views(
     opposite = np.cos(np.radians(azimuth - report["tilt_axis"])) < -0.1
     rotated = rotate_incidence(incidence, (180 if opposite else 0) - azimuth)
     return RegisteredViews(stack, rotated.round(9), to_input, report)
+
+
+def _shifted_pair(images: np.ndarray, shift: np.ndarray, tilt_axis: float | None) -> Alignment:
+    """Return the alignment of two images by a shift, without any features."""
+    matrix = np.column_stack([np.eye(2), shift])
+    left, right = images.astype(np.float32)
+    to_aligned, shape = common_grid(matrix, tilt_axis or 0.0, left.shape)
+    return Alignment(
+        matrix_left_to_right=matrix,
+        tilt_axis=tilt_axis or 0.0,
+        tilt_axis_known=tilt_axis is not None,
+        n_inliers=0,
+        n_matches=0,
+        residual=np.nan,
+        parallax=np.nan,
+        left_to_aligned=to_aligned[0],
+        right_to_aligned=to_aligned[1],
+        left=resampled(left, to_aligned[0], shape),
+        right=resampled(right, to_aligned[1], shape),
+    )
 
 
 def _by_particles(

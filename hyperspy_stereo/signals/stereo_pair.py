@@ -199,6 +199,8 @@ class StereoPair(ViewStack):
         is rotated into the rows, and the vertical disparity driven to zero. A data strip below the
         images is cut off; scale bars and text are painted over. Of three tilts or more, the lines
         of all are registered at once; views that are in position already stay as they are.
+        Two images that look unlike, as under different reflections, are shifted until their
+        dislocations can be lines in one foil; `n_inliers` is then 0.
 
         Parameters
         ----------
@@ -238,6 +240,7 @@ class StereoPair(ViewStack):
         >>> pair.align(tilt_axis=0).metadata.Stereo.Alignment.matrix.round()[:, 2]
         array([-20.,   6.])
         """
+        from hyperspy_stereo.multiview.stereo_pair import shift_by_lines
         from hyperspy_stereo.registration.views import register_views
 
         log = WarningLog()
@@ -256,7 +259,7 @@ class StereoPair(ViewStack):
         if tilt_axis is not None:
             tilt_axis = checks.real_number(tilt_axis, "tilt_axis", "degrees")
         incidence, images = self.incidence, np.asarray(self._views_array())
-        registered = register_views(images, incidence, tilt_axis, min_inliers)
+        registered = register_views(images, incidence, tilt_axis, min_inliers, shift_by_lines)
         result = self._with_images(registered.images, registered.to_input)
         for key, value in registered.report.items():
             result.metadata.set_item(f"Stereo.Alignment.{key}", value)

@@ -140,6 +140,16 @@ def rescale_prediction(prediction: Prediction, lateral: float) -> Prediction:
     return replace(prediction, steps=lateral * prediction.steps)
 
 
+def regrid_prediction(prediction: Prediction, corners: np.ndarray, steps: np.ndarray) -> Prediction:
+    """Return a prediction in pixels of other `steps` (S,), which begin at `corners` (S, 2); nm."""
+    image = prediction.image
+    predicted, seen, flat = (
+        (positions * prediction.steps[image, None] - corners[image]) / steps[image, None]
+        for positions in (prediction.predicted, prediction.seen, prediction.flat)
+    )
+    return replace(prediction, predicted=predicted, seen=seen, flat=flat, steps=steps)
+
+
 def describe_prediction(prediction: Prediction) -> str:
     """Return the verdict with its numbers."""
     if prediction.is_mirrored:

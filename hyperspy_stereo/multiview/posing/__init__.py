@@ -1,0 +1,1 @@
+"""Where each image lies on the foil, by its lines alone."""

@@ -1,0 +1,125 @@
+"""Poses a few views together: shifts, then warps, then a bundle adjustment of their long curves."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from hyperspy_stereo.multiview.adjustment import adjust_cameras, adjust_lines
+from hyperspy_stereo.multiview.polylines import Polylines
+from hyperspy_stereo.multiview.posing.rays import FlatViews, Guess
+from hyperspy_stereo.multiview.posing.shifts import search_shifts
+from hyperspy_stereo.multiview.posing.warps import fit_thickness, fit_warps
+from hyperspy_stereo.multiview.slab import Slab, fit_slab
+from hyperspy_stereo.multiview.tracing.evidence import Evidence
+from hyperspy_stereo.multiview.tracing.lifting import lift_curves
+from hyperspy_stereo.multiview.views.line_view import LineView
+from hyperspy_stereo.threads import in_threads
+
+START_THICKNESSES_NM = (150.0, 400.0)
+COARSE_CELLS = 112  # along a view, in the search of the shifts
+FINE_CELLS = 400
+MIN_CELL_PX = 2.2
+MIN_REFINEMENT = 1.3  # factor between two sizes of the cells that is worth a further fit
+N_GUESSES = 3
+MAX_THICKNESS_PER_FIELD = 1.3
+CHANCE_SCORE = 2.0  # by which the best fits of unrelated views scatter
+MIN_DISTINCTION = 1.2
+N_CURVES = 40  # of each view, the longest
+EVIDENCE_TOLERANCE_PX = 1.8
+ADJUSTMENT_TOLERANCES_PX = (2.5, 2.0, 1.5)
+FACE_MARGIN_PX = 25.0
+FACE_MARGIN_FRACTION = 0.25  # of the thickness, if that is more
+CLEAR_RANK_PER_VIEW = 0.25  # beyond two views
+
+
+class Bundle(NamedTuple):
+    """The `cameras` of some views, the `faces`, and the clear `lines` that gave them."""
+
+    cameras: np.ndarray
+    faces: Slab
+    lines: list[np.ndarray]
+
+
+def clear_rank(evidence: Evidence) -> float:
+    """Return the rank from which a piece of a line is hardly a chance match."""
+    return CLEAR_RANK_PER_VIEW * (evidence.weights.sum() - 2)
+
+
+def guess_poses(
+    views: Sequence[LineView],
+    rotations: np.ndarray,
+    groups: np.ndarray,
+    thicknesses: Sequence[float],
+) -> tuple[FlatViews, float, Guess]:
+    """Return the finest flattened views, and the score and the guess that fit their rays best."""
+    field = _field_size(views)
+    flat, starts = _search_coarsely(views, rotations, groups, thicknesses)
+
+    def fit(guess: Guess) -> tuple[float, Guess]:
+        return fit_warps(flat, fit_thickness(flat, guess))
+
+    score, best = max(in_threads(fit, starts[:N_GUESSES]), key=lambda scored: scored[0])
+    finest = max(field / FINE_CELLS, MIN_CELL_PX)
+    while flat.cell > MIN_REFINEMENT * finest:
+        flat = FlatViews(views, rotations, groups, max(flat.cell / 2, finest))
+        score, best = fit(best)
+    return flat, score, best
+
+
+def measure_distinction(
+    views: Sequence[LineView],
+    rotations: np.ndarray,
+    groups: np.ndarray,
+    thicknesses: Sequence[float],
+) -> float:
+    """Return how many times better two views fit than by chance.
+
+    Chance is the best fit with one view upside down, which keeps the directions of its lines.
+    """
+    first, second = views
+    arrays = second.image, second.probability, second.is_valid
+    image, probability, is_valid = (array[::-1, ::-1] for array in arrays)
+    scores = []
+    for partner in (second, LineView(image, probability, is_valid, second.corner)):
+        flat, guesses = _search_coarsely([first, partner], rotations, groups, thicknesses)
+        scores.append(max(fit_warps(flat, guess)[0] for guess in guesses[:N_GUESSES]))
+    return scores[0] / (max(scores[1], 0) + CHANCE_SCORE)
+
+
+def _field_size(views: Sequence[LineView]) -> float:
+    return float(max(view.size.max() for view in views))
+
+
+def _search_coarsely(
+    views: Sequence[LineView],
+    rotations: np.ndarray,
+    groups: np.ndarray,
+    thicknesses: Sequence[float],
+) -> tuple[FlatViews, list[Guess]]:
+    field = _field_size(views)
+    flat = FlatViews(views, rotations, groups, max(field / COARSE_CELLS, MIN_CELL_PX))
+    possible = np.unique(np.minimum(thicknesses, MAX_THICKNESS_PER_FIELD * field))
+    return flat, search_shifts(flat, possible.tolist())
+
+
+def pose_bundle(
+    views: Sequence[LineView],
+    rotations: np.ndarray,
+    groups: np.ndarray,
+    thicknesses: Sequence[float],
+) -> Bundle:
+    """Pose views by their noted rotations (S, 3, 3); the search begins at some thicknesses, px."""
+    flat, _, guess = guess_poses(views, rotations, groups, thicknesses)
+    cameras = flat.cameras_of(guess)
+    faces = guess.faces.widened(max(FACE_MARGIN_PX, FACE_MARGIN_FRACTION * guess.thickness))
+    evidence = Evidence.of_views(views, cameras, groups, EVIDENCE_TOLERANCE_PX)
+    curves = [view.curves[:N_CURVES] for view in views]
+    lines = lift_curves(curves, evidence, faces, clear_rank(evidence))
+    lines, cameras = adjust_cameras(
+        lines, views, cameras, groups, rotations, ADJUSTMENT_TOLERANCES_PX
+    )
+    lines = adjust_lines(lines, views, cameras, groups)
+    return Bundle(cameras, fit_slab(Polylines(lines).points, guess.faces), lines)

@@ -1,0 +1,1 @@
+"""From the curves of posed images to whole lines in space."""

@@ -1,0 +1,53 @@
+"""The order of the steps that find all lines of posed views: the clear ones, and then the rest."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import numpy as np
+
+from hyperspy_stereo.multiview.adjustment import adjust_cameras, adjust_lines
+from hyperspy_stereo.multiview.polylines import Polylines
+from hyperspy_stereo.multiview.posing.bundle import Bundle, clear_rank
+from hyperspy_stereo.multiview.slab import Slab, fit_slab
+from hyperspy_stereo.multiview.tracing.evidence import Evidence
+from hyperspy_stereo.multiview.tracing.growing import grow_lines
+from hyperspy_stereo.multiview.tracing.lifting import lift_curves
+from hyperspy_stereo.multiview.tracing.linking import link_pieces
+from hyperspy_stereo.multiview.tracing.pruning import prune_lines
+from hyperspy_stereo.multiview.views.line_view import LineView
+
+EVIDENCE_TOLERANCE_PX = 1.4
+FIRST_MARGIN_PX = 8.0  # beyond the faces, in which clear lines are sought
+SECOND_MARGIN_PX = 4.0
+ONE_LINE_MARGIN_PX = 250.0  # over the number of lines: a few need not reach the faces
+MIN_LINES = 5
+BEYOND_LINES_PX = 1.0  # from the fitted slab to the faces, near which lines fade
+
+
+def trace_lines(
+    views: Sequence[LineView],
+    cameras: np.ndarray,
+    groups: np.ndarray,
+    faces: Slab,
+    rotations: np.ndarray | None = None,
+) -> Bundle:
+    """Return all lines, and their faces. With the noted `rotations`, the cameras are fitted too."""
+    evidence = Evidence.of_views(views, cameras, groups, EVIDENCE_TOLERANCE_PX)
+    curves = [view.curves for view in views]
+    lines: list[np.ndarray] = []
+    n_lines = max(map(len, curves))
+    for min_rank, margin in ((clear_rank(evidence), FIRST_MARGIN_PX), (0.0, SECOND_MARGIN_PX)):
+        searched = faces.widened(max(margin, ONE_LINE_MARGIN_PX / max(n_lines, MIN_LINES)))
+        lines = lines + lift_curves(curves, evidence, searched, min_rank, lines)
+        if rotations is not None:
+            lines, cameras = adjust_cameras(lines, views, cameras, groups, rotations)
+            evidence = replace(evidence, cameras=cameras)
+        lines = adjust_lines(lines, views, cameras, groups)
+        lines = prune_lines(link_pieces(lines, evidence), evidence)
+        n_lines = len(lines)
+        faces = fit_slab(Polylines(lines).points, faces).widened(BEYOND_LINES_PX)
+        lines = link_pieces(grow_lines(lines, evidence, faces), evidence)
+        lines = adjust_lines(lines, views, cameras, groups)
+    return Bundle(cameras, faces, lines)
