@@ -9,6 +9,7 @@ from numpy.typing import ArrayLike
 from scipy.linalg import eigh
 
 ROUNDS = 30  # of either fit; both settle within some ten
+SETTLED_RAD = 1e-7  # change of a direction in one round, at which a fit ends
 LEAST_SPREAD = 1e-3  # squared errors; less than noise is no spread at all
 
 
@@ -108,7 +109,10 @@ def fit_line(
         off = t[:, None] - middle
         slope = (weights * off * xyz).sum(axis=0) / (weights * off**2).sum(axis=0)
         centre = mean - slope * middle
+        previous = direction
         direction = slope / np.linalg.norm(slope)
+        if _is_settled(direction, previous):
+            break
     pull = weights * direction
     t = ((xyz - centre) * pull).sum(axis=1) / (pull * direction).sum(axis=1)
     rest = xyz - centre - t[:, None] * direction
@@ -160,8 +164,11 @@ def fit_plane(
         off = xyz - centre
         scatter = (each[:, None] * off).T @ off
         noise = np.diag((each[:, None] / weights).sum(axis=0))
+        previous = normal
         normal = eigh(scatter, noise)[1][:, 0]
         normal /= np.linalg.norm(normal)
+        if _is_settled(normal, previous):
+            break
     normal = normal if normal[2] <= 0 else -normal
     chi2 = float((each * (off @ normal) ** 2).sum()) / max(len(xyz) - 3, 1)
     # An error d of the normal along an axis e of the plane shifts each point by d (e . r). Only the
@@ -173,6 +180,11 @@ def fit_plane(
     axes = turn.T @ axes
     covariance = axes.T @ np.diag(1 / np.maximum(spread, LEAST_SPREAD)) @ axes
     return PlaneFit(normal, covariance * max(chi2, 1.0) / share, centre, chi2)
+
+
+def _is_settled(direction: np.ndarray, previous: np.ndarray) -> bool:
+    across = direction - (direction @ previous) * previous
+    return bool(across @ across < SETTLED_RAD**2)
 
 
 def _checked(

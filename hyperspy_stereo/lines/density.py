@@ -14,6 +14,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.affine import affine_scale
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
+from hyperspy_stereo.lines.series.kinds import series_entry
 from hyperspy_stereo.lines.series.record import (
     fitted_pixel_size,
     is_in_fields,
@@ -170,7 +171,7 @@ def thickness_by_network(network: DislocationNetwork) -> tuple[float, float] | N
 
 def has_fitted_faces(network: DislocationNetwork) -> bool:
     """Return whether a series has recorded its thickness, which those of version 0.5 have not."""
-    return series_record(network).get("thickness_nm") is not None
+    return series_entry(network, "thickness_nm") is not None
 
 
 def _thickness_of_series(network: DislocationNetwork) -> tuple[float, float] | None:
@@ -208,8 +209,7 @@ def continued_lines(lines: Sequence[np.ndarray], pixel_size: float = 1.0) -> np.
     """Number the dislocations that lines belong to, judged by their ends in the image."""
     if len(lines) < 2:
         return np.zeros(len(lines), int)
-    found = (_ends(line, LIMITS.back * pixel_size) for line in lines)
-    ends, out, length = (np.array(values) for values in zip(*found, strict=True))
+    ends, out, length = _ends(lines, LIMITS.back * pixel_size)
     ends, out = ends.reshape(-1, 2) / pixel_size, out.reshape(-1, 2)
     length = np.repeat(length, 2) / pixel_size
     pairs = cKDTree(ends).query_pairs(LIMITS.reach, output_type="ndarray")
@@ -233,10 +233,14 @@ def continued_lines(lines: Sequence[np.ndarray], pixel_size: float = 1.0) -> np.
     return connected_components(coo_array(links, shape=(len(lines),) * 2), directed=False)[1]
 
 
-def _ends(line: np.ndarray, back: float) -> tuple[np.ndarray, np.ndarray, float]:
-    """Both ends (2, 2) of a line, their directions (2, 2), and its length in the image."""
-    xy = line[:, :2]
+def _ends(lines: Sequence[np.ndarray], back: float) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+    """Both ends (L, 2, 2) of some lines, their directions, and the lengths (L,) in the image."""
+    xy = np.vstack(lines)[:, :2]
+    sizes = np.array([len(line) for line in lines])
+    ends = np.column_stack([sizes.cumsum() - sizes, sizes.cumsum() - 1])
     arc = arc_length(xy)
-    inner = [[np.interp(at, arc, c) for c in xy.T] for at in (back, arc[-1] - back)]
-    out = xy[[0, -1]] - inner
-    return xy[[0, -1]], out / np.maximum(np.linalg.norm(out, axis=1, keepdims=True), 1e-9), arc[-1]
+    lengths = np.diff(arc[ends])
+    inner = arc[ends] + np.minimum(lengths, back) * (1, -1)
+    out = xy[ends] - np.dstack([np.interp(inner, arc, values) for values in xy.T])
+    out /= np.maximum(np.linalg.norm(out, axis=2, keepdims=True), 1e-9)
+    return xy[ends], out, lengths[:, 0]

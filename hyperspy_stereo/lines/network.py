@@ -649,7 +649,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         Where scans or images share a g, their columns also have their number, counted from 1. For
         a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
         is that of both signs together, and its `g·b` is NaN unless it is 0. Without a fit of the
-        contrast, no g·b is `measured`. An image without a known g is named "(?)".
+        contrast, no g·b is `measured`, and "residual" means seen where the inferred vector has
+        g·b = 0. An image without a known g is named "(?)".
         """
         from hyperspy_stereo.crystallography import contrast_table
 
@@ -1036,7 +1037,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
             Axes to draw into; by default those of a new figure.
         colour : str
             "depth"; with known vectors also "burgers", or "character", their angle to the line at
-            each point. Or one colour, such as "orange".
+            each point. Or one colour, such as "orange". For images whose contrast was not fitted,
+            the depth counts from a plane along the foil, through the median of the points.
         vectors : bool
             Whether a label includes the Burgers vector, or g·b where only that is known. Both hold
             for the sense of the arrow. In a crowded figure, the colour "burgers" replaces them.

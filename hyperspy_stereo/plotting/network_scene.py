@@ -25,7 +25,7 @@ from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.poses import stored_part
-from hyperspy_stereo.lines.series.record import first_image, fitted_pixel_size
+from hyperspy_stereo.lines.series.record import depths_to_show, first_image, fitted_pixel_size
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.isosurface import with_tomogram
@@ -273,13 +273,14 @@ def network_scene(
         radius = 0.0042 * foil.size * min(1.0, (50 / max(network.n_lines, 1)) ** 0.35)
     if not radius > 0:
         raise ValueError(f"The radius of the tubes must be positive; {radius!r} was given.")
-    depth, sigma, units = network.points[:, 2], network.sigma, network.units
+    depth, depth_name = depths_to_show(network)
+    sigma, units = network.sigma, network.units
     depth_limits = colour_limits(depth) if depth_limits is None else depth_limits
     # A few hopeless points would make all others look alike.
     worst = float(np.quantile(sigma, 0.98)) if len(sigma) and sigma.max() > 0 else 1.0
     line = network.line_index.astype(np.float64)
     scalars = {
-        "depth": Scalar(depth, f"depth z ({units})", "viridis", depth_limits),
+        "depth": Scalar(depth, f"{depth_name} ({units})", "viridis", depth_limits),
         "sigma": Scalar(sigma, f"σ of the depth ({units})", "plasma", (0.0, worst)),
         "confidence": Scalar(network.confidence, "confidence", "cividis", (0.0, 1.0)),
         "line": Scalar(line, "line", "lines", (0.0, float(len(network)))),

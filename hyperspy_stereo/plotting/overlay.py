@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.lines.series.record import Series
 
+MAX_LANCZOS_PX = 300  # a larger image is hardly enlarged, and takes long to filter
 REFOCUSED_PERCENTILES = (0.05, 99.9)  # little is clipped: a few small particles keep their shape
 CIRCLE_GAP_PX = 1.2  # between a particle and the circle around it
 
@@ -477,14 +478,20 @@ def depth_bar(ax: Axes, drawn: Collection, units: str) -> None:
     ax.figure.colorbar(drawn, ax=ax, label=f"depth z ({literal(units)})", shrink=0.85, pad=0.02)
 
 
+def show_recording(ax: Axes, image: np.ndarray) -> None:
+    """Draw the image of one recording of a series; NaN is white."""
+    grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
+    interpolation = "lanczos" if max(image.shape) <= MAX_LANCZOS_PX else "bilinear"
+    show_grey(ax, grey).set(interpolation=interpolation, interpolation_stage="data")
+
+
 def show_series_image(
     ax: Axes | None, series: Series, index: int, width: float = 6.0, image: np.ndarray | None = None
 ) -> Axes:
     """Draw an image of a series in its own px, with a scale bar; another `image` may stand in."""
     image = series.images[index] if image is None else image
     ax = image_axes(ax, image.shape, width)
-    grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
-    show_grey(ax, grey).set_interpolation("lanczos")
+    show_recording(ax, image)
     scale_bar(ax, image.shape, series.steps[index], "nm")
     return ax
 

@@ -26,6 +26,12 @@ network, images = fitted_images(3, (12, 8))
 editor = with_open_sign(network, 1).inspect(images).select(1)
 editor
 """
+WHOLE_FIELD = """
+from tests.multiview.drawn_result import REFLECTIONS, drawn_result, scattered_ends
+network, images, _ = drawn_result(2 * REFLECTIONS, scattered_ends(120, 400), 400)
+editor = network.inspect(images)
+editor
+"""
 ON_LINE = """
 pane = editor._panel.image
 x, y = pane.ax.transData.transform(pane._paths[0][8]) / pane.figure.bbox.size
@@ -63,5 +69,20 @@ def test_six_images_fit_and_a_line_is_deleted_by_a_click(lab, browser, pictures)
     press(page, "Undo")
     wait_for_text(page, "3 lines;")
     assert places_of_panes(page) == panes
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    page.close()
+
+
+def test_a_whole_field_of_eight_images_fits(lab, browser, pictures):
+    page = browser.page(LAPTOP)
+    lab.open(page, [WHOLE_FIELD], "field.ipynb")
+    run(page, 0, 300)
+    page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}")
+    press(page, "4: (?)")
+    wait_for_text(page, "120 lines;")
+    settled(page, page.box(IMAGE))
+    page.box(WHOLE)
+    page.picture(None, pictures / "inspector_of_a_field.png")
+    assert page.ask(N_CLIPPED) == 0
     page.ask("book.sessionContext.shutdown().then(() => 0)")
     page.close()

@@ -72,6 +72,12 @@ def test_vectors_are_signed_open_or_absent(drawn):
     assert not drawn.network.with_min_probability(0.95).contrast_table().burgers.any()
 
 
+def test_a_line_that_is_detected_in_spite_of_its_vector_is_residual(drawn):
+    row = drawn.network.contrast_table().iloc[0]
+    hiding = [g for g in ("(200)", "(11-1)", "(1-11)") if row[f"g·b {g}"] == 0]
+    assert hiding and (row[hiding] == "residual").all() and "visible" not in row.doubt
+
+
 def test_only_the_end_within_the_inclined_foil_is_free(drawn):
     kinds = [kind for _, kind in drawn.network.graph().nodes("kind")]
     assert kinds == ["surface"] * 7 + ["free"]
@@ -119,6 +125,7 @@ def test_a_fit_of_the_contrast_gives_posed_images_too():
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*A .ca or .vtp file keeps")
 @pytest.mark.parametrize("suffix", [".ca", ".data"])
 def test_simulation_programs_get_the_lines(drawn, tmp_path, suffix):
     assert DislocationNetwork.load(drawn.network.save(tmp_path / f"lines{suffix}")).n_lines >= 2

@@ -25,6 +25,7 @@ from hyperspy_stereo.lines.series.open_signs import (
 from hyperspy_stereo.lines.series.record import (
     Choice,
     choices_of,
+    is_by_geometry,
     is_in_fields,
     scan_names,
     series_of,
@@ -50,11 +51,15 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
         uvw, probability = path_vector(network, path), series.probability[path[0]]
         up_to_sign = path_vector_up_to_sign(network, path)
         is_sign_open = np.isnan(uvw[0]) and np.isfinite(up_to_sign[0])
+        choice = Choice(choices[path[0]])
+        # The detector marks residual contrast too, whose weakness has then named the vector.
+        is_by_visibility = is_by_geometry(network) and choice == Choice.FIT
         row: dict[str, Any] = {"line": number, "length": lengths[number]}
         for scan, (label, hkl) in enumerate(zip(labels, series.reflections, strict=True)):
             measured = _prevailing(series.g_dot_b[path, scan])
             g_dot_b = round(up_to_sign @ hkl, 3) + 0.0 if hkl.any() else np.nan
-            row[label] = _appearance(series.visibility[path, scan], measured)
+            order = g_dot_b if is_by_visibility else measured
+            row[label] = _appearance(series.visibility[path, scan], order)
             if row[label] == OVERLAPPED:
                 is_inside = is_in_fields(series.positions[path, scan, None], series.shapes[[scan]])
                 if is_inside.mean() < MIN_INSIDE_FRACTION or not kind_of(network).has_views:
@@ -67,7 +72,6 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
             is_likelier = np.isclose(series.candidates, up_to_sign).all(axis=1)
             is_opposite = np.isclose(series.candidates, -up_to_sign).all(axis=1)
             row["probability"] = float(probability @ (is_likelier | is_opposite))
-        choice = Choice(choices[path[0]])
         row["chosen_by"] = choice.name.lower() if row["burgers"] else ""
         if choice != Choice.FIT:
             row["probability"] = float(probability @ np.isclose(series.candidates, uvw).all(axis=1))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -67,6 +67,16 @@ KINDS = {
 }
 
 
+def series_entry(network: DislocationNetwork, name: str, default: Any = None) -> Any:
+    """Return one entry of ``metadata.Stereo.Series``, without the cost of copying the record."""
+    node = network._provenance
+    for key in ("Stereo", "Series", name):
+        if node is None or key not in node:
+            return default
+        node = node[key]
+    return node
+
+
 def kind_of(network: DislocationNetwork) -> RecordingKind:
     """Return the kind of a network's recordings; a single scan or a pair has that of scans."""
-    return KINDS[network.provenance.get("Stereo", {}).get("Series", {}).get("kind", "scans")]
+    return KINDS[series_entry(network, "kind", "scans")]

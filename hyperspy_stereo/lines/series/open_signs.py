@@ -8,8 +8,7 @@ import numpy as np
 from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystal.indices import is_positive
-from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.frame import CrystalFrame
@@ -36,7 +35,7 @@ def open_sign_vectors(network: DislocationNetwork, points: np.ndarray | slice = 
     of_opposite = signed @ is_opposite
     of_either_sign = np.where(signed >= of_opposite, signed + of_opposite, 0)
     probability = of_either_sign.max(axis=1)
-    is_probable = (probability >= series_record(network)["min_probability"]) & (probability > 0)
+    is_probable = (probability >= series_entry(network, "min_probability")) & (probability > 0)
     is_open = is_probable & np.isnan(network.burgers[points, 0])
     vectors[is_open] = series.candidates[of_either_sign[is_open].argmax(axis=1)]
     return vectors

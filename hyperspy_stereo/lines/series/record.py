@@ -12,7 +12,7 @@ from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.image.fingerprint import is_same_image
 from hyperspy_stereo.lines.contrast_match import Match, match_arrays, match_from_arrays
 from hyperspy_stereo.lines.series.agreement import Agreement, arrays_of
-from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
     prediction_arrays,
@@ -208,7 +208,7 @@ def series_record(network: DislocationNetwork) -> dict[str, Any]:
 
 def is_by_geometry(network: DislocationNetwork) -> bool:
     """Return whether a series has its lines from their parallax, without a model of contrast."""
-    return series_record(network).get("courses") == "geometry"
+    return series_entry(network, "courses") == "geometry"
 
 
 def recording_noun(network: DislocationNetwork) -> str:
@@ -223,7 +223,19 @@ def fitted_pixel_size(network: DislocationNetwork) -> float:
     """
     if network.series is None:
         return network.pixel_size
-    return network.pixel_size * series_record(network).get("binning", [1])[0]
+    return network.pixel_size * series_entry(network, "binning", [1])[0]
+
+
+def depths_to_show(network: DislocationNetwork) -> tuple[np.ndarray, str]:
+    """Return the depths (N,) that colours and histograms show, and their name.
+
+    Across a whole field, z would show little but the inclination of the foil.
+    """
+    depths = network.points[:, 2]
+    if not is_by_geometry(network) or network.n_lines == 0:
+        return depths, "depth z"
+    depths = depths - network.points[:, :2] @ series_entry(network, "foil_slope")
+    return depths - np.median(depths), "depth in the foil"
 
 
 def choices_of(series: Series) -> np.ndarray:

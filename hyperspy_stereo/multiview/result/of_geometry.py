@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 from scipy import linalg, ndimage
@@ -24,9 +24,7 @@ from hyperspy_stereo.multiview.result.assembly import Segment, assemble_segments
 from hyperspy_stereo.multiview.result.posed_images import PosedImage, PosedImages
 from hyperspy_stereo.multiview.views.detecting import whole_box
 from hyperspy_stereo.multiview.views.line_view import LineView
-
-if TYPE_CHECKING:
-    from hyperspy_stereo.multiview.visibility.naming import NamedLines
+from hyperspy_stereo.multiview.visibility.naming import NamedLines
 
 NOMINAL_INCIDENCE_MRAD = [(100.0, 0.0), (-100.0, 0.0)]  # of a pair of views; a series has none
 MAX_STEP_PX = 1.2  # working pixels, up to which the stored images are binned

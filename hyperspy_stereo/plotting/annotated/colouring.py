@@ -18,6 +18,7 @@ from matplotlib.transforms import offset_copy
 
 from hyperspy_stereo.crystallography.metallurgy.character import measure_character
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.record import depths_to_show
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import known_burgers
 from hyperspy_stereo.plotting.style import colour_limits, literal
@@ -48,9 +49,9 @@ class Colouring:
 def colouring_of(network: DislocationNetwork, colour: str) -> Colouring:
     """Return the colouring for a `colour` of `DislocationNetwork.plot_overlay`."""
     if colour == "depth":
-        depths = network.points[:, 2]
+        depths, name = depths_to_show(network)
         scale = ScalarMappable(Normalize(*colour_limits(depths)), "viridis")
-        options = {"label": f"depth z ({literal(network.units)})"}
+        options = {"label": f"{name} ({literal(network.units)})"}
         return Colouring(np.asarray(scale.to_rgba(depths)), scale, options)
     if colour not in ("burgers", "character"):
         if not is_color_like(colour):
@@ -105,12 +106,11 @@ def draw_rimmed_lines(
         runs += [path[start : stop + 1] for start, stop in pairwise([*starts, len(path)])]
         run_colours.extend(of_points[starts])
     style: dict[str, Any] = {"capstyle": "round", "joinstyle": "round"}
-    for collection in (
-        LineCollection(paths, color="0.1", lw=width + rim_scale * BLACK_RIM_PT, **style),
-        LineCollection(paths, color="white", lw=width + rim_scale * WHITE_RIM_PT, **style),
-        LineCollection(runs, colors=np.reshape(run_colours, (-1, 4)), lw=width, **style),
-    ):
-        ax.add_collection(collection, autolim=False)
+    for colour, rim in (("0.1", BLACK_RIM_PT), ("white", WHITE_RIM_PT)) if rim_scale else ():
+        rims = LineCollection(paths, color=colour, lw=width + rim_scale * rim, **style)
+        ax.add_collection(rims, autolim=False)
+    cores = LineCollection(runs, colors=np.reshape(run_colours, (-1, 4)), lw=width, **style)
+    ax.add_collection(cores, autolim=False)
 
 
 def legend_handles(legend: dict[str, str]) -> list[Line2D]:

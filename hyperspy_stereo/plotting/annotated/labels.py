@@ -8,10 +8,11 @@ from typing import Any
 import numpy as np
 from matplotlib.artist import Artist
 from matplotlib.axes import Axes
+from matplotlib.patheffects import withStroke
 from matplotlib.text import Text
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.geometry.polyline import evenly
+from hyperspy_stereo.geometry.polyline import arc_length, evenly
 
 ANCHOR_FRACTIONS = np.array([0.5, 0.35, 0.65, 0.2, 0.8, 0.05, 0.95])  # of a line's visible part
 MAX_NUMBERED_LINES = 60  # in view; of more, only the longest get their labels
@@ -56,6 +57,7 @@ class LineLabels(Artist):
             for text, middle in zip(texts, middles, strict=True)
         ]
         (self._leaders,) = ax.plot([], [], color="black", lw=0.6, zorder=6)
+        self._leaders.set_path_effects([withStroke(linewidth=1.4, foreground="white", alpha=0.7)])
         for artist in (self, self._leaders, *self.texts):
             artist.set_in_layout(False)
         ax.add_artist(self)
@@ -79,26 +81,30 @@ class LineLabels(Artist):
         texts = [self.texts[number] for number in chosen]
         for text in self.texts:
             text.set_visible(False)
+        sizes = np.array([_size_px(text, renderer) for text in texts]) / px_per_pt
         centres, anchors = place_labels(
             [paths[number] for number in chosen],
-            np.array([_size_px(text, renderer) for text in texts]) / px_per_pt,
+            sizes,
             frame,
             [each.get_window_extent(renderer).get_points() / px_per_pt for each in self.obstacles],
         )
         to_data = ax.transData.inverted().transform
         leaders = []
-        for text, centre, anchor in zip(texts, centres, anchors, strict=True):
+        for text, size, centre, anchor in zip(texts, sizes, centres, anchors, strict=True):
             text.set_visible(bool(np.isfinite(centre).all()))
             if text.get_visible():
                 text.set_position(tuple(to_data(centre * px_per_pt)))
-                edge = _edge_towards(anchor, centre, _size_px(text, renderer) / px_per_pt)
+                edge = _edge_towards(anchor, centre, size)
                 leaders += [*to_data(np.array([anchor, edge]) * px_per_pt), (np.nan, np.nan)]
         self._leaders.set_data(*np.reshape(leaders, (-1, 2)).T)
 
 
 def _choose_labelled(paths: Sequence[np.ndarray], frame: np.ndarray, size: float) -> list[int]:
     """Return the paths that get a label of some font size: all in a frame, or only the longest."""
-    lengths = np.array([len(_visible_points(path, frame)) for path in paths], int)
+    lengths = np.zeros(len(paths))
+    for number, path in enumerate(paths):
+        if len(visible := _visible_points(path, frame)):
+            lengths[number] = PADDING_PT + arc_length(visible)[-1]
     count = int(np.count_nonzero(lengths))
     if count > MAX_NUMBERED_LINES:
         count = min(count, int(np.ptp(frame, axis=0).prod() / size**2 / ROOM_PER_LABEL_EM2))

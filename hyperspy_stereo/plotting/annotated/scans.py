@@ -31,7 +31,10 @@ from hyperspy_stereo.plotting.annotated.colouring import (
 )
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, MANY_LINES, draw_g, sense_arrows
-from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, scale_bar, show_grey, stretch
+from hyperspy_stereo.plotting.overlay import (
+    scale_bar,
+    show_recording,
+)
 from hyperspy_stereo.plotting.scene import UNNAMED
 from hyperspy_stereo.plotting.style import OKABE_ITO, CellFigure
 
@@ -43,6 +46,7 @@ MAX_COLUMNS = 3
 MAX_PANELS = 9  # unless the recordings are chosen
 N_LONGEST = 10  # lines that are numbered among many
 LINE_PT = 1.2
+CROWDED_LINE_PT = 0.8
 
 
 def plot_scans(
@@ -114,8 +118,7 @@ def draw_scan(
     series = network.series
     assert series is not None
     image = series.images[number]
-    grey = np.where(np.isfinite(image), stretch(image, REFOCUSED_PERCENTILES), 1.0)
-    show_grey(ax, grey).set_interpolation("lanczos")
+    show_recording(ax, image)
     ax.set_axis_off()
     ax.set_autoscale_on(False)
     size = rcParams["font.size"]
@@ -136,17 +139,16 @@ def draw_scan(
         numbered = np.argsort(-network.line_lengths)[:N_LONGEST]
     numbered_paths = [paths[line] for line in numbered]
     if lines:
-        scale = line_scale(network.n_lines)
+        width = line_scale(network.n_lines) * (CROWDED_LINE_PT if is_crowded else LINE_PT)
         is_unseen = find_unseen_lines(network, number)
         for line in np.flatnonzero(is_unseen):
-            width = scale * LINE_PT * (0.8 if is_crowded else 1.6)
-            ax.plot(*paths[line].T, ":", color=colours[line][0], lw=width)[0].set_in_layout(False)
+            ax.plot(*paths[line].T, ":", color=colours[line][0], lw=1.6 * width, in_layout=False)
         visible = np.flatnonzero(~is_unseen)
         draw_rimmed_lines(
             ax,
             [paths[line] for line in visible],
             [colours[line] for line in visible],
-            scale * LINE_PT,
+            width,
             rim_scale=0 if is_crowded else 1,
         )
         arrows = sense_arrows(ax, numbered_paths, 0.7 * size)

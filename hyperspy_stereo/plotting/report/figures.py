@@ -17,6 +17,7 @@ from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
+from hyperspy_stereo.lines.series.record import depths_to_show, is_by_geometry
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.scans import plot_scans
 from hyperspy_stereo.plotting.overlay import (
@@ -56,6 +57,7 @@ def figures_html(result: Any) -> str:
         return "<p>Nothing was found.</p>"
     is_network = hasattr(result, "line_index")
     scene = result.plot(backend="matplotlib", figsize=(WIDTH_INCH, 4.2))
+    scene.get_layout_engine().set(rect=(0, 0, 0.97, 1))  # room for the label of the colour bar
     figures = [(scene, "The result in the imaged volume, coloured by depth.")]
     if is_network and np.isfinite(vectors_up_to_sign(result)).any():
         by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
@@ -193,17 +195,19 @@ def _captioned(figure: Figure, caption: str) -> str:
 
 
 def _series_figures(network: Any) -> list[tuple[Figure, str]]:
-    """Return the recordings of a series under its lines; before many lines, the first in large."""
+    """Return the recordings of a series under its lines; of a whole field, the first in large."""
     figures = []
     kind = kind_of(network)
     caption = f"{kind.pictures}. A line has one number in all, and its vector holds for its arrow."
+    is_crowded = network.n_lines > MAX_NUMBERED_LINES
+    if is_crowded:
+        caption = f"{kind.pictures}, with the numbers of the longest lines."
     with rc_context({"font.size": OVERLAY_FONT_PT}):
-        if network.n_lines > MAX_NUMBERED_LINES:
+        if is_crowded or is_by_geometry(network):
             aspect = np.clip(np.divide(*network.series.shapes[0]), 0.4, 1.4)
             large = new_figure(WIDTH_INCH, 0.9 * aspect * WIDTH_INCH, layout="constrained")
-            network.plot_overlay(large.add_subplot(), vectors=False)
+            network.plot_overlay(large.add_subplot(), vectors=not is_crowded)
             figures.append((large, f"The lines on the first {kind.noun}, coloured by depth."))
-            caption = f"{kind.pictures}, with the numbers of the longest lines."
         panels = plot_scans(network, True, None, new_figure(WIDTH_INCH, 3, layout="constrained"))
     return [*figures, (panels, caption)]
 
@@ -245,7 +249,8 @@ def _histograms(result: Any, is_network: bool) -> Figure:
     )
     counted = "points" if is_network else "particles"
     sigma = result.sigma if is_network else result.sigma[:, 2]
-    panels = size, ("depth z", counted, result.points[:, 2]), ("σ of the depth", counted, sigma)
+    depths, depth_name = depths_to_show(result)
+    panels = size, (depth_name, counted, depths), ("σ of the depth", counted, sigma)
     figure = new_figure(WIDTH_INCH, 2.1, layout="constrained")
     for ax, (name, count, values) in zip(figure.subplots(1, 3), panels, strict=True):
         ax.hist(np.float32(values[np.isfinite(values)]).astype(float), 20, color=OKABE_ITO["blue"])
@@ -272,5 +277,5 @@ def _loop_histogram(loops: SmallLoops) -> Figure:
 
 def _data_address(figure: Figure) -> str:
     buffer = io.BytesIO()
-    figure.savefig(buffer, format="png", dpi=DPI)
+    figure.savefig(buffer, format="png", dpi=DPI, pil_kwargs={"compress_level": 3})
     return "data:image/png;base64," + base64.b64encode(buffer.getvalue()).decode("ascii")

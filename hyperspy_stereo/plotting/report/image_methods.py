@@ -147,15 +147,18 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     is_none_given = np.isnan(vectors_up_to_sign(network)).all()
     if is_none_given and series_record(network)["courses"] != "contrast":
         return ["No Burgers vectors were assigned.", handedness]
+    condition = "" if is_by_geometry(network) else " and no junction contradicts it"
     evidence = (
         "Burgers vectors were inferred from how strongly each reflection shows a line (the g·b "
-        "criterion [contrast]), and from the glide planes that contain the line."
+        "criterion [contrast]), from the glide planes that contain the line, and from its "
+        "neighbours. Signs come from the side of the core on which each reflection shows the "
+        "line, assuming positive excitation errors."
     )
     return [
         *([evidence] if is_by_geometry(network) else []),
         "A signed Burgers vector (FS/RH) is given if its probability, calibrated on simulated "
-        f"images, is {series_record(network)['min_probability']:.0%} or more and no junction "
-        "contradicts it. Otherwise it is given as ±b if both signs together are that probable.",
+        f"images, is {series_record(network)['min_probability']:.0%} or more{condition}. "
+        "Otherwise it is given as ±b if both signs together are that probable.",
         handedness,
     ]
 

@@ -12,7 +12,7 @@ from typing import Any
 from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.geometry.views import stereo_angle
 from hyperspy_stereo.lines import density
-from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.plotting.report import image_methods
 from hyperspy_stereo.plotting.report.series_methods import (
@@ -366,7 +366,7 @@ def _density(network: Any) -> list[str]:
         f"of {network.foil_thickness:.3g} {network.units} {source}; its error is that of the "
         "number of lines and of this thickness."
     ]
-    if found := network.metadata.get_item("Stereo.Series.found_fraction"):
+    if found := series_entry(network, "found_fraction"):
         sentences.append(
             f"The density of all lines assumes that {found:.0%} of their length was found, as in "
             "simulated series whose reflections hide as many Burgers vectors."

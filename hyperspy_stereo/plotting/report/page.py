@@ -13,7 +13,7 @@ from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import recording_noun
+from hyperspy_stereo.lines.series.record import is_by_geometry, recording_noun
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
 from hyperspy_stereo.plotting.annotated.scans import MAX_PANELS
@@ -148,6 +148,8 @@ def _contrast_section(network: Any) -> str:
     measured = f"Lengths are in {network.units}."
     if np.isfinite(network.series.g_dot_b).any():
         measured += f" In brackets is the g·b that one {noun} alone gives."
+    if is_by_geometry(network) and network.crystal_frame is not None:
+        measured += " Residual means that a line is detected where its vector has g·b = 0."
     if len(network.series.steps) > MAX_PANELS:
         measured += f" These are {MAX_PANELS} of the {noun}s; contrast_table() has all."
     if network.crystal_frame is None:
@@ -196,6 +198,10 @@ def _table(table: Any, units: str, note: str = "") -> str:
     note = note or f"Lengths are in {units}, and angles in degrees."
     if len(table) > MAX_ROWS:
         note += f" These are the first {MAX_ROWS} of {len(table)} rows."
+    elif len(table) > MAX_UNSCROLLED_ROWS:
+        note += f" The table scrolls through {len(table)} rows."
+    if "lines" in table:
+        table = table.assign(lines=[str(lines).strip("(,)") for lines in table["lines"]])
     in_scan = {name: name.removeprefix("scan_") for name in table if name.startswith("scan_")}
     if in_scan:  # as in all figures, and not in the rotated views
         order = dict.fromkeys(in_scan.get(name, name) for name in table)

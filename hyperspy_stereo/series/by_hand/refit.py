@@ -26,6 +26,7 @@ from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, s
 from hyperspy_stereo.multiview.reconstruction import refit_lines
 from hyperspy_stereo.multiview.result.of_geometry import assemble_on_images, list_named_segments
 from hyperspy_stereo.multiview.result.posed_images import PosedImage
+from hyperspy_stereo.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.result import match_of_fit
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
@@ -127,8 +128,6 @@ def refit_network(
 
 def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     """Like `refit_network`, by the parallax and the visibility of the lines in their images."""
-    from hyperspy_stereo.multiview.visibility.naming import name_vectors
-
     series = series_of(network, "refine")
     record = series_record(network)
     posed = posed_images_of(series)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from functools import cached_property
-from itertools import combinations
 
 import numpy as np
 
-from hyperspy_stereo.crystal.indices import direction_label, is_positive
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystallography.likelihood import Candidate, candidates_of
+from hyperspy_stereo.crystallography.likelihood import candidates_of
+from hyperspy_stereo.multiview.visibility.candidates import find_locks
 from hyperspy_stereo.refinement.curves import Curve
 from hyperspy_stereo.refinement.vectors import choose_splitting, leading_partials
 
@@ -22,7 +21,7 @@ class VectorSet:
     def __init__(self, orientation: FoilOrientation) -> None:
         self.orientation = orientation
         perfect = candidates_of([orientation], None)
-        self.candidates = [*perfect, *_find_locks(perfect, orientation)]
+        self.candidates = [*perfect, *find_locks(perfect, orientation)]
         #: The numbers of the vectors that are no locks, and so make up nearly all length.
         self.gliding = np.flatnonzero(np.tile(np.arange(len(self.candidates)) < len(perfect), 2))
         uvw = np.array([each.uvw for each in self.candidates])
@@ -62,21 +61,3 @@ class VectorSet:
         path = path[::-1] if is_opposite else path
         splitting = choose_splitting(path, self._partials[candidate], split)
         return Curve(path, self.vectors[candidate], splitting)
-
-
-def _find_locks(perfect: list[Candidate], orientation: FoilOrientation) -> list[Candidate]:
-    """Return the vectors of Hirth's locks: the sums of two shortest ones at a right angle."""
-    lengths = np.array([np.linalg.norm(each.vector) for each in perfect])
-    shortest = [perfect[number] for number in np.flatnonzero(np.isclose(lengths, lengths.min()))]
-    locks: list[Candidate] = []
-    for one, other in combinations(shortest, 2):
-        if not np.isclose(one.vector @ other.vector, 0):
-            continue
-        for total in (one.uvw + other.uvw, one.uvw - other.uvw):
-            uvw = total if is_positive(total) else -total
-            if not any(np.allclose(uvw, each.uvw) for each in [*perfect, *locks]):
-                label = direction_label(uvw, orientation.crystal.hexagonal)
-                is_visible = np.array([uvw @ orientation.g != 0])
-                vector = orientation.burgers(uvw.tolist())
-                locks.append(Candidate(label, "lock", uvw, vector, np.zeros((0, 3)), is_visible))
-    return locks

@@ -12,6 +12,7 @@ import numpy as np
 import pandas as pd
 
 from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lines
+from hyperspy_stereo.crystallography.structure.tables import NOT_IN_VIEW, OVERLAPPED
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
@@ -34,7 +35,10 @@ LEFT_PX, RIGHT_PX, CANDIDATE_PX = 352, 472, 124
 MAX_IMAGES_IN_ROW = 3  # of buttons with their full labels
 MAX_BUTTONS = 8
 MAX_ROOMY_COLUMNS = 4  # of the table; more get a smaller font
-HEAD_PX, MIN_CELL_PX = 84, 63  # columns of the table; more than six scroll
+HEAD_PX = 84  # first column of the table
+MIN_CELL_PX = 47  # any other; more than eight scroll
+MAX_NAMED_COLUMNS = 6  # more have only the numbers of their images
+SHORTER = {NOT_IN_VIEW: "outside", OVERLAPPED: "covered"}
 CHOSEN_BY = {"hand": "set by hand", "conservation": "follows from a vector set by hand"}
 TABLE = """<table style="border-collapse: collapse; line-height: 13px; width: 100%;
 font-size: {font}px; min-width: {width}px; white-space: nowrap;
@@ -188,9 +192,14 @@ def _describe(lines: DislocationNetwork, row: pd.Series) -> str:
     else:
         vector = "not fitted since it was changed"
     names = scan_names(lines)
+    heads = {"image: g" if kind_of(lines).is_numbered else "g": _short_names(lines)}
+    appearances = [row[name] for name in names]
+    if len(names) > MAX_NAMED_COLUMNS:
+        heads = {kind_of(lines).noun: [str(number + 1) for number in range(len(names))]}
+        appearances = [SHORTER.get(text, text) for text in appearances]
     cells = {
-        "image: g" if kind_of(lines).is_numbered else "g": _short_names(lines),
-        "appears": [row[name] for name in names],
+        **heads,
+        "appears": appearances,
         "measured g·b": [_signed(row[f"measured {name}"]) for name in names],
         "g·b of its b": _products(lines, row),
     }
