@@ -269,7 +269,7 @@ def _draw_normal(rng: np.random.Generator) -> np.ndarray:
 
 
 def _draw_bend(rng: np.random.Generator) -> np.ndarray:
-    """Draw the tilt of the lattice towards x and y in rad, as polynomials (3, 3, 2) of the field."""
+    """Draw the tilt of the lattice towards x and y in rad, as polynomials (3, 3, 2)."""
     relative = np.array([[0, 0.7, 0.25], [0.7, 0.25, 0], [0.25, 0, 0]])
     return 1e-3 * rng.uniform(*BEND_MRAD) * relative[..., None] * rng.normal(size=(3, 3, 2))
 

@@ -3,7 +3,7 @@
 `depth` is the fraction of all true length that is found within 0.12 of the thickness, `right` the
 fraction of the points that are so near to a true line, `dz` their median error in nm, and `2sig`
 the fraction within two sigmas. A true line of 30 nm or more has its vector if 70 % of it has; a
-given vector is right if it is so for 70 % of its line. `either` ignores the sign, `signed` does not.
+given vector is right if it is so for 70 % of its line. `either` ignores the sign.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def score_points(
     truths: list[dict],
     sigma_nm: np.ndarray | None = None,
 ) -> dict[str, float]:
-    """Return `depth`, `right`, `dz`, `2sig` and the `offset` in depth of points in the first image."""
+    """Return `depth`, `right`, `dz`, `2sig` and the depth `offset` of points in the first image."""
     true, first = TruePoints.of(truths), truths[0]
     radius = max(RADIUS_PX * first["step_nm"], first["xi_g"] / 3)
     tolerance = DEPTH_TOLERANCE * first["thickness_nm"]

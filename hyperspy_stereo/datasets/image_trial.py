@@ -1,4 +1,4 @@
-"""A trial before the microscope: the bright-field images of a foil, with their notes."""
+"""A trial before the microscope: the images of a foil, with their notes."""
 
 from __future__ import annotations
 
@@ -20,16 +20,19 @@ from hyperspy_stereo.datasets.trial import (
     checked_shape,
     describe_truth,
 )
+from hyperspy_stereo.image.modes import MODES, is_scanned
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.provenance import CONVERGENCE_ANGLE
 from hyperspy_stereo.signals.checks import wanted
 from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
 from hyperspy_stereo.simulation.checks import bounded, require
+from hyperspy_stereo.simulation.contrast.tile_strain import StrainSources
 from hyperspy_stereo.simulation.imaging.bright_field import (
     FaceTexture,
     record_bright_field,
     simulate_bright_field,
 )
+from hyperspy_stereo.simulation.imaging.micrograph import TEM_CONVERGENCE_MRAD, simulate_micrograph
 from hyperspy_stereo.simulation.imaging.microscope import Microscope, ScanNoise
 from hyperspy_stereo.simulation.scoring import TrueFoil
 from hyperspy_stereo.simulation.specimens.deformed import BODY_CENTRED_GROUP, deformed_foil
@@ -42,6 +45,10 @@ FACE_CENTRED = ((0, 1, 1), (2, 0, 0)), ((0, 1, 1), (1, 1, -1)), ((1, 1, 2), (2, 
 BODY_CENTRED = [((1, 1, 1), g) for g in [(1, -1, 0), (0, 1, -1), (1, 0, -1)]]
 HEXAGONAL = [((1, 1, -2, 3), g) for g in [(1, 0, -1, -1), (0, 1, -1, -1), (1, -1, 0, 0)]]
 DEVIATION = 0.6  # excitation error times extinction distance
+DARK_FIELD_DEVIATION = 1.8  # the same in DF-TEM, whose lines are dark nearer to the Bragg condition
+WEAK_BEAM_EXCITATION_ERROR = 0.1  # 1/nm
+MAX_RAY_TRACED_PIXELS = 256 * 256  # larger BF-STEM images are computed along vertical columns
+MAX_COLUMN_SPACING_NM = 3.6  # beyond it a pixel has four columns
 FOIL_PER_FIELD = 1.7  # width of the foil with lines, so that tilted images show some
 MAX_SHIFT_FRACTION = 0.08  # of the field, by which an operator misses the middle
 
@@ -54,6 +61,7 @@ def simulate_image_trial(
     dose: float = 20_000.0,
     tilt: float = 15.0,
     *,
+    mode: str = "BF-STEM",
     reflections: Reflections | None = None,
     beam_energy: float = 200.0,
     density: float = 2e14,
@@ -61,7 +69,7 @@ def simulate_image_trial(
     seed: int = 0,
     show_progressbar: bool | None = None,
 ) -> tuple[list[Signal2D], dict[str, Any], TrueFoil]:
-    """Simulate the bright-field images of a deformed foil, to try a series before you record it.
+    """Simulate the images of a deformed foil, to try a series before you record it.
 
     Each reflection is imaged at two tilts along its Kikuchi band, a little beyond its Bragg
     condition. The foil has a random network, and the faces of a usual preparation.
@@ -73,13 +81,15 @@ def simulate_image_trial(
     thickness : float
         Thickness of the foil, nm.
     convergence_angle : float
-        Semi-angle of the probe and of the detector, mrad.
+        Semi-angle of the probe and of the bright-field detector, mrad. It has no effect in TEM.
     step : float
         Size of a pixel, nm.
     dose : float
         Electrons per pixel; 1 pA for 1 ms are 6,200.
     tilt : float
         Angle between the two images of a reflection, degrees.
+    mode : {"BF-STEM", "ADF-STEM", "BF-TEM", "DF-TEM", "WB-TEM"}
+        Imaging mode. A weak beam has an excitation error of 0.1/nm.
     reflections : sequence of (zone axis, g), optional
         By default three usual ones of a hexagonal, b.c.c. or f.c.c. crystal.
     beam_energy : float
@@ -107,20 +117,22 @@ def simulate_image_trial(
     >>> images, notes, truth = simulate_image_trial("Ni", thickness=120)  # doctest: +SKIP
     >>> truth.score(reconstruct_series(images, "Ni", **notes))  # doctest: +SKIP
     """
+    require(mode in MODES, "mode", f"one of {', '.join(MODES)}", mode)
     thickness = bounded(thickness, "thickness", "nm", 20, 1000)
     per_nm2 = 1e-18 * bounded(density, "density", "1/m²", 1e12, 5e15)
-    rows, columns = checked_shape(scan_shape)
+    rows, columns = shape = checked_shape(scan_shape)
+    probe_mrad = bounded(convergence_angle, "convergence_angle", "mrad", 3, 40)
     microscope = Microscope(
         voltage=bounded(beam_energy, "beam_energy", "keV", 60, 1000),
-        convergence_angle=bounded(convergence_angle, "convergence_angle", "mrad", 3, 40),
+        convergence_angle=probe_mrad if is_scanned(mode) else TEM_CONVERGENCE_MRAD,
         pixel_size=bounded(step, "step", "nm", 0.5, 20),
         focus_depth=thickness / 2,
         dose=bounded(dose, "dose", "electrons per pixel", 10, 1e7),
-        scan=ScanNoise(row_jitter=ROW_JITTER_PX, drift=0.0),
+        scan=ScanNoise(row_jitter=ROW_JITTER_PX * is_scanned(mode), drift=0.0),
     )
     lattice = crystal(material)
     tilt = bounded(tilt, "tilt", "degrees", 2, 40)
-    conditions = _list_conditions(lattice, reflections, tilt, beam_energy)
+    conditions = _list_conditions(lattice, reflections, tilt, beam_energy, mode)
 
     rng = np.random.default_rng(seed)
     holder_axis, azimuth = rng.integers(-180, 180, 2).tolist()
@@ -130,6 +142,9 @@ def simulate_image_trial(
     foil = deformed_foil(rng, level, size, thickness, beam_energy, 0.0, per_nm2, FOIL_TILT_DEG)
     foil = replace(foil, dirt=DIRT, is_relaxed=True, seed=seed)
     texture = FaceTexture.of_foil(foil)
+    is_ray_traced = mode == "BF-STEM" and rows * columns <= MAX_RAY_TRACED_PIXELS
+    sources = None if is_ray_traced else StrainSources.of_foil(foil)
+    subdivision = 1 if step <= MAX_COLUMN_SPACING_NM else 2
 
     images, mounted = [], []
     names = [f"Image {number + 1}" for number in range(len(settings))]
@@ -138,19 +153,23 @@ def simulate_image_trial(
             job.begin(name)
             shift = MAX_SHIFT_FRACTION * rng.uniform(-1, 1, 2) * field
             mounted.append(remount_foil(foil, orientation, excitation_error, shift, field))
-            bare = simulate_bright_field(
-                mounted[-1], microscope, convergence_angle, (rows, columns)
-            )
+            if sources is None:
+                bare = simulate_bright_field(mounted[-1], microscope, convergence_angle, shape)
+            else:
+                bare = simulate_micrograph(
+                    mounted[-1], sources, microscope, mode, shape, subdivision
+                )
             counts, _ = record_bright_field(rng, bare, mounted[-1], texture, microscope)
             title = f"simulated {lattice.name} foil, g = {orientation.g}"
             images.append(_as_signal(counts, title, microscope))
     notes = _take_notes(conditions, settings)
-    notes |= {"holder_axis": holder_axis, "convergence_angle": convergence_angle}
-    return images, notes, describe_truth(mounted[0], thickness / 2, step, (rows, columns))
+    notes["holder_axis"] = holder_axis
+    notes |= {"convergence_angle": convergence_angle} if mode == "BF-STEM" else {"mode": mode}
+    return images, notes, describe_truth(mounted[0], thickness / 2, step, shape)
 
 
 def _list_conditions(
-    lattice: Crystal, reflections: Reflections | None, tilt: float, beam_energy: float
+    lattice: Crystal, reflections: Reflections | None, tilt: float, beam_energy: float, mode: str
 ) -> list[Condition]:
     if reflections is None:
         cubic = BODY_CENTRED if lattice.space_group == BODY_CENTRED_GROUP else FACE_CENTRED
@@ -166,7 +185,10 @@ def _list_conditions(
     for off_zone in (-tilt / 2, tilt / 2):
         for zone_axis, g in reflections:
             beam = FoilOrientation(lattice, zone_axis, g).two_beam(0.0, beam_energy)
-            deviation_mrad = 1e3 * DEVIATION / (beam.xi_g * float(np.linalg.norm(beam.g)))
+            deviation = DARK_FIELD_DEVIATION if mode == "DF-TEM" else DEVIATION
+            if mode == "WB-TEM":
+                deviation = WEAK_BEAM_EXCITATION_ERROR * beam.xi_g
+            deviation_mrad = 1e3 * deviation / (beam.xi_g * float(np.linalg.norm(beam.g)))
             conditions.append(Condition(zone_axis, g, off_zone, deviation_mrad))
     return conditions
 

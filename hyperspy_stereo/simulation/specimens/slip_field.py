@@ -1,4 +1,4 @@
-"""The dislocations of a lightly deformed grain over microns: pile-ups, single lines and networks."""
+"""The lines of a lightly deformed grain over microns: pile-ups, single lines and networks."""
 
 from __future__ import annotations
 
