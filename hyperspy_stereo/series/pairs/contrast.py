@@ -17,15 +17,18 @@ from hyperspy_stereo.crystallography.likelihood import (
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.lines.record.source_images import LEVELS
 from hyperspy_stereo.lines.summary import agreement_of_halves
+from hyperspy_stereo.multiview.visibility.profiles import (
+    measure_amplitude,
+    sample_profiles,
+    subtract_background,
+)
 from hyperspy_stereo.series.placing import Reflection
 from hyperspy_stereo.series.registration import SAME_LINE, smooth_tangents
 
 SEARCH = 1.6  # lateral tolerances to either side of where a line is expected
 CLEARANCE = 3.0  # lateral tolerances from other lines, whose contrast would be taken for its own
 BACKGROUND = 1.2  # lateral tolerances: sigma of the background of an image
-# Points over which profiles are averaged. Residual contrast changes sign with depth, and cancels
-# over the long stretch; the short one is for lines whose own contrast oscillates.
-STRETCH_POINTS = (11, 61)
+STRETCH_POINTS = (11, 61)  # over which profiles are averaged
 ALONG_QUANTILE = 0.7  # along a path: contrast fades near the surfaces
 MIN_POINTS = 6
 TYPICAL_QUANTILE = 0.6  # of the contrast of all detected lines, some of which are residual
@@ -48,7 +51,8 @@ class ContrastGauge:
             self._detector = "light field"
         if (source := network.source_images) is not None:
             for view, incidence in enumerate(source.incidence):
-                flat = _relative_contrast(source.filled(view), BACKGROUND * self._tolerance_px)
+                sigma_px = BACKGROUND * self._tolerance_px
+                flat = subtract_background(source.filled(view), sigma_px, is_relative=True)
                 self._views.append((flat, source.lines[view], incidence))
             own = [self._read(line, smooth_tangents(line))[0] for line in network.lines]
             self._typical = float(np.quantile(np.concatenate(own), TYPICAL_QUANTILE)) or np.nan
@@ -90,21 +94,15 @@ class ContrastGauge:
         network = self._reflection.network
         normals = tangents[:, [1, 0]] * (-1, 1)
         normals /= np.linalg.norm(normals, axis=1, keepdims=True) + 1e-12
-        reach = np.ceil(SEARCH * self._tolerance_px)
-        across = np.arange(-reach, reach + 1)
+        radius = np.ceil(SEARCH * self._tolerance_px)
         amplitudes, probabilities = [], []
         for flat, lines, incidence in self._views:
             xy = network.view_geometry.project(points / network.pixel_size, incidence)
-            strip = (xy[:, None] + across[:, None] * normals[:, None]).transpose(2, 0, 1)[::-1]
-            profiles = ndimage.map_coordinates(flat, strip, order=1, mode="nearest")
-            short, long = (
-                np.ptp(ndimage.uniform_filter1d(profiles, n_points, axis=0), axis=1)
-                for n_points in STRETCH_POINTS
-            )
-            amplitudes.append(np.cbrt(short * long**2))
-            probabilities.append(
-                ndimage.map_coordinates(lines, strip, order=0).max(axis=1) / LEVELS
-            )
+            profiles = sample_profiles(flat, xy, normals, radius)
+            means = [ndimage.uniform_filter1d(profiles, n_points) for n_points in STRETCH_POINTS]
+            amplitudes.append(measure_amplitude(*means))
+            detections = sample_profiles(lines, xy, normals, radius, order=0)
+            probabilities.append(detections.max(axis=0) / LEVELS)
         return np.mean(amplitudes, axis=0), np.mean(probabilities, axis=0)
 
 
@@ -126,12 +124,3 @@ def compare_sightings(
             misplaced = 2 * stdtr(DEGREES_OF_FREEDOM, -gauge.search_radius / sideways)
             sightings[number] = replace(sightings[number], misplaced=float(misplaced))
     return sightings
-
-
-def _relative_contrast(image: np.ndarray, sigma: float) -> np.ndarray:
-    """Return an image without its background, and relative to it where that is an intensity."""
-    background = ndimage.gaussian_filter(image, sigma)
-    difference = ndimage.gaussian_filter(image, 0.7) - background
-    if background.min() <= 0:
-        return difference
-    return difference / np.maximum(background, 0.3 * np.median(background))
