@@ -199,7 +199,8 @@ def mistakes(paths: list[Path], fits: Path) -> None:
 
 def _describe_outcome(network: DislocationNetwork) -> str:
     record = network.provenance["Stereo"]["Series"]
-    return f"images {record['images']} with notes {record['notes_of']} {network.series.prediction}"
+    used = f"images {record['image_indices']} with notes {record['notes_of']}"
+    return f"{used} {network.series.prediction}"
 
 
 def speed(folder: Path, earlier: Path | None) -> None:

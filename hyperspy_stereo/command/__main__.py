@@ -116,7 +116,7 @@ def _single(options: argparse.Namespace) -> int:
 
 
 def _series(options: argparse.Namespace) -> int:
-    given = {name: value for name, value in vars(options).items() if value or value is False}
+    given = {name: value for name, value in vars(options).items() if value not in (None, "")}
     texts = {name: given[name] for name in SHARED_OPTIONS if name in given}
     per_scan = {name: given[name] for name in PER_SCAN_OPTIONS if name in given}
     with _seldom_collecting_garbage():

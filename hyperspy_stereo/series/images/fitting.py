@@ -98,7 +98,7 @@ def fit_images(
         cleaned = replace(area, images=images)
         detections = [detect_lines(image, device) for image in images]
     parts = choose_parts(area, detections, placement)
-    geometry = trace_again(cleaned, placement, device)
+    geometry = _trace_again(cleaned, placement, device)
 
     outwards = ~has_face * np.array([-1, 1])
     empty = empty_state(cleaned, detections, parts, placement.lowered(SAMPLED_SPARE_NM * outwards))
@@ -127,13 +127,12 @@ def fit_images(
     )
 
 
-def trace_again(area: Area, placement: Placement, device: str | None) -> Geometry:
-    """Return the lines of an area under known poses, in the frame of the placement."""
+def _trace_again(area: Area, placement: Placement, device: str | None) -> Geometry:
+    """Return all lines under known poses; tilts bring those beside a region into its images."""
     return reconstruct_geometry(
         area.images,
         area.orientations.rotations,
         area.orientations.groups,
-        area.region,
         device=device,
         cameras=placement.cameras,
         faces=placement.slab,

@@ -19,7 +19,7 @@ from hyperspy_stereo.series.inputs import reflection_label
 
 # The entries with a value for each image. Those of the notes move if two files were exchanged.
 OF_IMAGES = (
-    *("images", "names", "fingerprints", "mode", "mode_source", "convergence_angle"),
+    *("image_indices", "names", "fingerprints", "mode", "mode_source", "convergence_angle"),
     *("pixel_size_nm", "binning", "masked_fraction", "is_summed_scan"),
 )
 OF_NOTES = ("notes_of", "holder_angles", "holder_angles_source", "g_azimuth")
@@ -35,7 +35,7 @@ def describe_images(
         record["convergence_angle"] = [recorded.convergence_angle] * len(notes)
     return record | {
         "kind": "images",
-        "images": list(range(len(notes))),
+        "image_indices": list(range(len(notes))),
         "notes_of": list(range(len(notes))),
         "names": notes.names,
         "fingerprints": [image.fingerprint for image in recorded.images],
