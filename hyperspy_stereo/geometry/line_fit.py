@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 import numpy as np
 from numpy.typing import ArrayLike
-from scipy.linalg import eigh
 
 ROUNDS = 30  # of either fit; both settle within some ten
 SETTLED_RAD = 1e-7  # change of a direction in one round, at which a fit ends
@@ -165,7 +164,8 @@ def fit_plane(
         scatter = (each[:, None] * off).T @ off
         noise = np.diag((each[:, None] / weights).sum(axis=0))
         previous = normal
-        normal = eigh(scatter, noise)[1][:, 0]
+        whitening = noise.diagonal() ** -0.5
+        normal = whitening * np.linalg.eigh(whitening[:, None] * scatter * whitening)[1][:, 0]
         normal /= np.linalg.norm(normal)
         if _is_settled(normal, previous):
             break

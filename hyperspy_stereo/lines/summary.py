@@ -90,13 +90,16 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     density, error = network.density, network.density_error
     small_loops = describe_loops(network.small_loops())
     if np.isfinite(density):
-        source = "ends of threading lines" if reliable_surfaces(network) else "extent of the points"
         if network.foil_thickness_error is not None and not has_fitted_thickness(network):
             source = "set"
         elif has_fitted_thickness(network) or thickness_by_network(network):
             source = "between the fitted faces" if has_fitted_faces(network) else U_NET_FACES
         elif thickness_by_texture(network):
             source = "texture of the faces"
+        elif reliable_surfaces(network):
+            source = "ends of threading lines"
+        else:
+            source = "extent of the points"
         figures += [
             ("density of found lines", format_with_error(density, error, network.density_units)),
             *small_loops,

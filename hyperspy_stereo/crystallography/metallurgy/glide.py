@@ -159,12 +159,10 @@ def _angles_from(
     course: Course, frame: CrystalFrame, planes: tuple[tuple[int, ...], ...]
 ) -> dict[tuple[int, ...], float]:
     """Return the angles from those of some planes that contain the vector."""
-    normals = {hkl: plane_normal(frame, hkl) for hkl in planes}
-    return {
-        hkl: course.angle_from(normal)
-        for hkl, normal in normals.items()
-        if np.isclose(normal @ course.burgers, 0, atol=1e-3)
-    }
+    normals = np.reshape(planes, (-1, 3)) @ np.linalg.inv(frame.cell).T
+    normals /= np.linalg.norm(normals, axis=1, keepdims=True)
+    containing = np.flatnonzero(np.abs(normals @ course.burgers) <= 1e-3)
+    return {planes[index]: course.angle_from(normals[index]) for index in containing}
 
 
 def _name_plane(angles: dict[tuple[int, ...], float], error: float) -> tuple[int, ...] | None:

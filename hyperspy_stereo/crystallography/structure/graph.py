@@ -30,7 +30,7 @@ def network_graph(
     graph = nx.MultiGraph(units=network.units, loops=[])
     arms = skeleton.arms()
     numbers = {point: number for number, point in enumerate(sorted(arms))}
-    faces = _faces(network)
+    faces = None if is_by_geometry(network) else _faces(network)
     for point, number in numbers.items():
         degree = len(arms[point])
         kind = _kind_of_end(network, point, faces) if degree == 1 else "loop"
@@ -64,7 +64,7 @@ def _faces(network: DislocationNetwork) -> tuple[float, float]:
     return float(low - spare), float(high + spare)
 
 
-def _kind_of_end(network: DislocationNetwork, point: int, faces: tuple[float, float]) -> str:
+def _kind_of_end(network: DislocationNetwork, point: int, faces: tuple[float, float] | None) -> str:
     xy = network.points[point, :2] / network.pixel_size
     in_scan = apply_affine(network.to_scan, xy[None])[0]
     fields = [(xy, network.image_shape), (in_scan, network.scan_shape)]
@@ -75,8 +75,9 @@ def _kind_of_end(network: DislocationNetwork, point: int, faces: tuple[float, fl
     for position, shape in fields:
         if shape is not None and min(*position, *(np.subtract(shape[::-1], 1) - position)) < RIM_PX:
             return "edge"
-    if is_by_geometry(network) and series is not None and series.is_open is not None:
-        return "free" if series.is_open[point] else "surface"  # the faces may be inclined and bent
+    if faces is None:  # they are inclined and bent, and the series has compared its ends with them
+        assert series is not None and series.is_open is not None
+        return "free" if series.is_open[point] else "surface"
     low, high = faces
     tolerance = np.hypot(SURFACE_FRACTION * (high - low), network.sigma[point])
     depth = network.points[point, 2]

@@ -86,7 +86,7 @@ def plot_scans(
     panels = np.arange(n_rows * n_columns).reshape(n_rows, n_columns)
     if _has_column_for_each_reflection(series.reflections[shown], n_rows, n_columns):
         panels = panels.T
-    for number, panel in zip(shown, panels.ravel(), strict=False):
+    for number, panel in zip(shown, panels.ravel().tolist(), strict=False):
         draw_scan(figure.add_subplot(n_rows, n_columns, panel + 1), network, number, colours, lines)
     if lines:
         handles = legend_handles(colouring.legend)
