@@ -44,11 +44,14 @@ from hyperspy_stereo.multiview.visibility.evidence import (
 )
 from hyperspy_stereo.multiview.visibility.measuring import FEATURES
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY
+from hyperspy_stereo.multiview.visibility.twins import choose_twin
 from hyperspy_stereo.signals.series.images.reading import read_images
 
 RECORDS = tuple(range(8)), (0, 1, 2, 6)
+N_FIELDS = 10  # two of each mode
 N_ROUNDS = 3
 START_SIGMA = 0.15  # of each feature
+MAX_MISORIENTATION_DEG = 10.0  # beyond it the notes have led to another indexing
 MIN_RIGHT_POINTS = 0.6  # fraction; a field with fewer was misplaced, and teaches nothing
 
 
@@ -86,7 +89,7 @@ def trace_field(path: Path, chosen: tuple[int, ...]) -> tuple:
         recorded = read_images(signals, material, **(unset | given))
         noted = orient_images(recorded.notes, material, recorded.beam_energy)
         geometry = reconstruct_geometry(recorded.images, noted.rotations, noted.groups)
-        placed = noted.select(geometry.notes_of)
+        placed = choose_twin(geometry, noted.select(geometry.notes_of))
         modes = [given["mode"]] * len(geometry.views)
         stored.parent.mkdir(exist_ok=True)
         stored.write_bytes(pickle.dumps((geometry, placed.foils, modes, placed.crystal_to_foil)))
@@ -103,7 +106,9 @@ def prepare_case(traced: tuple, truths: list[dict]) -> Case:
     points[:, 2] -= scores["offset"]
 
     material, axes = foils[0].crystal, geometry.rotations[0] @ crystal_to_foil
-    setting, _ = nearest_setting(material, axes, np.array(truths[0]["crystal_to_scan"]))
+    setting, scores["misorientation"] = nearest_setting(
+        material, axes, np.array(truths[0]["crystal_to_scan"])
+    )
     to_true = material.direct @ axes.T @ setting @ np.linalg.inv(material.direct)
     uvw = tabulate_indices(field.candidates) @ to_true
     true_uvw = TruePoints.of(truths).vectors_at(points, field.lines.line)
@@ -149,6 +154,7 @@ def fit_weights(labelled: list[tuple[Evidence, np.ndarray]], start: Calibration)
 def calibrate(cases: list[Case]) -> Calibration:
     """Fit the laws of contrast, cut the lines and fit the weights, in turn."""
     cases = [case for case in cases if case.scores["right"] > MIN_RIGHT_POINTS]
+    cases = [case for case in cases if case.scores["misorientation"] < MAX_MISORIENTATION_DEG]
     segments = [case.field.lines for case in cases]
     weights = np.full(len(SOURCES), 0.7), np.zeros(len(CUES))
     for _ in range(N_ROUNDS):
@@ -189,7 +195,7 @@ def save_calibration(calibration: Calibration) -> None:
 
 def main() -> None:
     cases: dict[tuple, list[Case]] = {chosen: [] for chosen in RECORDS}
-    for path in field_paths("development"):
+    for path in field_paths("development", N_FIELDS):
         truths = json.loads(path.read_text(encoding="utf-8"))["truths"]
         for chosen in RECORDS:
             try:

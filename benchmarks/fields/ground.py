@@ -245,7 +245,7 @@ def _trim_lines(foil: PreparedFoil) -> PreparedFoil:
     """Return a foil whose lines end at its faces, and have points 1 nm apart."""
     lines, kinds = [], []
     for line, kind in zip(foil.specimen.dislocations, foil.specimen.kinds, strict=True):
-        parts = [part for part in foil.inner_parts(line, 1.0) if len(part) > 1]
+        parts = [part for part in foil.inner_parts(line, 1.0) if len(part) > 2]
         lines += [Dislocation(part, line.burgers, extend=False) for part in parts]
         kinds += [kind] * len(parts)
     return replace(foil, specimen=replace(foil.specimen, dislocations=lines, kinds=kinds))

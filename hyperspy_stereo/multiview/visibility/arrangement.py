@@ -12,16 +12,18 @@ from scipy import sparse
 from scipy.sparse.csgraph import connected_components
 from scipy.spatial import cKDTree
 
-from hyperspy_stereo.crystallography.likelihood import OFF_GLIDE_PLANE, Candidate
+from hyperspy_stereo.crystallography.likelihood import OFF_GLIDE_PLANE, Candidate, energy_likelihood
 from hyperspy_stereo.multiview.polylines import Polylines, normalise
 
 DEPTH_WEIGHTS = np.array([1, 1, 0.4])  # of x, y and z in a distance: depths are less certain
 NODE_RADIUS_PX = 8.0
 FALSE_NODE_PROBABILITY = 0.3
 POSITION_SIGMAS_PX = np.array([0.35, 0.35, 1.0])  # of points about their plane
-WANDER_RAD = 0.02  # of a line about its plane, with the error of the orientation
-DEPTH_SCALE_ERROR = 0.03
+# Of lines about their planes, with the error of the orientation; a field takes the likeliest.
+WANDERS_RAD = 0.01, 0.02, 0.04, 0.08
+DEPTH_ERROR_PER_WANDER = 1.5  # relative error of the scale of depths, per rad
 N_RANDOM_PLANES = 600
+MIN_GLIDING_ABUNDANCE = 0.75  # of a long vector that glides, such as c + a, against the shortest
 N_COMPANIONS = 6  # nearest segments, which may belong to the same pile-up
 COMPANION_DISTANCE_PX = 70.0
 COMPANION_ANGLE_RAD = 0.25
@@ -33,8 +35,16 @@ def weigh_glide(segments: Polylines, candidates: Sequence[Candidate]) -> np.ndar
     """Return the log ratio (M, C) by which a candidate's planes fit better than random planes."""
     centred = segments.points.T - segments.mean(segments.points.T)[:, segments.line]
     scatter = segments.mean(centred[:, None] * centred)
-    variances = POSITION_SIGMAS_PX[:, None] ** 2 + WANDER_RAD**2 * np.trace(scatter)
-    variances[2] += DEPTH_SCALE_ERROR**2 * scatter[2, 2]
+    by_wander = [_compare_planes(scatter, candidates, wander) for wander in WANDERS_RAD]
+    return np.log(max(by_wander, key=lambda ratios: np.log(ratios.mean(axis=1)).sum()))
+
+
+def _compare_planes(
+    scatter: np.ndarray, candidates: Sequence[Candidate], wander: float
+) -> np.ndarray:
+    """Return the likelihood ratios (M, C) of segments whose points have a `scatter` (3, 3, M)."""
+    variances = POSITION_SIGMAS_PX[:, None] ** 2 + wander**2 * np.trace(scatter)
+    variances[2] += (DEPTH_ERROR_PER_WANDER * wander) ** 2 * scatter[2, 2]
 
     def fit_planes(normals: np.ndarray) -> np.ndarray:
         squared_distance = np.tensordot(normals[:, None] * normals[..., None], scatter)
@@ -43,10 +53,20 @@ def weigh_glide(segments: Polylines, candidates: Sequence[Candidate]) -> np.ndar
 
     by_chance = fit_planes(normalise(np.random.default_rng(0).normal(size=(N_RANDOM_PLANES, 3))))
     ratios = np.ones((len(candidates), len(by_chance)))
-    for ratio, candidate in zip(ratios, candidates, strict=True):
-        if len(candidate.glide_normals):
-            ratio[:] = fit_planes(candidate.glide_normals) / by_chance
-    return np.log(OFF_GLIDE_PLANE + (1 - OFF_GLIDE_PLANE) * ratios.T)
+    gliding = [index for index, each in enumerate(candidates) if len(each.glide_normals)]
+    if gliding:
+        fits = np.array([fit_planes(candidates[index].glide_normals) for index in gliding])
+        ratios[:] = fits.mean(axis=0) / by_chance  # a lock is in the planes of its parents
+        ratios[gliding] = fits / by_chance
+    return OFF_GLIDE_PLANE + (1 - OFF_GLIDE_PLANE) * ratios.T
+
+
+def weigh_energy(segments: Polylines, candidates: Sequence[Candidate]) -> np.ndarray:
+    """Return a log prior (M, C): long vectors mostly arise in reactions, on short segments."""
+    abundance = energy_likelihood(list(candidates))
+    can_glide = np.array([len(candidate.glide_normals) > 0 for candidate in candidates])
+    abundance = np.maximum(abundance / abundance.max(), MIN_GLIDING_ABUNDANCE * can_glide)
+    return np.outer(np.log(segments.sizes), np.log(abundance))
 
 
 def weigh_nodes(segments: Polylines, probability: np.ndarray, uvw: np.ndarray) -> np.ndarray:

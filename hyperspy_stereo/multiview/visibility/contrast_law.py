@@ -23,7 +23,7 @@ GAINS = np.array([0.6, 0.72, 0.84, 0.92, 1.0, 1.1, 1.22])  # of a line in all im
 GAIN_PROBABILITIES = np.array([0.02, 0.05, 0.13, 0.22, 0.32, 0.2, 0.06])
 HALF_TRUST_POINTS = 4.0  # clear points at which a reflection gives half of its evidence
 FIELD_PRIOR_SEGMENTS = 8.0  # as so many segments the general law counts in that of a field
-REFLECTION_PRIOR_SEGMENTS = 6.0  # and the law of a field in that of a reflection
+REFLECTION_PRIOR_SEGMENTS = 3.0  # and the law of a field in that of a reflection
 COVARIANCE_PRIOR_SEGMENTS = 30.0
 
 

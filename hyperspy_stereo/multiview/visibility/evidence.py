@@ -12,7 +12,6 @@ import numpy as np
 from scipy.special import expit, logit, softmax
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.crystallography.likelihood import energy_likelihood
 from hyperspy_stereo.image.modes import is_scanned
 from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.polylines import Polylines
@@ -82,6 +81,8 @@ class MeasuredField:
         self._confidence = geometry.confidence[self.lines.line]
         self._vectors = np.array([candidate.vector for candidate in self.candidates])
         self._visibility = measure_visibility(geometry, self.lines, list(indexed))
+        # An annular detector adds up beams whose images are on opposite sides of the core.
+        self._visibility.offset_weights[[modes[view] == "ADF-STEM" for view in indexed]] = 0
 
         # The tilts of one reflection err alike, so that only their mean counts.
         conditions = np.array(
@@ -107,7 +108,7 @@ class MeasuredField:
         signed = np.vstack([self._vectors, -self._vectors])
         sides = measure_sides(self._visibility, segments, signed, self._g, self._members)
         glide = arrangement.weigh_glide(segments, self.candidates)
-        energy = np.broadcast_to(np.log(energy_likelihood(self.candidates)), glide.shape)
+        energy = arrangement.weigh_energy(segments, self.candidates)
         confidence = self._confidence[segments.starts].clip(*CONFIDENCE_LIMITS)
         uvw = tabulate_indices(self.candidates)
 

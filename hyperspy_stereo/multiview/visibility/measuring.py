@@ -116,7 +116,7 @@ def _weigh_clearance(positions: np.ndarray, line: np.ndarray, is_shown: np.ndarr
 
 
 def _divide_by_typical(strengths: np.ndarray, weights: np.ndarray, cells: np.ndarray) -> np.ndarray:
-    """Return strengths (3, N) relative to those of the visible lines around their `cells` (N, 2)."""
+    """Return strengths (3, N) relative to those of visible lines around their `cells` (N, 2)."""
     indices = cells[:, 0], cells[:, 1]
 
     def sum_nearby(values: np.ndarray) -> np.ndarray:

@@ -14,7 +14,7 @@ from hyperspy_stereo.multiview.visibility.candidates import list_candidates, tab
 from hyperspy_stereo.multiview.visibility.evidence import MeasuredField, load_calibration
 from hyperspy_stereo.threads import one_blas_thread
 
-MIN_PROBABILITY = 0.6  # of a vector that is given, by default
+MIN_PROBABILITY = 0.62  # of a vector that is given, by default
 
 
 class NamedLines(NamedTuple):

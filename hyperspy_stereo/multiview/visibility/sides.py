@@ -49,7 +49,7 @@ def measure_sides(
     g: np.ndarray,
     members: np.ndarray,
 ) -> Sides:
-    """Return the sides for `vectors` (K, 3); the S views have `g` (S, 3), and are `members` (R, S)."""
+    """Return the sides for `vectors` (K, 3), in views with `g` (S, 3) and `members` (R, S)."""
     weights, across = visibility.offset_weights, visibility.across
     weighted = weights[..., None] * across
     normal = weighted.transpose(1, 2, 0) @ across.swapaxes(0, 1) + POSITION_DAMPING * np.eye(3)
