@@ -204,7 +204,7 @@ def _write_series_files(network: DislocationNetwork, out: Path) -> None:
     save_figure(network.plot_scans(), out / SCANS_FIGURE)
     assert network.series is not None
     prediction = network.series.prediction
-    if prediction is None or prediction.passed is not None:  # two images have no check
+    if prediction is None or any(map(math.isfinite, prediction.distances)):
         save_figure(network.plot_agreement().figure, out / AGREEMENT_FIGURE)
     if network.crystal_frame is None:  # no image has a known g
         write_table(network.contrast_table(), out / SERIES_TABLES[0])

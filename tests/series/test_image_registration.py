@@ -92,7 +92,7 @@ def test_a_flattened_image_shows_a_point_at_its_parallax():
 def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
     images, detections = area(texture=0.02)
     images[2] = replace(images[2], intensity=3000 * images[2].intensity - 2000)
-    _, placement, has_face = register(images, detections)
+    _, placement, has_face, _ = register(images, detections)
     assert has_face.all()
     assert placement.thickness == pytest.approx(THICKNESS, rel=0.1)
     assert misplacement_nm(placement) < STEP / 2
@@ -100,7 +100,7 @@ def test_texture_gives_the_shifts_and_both_faces_at_any_brightness():
 
 @pytest.mark.slow
 def test_without_texture_the_lines_give_the_shifts():
-    _, placement, has_face = register(*area(texture=0.0), TRUE)
+    _, placement, has_face, _ = register(*area(texture=0.0), TRUE)
     assert not has_face.any()
     assert placement is TRUE
 
@@ -109,7 +109,7 @@ def test_without_texture_the_lines_give_the_shifts():
 def test_the_texture_corrects_a_group_of_images_that_the_lines_have_misplaced():
     offsets_px = np.outer([0, 0, 1, 0, 1, 1], (12, -10))
     misled = UNSHIFTED.shifted(SHIFTS_PX + offsets_px, TRUE.faces[:, 0] / STEP)
-    _, placement, has_face = register(*area(texture=0.04), misled)
+    _, placement, has_face, _ = register(*area(texture=0.04), misled)
     assert has_face.all()
     assert misplacement_nm(placement) < STEP / 2
 

@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
 from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.polylines import resample
 from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
 from hyperspy_stereo.multiview.validation import check_by_prediction
 from hyperspy_stereo.progress import counted
@@ -18,6 +19,7 @@ from hyperspy_stereo.series.images.area import Area
 from hyperspy_stereo.series.images.courses import Course, find_unexplained, list_courses
 from hyperspy_stereo.series.images.detecting import Detection, detect_lines
 from hyperspy_stereo.series.images.placement import Placement
+from hyperspy_stereo.series.images.quality import measure_coverage
 from hyperspy_stereo.series.images.registering import Registration
 from hyperspy_stereo.series.images.search import ImageSearch
 from hyperspy_stereo.series.images.start import Part, choose_parts, empty_state, frame_of_fit
@@ -58,7 +60,7 @@ class ImageFit(NamedTuple):
     is_texture_removed : bool
         Whether the texture of the faces was subtracted from the images.
     prediction : Prediction
-        The check of the geometry, in the pixels of the parts.
+        The check of the fitted lines, in the pixels of the parts.
     """
 
     area: Area
@@ -85,7 +87,7 @@ def fit_images(
     UnexplainedError
         If the model cannot improve on the geometry.
     """
-    area, placement, has_face = registration
+    area, placement, has_face, is_of_field = registration
     if area.orientations.n_reflections < 2:
         raise UnexplainedError("the placed images have only one reflection")
     if (thickness or placement.thickness) >= MAX_MODELLED_NM:
@@ -103,7 +105,8 @@ def fit_images(
     outwards = ~has_face * np.array([-1, 1])
     empty = empty_state(cleaned, detections, parts, placement.lowered(SAMPLED_SPARE_NM * outwards))
     start = _with_faces_moved(empty, (FITTED_SPARE_NM - SAMPLED_SPARE_NM) * outwards)
-    courses = list_courses(geometry, frame_of_fit(placement, parts)[0].inverse, start)
+    to_foil = frame_of_fit(placement, parts)[0]
+    courses = list_courses(geometry, to_foil.inverse, start)
     rivals = [list(filter(None, foils)) for foils in area.orientations.open_rivals]
     search = ImageSearch(start, [course.points for course in courses], has_face, rivals, thickness)
     for stage in counted(search.stages, "Fitting", show=False):
@@ -113,13 +116,22 @@ def fit_images(
     if explained < MIN_EXPLAINED:
         raise UnexplainedError(f"the model explains only {explained:.0%} of it")
 
-    prediction = check_by_prediction(geometry, area.orientations.contradicts_holder)
+    unexplained = find_unexplained(state, courses)
+    fitted = [arm.points for arm in state.arms] + [course.points for course in unexplained]
+    lines = [resample(to_foil.forward(points) / geometry.pixel_size) for points in fitted]
+    if geometry.lines:  # otherwise there is nothing to predict from
+        geometry = replace(geometry, lines=lines, coverage=measure_coverage(state))
+    prediction = check_by_prediction(
+        geometry,
+        area.orientations.contradicts_holder,
+        has_known_poses=is_of_field or bool(has_face.any()),
+    )
     corners = placement.steps[:, None] * [part.corner for part in parts]
     return ImageFit(
         area=area,
         state=state,
         evidence=search.weigh_arms(),
-        unexplained=find_unexplained(state, courses),
+        unexplained=unexplained,
         parts=parts,
         has_face=has_face,
         is_texture_removed=removes_texture,

@@ -43,11 +43,15 @@ MIN_EXCHANGE_FACTOR = 1.15  # by which that exchange must raise the correlation 
 
 
 class Registration(NamedTuple):
-    """The placed images of an `area`, their `placement`, and which faces (2,) show a texture."""
+    """The placed images of an `area`, their `placement`, and which faces (2,) show a texture.
+
+    It `is_of_field` if the lines of a wider field have given the poses.
+    """
 
     area: Area
     placement: Placement
     has_face: np.ndarray = np.zeros(2, bool)
+    is_of_field: bool = False
 
 
 class _Search(NamedTuple):

@@ -1,4 +1,4 @@
-"""The seeking of lines in plain images, whose start is an empty foil and some matched lines."""
+"""The seeking of lines in plain images, whose start is an empty foil and some traced lines."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ N_FOLLOWED = 2  # vectors with which a line is followed beyond its ends
 
 @dataclass(frozen=True, eq=False)
 class KnownCourse:
-    """The `points` (m, 3) of a line that was found without any model, as by matching a pair."""
+    """The `points` (m, 3) of a line that was found without any model, by its parallax alone."""
 
     points: np.ndarray
     opened: tuple[int, ...] = ()

@@ -16,6 +16,7 @@ from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.multiview.result.of_geometry import network_of_geometry, pose_images
 from hyperspy_stereo.multiview.validation import check_by_prediction
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.multiview.visibility.twins import choose_twin
 from hyperspy_stereo.series.one_zone import warn_of_one_zone
 from hyperspy_stereo.signals.series.images.record import (
     describe_reflections,
@@ -51,9 +52,10 @@ def finish_geometry(
             "and that the images or their roi show dislocations."
         )
     images = [recorded.images[index] for index in geometry.images]
-    placed = orientations.select(geometry.notes_of)
+    placed = choose_twin(geometry, orientations.select(geometry.notes_of))
     to_foil = placed.crystal_to_foil if placed.n_reflections else None
-    prediction = check_by_prediction(geometry, placed.contradicts_holder)
+    has_known_poses = record["registered_by"] == "texture"
+    prediction = check_by_prediction(geometry, placed.contradicts_holder, has_known_poses)
     named = name_vectors(geometry, placed.foils, [image.mode for image in images], to_foil)
     region = None if recorded.region.all() else recorded.region
     posed = pose_images(geometry, images, placed.foils, crystal, to_foil, region)
@@ -61,7 +63,6 @@ def finish_geometry(
     of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
     record = {
         "min_probability": MIN_PROBABILITY,
-        "registered_by": "lines",
         **select_images(record, geometry.images, geometry.notes_of),
         **describe_reflections(placed.foils, beam_directions(geometry.cameras)),
         "coverage": geometry.coverage,

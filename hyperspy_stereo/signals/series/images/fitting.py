@@ -199,7 +199,8 @@ class _Job:
             faces = geometry.faces.scaled(geometry.pixel_size)
             if as_noted is None:
                 whole = area = area.crop(cameras, faces)
-            by_lines = Registration(area, area.place(cameras, faces))
+            is_of_field = as_noted is None and not recorded.region.all()
+            by_lines = Registration(area, area.place(cameras, faces), is_of_field=is_of_field)
         elif as_noted is None:
             return None, {}
         detections = detect_area(whole, self.device)
@@ -207,7 +208,7 @@ class _Job:
 
     def _trace_registered(self, registration: Registration) -> Geometry:
         """Return the geometry of the finely binned images under the poses of their texture."""
-        area, placement, _ = registration
+        area, placement, *_ = registration
         placement = replace(placement, origins=placement.origins + area.corners)
         geometry = reconstruct_geometry(
             [self.recorded.images[index] for index in area.indices],

@@ -156,7 +156,7 @@ def _cut_out(
     indexed = np.flatnonzero(orientations.has_g)
     cameras = np.array([posed.images[index].pose[:2] for index in indexed])
     area = area.select(indexed, indexed).crop(cameras, posed.faces)
-    return Registration(area, area.place(cameras, posed.faces))
+    return Registration(area, area.place(cameras, posed.faces), is_of_field=True)
 
 
 def _measure_depth(fit: fitting.ImageFit, field: DislocationNetwork, posed: PosedImages) -> float:
