@@ -42,6 +42,7 @@ SUBJECTS = {
         "demo-scan",
         "demo-images",
     ],
+    "fields": ["accuracy", "measured", "speed", "lines", "calibration"],
     "detection": ["real-pictures", "people-labels", "adapting", "unlabelled"],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
     "columns": ["accuracy", "real-images", "regions", "interstitials", "shapes", "platinum"],
@@ -52,6 +53,7 @@ SUBJECTS = {
 SMALL_SAMPLE = {
     "lines": ["--scenes", "4"],
     "scans": ["development", "--scenes", "3"],
+    "fields": ["--fields", "1"],
     "particles": ["--parts", "1", "2"],
     "sizes": ["--sides", "512", "1620"],
 }

@@ -1,4 +1,4 @@
-"""Fit the probabilities of vectors from visibility: `python -m benchmarks.fields.calibration`.
+"""Fit the probabilities of vectors from visibility: `python -m benchmarks fields calibration`.
 
 The development fields are traced from eight images and from four. Their geometries are kept in
 `benchmark_data/field-geometry`; delete that folder after a change to the tracing.

@@ -72,7 +72,7 @@ def score_points(
     true, first = TruePoints.of(truths), truths[0]
     radius = max(RADIUS_PX * first["step_nm"], first["xi_g"] / 3)
     tolerance = DEPTH_TOLERANCE * first["thickness_nm"]
-    differences = _depth_differences(points_nm, true.points, true.line, radius)
+    differences = depth_differences(points_nm, true.points, true.line, radius)
     if not np.isfinite(differences).any():
         return dict(NOTHING)
     trials = np.quantile(differences[np.isfinite(differences)], np.linspace(0.02, 0.98, 97))
@@ -86,7 +86,7 @@ def score_points(
     is_near = is_counted & np.isfinite(errors)
     if not is_near.any():
         return dict(NOTHING)
-    missed_by = _depth_differences(
+    missed_by = depth_differences(
         true.points[true.is_counted], points[is_counted], line_index[is_counted], radius
     )
     return {
@@ -166,7 +166,7 @@ def _senses(points: np.ndarray, line_index: np.ndarray) -> np.ndarray:
     return steps[1:] + steps[:-1]
 
 
-def _depth_differences(
+def depth_differences(
     points: np.ndarray, others: np.ndarray, line_index: np.ndarray, radius: float
 ) -> np.ndarray:
     """Return how much deeper each point is than the lines within `radius`, padded with inf."""

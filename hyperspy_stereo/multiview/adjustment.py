@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import numpy as np
 from scipy.linalg import block_diag, solveh_banded
 
-from hyperspy_stereo.multiview.cameras import camera_precision, unshifted_cameras
+from hyperspy_stereo.multiview.cameras import joint_precision, unshifted_cameras
 from hyperspy_stereo.multiview.polylines import Polylines, resample
 from hyperspy_stereo.multiview.sightings import TOLERANCE_PX, Sightings, sight_lines
 from hyperspy_stereo.multiview.views.line_view import LineView
@@ -91,7 +91,7 @@ def adjust_cameras(
         return [], cameras
     sample = lines[:: sum(map(len, lines)) // MAX_CAMERA_POINTS + 1]
     n_views = len(views)
-    prior = CORRELATED_POINTS * block_diag(*map(camera_precision, rotations))
+    prior = CORRELATED_POINTS * joint_precision(rotations)
     for tolerance in tolerances:
         stacked = Polylines(sample)
         n_points = len(stacked.points)

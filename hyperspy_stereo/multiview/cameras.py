@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import numpy as np
+from scipy.linalg import block_diag
 
 from hyperspy_stereo.multiview.polylines import normalise
 
 # Standard deviations of a camera from the rotation that the notes give.
 TILT_SIGMA_RAD = 0.008
-ROTATION_SIGMA_RAD = 0.01
-MAGNIFICATION_SIGMA = 0.01
+ROTATION_SIGMA_RAD = 0.007
+MAGNIFICATION_SIGMA = 0.007
 SHEAR_SIGMA = 0.002
+AXIS_SIGMA_RAD = 0.035  # of the holder's axis in the images, which rotates all cameras alike
 
 
 def project(cameras: np.ndarray, points: np.ndarray) -> np.ndarray:
@@ -52,6 +54,14 @@ def camera_precision(rotation: np.ndarray) -> np.ndarray:
     ]
     in_sigmas = (np.array(distortions) @ rotation @ np.eye(3, 4)).reshape(6, 8)
     return in_sigmas.T @ in_sigmas
+
+
+def joint_precision(rotations: np.ndarray) -> np.ndarray:
+    """Return the inverse covariance (8 S, 8 S) of the cameras of one holder."""
+    independent = block_diag(*map(camera_precision, rotations))
+    by_axis = (np.array([[0, -1], [1, 0]]) @ unshifted_cameras(rotations)).ravel()
+    coupling = independent @ by_axis
+    return independent - np.outer(coupling, coupling) / (AXIS_SIGMA_RAD**-2 + by_axis @ coupling)
 
 
 def follow_cameras(cameras: np.ndarray, chosen: np.ndarray, adjusted: np.ndarray) -> np.ndarray:

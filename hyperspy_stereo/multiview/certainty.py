@@ -24,6 +24,7 @@ FILE = Path(__file__).with_suffix(".json")
 SIGMA_POINTS = 4.0  # of the means along a line
 SHARED_CREST_PX = 4.5  # within which two lines have one image, or two lobes of one
 MIN_OWNER_MATCH = 0.2
+MIN_OWN_MATCH = 0.1  # mean along a line
 MAX_COUNTED_VIEWS = 8
 N_RANKED_VIEWS = 4
 PINNED_PRECISION = 100.0  # per px², of a point along its line
@@ -33,14 +34,18 @@ FACE_RADIUS_PX = 10.0
 
 
 class Certainty(NamedTuple):
-    """The `features` (N, F) of N points, and the error (N,) of their depths by parallax alone."""
+    """The `features` (N, F) of N points, and the error (N,) of their depths by parallax alone.
+
+    A point `is_double` if its line has crests of its own in fewer than two views.
+    """
 
     features: np.ndarray
     parallax_sigmas: np.ndarray
+    is_double: np.ndarray
 
     @property
     def probabilities(self) -> np.ndarray:
-        """Probability (N,) that each point is on a dislocation, at its depth."""
+        """Probability (N,) that each point is on a dislocation, and no chance match."""
         return expit(self._predict("probability"))
 
     @property
@@ -87,14 +92,15 @@ def assess_lines(
     of_lines = np.array(
         [*lines.mean(nearby), np.log(lines.sizes), _count_natural_ends(lines, beyond_faces)]
     )
-    of_field = [1 / n_views, np.log(max(faces.thickness(lines.points), 1.0))]
     features = [
         *nearby,
         *of_lines[:, lines.line],
         np.exp(-from_end / SIGMA_POINTS),
-        *np.outer(of_field, np.ones(len(steps))),
+        np.full(len(steps), 1 / n_views),
     ]
-    return Certainty(np.column_stack(features), parallax_sigmas)
+    second_best = lines.mean(_ranked(own_matches)[-2])
+    is_double = second_best[lines.line] < MIN_OWN_MATCH
+    return Certainty(np.column_stack(features), parallax_sigmas, is_double)
 
 
 def _ranked(matches: np.ndarray) -> np.ndarray:

@@ -1,6 +1,6 @@
 """The lines of a foil and the poses of its images, as their parallax gives them.
 
-Lengths are in *working pixels*, which all views share, and in which a line is about four wide.
+Lengths are in *working pixels*, which all views share, and in which a line is about five wide.
 The *frame of the foil* is that of the holder's cradle, with z along the untilted beam.
 """
 
@@ -37,7 +37,7 @@ class Geometry:
     sigmas : list of (n,) ndarray
         Standard deviation of the depth of each point.
     confidence : (L,) ndarray
-        Probability that a point of each line is on a dislocation, at its depth.
+        Probability that a point of each line is on a dislocation, and no chance match.
     is_shown : list of (S, n) bool ndarray
         Whether each view shows the line around each point.
     images : (S,) int ndarray

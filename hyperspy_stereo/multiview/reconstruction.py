@@ -20,7 +20,7 @@ from hyperspy_stereo.multiview.region import Region, crop_views
 from hyperspy_stereo.multiview.sightings import sight_lines
 from hyperspy_stereo.multiview.slab import Slab
 from hyperspy_stereo.multiview.tracing.pruning import keep_certain
-from hyperspy_stereo.multiview.tracing.search import trace_lines
+from hyperspy_stereo.multiview.tracing.search import fit_faces, trace_lines
 from hyperspy_stereo.multiview.views.detecting import choose_pixel_size, detect_views, whole_box
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.threads import one_blas_thread
@@ -112,7 +112,7 @@ def reconstruct_geometry(
     if wanted is not None:
         positions = pixel_size * (project(fitted[0], stacked.points) + views[0].corner)
         lines = [stacked.points[run] for run in stacked.stretches(wanted.contains(positions))]
-    placement = placement._replace(cameras=fitted, faces=traced.faces)
+    placement = placement._replace(cameras=fitted, faces=fit_faces(stacked.points, traced.faces))
     coverage = explained.sum() / max(counted.sum(), 1)
     return _describe(lines, views, placement, rotations, groups, pixel_size, coverage)
 

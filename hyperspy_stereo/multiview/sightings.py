@@ -17,7 +17,7 @@ TOLERANCE_PX = 1.5  # by which the image of a line may lie beside its core
 ANGLE_SIGMA_RAD = 0.35
 SEARCH_TOLERANCES = 4.0
 SHOWN_SIGMA_POINTS = 3.0
-MIN_SHOWN_MATCH = 0.15  # mean over the views of a reflection
+MIN_SHOWN_MATCH = 0.1  # mean over the views of a reflection
 
 
 class Sightings(NamedTuple):

@@ -9,6 +9,7 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.multiview.cameras import back_project, project
 from hyperspy_stereo.multiview.posing.bundle import (
+    CLEAR_DISTINCTION,
     MIN_DISTINCTION,
     START_THICKNESSES_NM,
     guess_poses,
@@ -22,7 +23,6 @@ from hyperspy_stereo.warning_classes import AlignmentWarning
 NOMINAL_FIELD_NM = 1400.0  # a pair needs no calibration: the width of its lines sets the scale
 NOMINAL_MAX_PIXEL_NM = 3.5
 PIXEL_FACTORS = (1.15, 0.9)  # with few lines, a false one that shows at one scale may decide
-CLEAR_DISTINCTION = 1.6
 
 
 @one_blas_thread()
@@ -62,8 +62,7 @@ def shift_by_lines(images: np.ndarray, tilts: np.ndarray, azimuth: float) -> np.
             AlignmentWarning,
             stacklevel=5,
         )
-    flat, _, guess = guess_poses(views, rotations, groups, thicknesses)
-    first, second = flat.cameras_of(guess)
+    (first, second), _ = guess_poses(views, rotations, groups, thicknesses)
     positions = views[0].crests.positions
     moved = project(second, back_project(first, positions))
     shift = np.mean((moved - positions)[views[1].contains(moved)], axis=0)

@@ -1,12 +1,18 @@
 """The check by prediction: lines that were found without an image are laid over that image.
 
 The other images are placed and traced anew from their notes. Of the left-out image, only its own
-camera is fitted. A flat network gets the same chance, with a camera of its own.
+camera is fitted. A flat network gets the same chance, with a camera of its own. And the
+predicted lines must be those of the result, or they would confirm another network.
 """
 
 from __future__ import annotations
 
+from functools import partial
+from typing import NamedTuple
+
 import numpy as np
+from scipy.spatial import cKDTree
+from scipy.special import erf
 
 from hyperspy_stereo.lines.series.prediction import MIN_IMAGES, Prediction
 from hyperspy_stereo.multiview.cameras import beam_directions, project
@@ -16,24 +22,48 @@ from hyperspy_stereo.multiview.posing.bundle import START_THICKNESSES_NM, pose_b
 from hyperspy_stereo.multiview.posing.placing import choose_core, has_parallax
 from hyperspy_stereo.multiview.posing.resection import fit_camera, resect
 from hyperspy_stereo.multiview.sightings import sight_lines
+from hyperspy_stereo.multiview.tracing.pruning import keep_certain
+from hyperspy_stereo.multiview.tracing.search import trace_lines
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.threads import in_threads, one_blas_thread
 
-N_FOLDS = 4
+N_FOLDS = 3
+MAX_SINGLE_FOLDS = 12  # of images with known poses, which are left out one by one
 SEARCH_TOLERANCE_PX = 3.0
 MIN_MATCH = 0.25
 MATCH_SIGMA_POINTS = 3.0
+MAX_DISTANCE_PX = 2.5  # median in one image
+SAME_LINE_PX = 4.0  # across the beam
+SAME_DEPTH_FRACTION = 0.12  # of the thickness
+MIN_SAME_DEPTH_PX = 8.0
+
+
+class _Fold(NamedTuple):
+    """What the lines that were found without some images say.
+
+    Each of the `stretches` is the index of a left-out image, with the positions (3, n, 2) of
+    `_compare`. `is_reproduced` tells for each point of the lines whether the result has it too.
+    """
+
+    stretches: list[tuple[int, np.ndarray]]
+    is_reproduced: np.ndarray
 
 
 @one_blas_thread()
-def check_by_prediction(geometry: Geometry, is_mirrored: bool = False) -> Prediction:
-    """Leave out the images in turn. Positions are in working pixels of each image as given."""
-    folds = _choose_folds(geometry) if len(geometry.views) >= MIN_IMAGES else []
-    stretches = [
-        each for fold in in_threads(lambda f: _predict(geometry, f), folds) for each in fold
-    ]
+def check_by_prediction(
+    geometry: Geometry, is_mirrored: bool = False, has_known_poses: bool = False
+) -> Prediction:
+    """Leave out the images in turn; positions are in working pixels of each image as given.
+
+    Poses that are known from elsewhere than the lines, such as the faces' texture, are kept.
+    """
+    predict = partial(_predict, geometry, has_known_poses)
+    folds = in_threads(predict, _choose_folds(geometry, has_known_poses))
+    stretches = [stretch for fold in folds for stretch in fold.stretches]
     sizes = np.array([positions.shape[1] for _, positions in stretches], int)
     predicted, seen, flat = np.hstack([np.zeros((3, 0, 2)), *(each for _, each in stretches)])
+    n_reproduced = sum(fold.is_reproduced.sum() for fold in folds)
+    n_points = sum(len(fold.is_reproduced) for fold in folds)
     return Prediction(
         image=np.repeat(np.array([image for image, _ in stretches], int), sizes),
         line=np.repeat(np.arange(len(sizes)), sizes),
@@ -42,44 +72,95 @@ def check_by_prediction(geometry: Geometry, is_mirrored: bool = False) -> Predic
         flat=flat,
         steps=np.full(len(geometry.views), geometry.pixel_size),
         is_mirrored=is_mirrored,
+        tolerance=MAX_DISTANCE_PX * geometry.pixel_size,
+        reproduced=float(n_reproduced / max(n_points, 1)),
+        at_depth=_expect_at_depth(geometry) if geometry.lines else 0.0,
+        axis_error=0.0 if has_known_poses else _measure_axis_error(geometry),
     )
 
 
-def _choose_folds(geometry: Geometry) -> list[np.ndarray]:
+def _choose_folds(geometry: Geometry, has_known_poses: bool) -> list[np.ndarray]:
     """Return sets of images to leave out together; they part the images of each reflection."""
     order = np.argsort(geometry.groups, kind="stable")
-    n_folds = min(N_FOLDS, len(order))
+    if len(order) < MIN_IMAGES or not geometry.lines:
+        return []
+    is_one_by_one = len(order) <= (MAX_SINGLE_FOLDS if has_known_poses else N_FOLDS + 1)
+    n_folds = len(order) if is_one_by_one else N_FOLDS
     return [order[fold::n_folds] for fold in range(n_folds)]
 
 
-def _predict(geometry: Geometry, left_out: np.ndarray) -> list[tuple[int, np.ndarray]]:
-    """Return the index of a left-out image and the positions (3, n, 2), for each stretch in it."""
+def _predict(geometry: Geometry, has_known_poses: bool, left_out: np.ndarray) -> _Fold:
     views, rotations, groups = geometry.views, geometry.rotations, geometry.groups
     others = np.setdiff1d(np.arange(len(views)), left_out)
     if not has_parallax(rotations[others]):
-        return []
+        return _Fold([], np.zeros(0, bool))
     core = others[choose_core(rotations[others], groups[others])]
-    thicknesses = np.divide(START_THICKNESSES_NM, geometry.pixel_size).tolist()
-    bundle = pose_bundle([views[n] for n in core], rotations[core], groups[core], thicknesses)
-    if not bundle.lines:
-        return []
-    lines = Polylines(bundle.lines)
+    core_views = [views[index] for index in core]
+    if has_known_poses:
+        bundle = trace_lines(core_views, geometry.cameras[core], groups[core], geometry.faces)
+    else:
+        thicknesses = np.divide(START_THICKNESSES_NM, geometry.pixel_size).tolist()
+        bundle = pose_bundle(core_views, rotations[core], groups[core], thicknesses)
+    certain = keep_certain(bundle.lines, core_views, bundle.cameras, groups[core], bundle.faces)
+    if not certain:
+        return _Fold([], np.zeros(0, bool))
+
+    lines = Polylines(certain)
     beam = beam_directions(bundle.cameras).mean(axis=0)
     to_middle = bundle.faces.crossings(lines.points, beam).mean(axis=0)
     flattened = Polylines(lines.split(lines.points + to_middle[:, None] * beam))
-    return [
-        (index, positions + views[index].corner)
-        for index in left_out.tolist()
-        for positions in _compare(views[index], rotations[index], lines, flattened)
-    ]
+    stretches = []
+    for index in left_out.tolist():
+        view, rotation = views[index], rotations[index]
+        if has_known_poses:
+            camera = flat_camera = geometry.cameras[index]
+        else:
+            camera = resect(view, lines, rotation).camera
+            flat_camera = fit_camera(view, flattened, camera, rotation, SEARCH_TOLERANCE_PX)
+        compared = _compare(view, lines, camera, flattened, flat_camera)
+        stretches += [(index, positions + view.corner) for positions in compared]
+    return _Fold(stretches, _find_reproduced(geometry, core, project(bundle.cameras, lines.points)))
+
+
+def _find_reproduced(geometry: Geometry, core: np.ndarray, positions: np.ndarray) -> np.ndarray:
+    """Return which points are on the geometry's lines, by their positions (S, n, 2) in some views.
+
+    Points beside the wanted region do not count.
+    """
+    cameras = geometry.cameras[core].reshape(-1, 4)
+    shifted = positions.swapaxes(1, 2).reshape(len(cameras), -1) - cameras[:, 3:]
+    points = np.linalg.lstsq(cameras[:, :3], shifted, rcond=None)[0].T
+    known = np.vstack(geometry.lines)
+    scales = SAME_LINE_PX, SAME_LINE_PX, max(_depth_tolerance(geometry), MIN_SAME_DEPTH_PX)
+    distances, _ = cKDTree(known / scales).query(points / scales)
+    in_first, of_result = (project(geometry.cameras[0], each) for each in (points, known))
+    is_wanted = (in_first >= of_result.min(axis=0)) & (in_first <= of_result.max(axis=0))
+    return distances[is_wanted.all(axis=1)] < 1
+
+
+def _depth_tolerance(geometry: Geometry) -> float:
+    return SAME_DEPTH_FRACTION * geometry.faces.thickness(np.vstack(geometry.lines))
+
+
+def _expect_at_depth(geometry: Geometry) -> float:
+    in_sigmas = _depth_tolerance(geometry) / np.concatenate(geometry.sigmas)
+    return geometry.coverage * float(np.mean(erf(in_sigmas / np.sqrt(2))))
+
+
+def _measure_axis_error(geometry: Geometry) -> float:
+    """Return the degrees by which all cameras are rotated against their notes."""
+    turn = np.mean(geometry.cameras[:, :, :3] @ geometry.rotations.swapaxes(1, 2), axis=0)
+    return float(np.degrees(np.arctan2(turn[1, 0] - turn[0, 1], turn[0, 0] + turn[1, 1])))
 
 
 def _compare(
-    view: LineView, rotation: np.ndarray, lines: Polylines, flattened: Polylines
+    view: LineView,
+    lines: Polylines,
+    camera: np.ndarray,
+    flattened: Polylines,
+    flat_camera: np.ndarray,
 ) -> list[np.ndarray]:
     """Return the predicted, the seen and the flat positions (3, n, 2) of stretches of the lines."""
-    camera = resect(view, lines, rotation).camera
-    flat_camera = fit_camera(view, flattened, camera, rotation, SEARCH_TOLERANCE_PX)
     in_space = sight_lines(lines, [view], camera[None], SEARCH_TOLERANCE_PX)
     in_plane = sight_lines(flattened, [view], flat_camera[None], SEARCH_TOLERANCE_PX)
     predicted, normals = in_space.positions[0], in_space.normals[0]

@@ -4,7 +4,6 @@ from typing import NamedTuple
 
 import hyperspy.api as hs
 import numpy as np
-from hyperspy_stereo.multiview.visibility.naming import NamedLines
 from scipy import ndimage
 from scipy.spatial.transform import Rotation
 
@@ -20,6 +19,7 @@ from hyperspy_stereo.multiview.recorded import RecordedImage
 from hyperspy_stereo.multiview.result.of_geometry import network_of_geometry, pose_images
 from hyperspy_stereo.multiview.slab import Slab
 from hyperspy_stereo.multiview.views.line_view import LineView
+from hyperspy_stereo.multiview.visibility.naming import NamedLines
 from hyperspy_stereo.series.joint.vector_set import VectorSet
 from hyperspy_stereo.signals.series.images.pixels import fingerprint_of
 

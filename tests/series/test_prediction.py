@@ -10,6 +10,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.lines.series.prediction import (
     describe_prediction,
     prediction_arrays,
+    prediction_from_arrays,
     warn_if_mispredicted,
 )
 from hyperspy_stereo.lines.series.record import recording_noun
@@ -44,11 +45,29 @@ def test_a_failure_names_the_worst_image(errors, flat_error):
         warn_if_mispredicted(prediction, NAMES)
 
 
+@pytest.mark.parametrize(
+    ("n_images", "changes", "verdict", "words"),
+    [
+        (6, {}, True, "passed"),
+        (6, {"axis_error": -12.0}, False, "holder_axis changed by -12°"),
+        (6, {"reproduced": 0.3}, False, "30% of the depths are found again"),
+        (3, {"reproduced": 0.3}, None, "undecided"),
+        (6, {"at_depth": 0.5}, None, "only about 50%"),
+    ],
+)
+def test_small_distances_alone_do_not_pass(n_images, changes, verdict, words):
+    figures = {"tolerance": 6.0, "reproduced": 0.9, "at_depth": 0.9, "axis_error": 1.0} | changes
+    prediction = replace(prediction_of([1.0] * n_images), **figures)
+    restored = prediction_from_arrays(prediction_arrays(prediction))
+    assert restored.passed is verdict
+    assert words in describe_prediction(restored)
+
+
 @pytest.mark.parametrize(("n_images", "n_points"), [(2, 30), (3, 6), (3, 0)])
 def test_too_few_images_or_points_give_no_verdict(n_images, n_points):
     prediction = prediction_of([9.0] * n_images, n_points=n_points)
     assert prediction.passed is None
-    assert describe_prediction(prediction).startswith("not possible")
+    assert describe_prediction(prediction).startswith("undecided")
     assert np.isnan(prediction.distances).all() == (n_images == 3)
 
 

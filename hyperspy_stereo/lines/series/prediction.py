@@ -8,21 +8,30 @@ from dataclasses import dataclass, fields, replace
 
 import numpy as np
 
+from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 CHECK = "The check by prediction"  # begins a warning
 MIN_IMAGES = 3  # two give the depths, and the third tests them
 MIN_POINTS = 20  # in all images together, for a verdict
 MIN_POINTS_PER_IMAGE = 8  # for the distance of one image
-MAX_RATIO = 0.6  # of the distance from the prediction to the distance from a flat network
-MAX_DISTANCE_NM = 3.0  # in any one image, unless its pixels are larger
+# Of the distance from the prediction to the distance from a flat network.
+PASSING_RATIO = 0.7
+MAX_RATIO_OF_OLD_RESULTS = 0.6  # up to version 0.6, where the left-out image had a part in the fit
+MAX_DISTANCE_NM = 3.0  # in any one image, unless its pixels or its lines are larger
+MIN_IMAGES_TO_REPRODUCE = 5  # with fewer, the lines of the others are too poor to refute a result
+PASSING_REPRODUCED = 0.7
+FAILING_REPRODUCED = 0.5
+PASSING_AT_DEPTH = 0.68
+MAX_AXIS_ERROR_DEG = 5.0
+FIGURES = ("tolerance", "reproduced", "at_depth", "axis_error")
 
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Prediction:
     """Where S images show N points of the lines, and where the other images predict them.
 
-    Each image is left out in turn, and the courses of the lines are fitted to the others. The
+    Each image is left out in turn, and the lines are found anew in the other images. The
     three positions of a point lie on one normal of its line.
 
     Attributes
@@ -42,6 +51,15 @@ class Prediction:
     is_mirrored : bool
         Whether the noted indices are those of the mirror image, as after a reversed holder. That
         predicts the images equally well, but fails the check.
+    tolerance : float
+        Distance in nm by which an image may show its lines beside their cores.
+    reproduced : float
+        Fraction of the predicted lines that the lines from all images have too, at that depth.
+    at_depth : float
+        Fraction of the detected length that is expected at its depth, by the stated errors.
+    axis_error : float
+        Angle in degrees by which the lines have rotated the noted axis of the holder, clockwise.
+        The last four are NaN in results of version 0.6.
     """
 
     image: np.ndarray
@@ -51,6 +69,10 @@ class Prediction:
     flat: np.ndarray
     steps: np.ndarray
     is_mirrored: bool = False
+    tolerance: float = np.nan
+    reproduced: float = np.nan
+    at_depth: float = np.nan
+    axis_error: float = np.nan
 
     @property
     def distance(self) -> float:
@@ -74,13 +96,8 @@ class Prediction:
 
     @property
     def passed(self) -> bool | None:
-        """Whether the left-out images confirm the depths; None if there is too little to judge."""
-        if self.is_mirrored:
-            return False
-        if len(self.image) < MIN_POINTS or len(self.steps) < MIN_IMAGES:
-            return None
-        beats_flat_network = self.distance <= MAX_RATIO * self.flat_distance
-        return beats_flat_network and not (self.distances > max_distances(self)).any()
+        """Whether the left-out images confirm the depths; None if that is undecided."""
+        return _judge(self)[0]
 
     @property
     def worst_image(self) -> int | None:
@@ -101,6 +118,33 @@ class Prediction:
         return f"<Check by prediction, {describe_prediction(self)}>"
 
 
+def _judge(prediction: Prediction) -> tuple[bool | None, str]:
+    """Return the verdict, and its reason unless the two distances are that."""
+    n_images = len(prediction.steps)
+    if prediction.is_mirrored:
+        return False, "the noted indices fit the mirror image, as after a reversed holder"
+    if n_images < MIN_IMAGES:
+        return None, "it needs a third image"
+    if abs(prediction.axis_error) > MAX_AXIS_ERROR_DEG:
+        return False, f"the lines want holder_axis changed by {prediction.axis_error:+.0f}° or more"
+    if len(prediction.image) < MIN_POINTS:
+        return None, "the left-out images show too few of the lines"
+    worst = prediction.worst_image
+    if worst is not None and prediction.distances[worst] > max_distances(prediction)[worst]:
+        return False, f"the worst image is off by {prediction.distances[worst]:.1f} nm"
+    if np.isnan(prediction.reproduced):
+        return prediction.distance <= MAX_RATIO_OF_OLD_RESULTS * prediction.flat_distance, ""
+    if prediction.reproduced < PASSING_REPRODUCED:
+        is_refuted = prediction.reproduced < FAILING_REPRODUCED
+        verdict = False if is_refuted and n_images >= MIN_IMAGES_TO_REPRODUCE else None
+        return verdict, f"without them, {prediction.reproduced:.0%} of the depths are found again"
+    if prediction.distance > PASSING_RATIO * prediction.flat_distance:
+        return None, "the two are too alike to tell"
+    if prediction.at_depth < PASSING_AT_DEPTH:
+        return None, f"only about {prediction.at_depth:.0%} of the lines have a certain depth"
+    return True, ""
+
+
 def _median(values: np.ndarray) -> float:
     return float(np.median(values)) if len(values) else np.nan
 
@@ -113,12 +157,13 @@ def distances_from_seen(prediction: Prediction, positions: np.ndarray) -> np.nda
 
 def max_distances(prediction: Prediction) -> np.ndarray:
     """Return the distance (S,) in nm beyond which each image fails the check."""
-    return np.maximum(MAX_DISTANCE_NM, prediction.steps)
+    return np.fmax(np.maximum(MAX_DISTANCE_NM, prediction.steps), prediction.tolerance)
 
 
 def prediction_arrays(prediction: Prediction) -> dict[str, np.ndarray]:
     """Return the attributes of a prediction by their names."""
     arrays = {each.name: getattr(prediction, each.name) for each in fields(prediction)}
+    arrays |= {name: np.array([arrays[name]]) for name in FIGURES}
     return arrays | {"is_mirrored": np.array([prediction.is_mirrored], np.uint8)}
 
 
@@ -132,12 +177,15 @@ def prediction_from_arrays(arrays: dict[str, np.ndarray]) -> Prediction:
         flat=arrays["flat"].reshape(-1, 2),
         steps=arrays["steps"],
         is_mirrored=bool(arrays["is_mirrored"][0]),
+        **{name: float(arrays[name][0]) for name in FIGURES if name in arrays},
     )
 
 
 def rescale_prediction(prediction: Prediction, lateral: float) -> Prediction:
     """Return a prediction after the size of the pixels was multiplied by a factor."""
-    return replace(prediction, steps=lateral * prediction.steps)
+    return replace(
+        prediction, steps=lateral * prediction.steps, tolerance=lateral * prediction.tolerance
+    )
 
 
 def regrid_prediction(prediction: Prediction, corners: np.ndarray, steps: np.ndarray) -> Prediction:
@@ -152,21 +200,15 @@ def regrid_prediction(prediction: Prediction, corners: np.ndarray, steps: np.nda
 
 def describe_prediction(prediction: Prediction) -> str:
     """Return the verdict with its numbers."""
-    if prediction.is_mirrored:
-        return "FAILED: the noted indices fit the mirror image, as after a reversed holder"
-    if len(prediction.steps) < MIN_IMAGES:
-        return "not possible: it needs a third image"
-    if prediction.passed is None:
-        return "not possible: the left-out images show too few of the lines"
-    verdict = "passed" if prediction.passed else "FAILED"
+    verdict, reason = _judge(prediction)
+    has_distances = len(prediction.image) >= MIN_POINTS and len(prediction.steps) >= MIN_IMAGES
+    if prediction.is_mirrored or not has_distances:
+        return f"{VERDICTS[verdict]}: {reason}"
     text = (
-        f"{verdict}: left-out images show the lines {prediction.distance:.1f} nm from the "
-        f"prediction, and {prediction.flat_distance:.1f} nm from a flat network"
+        f"{VERDICTS[verdict]}: left-out images show the lines {prediction.distance:.1f} nm from "
+        f"the prediction, and {prediction.flat_distance:.1f} nm from a flat network"
     )
-    worst = prediction.worst_image
-    if worst is not None and prediction.distances[worst] > max_distances(prediction)[worst]:
-        text += f"; the worst image is off by {prediction.distances[worst]:.1f} nm"
-    return text
+    return f"{text}; {reason}" if reason else text
 
 
 def warn_if_mispredicted(prediction: Prediction | None, names: Sequence[str]) -> None:
@@ -177,8 +219,8 @@ def warn_if_mispredicted(prediction: Prediction | None, names: Sequence[str]) ->
     if (worst := prediction.worst_image) is not None:
         sentences.append(f"The prediction is worst for {names[worst]}.")
     sentences += [
-        "Check that no two files are exchanged, that all images show the same area, and that the "
-        "holder angles and their signs are right.",
+        "Check that no two files are exchanged, that all images show the same area, that "
+        "directions count clockwise, and that the holder's axis, angles and signs are right.",
         "Look at plot_agreement() before you use the result.",
     ]
     warnings.warn(" ".join(sentences), CalibrationWarning, stacklevel=3)

@@ -21,13 +21,15 @@ from hyperspy_stereo.threads import in_threads
 START_THICKNESSES_NM = (150.0, 400.0)
 COARSE_CELLS = 112  # along a view, in the search of the shifts
 FINE_CELLS = 400
-MIN_CELL_PX = 2.2
-MIN_REFINEMENT = 1.3  # factor between two sizes of the cells that is worth a further fit
+MIN_CELL_PX = 2.5
+MIN_REFINEMENT = 1.5  # factor between two sizes of the cells that is worth a further fit
 N_GUESSES = 3
 MAX_THICKNESS_PER_FIELD = 1.3
 CHANCE_SCORE = 2.0  # by which the best fits of unrelated views scatter
 MIN_DISTINCTION = 1.2
-N_CURVES = 40  # of each view, the longest
+CLEAR_DISTINCTION = 1.6
+CURVE_SPACING_PX = 25  # of the field, for each of the longest curves of a view that are lifted
+MIN_CURVES = 16
 EVIDENCE_TOLERANCE_PX = 1.8
 ADJUSTMENT_TOLERANCES_PX = (2.5, 2.0, 1.5)
 FACE_MARGIN_PX = 25.0
@@ -53,20 +55,20 @@ def guess_poses(
     rotations: np.ndarray,
     groups: np.ndarray,
     thicknesses: Sequence[float],
-) -> tuple[FlatViews, float, Guess]:
-    """Return the finest flattened views, and the score and the guess that fit their rays best."""
+) -> tuple[np.ndarray, Guess]:
+    """Return the cameras and the guess that fit the rays of some views best."""
     field = _field_size(views)
     flat, starts = _search_coarsely(views, rotations, groups, thicknesses)
 
     def fit(guess: Guess) -> tuple[float, Guess]:
         return fit_warps(flat, fit_thickness(flat, guess))
 
-    score, best = max(in_threads(fit, starts[:N_GUESSES]), key=lambda scored: scored[0])
+    _, best = max(in_threads(fit, starts[:N_GUESSES]), key=lambda scored: scored[0])
     finest = max(field / FINE_CELLS, MIN_CELL_PX)
     while flat.cell > MIN_REFINEMENT * finest:
         flat = FlatViews(views, rotations, groups, max(flat.cell / 2, finest))
-        score, best = fit(best)
-    return flat, score, best
+        _, best = fit(best)
+    return flat.cameras_of(best), best
 
 
 def measure_distinction(
@@ -87,6 +89,11 @@ def measure_distinction(
         flat, guesses = _search_coarsely([first, partner], rotations, groups, thicknesses)
         scores.append(max(fit_warps(flat, guess)[0] for guess in guesses[:N_GUESSES]))
     return scores[0] / (max(scores[1], 0) + CHANCE_SCORE)
+
+
+def count_sampled_curves(views: Sequence[LineView]) -> int:
+    """Return how many curves of each view suffice to pose them."""
+    return max(round(_field_size(views) / CURVE_SPACING_PX), MIN_CURVES)
 
 
 def _field_size(views: Sequence[LineView]) -> float:
@@ -112,11 +119,10 @@ def pose_bundle(
     thicknesses: Sequence[float],
 ) -> Bundle:
     """Pose views by their noted rotations (S, 3, 3); the search begins at some thicknesses, px."""
-    flat, _, guess = guess_poses(views, rotations, groups, thicknesses)
-    cameras = flat.cameras_of(guess)
+    cameras, guess = guess_poses(views, rotations, groups, thicknesses)
     faces = guess.faces.widened(max(FACE_MARGIN_PX, FACE_MARGIN_FRACTION * guess.thickness))
     evidence = Evidence.of_views(views, cameras, groups, EVIDENCE_TOLERANCE_PX)
-    curves = [view.curves[:N_CURVES] for view in views]
+    curves = [view.curves[: count_sampled_curves(views)] for view in views]
     lines = lift_curves(curves, evidence, faces, clear_rank(evidence))
     lines, cameras = adjust_cameras(
         lines, views, cameras, groups, rotations, ADJUSTMENT_TOLERANCES_PX

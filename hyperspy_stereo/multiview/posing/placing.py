@@ -12,19 +12,22 @@ from typing import NamedTuple
 
 import numpy as np
 
+from hyperspy_stereo.multiview.adjustment import adjust_lines
 from hyperspy_stereo.multiview.cameras import stereo_angles
 from hyperspy_stereo.multiview.coverage import measure_coverage
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.posing.bundle import (
+    CLEAR_DISTINCTION,
     MIN_DISTINCTION,
-    N_CURVES,
     Bundle,
+    count_sampled_curves,
     measure_distinction,
     pose_bundle,
 )
-from hyperspy_stereo.multiview.posing.resection import Resection, resect
+from hyperspy_stereo.multiview.posing.resection import Resection, measure_support, resect
 from hyperspy_stereo.multiview.sightings import sight_lines
 from hyperspy_stereo.multiview.slab import Slab
+from hyperspy_stereo.multiview.tracing.pruning import keep_certain
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.threads import in_threads
 
@@ -35,6 +38,7 @@ MIN_STEREO_ANGLE_RAD = 0.04
 MIN_WITNESS_MATCH = 0.3
 WITNESS_SIGMA_POINTS = 4.0
 SUSPECT_FRACTION = 0.6  # of the coverage of the better views
+MIN_PROVING_LINES = 25
 MIN_EXCHANGE_FACTOR = 1.3  # by which exchanged notes must raise the support of two views
 
 
@@ -63,19 +67,26 @@ def place_views(
             [views[n] for n in chosen], rotations[chosen], groups[chosen], thicknesses
         )
 
+    def distinguish(pair: np.ndarray) -> float:
+        chosen = [views[index] for index in pair]
+        return measure_distinction(chosen, rotations[pair], groups[pair], thicknesses)
+
     core = usable[choose_core(rotations[usable], groups[usable])]
     bundle = pose(core)
-    suspects = core[_find_suspects([views[n] for n in core], bundle)]
+    suspects = core[_find_suspects([views[n] for n in core], bundle, rotations[core], groups[core])]
     trusted = np.setdiff1d(core, suspects)
-    if len(suspects) and has_parallax(rotations[trusted]):
+    if len(suspects) == 1 and len(bundle.lines) < MIN_PROVING_LINES:
+        # So few lines may fit nowhere clearly, while the nearest view shares further curves.
+        nearest = trusted[stereo_angles(rotations)[suspects[0], trusted].argmin()]
+        if distinguish(np.append(nearest, suspects)) > CLEAR_DISTINCTION:
+            trusted = core
+    if len(trusted) < len(core) and has_parallax(rotations[trusted]):
         core = trusted
         bundle = pose(core)
     if not bundle.lines:
         return None
-    if len(core) == 2:  # any two views give some lines
-        pair = [views[index] for index in core]
-        if measure_distinction(pair, rotations[core], groups[core], thicknesses) < MIN_DISTINCTION:
-            return None
+    if len(core) == 2 and distinguish(core) < MIN_DISTINCTION:  # any two views give some lines
+        return None
 
     lines = Polylines(bundle.lines)
     others = np.setdiff1d(usable, core).tolist()
@@ -122,7 +133,9 @@ def choose_distinct(rotations: np.ndarray, groups: np.ndarray, count: int) -> np
     return np.sort(chosen)
 
 
-def _find_suspects(views: Sequence[LineView], bundle: Bundle) -> np.ndarray:
+def _find_suspects(
+    views: Sequence[LineView], bundle: Bundle, rotations: np.ndarray, groups: np.ndarray
+) -> np.ndarray:
     """Return the indices of the views that have few curves on lines which many views show."""
     if len(views) < 3 or not bundle.lines:
         return np.zeros(0, int)
@@ -130,10 +143,40 @@ def _find_suspects(views: Sequence[LineView], bundle: Bundle) -> np.ndarray:
     matches = lines.smooth(sight_lines(lines, views, bundle.cameras).matches, WITNESS_SIGMA_POINTS)
     is_confirmed = np.sum(matches > MIN_WITNESS_MATCH, axis=0) >= min(len(views) - 1, 3)
     confirmed = Polylines([lines.points[run] for run in lines.stretches(is_confirmed)])
-    explained, counted = measure_coverage(views, bundle.cameras, bundle.faces, confirmed, N_CURVES)
+    n_curves = count_sampled_curves(views)
+    explained, counted = measure_coverage(views, bundle.cameras, bundle.faces, confirmed, n_curves)
     fractions = explained / (counted + 1)
     worst = np.argsort(fractions)[: (len(views) - 1) // 2]
+    pairs = np.argwhere(np.triu(groups[:, None] == groups, 1))
+    if len(worst) >= 2 and len(pairs):
+        # Two exchanged tilts agree with each other, and with all others in the middle of the foil.
+        pair = pairs[fractions[pairs].sum(axis=1).argmin()]
+        if _may_be_exchanged(pair, views, bundle, rotations, groups):
+            return pair
     return worst[fractions[worst] < SUSPECT_FRACTION * np.quantile(fractions, 0.75)]
+
+
+def _may_be_exchanged(
+    pair: np.ndarray,
+    views: Sequence[LineView],
+    bundle: Bundle,
+    rotations: np.ndarray,
+    groups: np.ndarray,
+) -> bool:
+    """Return whether two views fit the lines of the others better with each other's notes."""
+    others = np.setdiff1d(np.arange(len(views)), pair)
+    posed = [views[index] for index in others], bundle.cameras[others], groups[others]
+    kept = keep_certain(adjust_lines(bundle.lines, *posed), *posed, bundle.faces)
+    if not kept:
+        return False
+    lines = Polylines(kept)
+
+    def measure_gain(order: np.ndarray) -> float:
+        view, notes = order
+        as_given = measure_support(views[view], lines, bundle.cameras[view])
+        return resect(views[view], lines, rotations[notes]).support - as_given
+
+    return sum(in_threads(measure_gain, [pair, pair[::-1]])) > 0
 
 
 def _is_clearly_better(one: Resection, other: Resection) -> bool:

@@ -33,7 +33,7 @@ ASKEW_FRACTION = 0.05  # of the lines, which have quite another direction in ano
 BLUR_CELLS = 0.7
 MIN_DENSITY_PER_PX = 0.002  # of lines in one direction, so that one short line is no proof
 NEIGHBOURHOOD_PX = 120  # side of the square whose lines give half of the chance of a match
-MAX_RAYS = 400  # of each view
+MAX_RAYS = 300  # of each view
 RAY_SPACING_PX = 6.0
 CORRELATED_PX = 16.0  # length of a line whose rays count as one
 # Probability that a view shows a line of another view.

@@ -28,11 +28,12 @@ from hyperspy_stereo.multiview.views.line_view import LineView
 GRID_CELLS = 128  # along a view, in the search of its shift
 MIN_CELL_PX = 2
 N_PEAKS = 4
-N_STEPS = 5
+MAX_TRIAL_POINTS = 1000
+N_STEPS = 4
 RIVAL_DISTANCE_PX = 10.0  # from which another camera is no variant of the best one
 MATCH_SIGMA_POINTS = 3.0
 MIN_SUPPORT = 3.0
-RIVAL_FACTOR = 1.6
+RIVAL_FACTOR = 1.5
 
 
 class Resection(NamedTuple):
@@ -70,8 +71,9 @@ def resect(view: LineView, lines: Polylines, rotation: np.ndarray) -> Resection:
     products = fft.rfft2(log_odds, shape) * fft.rfft2(predicted, shape)
     shifts = cell * (find_peaks(fft.irfft2(products.sum(axis=0), shape), N_PEAKS) - last)
 
+    sample = Polylines(lines.split(lines.points)[:: len(lines.points) // MAX_TRIAL_POINTS + 1])
     starts = [np.column_stack([rotation[:2], shift]) for shift in shifts]
-    cameras = np.array([fit_camera(view, lines, start, rotation, cell) for start in starts])
+    cameras = np.array([fit_camera(view, sample, start, rotation, cell) for start in starts])
     supports = np.array([measure_support(view, lines, camera) for camera in cameras])
     best = supports.argmax()
     distances = np.linalg.norm(project(cameras - cameras[best], lines.points), axis=2).mean(axis=1)

@@ -20,8 +20,8 @@ from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.threads import in_threads
 
 LEVELS_PER_NAT = 16  # in which log odds are stored as int8
-DIRECTION_SIGMA_RAD = 0.2  # between a line and its crest
-DIRECTION_RADIUS = 3  # steps of direction, over which a crest or a claim extends
+DIRECTION_SIGMA_RAD = 0.21  # between a line and its crest
+DIRECTION_RADIUS = 3  # steps of direction, over which a claim extends
 MISS_PROBABILITY = 0.15  # that the detector misses a point of a visible line
 HIDDEN_PROBABILITY = 0.6  # that it misses the point where another line crosses
 MIN_CHANCE = 0.012  # of a crest at any position and direction
@@ -30,7 +30,7 @@ CHANCE_SIGMA_CELLS = 1.2
 CHANCE_PER_CREST = 4.5  # pixels and directions that a crest covers, per px of tolerance
 CLAIM_RADIUS_PX = 2.4
 CLAIMED_LOG_ODDS = 0.4
-MIN_SHOWN_LOG_ODDS = 0.6  # mean over the views of a reflection that shows a line
+MIN_SHOWN_LOG_ODDS = 0.3  # mean over the views of a reflection that shows a line
 SHOWN_SIGMA_POINTS = 3.0
 MAX_INDEPENDENT_VIEWS = 4  # of one reflection; more share this weight
 
@@ -72,7 +72,8 @@ class Evidence:
     def find_shown(self, lines: Polylines) -> np.ndarray:
         """Return whether the reflection of each view shows the line around each point, (S, N)."""
         log_odds = self.read(lines.points, lines.tangents)
-        in_group = mean_in_groups(log_odds, self.groups)
+        is_same = self.groups[:, None] == self.groups
+        in_group = is_same @ log_odds / is_same.sum(axis=1, keepdims=True)
         return lines.smooth(in_group, SHOWN_SIGMA_POINTS) > MIN_SHOWN_LOG_ODDS
 
     def claim(self, points: np.ndarray, tangents: np.ndarray, is_shown: np.ndarray) -> None:
@@ -84,12 +85,6 @@ class Evidence:
         remaining, stacked = self.copy(), Polylines(lines)
         remaining.claim(stacked.points, stacked.tangents, self.find_shown(stacked))
         return remaining
-
-
-def mean_in_groups(values: np.ndarray, groups: np.ndarray) -> np.ndarray:
-    """Replace values (S, n) by their means over the views of each reflection."""
-    is_same = groups[:, None] == groups
-    return (is_same / is_same.sum(axis=1, keepdims=True)) @ values
 
 
 def _fill_levels(levels: np.ndarray, view: LineView, tolerance: float) -> None:
@@ -104,30 +99,28 @@ def _fill_levels(levels: np.ndarray, view: LineView, tolerance: float) -> None:
     chance = MIN_CHANCE + CHANCE_PER_CREST * tolerance * density[rows, columns, directions]
 
     missed = np.where(view.is_valid, MISS_PROBABILITY + HIDDEN_PROBABILITY * view.probability, 1)
-    missed = missed.astype(np.float32)
     levels[:height, :width] = np.rint(LEVELS_PER_NAT * np.log(missed)).astype(np.int8)[..., None]
-    steps = np.rint(crests.angles / np.pi * N_DIRECTIONS)[:, None]
-    steps = steps + np.arange(-DIRECTION_RADIUS, DIRECTION_RADIUS + 1)
-    askew = (np.pi * steps / N_DIRECTIONS - crests.angles[:, None]) / DIRECTION_SIGMA_RAD
-    odds = (crests.strengths / chance)[:, None] * np.exp(-(askew**2) / 2)
-    _draw_crests(levels, missed, crests.positions, directions, odds, tolerance)
+    turns = np.pi * np.arange(N_DIRECTIONS) / N_DIRECTIONS - crests.angles[:, None]
+    askew = np.sin(turns.astype(np.float32)) / DIRECTION_SIGMA_RAD
+    log_odds = np.log(crests.strengths / chance + HIDDEN_PROBABILITY)[:, None] - askew**2 / 2
+    peaks = np.rint(LEVELS_PER_NAT * log_odds).astype(np.int16)
+    _draw_crests(levels, crests.positions, peaks, tolerance)
 
 
-@compiled(nogil=True, fastmath=True)
-def _draw_crests(levels, missed, positions, directions, odds, tolerance):
+@compiled(nogil=True, fastmath=True, _nrt=False)
+def _draw_crests(levels, positions, peaks, tolerance):
+    """Raise the levels to the logarithm of a Gaussian about each crest."""
     radius = int(3 * tolerance + 0.5)
-    height, width = missed.shape
+    height, width, _ = levels.shape
+    curvature = LEVELS_PER_NAT / (2 * tolerance**2)
     for crest in range(len(positions)):
         x, y = positions[crest, 0], positions[crest, 1]
         for row in range(max(round(y) - radius, 0), min(round(y) + radius + 1, height)):
             for column in range(max(round(x) - radius, 0), min(round(x) + radius + 1, width)):
-                nearness = np.exp(-0.5 * ((column - x) ** 2 + (row - y) ** 2) / tolerance**2)
-                for step in range(odds.shape[1]):
-                    gain = np.float32(nearness * odds[crest, step])
-                    if gain > MISS_PROBABILITY / 2:
-                        direction = (directions[crest] + step - DIRECTION_RADIUS) % N_DIRECTIONS
-                        level = round(LEVELS_PER_NAT * np.log(missed[row, column] + gain))
-                        levels[row, column, direction] = max(levels[row, column, direction], level)
+                loss = int(curvature * ((column - x) ** 2 + (row - y) ** 2))
+                pixel, peak = levels[row, column], peaks[crest]
+                for direction in range(len(pixel)):
+                    pixel[direction] = max(pixel[direction], np.int16(peak[direction] - loss))
 
 
 @compiled_part(fastmath=True)

@@ -32,18 +32,16 @@ MAX_SLOPE = 6  # steps of depth from one point to the next
 N_SLOPES = 2 * MAX_SLOPE + 1
 # Costs, in log odds.
 POINT_COST = 0.4
-SLOPE_COST = 0.08  # per point and step of slope
-BEND_COST = 1.4  # per step by which the slope changes
-PIECE_COST = 7.0
-REFLECTION_COST = 1.0  # per point, for each further reflection that is taken to show it
+SLOPE_COST = 0.04  # per point and step of slope
+BEND_COST = 2.0  # per step by which the slope changes
+PIECE_COST = 5.0
+REFLECTION_COST = 0.6  # per point, for each further reflection that is taken to show it
 OWN_LOG_ODDS = 2.0  # that a curve should have in its own view
 MIN_OPEN_LOG_ODDS = 1.0  # of a point of a curve that no line explains yet
 RANK_PRIOR_POINTS = 10  # added to the length of a piece, so that long pieces come first
 RANK_FRACTION = 0.6  # of the best rank, down to which one round accepts pieces
 MIN_RANK_STEP = 0.3
 MAX_LOST_FRACTION = 0.1  # of a piece's score, beyond which it is lifted again
-IMPOSSIBLE = np.float32(-1e9)
-NO_PREDECESSOR = -1
 
 
 class _Piece(NamedTuple):
@@ -122,13 +120,14 @@ def _lift_in_view(
     spans = np.column_stack([flat.starts, flat.starts + flat.sizes])[open_curves].astype(np.int64)
     scores = np.zeros(len(spans))
     depths = np.zeros(len(starts))
+    table_shape = N_SLOPES, n_depths.max()  # the loops over depths become vector code
     buffers = (
-        np.zeros((evidence.groups.max() + 1, n_depths.max(), N_SLOPES), np.float32),
-        np.zeros((2, n_depths.max(), N_SLOPES), np.float32),
-        np.zeros((flat.sizes.max(), n_depths.max(), N_SLOPES), np.int8),
-        np.zeros(N_SLOPES, np.uint8),
+        np.zeros((evidence.groups.max() + 1, *table_shape), np.float32),
+        np.zeros((flat.sizes.max() + 1, *table_shape), np.float32),
+        np.zeros(n_depths.max(), np.uint64),
     )
-    views = remaining.levels, cameras, evidence.groups, evidence.weights
+    levels = remaining.levels
+    views = levels.reshape(-1), levels.shape, cameras, evidence.groups, evidence.weights
     rays = starts, steps, ray, top, n_depths
     _find_best_paths(views, view, rays, gains, buffers, spans, scores, depths)
 
@@ -162,90 +161,98 @@ def _without_steps(points: np.ndarray) -> np.ndarray:
 def _find_best_paths(views, source, rays, gains, buffers, spans, scores, depths):
     """Narrow each of the `spans` of points to its best stretch; write its score and its depths."""
     top, n_depths = rays[3], rays[4]
-    by_group, totals, bent_from, directions = buffers
-    own_group = views[2][source]
+    by_group, totals, pixels = buffers
+    bent = totals[-1]
     for curve in range(len(spans)):
         first = spans[curve, 0]
         best_point, best_depth, best_slope = first, 0, 0
         for point in range(first, spans[curve, 1]):
-            _sum_along_ray(views, source, rays, point, directions, by_group)
-            now, before = totals[point % 2], totals[1 - point % 2]
-            for depth in range(n_depths[point]):
-                for slope in range(N_SLOPES):
-                    total = by_group[own_group, depth, slope] + np.float32(gains[point])
-                    total -= np.float32(SLOPE_COST * abs(slope - MAX_SLOPE))
-                    earlier = depth + top[point] - top[point - 1] - slope + MAX_SLOPE
-                    if point > first and 0 <= earlier < n_depths[point - 1]:
-                        total += max(before[earlier, slope], np.float32(0))
-                    now[depth, slope] = total
-                    if total > scores[curve]:
-                        scores[curve] = total
+            now = totals[point - first]
+            _sum_along_ray(views, source, rays, point, pixels, by_group, now)
+            for slope in range(N_SLOPES):
+                row = now[slope]
+                gain = np.float32(gains[point] - SLOPE_COST * abs(slope - MAX_SLOPE))
+                for depth in range(n_depths[point]):
+                    row[depth] += gain
+                if point > first:
+                    lag = top[point] - top[point - 1] - slope + MAX_SLOPE
+                    later = row[max(-lag, 0) : n_depths[point]]
+                    earlier = bent[slope, max(lag, 0) : n_depths[point - 1]]
+                    for depth in range(min(len(later), len(earlier))):
+                        later[depth] += earlier[depth]
+                for depth in range(n_depths[point]):
+                    if row[depth] > scores[curve]:
+                        scores[curve] = row[depth]
                         best_point, best_depth, best_slope = point, depth, slope
-                _allow_bends(now[depth], bent_from[point - first, depth])
+            _allow_bends(now, bent)
 
         point, depth, slope = best_point, best_depth, best_slope
-        while slope != NO_PREDECESSOR:
+        best_total = scores[curve]
+        while best_total > 0:
             depths[point] = top[point] + depth
             depth += top[point] - top[point - 1] - slope + MAX_SLOPE
             point -= 1
             if point < first or not 0 <= depth < n_depths[point]:
                 break
-            slope = bent_from[point - first, depth, slope]
+            best_total, later_slope = 0.0, slope
+            for trial in range(N_SLOPES):
+                total = totals[point - first, trial, depth] - BEND_COST * abs(trial - later_slope)
+                if total > best_total:
+                    best_total, slope = total, trial
         spans[curve, 0], spans[curve, 1] = point + 1, best_point + 1
 
 
 @compiled_part(fastmath=True, _nrt=False)
-def _sum_along_ray(views, source, rays, point, directions, by_group):
-    """Write the log odds of each depth and slope of one ray into the source's row of `by_group`.
+def _sum_along_ray(views, source, rays, point, pixels, by_group, log_odds):
+    """Write the `log_odds` of each slope and depth of one ray; `by_group` is left at 0.
 
     Another reflection than that of the source may hide the line, and so only speaks for it.
     """
-    levels, cameras, groups, weights = views
+    levels, (_, height, width, n_directions), cameras, groups, weights = views
     starts, steps, ray, top, n_depths = rays
-    for group in range(len(by_group)):
-        for depth in range(n_depths[point]):
-            for slope in range(N_SLOPES):
-                by_group[group, depth, slope] = 0
     for view in range(len(cameras)):
         if view == source:
             continue
         x, y = project_vector(cameras, view, *vector_at(starts, point))
         step_x, step_y = project_vector(cameras, view, *vector_at(steps, point))
         ray_x, ray_y = project_vector(cameras, view, ray[0], ray[1], ray[2])
-        for slope in range(N_SLOPES):
-            rise = slope - MAX_SLOPE
-            directions[slope] = direction_index(step_x + rise * ray_x, step_y + rise * ray_y)
-        sums, weight = by_group[groups[view]], np.float32(weights[view] / LEVELS_PER_NAT)
+        n_inside, stop = 0, 0
         for depth in range(n_depths[point]):
             column = x + cameras[view, 0, 3] + (top[point] + depth) * ray_x + 0.5
             row = y + cameras[view, 1, 3] + (top[point] + depth) * ray_y + 0.5
-            if 0 <= column < levels.shape[2] and 0 <= row < levels.shape[1]:
-                pixel = levels[view, int(row), int(column)]
-                for slope in range(N_SLOPES):
-                    sums[depth, slope] += weight * np.float32(pixel[directions[slope]])
-    sums = by_group[groups[source]]
-    for group in range(len(by_group)):
-        if group == groups[source]:
-            continue
+            if 0 <= column < width and 0 <= row < height:
+                pixels[n_inside] = ((view * height + int(row)) * width + int(column)) * n_directions
+                n_inside += 1
+                stop = depth + 1
+        weight = np.float32(weights[view] / LEVELS_PER_NAT)
+        for slope in range(N_SLOPES):
+            rise = slope - MAX_SLOPE
+            in_direction = levels[direction_index(step_x + rise * ray_x, step_y + rise * ray_y) :]
+            sums = by_group[groups[view], slope, stop - n_inside :]
+            for index in range(n_inside):
+                sums[index] += weight * np.float32(in_direction[pixels[index]])
+    for slope in range(N_SLOPES):
+        total, sums = log_odds[slope], by_group[groups[source], slope]
         for depth in range(n_depths[point]):
-            for slope in range(N_SLOPES):
-                gain = by_group[group, depth, slope] - np.float32(REFLECTION_COST)
-                sums[depth, slope] += max(gain, np.float32(0))
+            total[depth] = sums[depth]
+            sums[depth] = 0
+        for group in range(len(by_group)):
+            sums = by_group[group, slope]
+            for depth in range(n_depths[point]):
+                total[depth] += max(sums[depth] - np.float32(REFLECTION_COST), np.float32(0))
+                sums[depth] = 0
 
 
 @compiled_part(fastmath=True, _nrt=False)
-def _allow_bends(totals, bent_from):
-    """Give each slope the best total of any slope less the cost of the bend, and note which."""
-    carried, origin = IMPOSSIBLE, NO_PREDECESSOR
-    for slope in range(N_SLOPES):
-        carried -= np.float32(BEND_COST)
-        origin = slope if totals[slope] >= carried else origin
-        carried = max(carried, totals[slope])
-        totals[slope], bent_from[slope] = carried, origin
-    carried = IMPOSSIBLE
-    for slope in range(N_SLOPES - 1, -1, -1):
-        carried -= np.float32(BEND_COST)
-        origin = bent_from[slope] if totals[slope] >= carried else origin
-        carried = max(carried, totals[slope])
-        totals[slope] = carried
-        bent_from[slope] = origin if carried > 0 else NO_PREDECESSOR
+def _allow_bends(totals, bent):
+    """Write for each slope the best total of any slope less the bend, or 0 for a new start."""
+    cost = np.float32(BEND_COST)
+    for depth in range(totals.shape[1]):
+        bent[0, depth] = max(totals[0, depth], np.float32(0))
+    for slope in range(1, N_SLOPES):
+        for depth in range(totals.shape[1]):
+            total = max(totals[slope, depth], np.float32(0))
+            bent[slope, depth] = max(total, bent[slope - 1, depth] - cost)
+    for slope in range(N_SLOPES - 2, -1, -1):
+        for depth in range(totals.shape[1]):
+            bent[slope, depth] = max(bent[slope, depth], bent[slope + 1, depth] - cost)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import compress, pairwise
 
 import numpy as np
 
 from hyperspy_stereo.multiview.certainty import assess_lines
+from hyperspy_stereo.multiview.coverage import measure_coverage
 from hyperspy_stereo.multiview.polylines import MIN_POINTS, Polylines
 from hyperspy_stereo.multiview.sightings import sight_lines
 from hyperspy_stereo.multiview.slab import Slab
@@ -15,11 +16,14 @@ from hyperspy_stereo.multiview.tracing.evidence import Evidence
 from hyperspy_stereo.multiview.views.line_view import LineView
 
 # In log odds.
-POINT_COST = 1.6
-MIN_SCORE = 14.0
+POINT_COST = 1.3
+MIN_SCORE = 11.0
 RANK_PRIOR_POINTS = 30  # added to the length of a line, so that long lines come first
-MIN_PROBABILITY = 0.4  # of a point that is kept
+MIN_PROBABILITY = 0.45  # of a point that is kept
 MAX_PARALLAX_SIGMA_PX = 50.0  # beyond it a line runs along all parallax, or only one view shows it
+# Fringes and boundaries leave curves that no line explains, and which match by chance. A line needs
+# this many points in other views than its best one, times the unexplained fraction of the curves.
+CHANCE_POINTS = 28.0
 MAX_BRIDGED_POINTS = 12  # of an uncertain stretch whose depth follows from both of its sides
 
 
@@ -57,11 +61,19 @@ def keep_certain(
     if not lines:
         return []
     stacked = Polylines(lines)
-    certainty = assess_lines(stacked, sight_lines(stacked, views, cameras), cameras, groups, faces)
-    is_kept = certainty.probabilities > MIN_PROBABILITY
+    sightings = sight_lines(stacked, views, cameras)
+    certainty = assess_lines(stacked, sightings, cameras, groups, faces)
+    is_kept = (certainty.probabilities > MIN_PROBABILITY) & ~certainty.is_double
     is_kept &= certainty.parallax_sigmas < MAX_PARALLAX_SIGMA_PX
     for before, after in pairwise(stacked.stretches(is_kept)):
         last, first = before[-1], after[0]
         if stacked.line[last] == stacked.line[first] and first - last <= MAX_BRIDGED_POINTS:
             is_kept[last:first] = True
-    return [stacked.points[run] for run in stacked.stretches(is_kept)]
+
+    explained, counted = measure_coverage(views, cameras, faces, stacked)
+    min_points = CHANCE_POINTS * (1 - explained.sum() / max(counted.sum(), 1))
+    support = sightings.matches * sightings.lengths
+    runs = stacked.stretches(is_kept)
+    by_view = [support[:, run].sum(axis=1) for run in runs]
+    is_confirmed = [points.sum() - points.max() > min_points for points in by_view]
+    return [stacked.points[run] for run in compress(runs, is_confirmed)]

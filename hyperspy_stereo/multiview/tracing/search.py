@@ -21,9 +21,14 @@ from hyperspy_stereo.multiview.views.line_view import LineView
 EVIDENCE_TOLERANCE_PX = 1.4
 FIRST_MARGIN_PX = 8.0  # beyond the faces, in which clear lines are sought
 SECOND_MARGIN_PX = 4.0
-ONE_LINE_MARGIN_PX = 250.0  # over the number of lines: a few need not reach the faces
-MIN_LINES = 5
+# A few lines need not reach the faces: numbers of lines, and their margins in px.
+SPARSE_MARGINS = (10, 25), (60.0, 0.0)
 BEYOND_LINES_PX = 1.0  # from the fitted slab to the faces, near which lines fade
+
+
+def fit_faces(points: np.ndarray, start: Slab) -> Slab:
+    """Return the faces about the points (n, 3) of some lines."""
+    return fit_slab(points, start).widened(BEYOND_LINES_PX)
 
 
 def trace_lines(
@@ -39,7 +44,7 @@ def trace_lines(
     lines: list[np.ndarray] = []
     n_lines = max(map(len, curves))
     for min_rank, margin in ((clear_rank(evidence), FIRST_MARGIN_PX), (0.0, SECOND_MARGIN_PX)):
-        searched = faces.widened(max(margin, ONE_LINE_MARGIN_PX / max(n_lines, MIN_LINES)))
+        searched = faces.widened(max(margin, float(np.interp(n_lines, *SPARSE_MARGINS))))
         lines = lines + lift_curves(curves, evidence, searched, min_rank, lines)
         if rotations is not None:
             lines, cameras = adjust_cameras(lines, views, cameras, groups, rotations)
@@ -47,7 +52,7 @@ def trace_lines(
         lines = adjust_lines(lines, views, cameras, groups)
         lines = prune_lines(link_pieces(lines, evidence), evidence)
         n_lines = len(lines)
-        faces = fit_slab(Polylines(lines).points, faces).widened(BEYOND_LINES_PX)
+        faces = fit_faces(Polylines(lines).points, faces)
         lines = link_pieces(grow_lines(lines, evidence, faces), evidence)
         lines = adjust_lines(lines, views, cameras, groups)
     return Bundle(cameras, faces, lines)

@@ -47,7 +47,7 @@ class Crests:
 
     @cached_property
     def _tree(self) -> cKDTree:
-        return cKDTree(oriented_keys(self.positions, self.angles))
+        return cKDTree(oriented_keys(self.positions, self.angles), balanced_tree=False)
 
 
 def oriented_keys(positions: np.ndarray, angles: np.ndarray) -> np.ndarray:

@@ -21,6 +21,8 @@ TRIAL_SIDE_PX = 320
 MAX_TRIAL_IMAGES = 6
 MIN_TRIAL_PROBABILITY = 0.7
 MIN_PIXEL_NM = 1.7  # a finer one resolves partials and beads, and breaks their line
+COARSENING = 1.3
+MIN_COARSE_GAIN = 1.25  # of the detected length, for which the coarser pixel is taken
 MAX_ENLARGEMENT = 2.0
 MAX_SIDE_PX = 2048  # of a view
 MIN_FIELD_PX = 96  # to which the smallest image is enlarged, if its pixels allow
@@ -42,9 +44,12 @@ def choose_pixel_size(
     finest = float(np.median([image.step for image in images])) / MAX_ENLARGEMENT
     chosen = np.unique(np.linspace(0, len(images) - 1, MAX_TRIAL_IMAGES).round().astype(int))
 
-    def measure_width(index: int, pixel_size: float) -> float:
+    def middle_of(index: int, pixel_size: float) -> np.ndarray:
         half_side = np.minimum(sides[index], TRIAL_SIDE_PX * pixel_size) / 2
-        middle = boxes[index].mean(axis=0) + np.outer([-1, 1], half_side)
+        return boxes[index].mean(axis=0) + np.outer([-1, 1], half_side)
+
+    def measure_width(index: int, pixel_size: float) -> float:
+        middle = middle_of(index, pixel_size)
         image, probability, _ = _detect(images[index], middle, pixel_size, device)
         return pixel_size * (line_width(image, probability, MIN_TRIAL_PROBABILITY) or np.nan)
 
@@ -54,6 +59,18 @@ def choose_pixel_size(
         if np.isfinite(widths).any():
             wanted = max(float(np.nanmedian(widths)) / LINE_WIDTH_PX, MIN_PIXEL_NM)
             break
+
+    def measure_length(index: int, pixel_size: float) -> float:
+        _, probability, _ = _detect(images[index], middle_of(index, wanted), pixel_size, device)
+        return pixel_size * np.count_nonzero(probability > MIN_TRIAL_PROBABILITY)
+
+    if wanted > MAX_ENLARGEMENT * finest:  # wide lines, in which the detector may see only grain
+        fine, coarse = (
+            sum(in_threads(partial(measure_length, pixel_size=factor * wanted), chosen))
+            for factor in (1, COARSENING)
+        )
+        if coarse > MIN_COARSE_GAIN * fine:
+            wanted *= COARSENING
     return float(max(min(wanted, sides.min() / MIN_FIELD_PX), finest, sides.max() / MAX_SIDE_PX))
 
 

@@ -25,7 +25,7 @@ from hyperspy_stereo.multiview.visibility.sides import measure_sides
 CALIBRATION_FILE = Path(__file__).with_name("calibration.json")
 OWN_SOURCES = ("contrast", "glide", "energy", "side")
 SOURCES = (*OWN_SOURCES, "nodes", "companions", "population")
-CUES = ("constant", "length", "confidence", "fit", "trust", "decidedness")
+CUES = ("constant", "length", "confidence", "fit", "trust", "decidedness", "sigma")
 N_ROUNDS = 4  # of weighing the vectors and correcting the law
 MAX_COUNTED_TILTS = 2  # of one reflection; further ones make its evidence no stronger
 CONFIDENCE_LIMITS = 0.02, 0.98
@@ -33,7 +33,7 @@ MAX_CUE_POINTS = 40  # beyond this length a segment is no likelier to be one dis
 
 
 class Calibration(NamedTuple):
-    """What `python -m benchmarks.fields.calibration` fits.
+    """What `python -m benchmarks fields calibration` fits.
 
     `coefficients` and `covariances` are the `ContrastLaw` of TEM and that of STEM. The
     `source_weights` belong to the `SOURCES`, and the `cue_weights` to the `CUES`.
@@ -79,6 +79,7 @@ class MeasuredField:
         self.lines = Polylines(geometry.lines)
         self.candidates = list_candidates(first, crystal_to_foil)
         self._confidence = geometry.confidence[self.lines.line]
+        self._sigmas = np.concatenate(geometry.sigmas)
         self._vectors = np.array([candidate.vector for candidate in self.candidates])
         self._visibility = measure_visibility(geometry, self.lines, list(indexed))
         # An annular detector adds up beams whose images are on opposite sides of the core.
@@ -134,6 +135,7 @@ class MeasuredField:
             np.arcsinh(fit - np.median(fit)),
             contrasts.trust.mean(axis=0),
             of_either_sign.max(axis=0),
+            np.log(segments.mean(self._sigmas)),
         )
         return Evidence(sources, np.column_stack(cues))
 

@@ -9,6 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry, series_record
 from hyperspy_stereo.summaries import format_explained
 
@@ -173,15 +174,15 @@ def describe_prediction_check(network: DislocationNetwork) -> list[str]:
             "network, as they do if the sense of the holder is reversed."
         ]
     if prediction.passed is None:
-        return ["The check by prediction was undecided: too few images or lines test the depths."]
+        return [f"The check by prediction was {describe_prediction(prediction)}."]
     procedure = (
         "As a check, each image was left out in turn, the courses of the lines were fitted to the "
         "other images, and the lines were predicted in the left-out image."
     )
     if "mode" in series_record(network):  # results of version 0.6 lack it
         procedure = (
-            "As a check, images were left out in turn. Other images were registered anew, lines "
-            "were traced from their parallax alone, and these lines were predicted in each "
+            "As a check, images were left out in turn. Lines were traced anew from the "
+            "parallax of the other images, and these lines were predicted in each "
             "left-out image, of which only the pose was fitted."
         )
     return [

@@ -12,12 +12,14 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.patheffects import withStroke
 
+from hyperspy_stereo.lines.series.agreement import VERDICTS
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
     describe_prediction,
     distances_from_seen,
 )
 from hyperspy_stereo.lines.series.record import Series, series_of, series_record
+from hyperspy_stereo.plotting.annotated.colouring import line_scale
 from hyperspy_stereo.plotting.overlay import show_series_image
 from hyperspy_stereo.plotting.report.miller import plane_text
 from hyperspy_stereo.plotting.style import OKABE_ITO
@@ -29,7 +31,7 @@ FIGURE_INCH, CHART_INCH = (8.6, 4.3), (4.6, 4.0)
 PREDICTED, FLAT = OKABE_ITO["orange"], OKABE_ITO["sky"]
 BAR_WIDTH = 0.38  # of the distance between two images
 HEADROOM = 1.25  # of the chart above its highest whisker, for the legend
-MAX_STEP_PX = 4.0  # between compared points that are joined by a line
+MAX_LABELS = 10  # of images under the chart
 
 
 def plot_prediction(
@@ -67,13 +69,14 @@ def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction) -> None:
     ax.set_title(f"image {index + 1}, the worst, left out of the fit", fontsize="medium")
 
     points = np.flatnonzero(prediction.image == index)
-    steps = np.linalg.norm(np.diff(prediction.predicted[points], axis=0), axis=1)
-    is_break = (np.diff(prediction.line[points]) != 0) | (steps > MAX_STEP_PX)
-    stretches = np.split(points, np.flatnonzero(is_break) + 1)
-    rim = [withStroke(linewidth=2.2, foreground="0.15")]
+    stretches = np.split(points, np.flatnonzero(np.diff(prediction.line[points])) + 1)
+    scale = line_scale(2 * len(stretches))
+    rim = [withStroke(linewidth=1.9 * scale, foreground="0.15")]
     for positions, colour in ((prediction.flat, FLAT), (prediction.predicted, PREDICTED)):
         paths = [positions[stretch] for stretch in stretches]
-        lines = LineCollection(paths, color=colour, lw=1.3, capstyle="round", path_effects=rim)
+        lines = LineCollection(
+            paths, color=colour, lw=1.2 * scale, capstyle="round", path_effects=rim
+        )
         ax.add_collection(lines, autolim=False)
     ax.legend(
         [Line2D([], [], color=colour, lw=1.3, path_effects=rim) for colour in (PREDICTED, FLAT)],
@@ -110,10 +113,11 @@ def _draw_distances(ax: Axes, prediction: Prediction, g: list[str]) -> None:
     for index in np.flatnonzero(np.isnan(prediction.distances)).tolist():
         ax.text(index, 0, " too few lines", rotation=90, ha="center", va="bottom", color="0.45")
     labels = [f"{number}\n{plane_text(label)}" for number, label in enumerate(g, start=1)]
-    ax.set_xticks(range(len(g)), labels)
+    stride = -(-len(g) // MAX_LABELS)
+    ax.set_xticks(range(0, len(g), stride), labels[::stride])
     ax.set(xlim=(-0.6, len(g) - 0.4), ylim=(0, HEADROOM * highest or 1))
     ax.set(xlabel="left-out image and its $\\mathbf{g}$", ylabel="distance of the seen lines (nm)")
-    verdict = {True: "passed", False: "FAILED", None: "not possible"}[prediction.passed]
+    verdict = VERDICTS[prediction.passed]
     if prediction.is_mirrored:  # the distances cannot show that
         verdict += ",\nthe indices fit the mirror image"
     ax.set_title(f"check by prediction: {verdict}", fontsize="medium")

@@ -1,0 +1,123 @@
+"""Lines, vectors and the check by prediction, in whole fields of all imaging modes.
+
+    python -m benchmarks fields accuracy [--images 0 1 2 6] [--fields N] [--recorded FOLDER]
+    python -m benchmarks fields accuracy --mistakes [--fields N]
+
+It prints the figures of `scores` for each frozen field, or for those of another program in a
+folder. A refusal finds nothing. With --mistakes, it prints what becomes of three wrong records.
+"""
+
+from __future__ import annotations
+
+import argparse
+import warnings
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import hyperspy.api as hs
+import numpy as np
+
+from benchmarks.fields.ground import field_paths, load_field
+from benchmarks.fields.scores import format_row, score_field
+from benchmarks.scans.images import GOOD_DEPTH, POOR_DEPTH, recorded_areas
+from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo.lines.series.agreement import VERDICTS
+from hyperspy_stereo.warning_classes import warnings_of
+
+AXIS_ERROR_DEG = 20
+MIN_RECORDED_PX = 512  # smaller images are no whole fields
+OUTCOMES = ("passed", "corrected", "undecided", "FAILED", "refused")
+
+Field = tuple[str, list, dict, list[dict]]  # name, images, other arguments, truths
+
+
+def recorded_fields(folder: Path, chosen: tuple[int, ...]) -> Iterator[Field]:
+    """Yield the fields of another program, as FIELD_a.tif to FIELD_h.tif with their truths."""
+    for name, _, load in recorded_areas(folder, chosen):
+        images, given, truths = load()
+        given["mode"] = truths[0]["notes"]["mode"]
+        if given["mode"] != "BF-STEM":
+            del given["convergence_angle"], given["collection_angle"]
+        if len(images[0].data) >= MIN_RECORDED_PX:
+            yield name, images, given, truths
+
+
+def reconstruct(images: list, given: dict) -> tuple[DislocationNetwork | None, str]:
+    """Return the network, or None for a refusal, and the verdict of its check."""
+    try:
+        network = reconstruct_series(images, **given)
+    except ValueError:
+        return None, "refused"
+    return network, VERDICTS[network.series.prediction.passed]
+
+
+def print_accuracy(fields: Iterable[Field]) -> None:
+    """Print a row for each field and each mode, their mean, and how often the check passes."""
+    by_mode, good, poor, thickness_errors = defaultdict(list), [], [], []
+    for name, images, given, truths in fields:
+        network, verdict = reconstruct(images, given)
+        scores = score_field(network, truths)
+        print(f"{format_row(name, [scores])}  check {verdict}", flush=True)
+        by_mode[given["mode"]].append(scores)
+        if network is not None:
+            thickness_errors.append(network.foil_thickness / truths[0]["thickness_nm"] - 1)
+        if scores["depth"] >= GOOD_DEPTH:
+            good.append(verdict)
+        elif scores["depth"] < POOR_DEPTH:
+            poor.append(verdict)
+    for mode, rows in by_mode.items():
+        print(format_row(f"{mode}, {len(rows)}", rows))
+    rows = [row for of_mode in by_mode.values() for row in of_mode]
+    print(format_row(f"all, {len(rows)}", rows))
+    print(f"the thickness errs by {np.median(np.abs(thickness_errors)):.0%} in the median")
+    print(f"from {GOOD_DEPTH} at depth, {good.count('passed')} of {len(good)} pass")
+    print(f"below {POOR_DEPTH} at depth, {poor.count('passed')} of {len(poor)} pass")
+
+
+def print_mistakes(fields: Iterable[Field]) -> None:
+    """Print the outcomes of mistakes that leave the notes consistent with themselves."""
+    counts: dict[str, Counter] = defaultdict(Counter)
+    for name, images, given, _ in fields:
+        directions = {key: np.array(given[key]) for key in ("g_azimuth", "holder_axis")}
+        mirrored = {key: (-angles).tolist() for key, angles in directions.items()}
+        mirrored["holder_axis"] = mirrored["holder_axis"], mirrored["holder_axis"] - 90
+        rotated = {key: (angles + AXIS_ERROR_DEG).tolist() for key, angles in directions.items()}
+        exchanged = list(images)
+        exchanged[1], exchanged[4] = images[4], images[1]
+        cases = {
+            "mirrored directions": (images, given | mirrored),
+            "exchanged tilts": (exchanged, given),
+            "rotated directions": (images, given | rotated),
+        }
+        for case, arguments in cases.items():
+            network, outcome = reconstruct(*arguments)
+            if outcome == "passed" and any("be exchanged" in text for text in warnings_of(network)):
+                outcome = "corrected"
+            counts[case][outcome] += 1
+            details = "" if network is None else network.series.prediction
+            print(f"{name:20s}{case:21s}{outcome:10s}{details}", flush=True)
+    for case, count in counts.items():
+        print(f"{case}:", ", ".join(f"{outcome} {count[outcome]}" for outcome in OUTCOMES))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--images", type=int, nargs="+", default=range(8), help="0 comes first")
+    parser.add_argument("--fields", type=int, help="take only the first frozen fields")
+    parser.add_argument("--recorded", type=Path, help="score the images in this folder")
+    parser.add_argument("--mistakes", action="store_true")
+    options = parser.parse_args()
+    hs.preferences.General.show_progressbar = False
+    warnings.simplefilter("ignore")
+    chosen = tuple(options.images)
+    if options.recorded:
+        fields = recorded_fields(options.recorded, chosen)
+    else:
+        paths = field_paths("frozen", options.fields)
+        fields = ((path.stem, *load_field(path, chosen)) for path in paths)
+    (print_mistakes if options.mistakes else print_accuracy)(fields)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,106 @@
+"""From drawn images to their geometry, and what its check says of wrong records."""
+
+from dataclasses import replace
+
+import numpy as np
+import pytest
+
+from hyperspy_stereo import StereoPair
+from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
+from hyperspy_stereo.multiview.stereo_pair import shift_by_lines
+from hyperspy_stereo.multiview.validation import check_by_prediction
+from hyperspy_stereo.registration import views as registration
+from hyperspy_stereo.registration.by_lines import NoAgreementError
+from hyperspy_stereo.warning_classes import CalibrationWarning
+from tests.multiview.drawn_views import (
+    GROUPS,
+    STEP_NM,
+    TILTS,
+    compare,
+    distort,
+    draw_arcs,
+    draw_images,
+    rotations_of,
+)
+
+pytestmark = pytest.mark.slow
+
+ROTATIONS = rotations_of(TILTS)
+CAMERAS = distort(ROTATIONS)
+ARCS = draw_arcs()
+
+
+@pytest.fixture(scope="module")
+def images():
+    return draw_images(ARCS, CAMERAS)
+
+
+@pytest.fixture(scope="module")
+def geometry(images):
+    return reconstruct_geometry(images, ROTATIONS, GROUPS)
+
+
+def score(geometry, camera=CAMERAS[0]):
+    scale = geometry.pixel_size / STEP_NM
+    return min(compare(geometry.lines, geometry.cameras[0], ARCS, camera, scale))
+
+
+def test_a_right_network_passes_and_the_check_does_not_start_from_it(geometry):
+    assert score(geometry) > 0.85
+    prediction = check_by_prediction(geometry)
+    assert prediction.passed is True
+    mirror = np.array([1, 1, -1])
+    spoiled = replace(geometry, lines=[line * mirror for line in geometry.lines])
+    spoiled = replace(spoiled, cameras=1.001 * geometry.cameras, faces=geometry.faces.widened(5))
+    of_spoiled = check_by_prediction(spoiled)
+    np.testing.assert_array_equal(of_spoiled.predicted, prediction.predicted)
+    assert of_spoiled.passed is False
+
+
+@pytest.mark.filterwarnings("ignore:.*cannot be placed")
+def test_a_wrong_axis_does_not_pass(images):
+    geometry = reconstruct_geometry(images, rotations_of(TILTS, axis=50), GROUPS)
+    assert check_by_prediction(geometry).passed is not True
+
+
+def test_exchanged_tilts_are_corrected_and_said(images):
+    order = [0, 4, 2, 3, 1, 5]
+    with pytest.warns(CalibrationWarning, match="image 4 and image 1 seem to be exchanged"):
+        geometry = reconstruct_geometry([images[index] for index in order], ROTATIONS, GROUPS)
+    assert geometry.notes_of.tolist() == order
+    assert score(geometry) > 0.85
+
+
+def test_an_image_without_lines_is_named_and_two_images_are_undecided(images):
+    noise = np.random.default_rng(0).poisson(500, images[2].intensity.shape)
+    given = [*images[:2], replace(images[2], intensity=noise)]
+    with pytest.warns(CalibrationWarning, match="image 2 cannot be placed"):
+        geometry = reconstruct_geometry(given, ROTATIONS[:3], GROUPS[:3])
+    assert check_by_prediction(geometry).passed is None
+
+
+def test_all_images_of_a_wide_tilt_series_are_placed():
+    rotations = rotations_of([(tilt, 0) for tilt in range(-60, 61, 10)])
+    cameras = distort(rotations)
+    geometry = reconstruct_geometry(draw_images(ARCS, cameras), rotations, np.zeros(13, int))
+    assert len(geometry.images) == 13
+    assert score(geometry, cameras[0]) > 0.85
+
+
+@pytest.mark.parametrize("polarity", [1, -1])
+def test_a_pair_that_features_refuse_is_aligned_by_its_lines(monkeypatch, polarity):
+    def refuse(*arguments):
+        raise NoAgreementError("could not be aligned")
+
+    monkeypatch.setattr(registration, "align_tilted", refuse)
+    cameras = distort(rotations_of([(0, -7), (0, 7)], axis=0))
+    left, right = (polarity * image.intensity for image in draw_images(ARCS, cameras))
+    aligned = StereoPair.from_images(left, right, stereo_angle=14).align(tilt_axis=0)
+    errors = aligned.metadata.Stereo.Alignment.matrix[:, 2] - (cameras[1] - cameras[0])[:, 3]
+    assert (np.abs(errors) < (4, 1)).all()  # along the parallax, a shift is only a depth
+
+
+def test_the_lines_of_unrelated_images_give_no_shift(images):
+    other = draw_images(draw_arcs(seed=5), CAMERAS[:1])[0]
+    pair = np.array([images[0].intensity, other.intensity])
+    assert shift_by_lines(pair, np.array([0.1, -0.1]), 0.0) is None
