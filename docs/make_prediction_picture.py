@@ -12,7 +12,9 @@ PICTURE = Path(__file__).parent / "pictures" / "prediction.png"
 
 
 def main() -> None:
-    images, notes, _ = simulate_image_trial("Ni", thickness=120)
+    images, notes, _ = simulate_image_trial(
+        "Ni", mode="BF-TEM", density=1e14, scan_shape=(224, 224)
+    )
     network = reconstruct_series(images, "Ni", **notes)
     network.plot_agreement().figure.savefig(PICTURE, dpi=90)
 

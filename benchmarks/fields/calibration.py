@@ -28,7 +28,8 @@ from benchmarks.scans.series_scores import describe_verdicts, is_shared
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.multiview.cameras import beam_directions, project
-from hyperspy_stereo.multiview.notes.orienting import orient_images
+from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.notes.orienting import Orientations, orient_images
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.reconstruction import PlacementError, reconstruct_geometry
 from hyperspy_stereo.multiview.visibility.arrangement import reverse_sense
@@ -79,18 +80,24 @@ class Case(NamedTuple):
         return segments.mean(is_shared(self.points, self.truths[:N_SHARING])) > 0.5
 
 
+def reconstruct_field(path: Path, chosen: tuple[int, ...]) -> tuple[Geometry, Orientations, str]:
+    """Return the geometry of some images of a field, their noted orientations, and their mode."""
+    signals, given, _ = load_field(path, chosen)
+    material = crystal(given.pop("crystal"))
+    unset = dict.fromkeys(("convergence_angle", "collection_angle", "roi"))
+    recorded = read_images(signals, material, **(unset | given))
+    noted = orient_images(recorded.notes, material, recorded.beam_energy)
+    geometry = reconstruct_geometry(recorded.images, noted.rotations, noted.groups)
+    return geometry, noted, given["mode"]
+
+
 def trace_field(path: Path, chosen: tuple[int, ...]) -> tuple:
     """Return the arguments of `name_vectors` for some images of a field."""
     stored = FOLDER / "field-geometry" / f"{path.name[:2]}_{len(chosen)}.pickle"
     if not stored.exists():
-        signals, given, _ = load_field(path, chosen)
-        material = crystal(given.pop("crystal"))
-        unset = dict.fromkeys(("convergence_angle", "collection_angle", "roi"))
-        recorded = read_images(signals, material, **(unset | given))
-        noted = orient_images(recorded.notes, material, recorded.beam_energy)
-        geometry = reconstruct_geometry(recorded.images, noted.rotations, noted.groups)
+        geometry, noted, mode = reconstruct_field(path, chosen)
         placed = choose_twin(geometry, noted.select(geometry.notes_of))
-        modes = [given["mode"]] * len(geometry.views)
+        modes = [mode] * len(geometry.views)
         stored.parent.mkdir(exist_ok=True)
         stored.write_bytes(pickle.dumps((geometry, placed.foils, modes, placed.crystal_to_foil)))
     return pickle.loads(stored.read_bytes())

@@ -19,19 +19,17 @@ import numpy as np
 from sklearn.linear_model import GammaRegressor, LogisticRegression
 from sklearn.preprocessing import StandardScaler
 
+from benchmarks.fields.calibration import N_FIELDS, reconstruct_field
 from benchmarks.fields.ground import FOLDER, field_paths, load_field
 from benchmarks.fields.scores import N_SHARING, TruePoints, depth_differences, score_points
 from benchmarks.scans.line_scores import RADIUS_PX
 from benchmarks.scans.series_scores import is_shared
-from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.multiview import certainty, reconstruction
 from hyperspy_stereo.multiview.cameras import beam_directions, project
 from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.notes.orienting import orient_images
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.sightings import sight_lines
 from hyperspy_stereo.multiview.tracing.pruning import MIN_PROBABILITY
-from hyperspy_stereo.signals.series.images.reading import read_images
 
 RECORDS = (0, 3), (0, 1, 2), (0, 1, 2, 6), tuple(range(8))
 MAX_ERROR_PX = 16.0  # in depth, of a point that counts as on its line
@@ -43,18 +41,11 @@ def trace_unpruned(path: Path, chosen: tuple[int, ...]) -> Geometry:
     """Return the geometry of some images of a field, with its uncertain lines."""
     stored = FOLDER / "unpruned-lines" / f"{path.name[:2]}_{len(chosen)}.pickle"
     if not stored.exists():
-        signals, given, _ = load_field(path, chosen)
-        material = crystal(given.pop("crystal"))
-        unset = dict.fromkeys(("convergence_angle", "collection_angle", "roi"))
-        recorded = read_images(signals, material, **(unset | given))
-        noted = orient_images(recorded.notes, material, recorded.beam_energy)
         with mock.patch.object(reconstruction, "keep_certain", lambda lines, *_: lines):
-            traced = reconstruction.reconstruct_geometry(
-                recorded.images, noted.rotations, noted.groups
-            )
+            geometry, _, _ = reconstruct_field(path, chosen)
         stored.parent.mkdir(exist_ok=True)
-        stored.write_bytes(pickle.dumps((traced,)))
-    return pickle.loads(stored.read_bytes())[0]
+        stored.write_bytes(pickle.dumps(geometry))
+    return pickle.loads(stored.read_bytes())
 
 
 def label_points(geometry: Geometry, truths: list[dict]) -> tuple[np.ndarray, ...]:
@@ -78,7 +69,7 @@ def label_points(geometry: Geometry, truths: list[dict]) -> tuple[np.ndarray, ..
 def main() -> None:
     warnings.simplefilter("ignore")
     examples = []
-    for path, chosen in product(field_paths("development", 10), RECORDS):
+    for path, chosen in product(field_paths("development", N_FIELDS), RECORDS):
         try:
             geometry = trace_unpruned(path, chosen)
         except reconstruction.PlacementError:

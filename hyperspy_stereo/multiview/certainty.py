@@ -19,6 +19,7 @@ from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.sightings import Sightings
 from hyperspy_stereo.multiview.slab import Slab
 from hyperspy_stereo.multiview.views.crests import angles_of, oriented_keys
+from hyperspy_stereo.threads import in_threads
 
 FILE = Path(__file__).with_suffix(".json")
 SIGMA_POINTS = 4.0  # of the means along a line
@@ -113,12 +114,15 @@ def _find_shared(lines: Polylines, sightings: Sightings, matches: np.ndarray) ->
     """Return in which views (S, N) a point runs beside a line that has more support."""
     support = (lines.sum(matches.sum(axis=0)) / np.sqrt(lines.sizes))[lines.line]
     is_shared = np.zeros(matches.shape, bool)
-    for view, shared_in_view in enumerate(is_shared):
+
+    def mark_in(view: int) -> None:
         keys = oriented_keys(sightings.positions[view], angles_of(sightings.normals[view]))
         pairs = cKDTree(keys).query_pairs(SHARED_CREST_PX, output_type="ndarray")
         point, rival = np.vstack([pairs, pairs[:, ::-1]]).T
         is_taken = (support[rival] > support[point]) & (matches[view, rival] > MIN_OWNER_MATCH)
-        shared_in_view[point[is_taken]] = True
+        is_shared[view, point[is_taken]] = True
+
+    in_threads(mark_in, range(len(matches)))
     return is_shared
 
 

@@ -25,6 +25,7 @@ from hyperspy_stereo.multiview.result.posed_images import PosedImage, PosedImage
 from hyperspy_stereo.multiview.views.detecting import whole_box
 from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.multiview.visibility.naming import NamedLines
+from hyperspy_stereo.threads import in_threads
 
 NOMINAL_INCIDENCE_MRAD = [(100.0, 0.0), (-100.0, 0.0)]  # of a pair of views; a series has none
 MAX_STEP_PX = 1.2  # working pixels, up to which the stored images are binned
@@ -210,7 +211,9 @@ def assemble_on_images(
     """Return the result of `assemble_segments` with its posed images, open ends and check."""
     assert template.image_shape is not None
     points = np.vstack([segment.points for segment in segments])
-    visibility = np.column_stack([image.measure_visibility(points) for image in posed.images])
+    visibility = np.column_stack(
+        in_threads(lambda image: image.measure_visibility(points), posed.images)
+    )
     recordings = posed.as_recordings(template.image_shape)
     network = assemble_segments(template, segments, candidates, recordings, visibility)
     assert network.series is not None

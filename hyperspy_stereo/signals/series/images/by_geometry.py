@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import operator
 import warnings
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -23,6 +26,7 @@ from hyperspy_stereo.signals.series.images.record import (
     note_microscope,
     select_images,
 )
+from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 STAGE = "Checking the lines"
@@ -55,10 +59,13 @@ def finish_geometry(
     placed = choose_twin(geometry, orientations.select(geometry.notes_of))
     to_foil = placed.crystal_to_foil if placed.n_reflections else None
     has_known_poses = record["registered_by"] == "texture"
-    prediction = check_by_prediction(geometry, placed.contradicts_holder, has_known_poses)
-    named = name_vectors(geometry, placed.foils, [image.mode for image in images], to_foil)
     region = None if recorded.region.all() else recorded.region
-    posed = pose_images(geometry, images, placed.foils, crystal, to_foil, region)
+    steps: list[Callable[[], Any]] = [
+        partial(check_by_prediction, geometry, placed.contradicts_holder, has_known_poses),
+        partial(name_vectors, geometry, placed.foils, [image.mode for image in images], to_foil),
+        partial(pose_images, geometry, images, placed.foils, crystal, to_foil, region),
+    ]
+    prediction, named, posed = in_threads(operator.call, steps)
 
     of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
     record = {
