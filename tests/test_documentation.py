@@ -45,12 +45,16 @@ FIGURE = re.compile(r"(?<![\w.])(?<!\d-)(?:\d+(?:\.\d+)?|NaN)(?!\w|\.\d)")
 # The cells of the accuracy page that the README repeats, as (beginning of the row, column).
 DEPTH = "at depth"
 VECTORS = "lines with their signed b"
+UNSIGNED = "lines with ±b"
 VECTORS_OF_A_SCAN = "lines with signed b"
 CORRECT = "given vectors that are correct"
 README_ROWS = {
     "series, own": [("40 own", column) for column in (DEPTH, VECTORS, CORRECT)],
     "series, independent": [("4 independent", column) for column in (DEPTH, VECTORS, CORRECT)],
-    "six images, own": [("30 own", column) for column in (DEPTH, VECTORS, CORRECT)],
+    "whole fields, own": [("16 own fields", column) for column in (DEPTH, UNSIGNED, CORRECT)],
+    "whole fields, independent": [
+        ("4 independent fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
+    ],
     "six images, independent": [("8 independent", column) for column in (DEPTH, VECTORS, CORRECT)],
     "one scan, independent": [
         ("10 independent", DEPTH),
