@@ -24,6 +24,11 @@ FINE_CELLS = 400
 MIN_CELL_PX = 2.5
 MIN_REFINEMENT = 1.5  # factor between two sizes of the cells that is worth a further fit
 N_GUESSES = 3
+# A small field has many poses that fit nearly alike, and is cheap to search thoroughly.
+SMALL_FIELD_PX = 190
+SMALL_FIELD_CELL_PX = 2.0
+SMALL_FIELD_EFFORT = 3
+SMALL_FIELD_THICKNESS_FACTORS = (2 / 3, 1.2, 2.0)
 MAX_THICKNESS_PER_FIELD = 1.3
 CHANCE_SCORE = 2.0  # by which the best fits of unrelated views scatter
 MIN_DISTINCTION = 1.2
@@ -63,7 +68,7 @@ def guess_poses(
     def fit(guess: Guess) -> tuple[float, Guess]:
         return fit_warps(flat, fit_thickness(flat, guess))
 
-    _, best = max(in_threads(fit, starts[:N_GUESSES]), key=lambda scored: scored[0])
+    _, best = max(in_threads(fit, starts), key=lambda scored: scored[0])
     finest = max(field / FINE_CELLS, MIN_CELL_PX)
     while flat.cell > MIN_REFINEMENT * finest:
         flat = FlatViews(views, rotations, groups, max(flat.cell / 2, finest))
@@ -87,13 +92,18 @@ def measure_distinction(
     scores = []
     for partner in (second, LineView(image, probability, is_valid, second.corner)):
         flat, guesses = _search_coarsely([first, partner], rotations, groups, thicknesses)
-        scores.append(max(fit_warps(flat, guess)[0] for guess in guesses[:N_GUESSES]))
+        scores.append(max(fit_warps(flat, guess)[0] for guess in guesses))
     return scores[0] / (max(scores[1], 0) + CHANCE_SCORE)
 
 
 def count_sampled_curves(views: Sequence[LineView]) -> int:
     """Return how many curves of each view suffice to pose them."""
     return max(round(_field_size(views) / CURVE_SPACING_PX), MIN_CURVES)
+
+
+def is_small_field(views: Sequence[LineView]) -> bool:
+    """Return whether the views are so narrow that few lines, seldom whole, have to pose them."""
+    return _field_size(views) < SMALL_FIELD_PX
 
 
 def _field_size(views: Sequence[LineView]) -> float:
@@ -107,9 +117,15 @@ def _search_coarsely(
     thicknesses: Sequence[float],
 ) -> tuple[FlatViews, list[Guess]]:
     field = _field_size(views)
-    flat = FlatViews(views, rotations, groups, max(field / COARSE_CELLS, MIN_CELL_PX))
+    cell = max(field / COARSE_CELLS, MIN_CELL_PX)
+    effort = 1
+    if is_small_field(views):
+        cell = SMALL_FIELD_CELL_PX
+        effort = SMALL_FIELD_EFFORT
+        thicknesses = [factor * min(thicknesses) for factor in SMALL_FIELD_THICKNESS_FACTORS]
+    flat = FlatViews(views, rotations, groups, cell)
     possible = np.unique(np.minimum(thicknesses, MAX_THICKNESS_PER_FIELD * field))
-    return flat, search_shifts(flat, possible.tolist())
+    return flat, search_shifts(flat, possible.tolist(), effort)[: effort * N_GUESSES]
 
 
 def pose_bundle(

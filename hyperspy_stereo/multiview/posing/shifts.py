@@ -25,9 +25,12 @@ SAME_SHIFT_CELLS = 2.0
 DECISIVE_SCORE = 25.0  # by which a guess may fall behind the best one
 
 
-def search_shifts(flat: FlatViews, thicknesses: Sequence[float]) -> list[Guess]:
-    """Return distinct guesses for all views, the best first, for foils of some thicknesses."""
-    search = _ShiftSearch(flat)
+def search_shifts(flat: FlatViews, thicknesses: Sequence[float], effort: int) -> list[Guess]:
+    """Return distinct guesses for all views, the best first, for foils of some thicknesses.
+
+    The `effort` multiplies the width of the beam.
+    """
+    search = _ShiftSearch(flat, effort * max(BEAM_VIEWS // len(flat.parallax), 2))
     n_views = len(flat.parallax)
     n_rays = np.bincount(flat.sources, minlength=n_views)
     partners = np.argmax(flat.visibility * (n_rays + 1) ** 0.1, axis=1)
@@ -54,7 +57,8 @@ def find_peaks(table: np.ndarray, count: int) -> np.ndarray:
 
 
 class _ShiftSearch:
-    def __init__(self, flat: FlatViews) -> None:
+    def __init__(self, flat: FlatViews, beam_width: int) -> None:
+        self._beam_width = beam_width
         self._flat = flat
         self._max_shift = int(2 * MAX_SHIFT_FRACTION * flat.radius)
         self._side = fft.next_fast_len(2 * flat.radius + self._max_shift, real=True)
@@ -77,10 +81,9 @@ class _ShiftSearch:
         """Add a view to each guess, and return the best distinct results."""
         extended = in_threads(lambda job: self.extend(*job, n_peaks), jobs)
         ranked = sorted(chain(*extended), key=lambda scored: -scored[0])
-        beam_width = max(BEAM_VIEWS // len(self._spectra), 2)
         kept: list[Guess] = []
         for score, guess in ranked:
-            if len(kept) == beam_width or score < ranked[0][0] - DECISIVE_SCORE:
+            if len(kept) == self._beam_width or score < ranked[0][0] - DECISIVE_SCORE:
                 break
             if not any(self.is_same(guess, other) for other in kept):
                 kept.append(guess)

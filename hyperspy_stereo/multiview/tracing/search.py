@@ -9,7 +9,7 @@ import numpy as np
 
 from hyperspy_stereo.multiview.adjustment import adjust_cameras, adjust_lines
 from hyperspy_stereo.multiview.polylines import Polylines
-from hyperspy_stereo.multiview.posing.bundle import Bundle, clear_rank
+from hyperspy_stereo.multiview.posing.bundle import Bundle, clear_rank, is_small_field
 from hyperspy_stereo.multiview.slab import Slab, fit_slab
 from hyperspy_stereo.multiview.tracing.evidence import Evidence
 from hyperspy_stereo.multiview.tracing.growing import grow_lines
@@ -21,7 +21,7 @@ from hyperspy_stereo.multiview.views.line_view import LineView
 EVIDENCE_TOLERANCE_PX = 1.4
 FIRST_MARGIN_PX = 8.0  # beyond the faces, in which clear lines are sought
 SECOND_MARGIN_PX = 4.0
-# A few lines need not reach the faces: numbers of lines, and their margins in px.
+# The few lines of a wide field need not reach the faces: numbers of lines, and their margins in px.
 SPARSE_MARGINS = (10, 25), (60.0, 0.0)
 BEYOND_LINES_PX = 1.0  # from the fitted slab to the faces, near which lines fade
 
@@ -44,7 +44,8 @@ def trace_lines(
     lines: list[np.ndarray] = []
     n_lines = max(map(len, curves))
     for min_rank, margin in ((clear_rank(evidence), FIRST_MARGIN_PX), (0.0, SECOND_MARGIN_PX)):
-        searched = faces.widened(max(margin, float(np.interp(n_lines, *SPARSE_MARGINS))))
+        sparse_margin = 0.0 if is_small_field(views) else float(np.interp(n_lines, *SPARSE_MARGINS))
+        searched = faces.widened(max(margin, sparse_margin))
         lines = lines + lift_curves(curves, evidence, searched, min_rank, lines)
         if rotations is not None:
             lines, cameras = adjust_cameras(lines, views, cameras, groups, rotations)

@@ -29,11 +29,12 @@ NEAR_LINES_PX = 4  # within which the texture is searched about the shifts of th
 MIN_THICKNESS_FACTOR = 0.7
 MAX_THICKNESS_FACTOR = 1.4
 MAX_EMPTY_DEPTH_NM = 100.0  # that the lines may leave besides
-# Without any texture, the best of all shifts of six images reaches 10 sigma, and 7 for one face.
+# Without any texture, the best of all shifts of six images reaches about 10 sigma.
 MIN_FACES_SIGMAS = 12.0
+MIN_LONE_FACE_SIGMAS = 15.0  # in place of that if only one face shows, as level lines mimic one
 MIN_FACE_SIGMAS = 6.5
 MIN_IMAGE_SIGMAS = 5.0
-PAIR_FACTOR = 0.7  # on those three for two images, which leave a search less freedom
+PAIR_FACTOR = 0.7  # on those four for two images, which leave a search less freedom
 MIN_IMAGE_FRACTION = 0.35  # of the median correlation of an image
 MIN_DOUBTED_FRACTION = 0.65  # the same for an image that its lines have not placed
 MIN_COHESION = 0.6  # below it, the lines may have misled a group of images
@@ -70,7 +71,8 @@ class _Search(NamedTuple):
 
     @property
     def has_texture(self) -> bool:
-        return bool(np.linalg.norm(self.outcome.by_face.clip(0)) > self.leniency * MIN_FACES_SIGMAS)
+        min_sigmas = MIN_FACES_SIGMAS if self.has_face.all() else MIN_LONE_FACE_SIGMAS
+        return bool(np.linalg.norm(self.outcome.by_face.clip(0)) > self.leniency * min_sigmas)
 
     def find_outliers(self, trusted: np.ndarray) -> np.ndarray:
         """Return which images correlate far less than the others; `trusted` are some indices."""
