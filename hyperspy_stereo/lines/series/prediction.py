@@ -57,6 +57,7 @@ class Prediction:
         Fraction of the predicted lines that the lines from all images have too, at that depth.
     at_depth : float
         Fraction of the detected length that is expected at its depth, by the stated errors.
+        After a fit of the contrast, it is the fraction that the fitted lines contain.
     axis_error : float
         Angle in degrees by which the lines have rotated the noted axis of the holder, clockwise.
         The last four are NaN in results of version 0.6.

@@ -10,6 +10,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.series.prediction import Prediction, regrid_prediction
 from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.polylines import resample
 from hyperspy_stereo.multiview.reconstruction import reconstruct_geometry
 from hyperspy_stereo.multiview.validation import check_by_prediction
 from hyperspy_stereo.progress import counted
@@ -25,8 +26,6 @@ from hyperspy_stereo.series.images.start import Part, choose_parts, empty_state,
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.moves.imaging_search import with_measured_gains
-from hyperspy_stereo.series.result.image_calibration import image_calibration
-from hyperspy_stereo.series.result.segments import Segment, list_segments
 from hyperspy_stereo.threads import one_blas_thread
 
 # A face that no texture shows begins far beyond the lines, or its fringes would draw them to wrong
@@ -118,26 +117,22 @@ def fit_images(
         raise UnexplainedError(f"the model explains only {explained:.0%} of it")
 
     unexplained = find_unexplained(state, courses)
-    evidence = search.weigh_arms()
-    segments = list_segments(state, evidence, image_calibration(), min_probability=1.0)
-    fitted: list[Segment | Course] = [*segments, *unexplained]
+    fitted = [arm.points for arm in state.arms] + [course.points for course in unexplained]
     if geometry.lines:  # otherwise there is nothing to predict from
-        geometry = replace(
-            geometry,
-            lines=[to_foil.forward(line.points) / geometry.pixel_size for line in fitted],
-            sigmas=[line.sigma / geometry.pixel_size for line in fitted],
-            coverage=measure_coverage(state),
-        )
+        lines = [resample(to_foil.forward(points) / geometry.pixel_size) for points in fitted]
+        geometry = replace(geometry, lines=lines)
     prediction = check_by_prediction(
         geometry,
         area.orientations.contradicts_holder,
         has_known_poses=is_of_field or bool(has_face.any()),
     )
+    # The sigmas of the geometry say nothing of fitted lines, whose depths `reproduced` tests.
+    prediction = replace(prediction, at_depth=measure_coverage(state))
     corners = placement.steps[:, None] * [part.corner for part in parts]
     return ImageFit(
         area=area,
         state=state,
-        evidence=evidence,
+        evidence=search.weigh_arms(),
         unexplained=unexplained,
         parts=parts,
         has_face=has_face,
