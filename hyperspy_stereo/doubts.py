@@ -18,6 +18,7 @@ class Doubt(StrEnum):
     G_UNCHECKED = auto()
     TILT_CHECK_FAILED = auto()
     ONE_ZONE = auto()
+    NEW_INDICES = auto()
     POORLY_TRACED = auto()
     LINES_REFUTED = auto()
     JOINS_CONTRADICTED = auto()

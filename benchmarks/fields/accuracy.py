@@ -2,14 +2,17 @@
 
     python -m benchmarks fields accuracy [--images 0 1 2 6] [--fields N] [--recorded FOLDER]
     python -m benchmarks fields accuracy --mistakes [--fields N]
+    python -m benchmarks fields accuracy --patterns [--without-axis]
 
 It prints the figures of `scores` for each frozen field, or for those of another program in a
 folder. A refusal finds nothing. With --mistakes, it prints what becomes of three wrong records.
+With --patterns, simulated patterns at an unknown rotation stand in for the indices and arrows.
 """
 
 from __future__ import annotations
 
 import argparse
+import re
 import warnings
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
@@ -27,6 +30,7 @@ from hyperspy_stereo.warning_classes import warnings_of
 
 AXIS_ERROR_DEG = 20
 MIN_RECORDED_PX = 512  # smaller images are no whole fields
+CORRECTIONS = "be exchanged|were corrected"
 OUTCOMES = ("passed", "corrected", "undecided", "FAILED", "refused")
 
 Field = tuple[str, list, dict, list[dict]]  # name, images, other arguments, truths
@@ -92,7 +96,7 @@ def print_mistakes(fields: Iterable[Field]) -> None:
         }
         for case, arguments in cases.items():
             network, outcome = reconstruct(*arguments)
-            if outcome == "passed" and any("be exchanged" in text for text in warnings_of(network)):
+            if outcome == "passed" and re.search(CORRECTIONS, " ".join(warnings_of(network))):
                 outcome = "corrected"
             counts[case][outcome] += 1
             details = "" if network is None else network.series.prediction

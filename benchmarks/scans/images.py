@@ -62,6 +62,7 @@ from hyperspy_stereo.series.result.image_calibration import FILE
 from hyperspy_stereo.warning_classes import warnings_of
 
 ALL_IMAGES = (0, 1, 2, 3, 4, 5)
+OF_NOTES = (Doubt.ONE_ZONE, Doubt.NEW_INDICES)  # warnings that do not doubt the lines
 POOR_DEPTH, GOOD_DEPTH = 0.6, 0.8  # fractions of the length at its depth
 
 
@@ -145,7 +146,7 @@ def accuracy(areas: list[Area], fits: Path) -> None:
             vectors += list(vector_verdicts(network, truths))
             junctions += list(junction_verdicts(network, truths))
             prediction = network.series.prediction
-            has_warning = any(doubt_of(text) != Doubt.ONE_ZONE for text in warnings_of(network))
+            has_warning = any(doubt_of(text) not in OF_NOTES for text in warnings_of(network))
             verdicts.append((scores["depth"], prediction.passed, has_warning))
             thickness.append(network.foil_thickness / truths[0]["thickness_nm"] - 1)
             print(

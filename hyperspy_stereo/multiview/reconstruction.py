@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 import numpy as np
 
@@ -38,6 +39,25 @@ class PlacementError(ValueError):
     """Too few images of a series share their lines."""
 
 
+class DetectedViews(NamedTuple):
+    """The `views` of some images with their `pixel_size` in nm, and the `region` that is wanted."""
+
+    views: list[LineView]
+    pixel_size: float
+    region: Region | None
+
+
+@one_blas_thread()
+def detect_series(
+    images: Sequence[RecordedImage], region: np.ndarray | None = None, device: str | None = None
+) -> DetectedViews:
+    """Detect the lines of the images, around a mask of the first image if one is given."""
+    wanted = None if region is None or region.all() else Region(images[0], region)
+    boxes = np.array([wanted.context_in(each) if wanted else whole_box(each) for each in images])
+    pixel_size = choose_pixel_size(images, boxes, device)
+    return DetectedViews(detect_views(images, boxes, pixel_size, device), pixel_size, wanted)
+
+
 @one_blas_thread()
 def reconstruct_geometry(
     images: Sequence[RecordedImage],
@@ -50,6 +70,7 @@ def reconstruct_geometry(
     *,
     cameras: np.ndarray | None = None,
     faces: Slab | None = None,
+    detected: DetectedViews | None = None,
 ) -> Geometry:
     """Find the poses of S images, and the lines and faces of their foil.
 
@@ -71,17 +92,18 @@ def reconstruct_geometry(
         Called with the name of each of the `STAGES`.
     cameras, faces : (S, 2, 4) ndarray and Slab, optional
         Known poses like `Geometry.cameras_nm`, which are kept, and rough faces in nm.
+    detected : DetectedViews, optional
+        The result of `detect_series` for these images and this region.
 
     Raises
     ------
     PlacementError
         If no two images share lines, or the image of the region cannot be placed.
     """
-    begin(STAGES[0])
-    wanted = None if region is None or region.all() else Region(images[0], region)
-    boxes = np.array([wanted.context_in(each) if wanted else whole_box(each) for each in images])
-    pixel_size = choose_pixel_size(images, boxes, device)
-    views = detect_views(images, boxes, pixel_size, device)
+    if detected is None:
+        begin(STAGES[0])
+        detected = detect_series(images, region, device)
+    views, pixel_size, wanted = detected
 
     begin(STAGES[1])
     if cameras is not None and faces is not None:

@@ -75,7 +75,7 @@ def check_by_prediction(
         tolerance=MAX_DISTANCE_PX * geometry.pixel_size,
         reproduced=float(n_reproduced / max(n_points, 1)),
         at_depth=_expect_at_depth(geometry) if geometry.lines else 0.0,
-        axis_error=0.0 if has_known_poses else _measure_axis_error(geometry),
+        axis_error=0.0 if has_known_poses else measure_axis_error(geometry),
     )
 
 
@@ -147,7 +147,7 @@ def _expect_at_depth(geometry: Geometry) -> float:
     return geometry.coverage * float(np.mean(erf(in_sigmas / np.sqrt(2))))
 
 
-def _measure_axis_error(geometry: Geometry) -> float:
+def measure_axis_error(geometry: Geometry) -> float:
     """Return the degrees by which all cameras are rotated against their notes."""
     turn = np.mean(geometry.cameras[:, :, :3] @ geometry.rotations.swapaxes(1, 2), axis=0)
     return float(np.degrees(np.arctan2(turn[1, 0] - turn[0, 1], turn[0, 0] + turn[1, 1])))

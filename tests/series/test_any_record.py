@@ -9,8 +9,8 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo import load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
-from hyperspy_stereo.command.notes_table import read_notes_table
 from hyperspy_stereo.datasets import demo_images
+from hyperspy_stereo.files.sheets.notes_table import read_notes_table
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
@@ -143,6 +143,16 @@ def test_dark_field_images_give_lines_and_vectors():
     assert network.series.prediction.passed
     with pytest.raises(ValueError, match="no model of DF-TEM"):
         network.refine_region(convergence_angle=10)
+
+
+@pytest.mark.slow
+def test_the_images_correct_directions_that_were_counted_anticlockwise(foil):
+    axes = -NOTES["holder_axis"], -NOTES["holder_axis"] - 90  # so that the notes fit each other
+    mirrored = {"g_azimuth": -NOTES["g_azimuth"], "holder_axis": axes, "zone_axis": None}
+    network = reconstruct_series(foil.images, "Ni", **NOTES | mirrored)
+    assert has_warning(network, "counted anticlockwise")
+    foil.check_lines(network)
+    foil.check_vectors(network)
 
 
 @pytest.mark.slow

@@ -60,6 +60,35 @@ def test_careless_indices_give_the_crystal_or_name_it_as_a_rival(name, count):
         assert np.cos(np.arctan2(y, x) - np.radians(azimuth)) > 0.99
 
 
+@pytest.mark.parametrize("name", ROUTES)
+def test_the_zone_axis_is_not_needed(name):
+    material, notes, matrices = route(name, 4, seed=2)
+    oriented = orient_images(replace(notes, zone_axis=0 * notes.zone_axis), material, 200)
+    assert oriented.reindexed == []
+    assert misorientation(oriented.foils, matrices, material) < 3
+    assert oriented.open_rivals == oriented.rivals
+
+
+def test_one_reflection_without_a_zone_axis_does_not_orient_the_crystal():
+    oriented = orient_images(checked(zone_axis=None), crystal("Ni"), 200)
+    assert oriented.crystal_to_foil is None
+    assert oriented.groups.tolist() == [0, 0]
+
+
+def test_one_careless_sign_does_not_change_the_indices_of_the_others():
+    material, notes, _ = route("two zones")
+    notes.g[[0, 3]] *= -1
+    assert orient_images(notes, material, 200).reindexed == [0, 3]
+
+
+def test_rotated_arrows_are_refused_with_both_causes():
+    material, notes, _ = route("two zones", errors=0.0)
+    with pytest.raises(
+        ValueError, match=r"pattern and image: add -2\d° or 15\d°.*axis is 2\d° off"
+    ):
+        orient_images(replace(notes, g_azimuth=notes.g_azimuth + 25), material, 200)
+
+
 def test_a_reflection_may_be_given_by_its_family():
     material, notes, matrices = route("one zone")
     oriented = orient_images(replace(notes, g=np.abs(notes.g)), material, 200)
@@ -104,7 +133,9 @@ def test_a_reversed_holder_is_named_with_the_axis_that_fits(senses):
         with pytest.raises(ValueError, match="reversed") as refusal:
             orient_images(mistaken, material, 200)
         message = str(refusal.value)
-    advice = message.split("holder_axis=")[1].split(". ")[0]
+    assert ("every arrow is reversed" if senses == (-1, -1) else "anticlockwise") in message
+    cause = {(-1, -1): "network mirrored", (1, -1): "of β is reversed", (-1, 1): "of α is reversed"}
+    advice = message.split(f"{cause[senses]}: holder_axis=")[1].split(". ")[0]
     axis = [float(each) for each in advice.strip("()").split(",")]
     given = notes.g, notes.zone_axis, notes.g_azimuth, angles, axis
     oriented = orient_images(Notes.checked(notes.names, material, *given), material, 200)
@@ -149,7 +180,7 @@ def test_hexagonal_notes_may_have_four_indices():
 @pytest.mark.parametrize(
     ("changes", "words"),
     [
-        ({"zone_axis": None, "holder_axis": None}, "zone_axis for each image.*holder_axis"),
+        ({"g_azimuth": None, "holder_angles": None}, "g_azimuth for each image.*holder_angles"),
         ({"holder_angles": [(0, 0), None]}, r"holder_angles for b\.tif"),
         ({"g": [(2, 0, 0)] * 3}, "one entry for each image"),
         ({"g": [(2, 0, 0), (1, 0, 0)]}, r"b\.tif: .*forbidden"),

@@ -1,4 +1,4 @@
-"""The angles at which a double-tilt holder brings another direction of the foil under the beam."""
+"""The axes of a double-tilt holder, and the angles that bring a direction under the beam."""
 
 from __future__ import annotations
 
@@ -9,6 +9,23 @@ from numpy.typing import ArrayLike
 from scipy.spatial.transform import Rotation
 
 MAX_SKEW_DEG = 15.0  # by which the two given axes may depart from a right angle
+
+
+class Axis(NamedTuple):
+    """The `azimuth` of the axis of alpha in degrees, and the `beta_sign` of a `Holder`."""
+
+    azimuth: float
+    beta_sign: float
+
+    def is_near(self, other: Axis, max_angle: float) -> bool:
+        """Return whether another axis, or its opposite, is within some degrees of this one."""
+        is_parallel = abs(axis_difference(self.azimuth, other.azimuth)) < max_angle
+        return is_parallel and self.beta_sign == other.beta_sign
+
+
+def axis_difference(one: float, other: float) -> float:
+    """Return the rotation from -90 to 90 degrees that lays the `other` axis along the first."""
+    return (one - other + 90) % 180 - 90
 
 
 class Holder(NamedTuple):

@@ -17,13 +17,13 @@ from hyperspy_stereo.multiview.notes.notes import Notes
 
 HOLDER_SIGMA_DEG = 0.5
 ARROW_SIGMA_DEG = 2.0
-AXIS_SIGMA_DEG = 2.0
 USUAL_BEYOND_BRAGG_RAD = 0.002
 MAX_BEYOND_BRAGG_RAD = 0.010
 MAX_FROM_ZONE_DEG = 25.0  # along the band; the noted zone axis is only the nearest
 BEYOND_ZONE_SIGMA_DEG = 3.0
 ZONE_SIGMA_DEG = 40.0  # so weak that it decides only the rotation about a single reflection
 FALSE_REFUSAL_PROBABILITY = 1e-5
+RIVAL_MARGIN_CHI2 = 12.0  # within which another indexing fits as well as the best
 ROLL_STEP_DEG = 4.0  # of the search about the first g
 MAX_START_MISMATCH_DEG = 20.0  # between a reflection and its arrow, for a start to be refined
 PERPENDICULAR_TOLERANCE_DEG = 0.5
@@ -36,7 +36,7 @@ class Indexing(NamedTuple):
     matrices: np.ndarray  # (S, 3, 3), from the crystal to each image
     cradles: np.ndarray  # (S, 3, 3), from the cradle to each image, with the fitted errors
     g: np.ndarray  # (S, 3) unit vectors in the crystal, along the arrows
-    zones: np.ndarray  # (S, 3) unit vectors in the crystal, towards the source
+    zones: np.ndarray  # (S, 3) unit vectors in the crystal, towards the source; or zeros
     chi2: float
     axis_error: float  # of the noted holder axis, degrees
 
@@ -45,7 +45,7 @@ class Band(NamedTuple):
     """The n pairs of a reflection and a zone axis that the indices of one image can stand for."""
 
     g: np.ndarray  # (n, 3) unit vectors in the crystal
-    zones: np.ndarray  # (n, 3)
+    zones: np.ndarray  # (n, 3); zeros if no zone axis was noted
     lean: float  # expected z of the unit vector of g in the image
     lean_sigma: float
 
@@ -56,7 +56,7 @@ def bands_of(notes: Notes, crystal: Crystal, wavelength: float) -> list[Band]:
     for name, hkl, uvw in zip(notes.names, notes.g, notes.zone_axis, strict=True):
         g = hkl @ crystal.reciprocal
         reflections = _family(crystal, g)
-        zones = _family(crystal, uvw @ crystal.direct)
+        zones = _family(crystal, uvw @ crystal.direct) if uvw.any() else np.zeros((1, 3))
         off_zone = np.degrees(np.arcsin(np.minimum(np.abs(reflections @ zones.T), 1)))
         if off_zone.min() > LARGEST_ANGLE_OFF_ZONE:
             raise ValueError(
@@ -80,6 +80,8 @@ def max_chi2(image_count: int) -> float:
 
 def find_indexings(notes: Notes, crystal: Crystal, wavelength: float) -> list[Indexing]:
     """Return the indexings that fit the notes within their errors, the best first."""
+    if len(notes) == 0:
+        return []
     bands = bands_of(notes, crystal, wavelength)
     fitted = [_fit(notes, bands, *start) for start in _starts(notes, bands, crystal)]
     fitting = [each for each in fitted if each.chi2 <= max_chi2(len(notes))]
@@ -92,8 +94,9 @@ def angle_between(first: np.ndarray, second: np.ndarray) -> np.ndarray:
 
 
 def unit(vectors: np.ndarray) -> np.ndarray:
-    """Return vectors along the last axis with a length of 1."""
-    return vectors / np.linalg.norm(vectors, axis=-1, keepdims=True)
+    """Return vectors along the last axis with a length of 1; zeros stay."""
+    lengths = np.linalg.norm(vectors, axis=-1, keepdims=True)
+    return vectors / np.where(lengths > 0, lengths, 1)
 
 
 def _family(crystal: Crystal, vector: np.ndarray) -> np.ndarray:
@@ -116,9 +119,9 @@ def _starts(
     arrows = np.column_stack([np.cos(azimuths), np.sin(azimuths), [band.lean for band in bands]])
     arrows = np.einsum("sij,si->sj", cradles, unit(arrows))
     to_source = -cradles[:, 2]
-    max_roll = MAX_FROM_ZONE_DEG + 3 * BEYOND_ZONE_SIGMA_DEG
-    rolls = np.arange(-max_roll, max_roll + 1, ROLL_STEP_DEG)
     is_near_zone = notes.is_near_zone
+    max_roll = MAX_FROM_ZONE_DEG + 3 * BEYOND_ZONE_SIGMA_DEG if is_near_zone.any() else 180
+    rolls = np.arange(-max_roll, max_roll + 1, ROLL_STEP_DEG)
     pivot = int(is_near_zone.argmax())
     rolled = Rotation.from_rotvec(np.outer(rolls, arrows[pivot]), degrees=True).as_matrix()
     in_cradle = _frame(arrows[pivot], to_source[pivot]).T
@@ -134,12 +137,13 @@ def _starts(
         choices[:, index] = np.argmin(cost + from_zone / ZONE_SIGMA_DEG, axis=1)
         costs[:, index] = cost[np.arange(len(trials)), choices[:, index]]
 
-    # Of the trials that pick the same pairs near their zones, the best is enough.
+    # Of the trials that pick the same pairs, the best is enough; far zones make no difference.
+    is_telling = is_near_zone | ~notes.has_zone
     starts = {}
     for trial in np.argsort(np.square(costs).sum(axis=1), kind="stable"):
-        near_zones = choices[trial, is_near_zone].tobytes()
-        if costs[trial].max() < MAX_START_MISMATCH_DEG and near_zones not in starts:
-            starts[near_zones] = trials[trial], tuple(choices[trial].tolist())
+        picks = choices[trial, is_telling].tobytes()
+        if costs[trial].max() < MAX_START_MISMATCH_DEG and picks not in starts:
+            starts[picks] = trials[trial], tuple(choices[trial].tolist())
     return list(starts.values())
 
 
@@ -158,6 +162,8 @@ def _inequivalent_pairs(band: Band, crystal: Crystal) -> list[np.ndarray]:
 
 def _frame(first: np.ndarray, second: np.ndarray) -> np.ndarray:
     """Return orthonormal rows: `first`, the normal to both vectors, and a third."""
+    if not second.any():
+        second = np.eye(3)[np.abs(first).argmin()]
     normal = unit(np.cross(first, second))
     return np.array([first, normal, np.cross(first, normal)])
 
@@ -173,7 +179,7 @@ def _fit(notes: Notes, bands: list[Band], start: np.ndarray, picks: tuple[int, .
 
     def rotations(parameters: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
         angle_errors = HOLDER_SIGMA_DEG * parameters[4:].reshape(-1, 2)
-        cradles = notes.cradles(AXIS_SIGMA_DEG * parameters[3], angle_errors)
+        cradles = notes.cradles(notes.axis_sigma * parameters[3], angle_errors)
         correction = Rotation.from_rotvec(parameters[:3], degrees=True).as_matrix()
         return cradles @ correction @ start, cradles
 
@@ -209,5 +215,5 @@ def _fit(notes: Notes, bands: list[Band], start: np.ndarray, picks: tuple[int, .
     as_noted = np.zeros(len(step_of_column))
     result = least_squares(residuals, as_noted, jacobian, ftol=1e-4, max_nfev=30)
     matrices, cradles = rotations(result.x)
-    axis_error = AXIS_SIGMA_DEG * float(result.x[3])
+    axis_error = notes.axis_sigma * float(result.x[3])
     return Indexing(matrices, cradles, g, zones, 2 * float(result.cost), axis_error)

@@ -11,11 +11,13 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.extinction import extinction_parameters
 from hyperspy_stereo.crystal.structure import Crystal
-from hyperspy_stereo.multiview.notes.holder import Holder
+from hyperspy_stereo.multiview.notes.holder import Axis, Holder
 
 MAX_HOLDER_ANGLE_DEG = 90.0
 MIN_TILT_SERIES_DEG = 30.0  # range of the images with one g and one zone axis
-OF_REFLECTION = ("g", "zone_axis", "g_azimuth")
+MIN_TILT_RANGE_DEG = 1.0  # of an angle that counts as used
+TYPED_AXIS_SIGMA_DEG = 2.0
+FITTED_AXIS_SIGMA_DEG = 5.0
 MEANINGS = {
     "g": "the excited reflection, such as (1, 1, -1)",
     "zone_axis": "the nearest low-index zone axis, such as (0, 1, 1)",
@@ -33,17 +35,19 @@ class Notes:
     names : list of str
         How messages call each image.
     g : (S, 3) int ndarray
-        Excited reflection of each image; zeros where it is unknown, as in the next two.
+        Excited reflection of each image; zeros where it is unknown, as in `g_azimuth`.
     zone_axis : (S, 3) ndarray
-        Nearest low-index zone axis of each image.
+        Nearest low-index zone axis of each image; zeros where none was noted.
     g_azimuth : (S,) ndarray
         Arrow of the excited g in the image, in degrees clockwise from the right.
     holder_angles : (S, 2) ndarray
         Alpha and beta of the holder, degrees.
     holder_axis : float
-        Azimuth of the axis of alpha in the images, degrees.
+        Azimuth of the axis of alpha in the images, degrees; NaN if it is yet to be fitted.
     beta_sign : float
         1 if the axis of beta is 90 degrees further on, and -1 if it is behind.
+    axis_sigma : float
+        Standard deviation of `holder_axis`, degrees.
     """
 
     names: list[str]
@@ -53,6 +57,7 @@ class Notes:
     holder_angles: np.ndarray
     holder_axis: float
     beta_sign: float = 1.0
+    axis_sigma: float = TYPED_AXIS_SIGMA_DEG
 
     @classmethod
     def checked(
@@ -64,6 +69,7 @@ class Notes:
         g_azimuth: Any,
         holder_angles: Any,
         holder_axis: Any,
+        has_patterns: bool = False,
     ) -> Notes:
         """Return the notes of a user's arguments, or raise ValueError with the image's name."""
         given = {
@@ -73,7 +79,9 @@ class Notes:
             "holder_angles": holder_angles,
         }
         entries = {key: one_per_image(value, key, len(names)) for key, value in given.items()}
-        _refuse_missing(names, entries, holder_axis)
+        if missing := list_missing(names, g, g_azimuth, holder_angles, has_patterns):
+            wanted = "; and ".join(missing)
+            raise ValueError(f"The notes of the images are incomplete. Give {wanted}.")
         holder = _checked_holder(holder_axis)
         reflections = np.zeros((len(names), 3), int)
         zones = np.zeros((len(names), 3))
@@ -82,10 +90,13 @@ class Notes:
         for index, name in enumerate(names):
             try:
                 angles[index] = checked_holder_angles(entries["holder_angles"][index])
-                if entries["g"][index] is not None:
-                    reflections[index] = _checked_reflection(crystal, entries["g"][index])
+                if entries["g"][index] is None:
+                    continue
+                reflections[index] = _checked_reflection(crystal, entries["g"][index])
+                if entries["zone_axis"][index] is not None:
                     zones[index] = crystal.direction_indices(entries["zone_axis"][index])
-                    arrows[index] = _checked_azimuth(entries["g_azimuth"][index])
+                arrow = entries["g_azimuth"][index]
+                arrows[index] = np.nan if arrow is None else _checked_azimuth(arrow)
             except ValueError as refusal:
                 raise ValueError(f"{name}: {refusal}") from None
         axis = holder.azimuth
@@ -100,9 +111,34 @@ class Notes:
         return np.count_nonzero(self.g, axis=1) > 0
 
     @property
+    def has_zone(self) -> np.ndarray:
+        """Whether the zone axis of each image was noted."""
+        return np.count_nonzero(self.zone_axis, axis=1) > 0
+
+    @property
+    def has_axis(self) -> bool:
+        """Whether the direction of the holder's axis is known."""
+        return bool(np.isfinite(self.holder_axis))
+
+    @property
+    def axis(self) -> Axis:
+        """The axis of the holder."""
+        return Axis(self.holder_axis, self.beta_sign)
+
+    @property
+    def has_two_tilts(self) -> bool:
+        """Whether both alpha and beta change, so that the sense of beta matters."""
+        return bool(np.ptp(self.holder_angles, axis=0).min() > MIN_TILT_RANGE_DEG)
+
+    @property
+    def indexed(self) -> Notes:
+        """The notes of the images whose reflection is known."""
+        return self.select(np.flatnonzero(self.has_g))
+
+    @property
     def stereo_angles(self) -> np.ndarray:
         """The angles (S, S) in degrees between the beams of the images."""
-        beams = self.cradles()[:, 2]
+        beams = replace(self, holder_axis=0.0).cradles()[:, 2]
         return np.degrees(np.arccos(np.clip(beams @ beams.T, -1, 1)))
 
     @property
@@ -113,7 +149,8 @@ class Notes:
         to_farthest = (self.stereo_angles * is_same_note).max(axis=1)
         tilt_range = (to_farthest * is_same_note).max(axis=1)
         middle = np.where(is_same_note, to_farthest, np.inf).argmin(axis=1)
-        return (tilt_range < MIN_TILT_SERIES_DEG) | (middle == np.arange(len(self)))
+        is_middle = middle == np.arange(len(self))
+        return self.has_zone & ((tilt_range < MIN_TILT_SERIES_DEG) | is_middle)
 
     def select(self, indices: np.ndarray) -> Notes:
         """Return the notes of some images."""
@@ -129,6 +166,20 @@ class Notes:
     def without(self, index: int) -> Notes:
         """Return the notes of all images but one."""
         return self.select(np.delete(np.arange(len(self)), index))
+
+    def with_axis(self, axis: Axis, sigma: float = FITTED_AXIS_SIGMA_DEG) -> Notes:
+        """Return the notes with a fitted axis of the holder."""
+        return replace(self, holder_axis=axis.azimuth, beta_sign=axis.beta_sign, axis_sigma=sigma)
+
+    def rotated(self, angle: float) -> Notes:
+        """Return the notes with the arrows and the holder's axis rotated clockwise, in degrees."""
+        return replace(self, g_azimuth=self.g_azimuth + angle, holder_axis=self.holder_axis + angle)
+
+    def anticlockwise(self, beta_sign: float) -> Notes:
+        """Return what the notes mean if their directions were counted anticlockwise."""
+        return replace(
+            self, g_azimuth=-self.g_azimuth, holder_axis=-self.holder_axis, beta_sign=beta_sign
+        )
 
     def cradles(self, axis_error: float = 0.0, angle_errors: Any = 0.0) -> np.ndarray:
         """Return the rotations (S, 3, 3) from the cradle to each image; errors are in degrees."""
@@ -171,27 +222,28 @@ def checked_holder_angles(entry: Any) -> tuple[float, float]:
     return float(angles[0]), float(angles[1]) if len(angles) == 2 else 0.0
 
 
-def _refuse_missing(names: Sequence[str], entries: dict[str, list[Any]], holder_axis: Any) -> None:
+def list_missing(
+    names: Sequence[str], g: Any, g_azimuth: Any, holder_angles: Any, has_patterns: bool = False
+) -> list[str]:
+    """Return a phrase for each argument that lacks entries, with the names of their images."""
+    count = len(names)
+    needs_arrow = [not (has_patterns or hkl is None) for hkl in one_per_image(g, "g", count)]
+    needs = {
+        "g_azimuth": (g_azimuth, needs_arrow),
+        "holder_angles": (holder_angles, [True] * count),
+    }
     missing = []
-    for key, values in entries.items():
-        lacking = [
-            name
-            for name, value, g in zip(names, values, entries["g"], strict=True)
-            if value is None and (g is not None or key not in OF_REFLECTION)
-        ]
-        if lacking:
-            which = "each image" if len(lacking) == len(names) else ", ".join(lacking)
+    for key, (values, are_needed) in needs.items():
+        entries = zip(names, one_per_image(values, key, count), are_needed, strict=True)
+        if lacking := [name for name, entry, is_needed in entries if is_needed and entry is None]:
+            which = "each image" if len(lacking) == count else ", ".join(lacking)
             missing.append(f"{key} for {which}: {MEANINGS[key]}")
-    if holder_axis is None:
-        missing.append(
-            "holder_axis: the direction of the holder's rod in the images, in degrees clockwise "
-            "from the right"
-        )
-    if missing:
-        raise ValueError(f"The notes of the images are incomplete. Give {'; and '.join(missing)}.")
+    return missing
 
 
 def _checked_holder(holder_axis: Any) -> Holder:
+    if holder_axis is None:
+        return Holder(np.nan, 1.0, np.zeros(2))
     azimuths = _as_numbers(holder_axis)
     if len(azimuths) not in (1, 2) or not np.isfinite(azimuths).all():
         raise ValueError(

@@ -8,6 +8,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 import numpy as np
+from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.extinction import electron_wavelength
 from hyperspy_stereo.crystal.indices import plane_label
@@ -15,7 +16,13 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
 from hyperspy_stereo.multiview.notes import mistakes
-from hyperspy_stereo.multiview.notes.indexings import Indexing, angle_between, find_indexings
+from hyperspy_stereo.multiview.notes.indexings import (
+    RIVAL_MARGIN_CHI2,
+    Indexing,
+    angle_between,
+    find_indexings,
+    unit,
+)
 from hyperspy_stereo.multiview.notes.notes import Notes
 from hyperspy_stereo.multiview.notes.settings import (
     SAME_DIRECTION_DEG,
@@ -24,13 +31,14 @@ from hyperspy_stereo.multiview.notes.settings import (
     fits_as_noted,
     settings_of,
 )
+from hyperspy_stereo.scan.indexing.hints import nearest_zone_axis
 from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 MIN_STEREO_ANGLE_DEG = 3.0
-RIVAL_MARGIN_CHI2 = 12.0  # within which another indexing fits as well as the best
 SAME_ORIENTATION_DEG = 5.0
 MIN_IMAGES_TO_TRUST_SIGNS = 4
+MIN_REFLECTIONS_TO_OUTVOTE = 2
 
 Foils = list[FoilOrientation | None]
 
@@ -62,6 +70,8 @@ class Orientations(NamedTuple):
         crystal rotated by 180 degrees about the zone axis, unless this is one of its symmetries.
     contradicts_holder : bool
         Whether the signed indices fit only with the holder's sense reversed.
+    are_signs_decisive : bool
+        Whether signed indices and zone axes fit as they were noted, and so exclude the `rivals`.
     """
 
     foils: Foils
@@ -74,6 +84,12 @@ class Orientations(NamedTuple):
     chi2: float = 0.0
     rivals: Sequence[Foils] = ()
     contradicts_holder: bool = False
+    are_signs_decisive: bool = False
+
+    @property
+    def holder_axis(self) -> float:
+        """Azimuth of the axis of alpha in the `rotations`, degrees."""
+        return float(Rotation.from_matrix(self.rotations[0]).as_euler("ZXY", degrees=True)[0] % 360)
 
     @property
     def normal(self) -> np.ndarray:
@@ -99,18 +115,34 @@ class Orientations(NamedTuple):
             rivals=[[foils[index] for index in indices] for foils in self.rivals],
         )
 
+    def rotated(self, angle: float) -> Orientations:
+        """Return the orientations after the holder was rotated clockwise about the beam."""
+        rotation = Rotation.from_euler("z", angle, degrees=True).as_matrix()
+
+        def rotate(foils: Foils) -> Foils:
+            return [None if foil is None else rotated_foil(foil, rotation) for foil in foils]
+
+        return self._replace(
+            foils=rotate(self.foils),
+            rotations=rotation @ self.rotations,
+            rivals=[rotate(foils) for foils in self.rivals],
+        )
+
     @property
     def open_rivals(self) -> Sequence[Foils]:
-        """The `rivals`, unless the signs fit as they were noted, and so have chosen among them."""
-        return self.rivals if self.reindexed else []
+        """The `rivals`, unless the noted signs have chosen among them."""
+        return [] if self.are_signs_decisive else self.rivals
 
 
 @one_blas_thread()
-def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orientations:
+def orient_images(
+    notes: Notes, crystal: Crystal, beam_energy: float, knows_sense: bool = True
+) -> Orientations:
     """Find the one indexing that fits the holder angles and the arrows; the energy is in keV.
 
     The indices of each image stand for all their equivalents of either sign. Where several
-    indexings fit, the one that keeps most of the noted indices is taken.
+    indexings fit, the one that keeps most of the noted indices is taken. The signs are checked
+    against the holder only if the caller `knows_sense` of its axis.
 
     Raises
     ------
@@ -118,19 +150,20 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
         If the notes do not fit one crystal, or the images have no parallax. The message names the
         image or the sense of the holder that is to blame.
     """
-    _refuse_without_parallax(notes)
+    refuse_without_parallax(notes)
     all_notes = notes
-    groups = np.arange(len(notes))
     indexed = np.flatnonzero(notes.has_g)
     if len(indexed) == 0:
-        return Orientations([None] * len(notes), notes.cradles(), groups)
+        return Orientations([None] * len(notes), notes.cradles(), np.arange(len(notes)))
 
     notes = all_notes.select(indexed)
     wavelength = electron_wavelength(beam_energy)
     indexings = find_indexings(notes, crystal, wavelength)
     if not indexings:
-        raise ValueError(mistakes.explain_misfit(notes, crystal, wavelength))
-    is_holder_checked, contradicts_holder = _check_holder(indexings, notes, crystal, wavelength)
+        raise mistakes.explain_misfit(notes, crystal, wavelength)
+    is_holder_checked = contradicts_holder = False
+    if knows_sense:
+        is_holder_checked, contradicts_holder = _check_holder(indexings, notes, crystal, wavelength)
 
     rivals = [each for each in indexings if each.chi2 < indexings[0].chi2 + RIVAL_MARGIN_CHI2]
     settings = all_settings(rivals, notes, crystal)
@@ -138,13 +171,17 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
     _check_arrows(best, settings, notes, crystal)
     _warn_of_close_pairs(best, notes)
 
-    foils, reindexed = _foils(best, notes, crystal)
-    others = _inequivalent(best, rivals, crystal)
-    has_one_reflection = np.linalg.matrix_rank(best.g, tol=1e-3) == 1
     rotations = all_notes.cradles(best.axis_error)
     rotations[indexed] = best.cradles
-    is_parallel = np.abs(best.g @ best.g.T) > np.cos(np.radians(SAME_DIRECTION_DEG))
-    groups[indexed] = indexed[is_parallel.argmax(axis=1)]
+    directions_of_g = np.zeros((len(all_notes), 3))
+    directions_of_g[indexed] = best.g
+    groups = group_images(directions_of_g)
+    has_one_reflection = len(set(groups[indexed])) == 1
+    if has_one_reflection and not notes.has_zone.any():  # the crystal may be rolled about that g
+        return Orientations([None] * len(all_notes), rotations, groups)
+
+    foils, reindexed = _foils(best, notes, crystal)
+    others = _inequivalent(best, rivals, crystal)
 
     def pad_unknown(of_indexed: list[FoilOrientation]) -> Foils:
         by_image = dict(zip(indexed.tolist(), of_indexed, strict=True))
@@ -153,7 +190,7 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
     return Orientations(
         foils=pad_unknown(foils),
         rotations=rotations,
-        groups=np.unique(groups, return_inverse=True)[1],
+        groups=groups,
         crystal_to_foil=best.cradles[0].T @ foils[0].matrix,
         is_holder_checked=is_holder_checked,
         is_indexing_unique=not (others or has_one_reflection),
@@ -161,18 +198,41 @@ def orient_images(notes: Notes, crystal: Crystal, beam_energy: float) -> Orienta
         chi2=best.chi2,
         rivals=[pad_unknown(_foils(other, notes, crystal)[0]) for other in others],
         contradicts_holder=contradicts_holder,
+        are_signs_decisive=knows_sense and bool(notes.has_zone.any()) and not reindexed,
     )
+
+
+def group_images(g: np.ndarray) -> np.ndarray:
+    """Return a number (S,) that images with parallel Cartesian g (S, 3) share; zeros share none."""
+    is_parallel = np.abs(unit(g) @ unit(g).T) > np.cos(np.radians(SAME_DIRECTION_DEG))
+    np.fill_diagonal(is_parallel, True)
+    return np.unique(is_parallel.argmax(axis=1), return_inverse=True)[1]
+
+
+def pose_foil(
+    crystal: Crystal, matrix: np.ndarray, g: np.ndarray, zone_axis: np.ndarray
+) -> FoilOrientation:
+    """Return the orientation of a matrix; a zone axis of zeros stands for the nearest one."""
+    if not zone_axis.any():
+        zone_axis, _ = nearest_zone_axis(crystal, matrix, g)
+    upright = FoilOrientation(crystal, zone_axis.tolist(), g.tolist())
+    return rotated_foil(upright, matrix @ upright.matrix.T)
 
 
 def _foils(
     indexing: Indexing, notes: Notes, crystal: Crystal
 ) -> tuple[list[FoilOrientation], list[int]]:
-    """Return the orientations in the setting of the first image, and the images it reindexes."""
-    setting = min(settings_of(indexing, notes, crystal), key=_changes_of_first_image)
-    foils = []
-    for zone_axis, g, matrix in zip(setting.zone_axis, setting.g, setting.matrices, strict=True):
-        upright = FoilOrientation(crystal, zone_axis.tolist(), g.tolist())
-        foils.append(rotated_foil(upright, matrix @ upright.matrix.T))
+    """Return the orientations, and the images whose indices they change.
+
+    The first image keeps its indices, unless all other reflections agree against it.
+    """
+    settings = settings_of(indexing, notes, crystal)
+    is_other = (notes.g != notes.g[0]).any(axis=1)
+    if len(np.unique(notes.g[is_other], axis=0)) >= MIN_REFLECTIONS_TO_OUTVOTE:
+        settings = [each for each in settings if not each.is_changed[is_other].any()] or settings
+    setting = min(settings, key=_changes_of_first_image)
+    poses = zip(setting.matrices, setting.g, setting.zone_axis, strict=True)
+    foils = [pose_foil(crystal, *pose) for pose in poses]
     return foils, np.flatnonzero(setting.is_changed).tolist()
 
 
@@ -181,7 +241,8 @@ def _changes_of_first_image(setting: Setting) -> tuple:
     return setting.is_zone_changed[0], setting.is_g_changed[0], setting.changes
 
 
-def _refuse_without_parallax(notes: Notes) -> None:
+def refuse_without_parallax(notes: Notes) -> None:
+    """Raise ValueError if the holder's angles are too alike to give depths."""
     largest = notes.stereo_angles.max()
     if largest < MIN_STEREO_ANGLE_DEG:
         raise ValueError(
@@ -218,13 +279,16 @@ def _check_holder(
     fits_reversed = fits_as_noted(find_indexings(mirrored, crystal, wavelength), mirrored, crystal)
     if fits_as_noted(indexings, notes, crystal):
         has_two_zones = np.linalg.matrix_rank(notes.zone_axis, tol=1e-3) > 1
+        has_two_zones |= np.linalg.matrix_rank(notes.g) == 3
         return bool(has_two_zones and not fits_reversed), False
     if fits_reversed:
         warnings.warn(
-            "The indices, with their signs as noted, fit only if the holder's sense is reversed, "
-            "so the network may be mirrored. If you read the signs from the Kikuchi pattern, give "
-            f"{mistakes.holder_argument(notes, -1, -1)}. If you are sure of the holder and not of "
-            f"the signs, reverse the sign of every g. {mistakes.CONVENTIONS}",
+            "The signs of the indices contradict the holder, and three causes fit alike. The "
+            "holder's sense is reversed, and the network mirrored: "
+            f"{mistakes.holder_argument(notes, -1, -1)}. Or every arrow is reversed, as by a "
+            "rotation of 180° between pattern and image. Or every g has the wrong sign. Changing "
+            "any one silences this warning, and proves nothing: see 'The mirror image and the "
+            "sign of g' in the manual.",
             CalibrationWarning,
             stacklevel=3,
         )

@@ -25,7 +25,7 @@ class Setting(NamedTuple):
     indexing: Indexing
     matrices: np.ndarray  # (S, 3, 3), from the crystal in this setting to each image
     g: np.ndarray  # (S, 3) int, along the arrows
-    zone_axis: np.ndarray  # (S, 3), towards the source
+    zone_axis: np.ndarray  # (S, 3), towards the source; zeros where none was noted
     is_g_changed: np.ndarray  # (S,) bool
     is_zone_changed: np.ndarray  # by more than its sign
     is_zone_reversed: np.ndarray

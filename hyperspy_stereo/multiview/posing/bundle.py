@@ -62,7 +62,7 @@ def guess_poses(
     thicknesses: Sequence[float],
 ) -> tuple[np.ndarray, Guess]:
     """Return the cameras and the guess that fit the rays of some views best."""
-    field = _field_size(views)
+    field = field_size(views)
     flat, starts = _search_coarsely(views, rotations, groups, thicknesses)
 
     def fit(guess: Guess) -> tuple[float, Guess]:
@@ -98,15 +98,16 @@ def measure_distinction(
 
 def count_sampled_curves(views: Sequence[LineView]) -> int:
     """Return how many curves of each view suffice to pose them."""
-    return max(round(_field_size(views) / CURVE_SPACING_PX), MIN_CURVES)
+    return max(round(field_size(views) / CURVE_SPACING_PX), MIN_CURVES)
 
 
 def is_small_field(views: Sequence[LineView]) -> bool:
     """Return whether the views are so narrow that few lines, seldom whole, have to pose them."""
-    return _field_size(views) < SMALL_FIELD_PX
+    return field_size(views) < SMALL_FIELD_PX
 
 
-def _field_size(views: Sequence[LineView]) -> float:
+def field_size(views: Sequence[LineView]) -> float:
+    """Return the longest side of some views, px."""
     return float(max(view.size.max() for view in views))
 
 
@@ -116,7 +117,7 @@ def _search_coarsely(
     groups: np.ndarray,
     thicknesses: Sequence[float],
 ) -> tuple[FlatViews, list[Guess]]:
-    field = _field_size(views)
+    field = field_size(views)
     cell = max(field / COARSE_CELLS, MIN_CELL_PX)
     effort = 1
     if is_small_field(views):

@@ -28,10 +28,10 @@ DECISIVE_SCORE = 25.0  # by which a guess may fall behind the best one
 def search_shifts(flat: FlatViews, thicknesses: Sequence[float], effort: int) -> list[Guess]:
     """Return distinct guesses for all views, the best first, for foils of some thicknesses.
 
-    The `effort` multiplies the width of the beam.
+    The `effort` multiplies the width of the beam; with 0, the search is greedy.
     """
-    search = _ShiftSearch(flat, effort * max(BEAM_VIEWS // len(flat.parallax), 2))
     n_views = len(flat.parallax)
+    search = _ShiftSearch(flat, effort * max(BEAM_VIEWS // n_views, 2) or 1)
     n_rays = np.bincount(flat.sources, minlength=n_views)
     partners = np.argmax(flat.visibility * (n_rays + 1) ** 0.1, axis=1)
     pairs = sorted({tuple(sorted(pair)) for pair in enumerate(partners.tolist())})
@@ -44,7 +44,7 @@ def search_shifts(flat: FlatViews, thicknesses: Sequence[float], effort: int) ->
         guesses = search.extend_all([(guess, search.next_view(guess)) for guess in guesses])
     # The first views were placed on little evidence.
     best = guesses[0]
-    for view in range(n_views if n_views > 2 else 0):
+    for view in range(n_views if n_views > 2 and effort else 0):
         rivals = [(flat.score(best), best), *search.extend(best.without(view), view, N_PEAKS)]
         best = max(rivals, key=lambda scored: scored[0])[1]
     return [best, *(guess for guess in guesses if not search.is_same(guess, best))]

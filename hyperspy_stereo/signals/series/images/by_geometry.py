@@ -95,7 +95,7 @@ def _warn_of_doubts(geometry: Geometry, orientations: Orientations) -> None:
     if orientations.n_reflections < 2:
         message = (
             "The lines have no Burgers vectors: these need images under at least two reflections, "
-            "each with its g, zone_axis and g_azimuth."
+            "each with its pattern, or with its g and g_azimuth."
         )
         if orientations.n_reflections == 1:
             message += " Directions and planes assume that the zone axis is at the middle tilt."

@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import cache, partial
 from typing import Any
 
 import numpy as np
 
+from hyperspy_stereo.crystal.indices import plane_label
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.doubts import Doubt
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.prediction import warn_if_mispredicted
 from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.multiview import reconstruction
 from hyperspy_stereo.multiview.geometry import Geometry
-from hyperspy_stereo.multiview.notes.orienting import Orientations, orient_images
+from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.notes.orienting import Orientations
 from hyperspy_stereo.multiview.preparing import binning_for
-from hyperspy_stereo.multiview.reconstruction import PlacementError, reconstruct_geometry
+from hyperspy_stereo.multiview.reconstruction import detect_series, reconstruct_geometry
 from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.progress import stages
 from hyperspy_stereo.series.images import fitting
@@ -25,10 +30,11 @@ from hyperspy_stereo.series.images.area import Area, Optics, RegionError
 from hyperspy_stereo.series.images.detecting import Detection, detect_area
 from hyperspy_stereo.series.images.registering import Registration, register_images
 from hyperspy_stereo.signals.series.images import by_contrast, by_geometry
+from hyperspy_stereo.signals.series.images.directions import DirectionFinder
 from hyperspy_stereo.signals.series.images.modes import checked_modes
+from hyperspy_stereo.signals.series.images.placing import Attempt, place_series
 from hyperspy_stereo.signals.series.images.reading import read_images
 from hyperspy_stereo.signals.series.images.record import describe_images
-from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
@@ -54,23 +60,34 @@ def reconstruct_images(
             by_contrast.name_other_modes(checked_modes(settings["mode"], len(signals)))
         )
     recorded = read_images(signals, crystal, **settings)
-    orientations = orient_images(recorded.notes, crystal, recorded.beam_energy)
-    record = describe_images(recorded, orientations, crystal)
+    record = describe_images(recorded, crystal)
     if min_probability is not None:
         record["min_probability"] = min_probability
 
-    obstacle = by_contrast.find_obstacle(record["mode"], recorded.convergence_angle, orientations)
-    if refine:
-        _refuse_refining(obstacle)
-    elif refine is not None:
-        obstacle = "refine=False was given"
-    elif not (obstacle or _is_small(recorded.images, recorded.region)):
-        obstacle = "it would take more than a few minutes"
+    detect = cache(partial(detect_series, recorded.images, recorded.region, device))
+    finder = DirectionFinder(recorded, crystal, detect)
+    is_wanted = _is_small(recorded.images, recorded.region) if refine is None else refine
+    names = [*reconstruction.STAGES, *(by_contrast.STAGES if is_wanted else []), by_geometry.STAGE]
+    with (
+        one_blas_thread(),
+        _adding_hints(recorded.hints),
+        stages(names, "Reconstructed", show_progressbar) as bar,
+    ):
+        directions = finder.find()
+        probe = recorded.convergence_angle
+        obstacle = by_contrast.find_obstacle(record["mode"], probe, directions.orientations)
+        if refine:
+            _refuse_refining(obstacle)
+        elif refine is not None:
+            obstacle = "refine=False was given"
+        elif not (obstacle or is_wanted):
+            obstacle = "it would take more than a few minutes"
 
-    names = [*reconstruction.STAGES, *([] if obstacle else by_contrast.STAGES), by_geometry.STAGE]
-    with one_blas_thread(), stages(names, "Reconstructed", show_progressbar) as bar:
-        job = _Job(recorded, orientations, crystal, record, thickness, device, bar.begin)
-        network = job.keep_geometry(job.find_geometry(), obstacle) if obstacle else job.refine()
+        attempt = place_series(finder, directions, thickness, bar.begin)
+        attempt.directions.warn()
+        record |= attempt.directions.describe()
+        job = _Job(recorded, attempt, crystal, record, thickness, device, bar.begin)
+        network = job.keep_geometry(job.accept_geometry(), obstacle) if obstacle else job.refine()
 
     assert network.series is not None
     placed = series_record(network)["names"]
@@ -78,7 +95,38 @@ def reconstruct_images(
     if placed[0] != record["names"][0]:
         message = f"The result is in the frame of {placed[0]}, as the first image is left out."
         warnings.warn(message, CalibrationWarning, stacklevel=2)
+    _warn_of_new_indices(network, recorded.notes, crystal)
     return network
+
+
+@contextmanager
+def _adding_hints(hints: Sequence[str]) -> Iterator[None]:
+    """Append to a refusal what was noticed in the files and may explain it."""
+    try:
+        yield
+    except ValueError as refusal:
+        refusal.args = (" ".join([str(refusal), *hints]),)
+        raise
+
+
+def _warn_of_new_indices(network: DislocationNetwork, typed: Notes, crystal: Crystal) -> None:
+    assert network.series is not None
+    record = series_record(network)
+    label = partial(plane_label, four=crystal.hexagonal)
+    images = zip(
+        record["names"], typed.g[record["notes_of"]], network.series.reflections, strict=True
+    )
+    changes = [
+        f"{label(used)} for {label(noted)} in {name}"
+        for name, noted, used in images
+        if noted.any() and used.any() and (noted != used).any()
+    ]
+    if changes:
+        message = (
+            "The indices of the result are not all yours: to fit one crystal, g is "
+            f"{', '.join(changes)}. Give a load or a direction in these indices."
+        )
+        warnings.warn(Doubt.NEW_INDICES.flag(message), CalibrationWarning, stacklevel=3)
 
 
 def _refuse_refining(obstacle: str) -> None:
@@ -103,27 +151,28 @@ def _is_small(images: Sequence[RecordedImage], region: np.ndarray) -> bool:
 
 @dataclass(frozen=True)
 class _Job:
-    """All that is known of a series before its lines; `begin` is told of each stage."""
+    """A series after the `attempt` to trace its lines; `begin` is told of each stage."""
 
     recorded: ImageSet
-    orientations: Orientations
+    attempt: Attempt
     crystal: Crystal
     record: dict[str, Any]
     thickness: float | None
     device: str | None
     begin: Callable[[str], None]
 
-    def find_geometry(self) -> Geometry:
-        """Place the images by their lines, and trace these."""
-        return reconstruct_geometry(
-            self.recorded.images,
-            self.orientations.rotations,
-            self.orientations.groups,
-            self.recorded.region,
-            self.thickness,
-            self.device,
-            self.begin,
-        )
+    @property
+    def orientations(self) -> Orientations:
+        """The crystal in each image."""
+        return self.attempt.directions.orientations
+
+    def accept_geometry(self) -> Geometry:
+        """Return the traced geometry, and give the warnings or the refusal that were held back."""
+        if not isinstance(self.attempt.outcome, Geometry):
+            raise self.attempt.outcome
+        for text, category in self.attempt.remarks.messages:
+            warnings.warn(text, category, stacklevel=3)
+        return self.attempt.outcome
 
     def keep_geometry(
         self, geometry: Geometry, reason: str, registered_by: str = "lines"
@@ -138,15 +187,7 @@ class _Job:
     def refine(self) -> DislocationNetwork:
         """Return the network of the contrast fit, or that of the geometry if the fit fails."""
         # The texture may still place what the lines cannot, so that their verdict is held back.
-        of_lines = Remarks()
-        geometry = None
-        refusal = PlacementError("Fewer than two images with a known g can be placed.")
-        try:
-            with of_lines.of():
-                geometry = self.find_geometry()
-        except PlacementError as error:
-            refusal = error
-
+        geometry = self.attempt.outcome if isinstance(self.attempt.outcome, Geometry) else None
         registration = None
         try:
             self.begin(by_contrast.STAGES[0])
@@ -167,10 +208,7 @@ class _Job:
             self._warn_of_placement(registration.area)
             by_contrast.warn_of_kept_geometry(reason)
             return self.keep_geometry(self._trace_registered(registration), reason, "texture")
-        if geometry is None:
-            raise refusal
-        for text, category in of_lines.messages:
-            warnings.warn(text, category, stacklevel=2)
+        geometry = self.accept_geometry()
         by_contrast.warn_of_kept_geometry(reason)
         return self.keep_geometry(geometry, reason)
 

@@ -13,21 +13,18 @@ from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.multiview.notes.orienting import Orientations
 from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.series.inputs import reflection_label
 
 # The entries with a value for each image. Those of the notes move if two files were exchanged.
 OF_IMAGES = (
     *("image_indices", "names", "fingerprints", "mode", "mode_source", "convergence_angle"),
-    *("pixel_size_nm", "binning", "masked_fraction", "is_summed_scan"),
+    *("pixel_size_nm", "binning", "masked_fraction", "is_summed_scan", "image_rotation"),
 )
 OF_NOTES = ("notes_of", "holder_angles", "holder_angles_source", "g_azimuth")
 
 
-def describe_images(
-    recorded: ImageSet, orientations: Orientations, crystal: Crystal
-) -> dict[str, Any]:
+def describe_images(recorded: ImageSet, crystal: Crystal) -> dict[str, Any]:
     """Return the entries that are known before any line is, for all given images."""
     notes = recorded.notes
     record = {name: value for name, value in recorded.record.items() if value is not None}
@@ -41,10 +38,6 @@ def describe_images(
         "fingerprints": [image.fingerprint for image in recorded.images],
         "left_out": [],
         "crystal": crystal.name,
-        "holder_axis": notes.holder_axis,
-        "g_azimuth": np.where(notes.has_g, notes.g_azimuth, np.nan).tolist(),
-        "reindexed": list(orientations.reindexed),
-        "is_holder_checked": orientations.is_holder_checked,
     }
 
 
