@@ -75,7 +75,7 @@ def run_image_demo(options: Mapping[str, str], out: Path) -> None:
     noted = NotedSeries.of_options(notes, [])
     assert noted is not None
     settings = {"crystal": demo_images.CRYSTAL, "alpha": str(demo_images.CONVERGENCE_ANGLE_MRAD)}
-    jobs = noted.completed(series_jobs(noted.files, {**settings, **options}, {}))
+    jobs = series_jobs(noted.files, {**settings, **options}, {})
     _write_beside_truth(reconstruct_jobs(jobs, noted), demo_images.load_demo_truth(), out)
 
 

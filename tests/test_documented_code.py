@@ -18,10 +18,10 @@ from tifffile import imwrite
 import hyperspy_stereo
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair, datasets
 from hyperspy_stereo.command.__main__ import main as run_command
-from hyperspy_stereo.command.notes_table import read_notes_table
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets import demo_images, example_atoms
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan, uncalibrated_scan
+from hyperspy_stereo.files.sheets.notes_table import read_notes_table
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.simulation import simulate_scan

@@ -17,11 +17,13 @@ from typing import Any
 
 from hyperspy_stereo._version import __version__
 from hyperspy_stereo.command.console import print_line, print_warning, spell_out_missing_characters
+from hyperspy_stereo.command.draft import write_draft
 from hyperspy_stereo.command.job import PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.noted_series import NOTES_OPTIONS, NotedSeries
 from hyperspy_stereo.command.outputs import check_folder, print_result, write_result
 from hyperspy_stereo.command.parsing import StrictParser
 from hyperspy_stereo.command.series import PER_SCAN_OPTIONS, SHARED_OPTIONS, run_series, series_jobs
+from hyperspy_stereo.files.sheets.notes_files import TABLE_NAMES, find_notes, is_folder
 from hyperspy_stereo.warning_classes import WarningLog
 
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
@@ -34,11 +36,12 @@ with --left, --right and --angle, it does what "scan" or "pair" does, and adds p
 With --series it simulates three scans of one area, saves them, and does what "series" does."""
 SERIES_HELP = """\
 It needs --crystal. --g, --zone-axis and --kikuchi are optional, and are given once for each scan.
---alpha, --pixel, --shape, --rotation and --vacuum are given once for all, or once for each.
-Images need --notes and --holder-axis. The table has a row for each file, with the columns file, g,
-zone axis, g azimuth, and the holder's alpha and beta in degrees; mode, pixel size and energy are
-optional, and so is g. Without FILE, all files of the table are taken, relative to it. Images need
---alpha, the angle of the probe, only for the fit of their contrast."""
+--convergence-angle, --pixel, --shape, --rotation and --vacuum are given once for all, or once for
+each. For images, give their folder: the first call writes notes.csv there, with all that the files
+state, and the next call reconstructs them. The table has a row for each image, with the columns
+file, the holder's alpha and beta in degrees, and either pattern, or g and g azimuth. Without FILE,
+all files of --notes are taken, relative to it. Images need --convergence-angle only for the fit of
+their contrast."""
 BATCH_HELP = """\
 The table has a row for each job, and may be saved by any spreadsheet. Its columns are the options
 of "pair" (left, right, angle, pixel, ...) or of "scan" (scan, alpha, defocus_sign, ...), and an
@@ -62,16 +65,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stderr.write(f"{parser.prog}: {repetition}\n")
         return BAD_INPUT
     log = WarningLog()
+    printed: set[str] = set()
+
+    def print_once(message: object, *_: Any, **__: Any) -> None:
+        if str(message) not in printed:
+            printed.add(str(message))
+            print_warning(message)
+
     try:
         with warnings.catch_warnings():
-            warnings.showwarning = lambda text, *_, **__: print_warning(text)
+            warnings.showwarning = print_once
             # Of libraries that Python 3.12 or later compiles when they are first imported.
             warnings.simplefilter("ignore", SyntaxWarning)
             return {"batch": _batch, "series": _series}.get(options.command, _single)(options)
     except (ValueError, TypeError, OSError, ImportError) as error:
         if options.command != "batch":  # no result will list them, and they may name the cause
-            for message in dict.fromkeys(log.messages):
-                print_warning(message)
+            for message in log.messages:
+                print_once(message)
         print_line(f"{parser.prog}: {error}", sys.stderr)
         return BAD_INPUT
     except KeyboardInterrupt:
@@ -120,11 +130,16 @@ def _series(options: argparse.Namespace) -> int:
     texts = {name: given[name] for name in SHARED_OPTIONS if name in given}
     per_scan = {name: given[name] for name in PER_SCAN_OPTIONS if name in given}
     with _seldom_collecting_garbage():
-        noted = NotedSeries.of_options(given, options.scans)
-        if noted is None:
-            jobs = series_jobs(options.scans, texts, per_scan)
-        else:
-            jobs = noted.completed(series_jobs(noted.files, texts, per_scan))
+        folder = None
+        files = options.scans
+        if len(files) == 1 and is_folder(files[0]):
+            folder = Path(files.pop())
+            given["notes"] = Path(options.notes or find_notes(folder) or folder / TABLE_NAMES[0])
+            if not given["notes"].exists():
+                write_draft(folder, given["notes"])
+                return 0
+        noted = NotedSeries.of_options(given, files, folder)
+        jobs = series_jobs(files if noted is None else noted.files, texts, per_scan)
         run_series(jobs, options.out, noted, options.min_probability)
     sys.stdout.write(f"\nOpen {options.out / 'report.html'} in a browser.\n")
     return 0
@@ -147,6 +162,12 @@ def _batch(options: argparse.Namespace) -> int:
 
     n_failed = run_batch(options.table, options.out, options.scheduler, options.workers)
     return FAILED if n_failed else 0
+
+
+def _spellings(name: str) -> list[str]:
+    """Return the options for a field of `Job`; alpha is easily taken for the holder's tilt."""
+    option = f"--{name.replace('_', '-')}"
+    return [option, "--convergence-angle"] if name == "alpha" else [option]
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -187,10 +208,10 @@ def _parser() -> argparse.ArgumentParser:
         for field in fields(Job):
             if field.name not in excluded:
                 command.add_argument(
-                    f"--{field.name.replace('_', '-')}", help=field.metadata["help"]
+                    *_spellings(field.name), dest=field.name, help=field.metadata["help"]
                 )
     series.add_argument(
-        "scans", nargs="*", metavar="FILE", help="two or more 4D-STEM scans or images"
+        "scans", nargs="*", metavar="FILE", help="two or more 4D-STEM scans or images, or a folder"
     )
     series.add_argument(
         "--min-probability",
@@ -208,8 +229,9 @@ def _parser() -> argparse.ArgumentParser:
     for field in fields(Job):
         if field.name in (*SHARED_OPTIONS, *PER_SCAN_OPTIONS):
             action: dict[str, Any] = {"action": "append"} if field.name in PER_SCAN_OPTIONS else {}
-            option = f"--{field.name.replace('_', '-')}"
-            series.add_argument(option, help=field.metadata["help"], **action)
+            series.add_argument(
+                *_spellings(field.name), dest=field.name, help=field.metadata["help"], **action
+            )
     batch.add_argument("table", type=Path, help="the jobs, as a .csv file")
     batch.add_argument("--scheduler", help="address of a dask.distributed scheduler, or its file")
     batch.add_argument("--workers", type=int, help="number of processes to start on this computer")

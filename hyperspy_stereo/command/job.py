@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import math
 import re
 import warnings
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hyperspy_stereo.command.cells import read_indices, read_number
 from hyperspy_stereo.command.outputs import Result
+from hyperspy_stereo.files.sheets.cells import ENERGY_LIMITS_KEV, locate, read_indices, read_number
 from hyperspy_stereo.warning_classes import set_warnings, warnings_of
 
 if TYPE_CHECKING:
@@ -28,9 +27,7 @@ SCAN_ONLY = (
     "beam_energy",
     "clean",
 )
-ENERGY_LIMITS_KEV = (10.0, 3000.0)
 YES, NO = ("yes", "true", "1"), ("no", "false", "0")
-STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
 
 
 def _sign(text: str) -> int:
@@ -168,14 +165,6 @@ class Job:
             raise ValueError('Only lines of the U-Net are refined: leave out method "ridge".')
 
 
-def locate(name: str, folder: Path) -> Path:
-    """Return the absolute path of a file, whose name may have been written on Windows."""
-    path = folder / Path(name).expanduser()
-    return (
-        path if path.exists() else folder / Path(name.replace("\\", "/")).expanduser()
-    ).absolute()
-
-
 def reconstruct(job: Job, scan: Diffraction4DStereo | None = None) -> Result:
     """Find the lines in the files of a job, or in a `scan` that is loaded already."""
     from hyperspy_stereo import warning_classes
@@ -221,6 +210,7 @@ def load_scan(path: Path, job: Job) -> Diffraction4DStereo:
 
 def checked_scan(scan: Any, path: Path, job: Job) -> Diffraction4DStereo:
     """Return what was loaded from `path` with the job's step, if it is one scan."""
+    from hyperspy_stereo.files.axes import set_step
     from hyperspy_stereo.signals.scan_state import CONVERGENCE_ANGLE
 
     if not hasattr(scan, "axes_manager"):
@@ -243,27 +233,6 @@ def checked_scan(scan: Any, path: Path, job: Job) -> Diffraction4DStereo:
     if job.pixel is not None:
         set_step(scan.axes_manager.navigation_axes, job.pixel, path.name)
     return scan
-
-
-def set_step(axes: Sequence[Any], step: float, file_name: str) -> None:
-    """Give the axes x and y a step in nm, and name the steps of the file that it replaces."""
-    from hyperspy_stereo.geometry.pixel_size import METRES
-    from hyperspy_stereo.warning_classes import CalibrationWarning
-
-    if step <= 0:
-        raise ValueError(f"pixel is {step:g}; the scan step must be above 0 nm.")
-    if all(axis.units in METRES for axis in axes):
-        x, y = (abs(axis.scale) * METRES[axis.units] / METRES["nm"] for axis in axes)
-        message = f"{file_name} has steps of {x:.4g} nm in x and {y:.4g} nm in y"
-        message += f", which pixel replaces by {step:g} nm."
-        if not math.isclose(x, y, rel_tol=STEP_TOLERANCE):
-            message += " If the steps differ, the lines are distorted: rebin to square pixels."
-        if not all(math.isclose(own, step, rel_tol=STEP_TOLERANCE) for own in (x, y)):
-            warnings.warn(message, CalibrationWarning, stacklevel=2)
-    for axis, name in zip(axes, "xy", strict=True):
-        axis.name = name
-        axis.scale = math.copysign(step, axis.scale)
-        axis.units = "nm"
 
 
 def enter_calibration(scan: Diffraction4DStereo, job: Job, needs_disc: bool = False) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from hyperspy_stereo.command.console import print_warning
 from hyperspy_stereo.command.job import Job
-from hyperspy_stereo.command.spreadsheet import (
+from hyperspy_stereo.files.sheets.spreadsheet import (
     SEPARATORS,
     check_quotes,
     numbered_rows,
@@ -42,7 +42,8 @@ def read_job_table(path: Path) -> list[dict[str, str]]:
 
 
 def _column_name(cell: str) -> str:
-    return re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", stripped(cell)).strip().casefold())
+    name = re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", stripped(cell)).strip().casefold())
+    return "alpha" if name == "convergence_angle" else name
 
 
 def _records(path: Path, names: list[str], rows: list[list[str]]) -> list[dict[str, str]]:

@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
-import math
 import re
-import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from hyperspy_stereo.command.cells import read_number
-from hyperspy_stereo.command.job import Job, checked_scan, set_step
-from hyperspy_stereo.command.notes_table import WANTED, NotesRow, read_notes_table
+from hyperspy_stereo.command.job import Job, checked_scan
+from hyperspy_stereo.files.sheets.cells import read_number
+from hyperspy_stereo.files.sheets.notes_columns import COLUMNS
+from hyperspy_stereo.files.sheets.notes_files import check_files, find_rows
+from hyperspy_stereo.files.sheets.notes_table import NotesRow, read_notes_table
 from hyperspy_stereo.image.modes import MODES
-from hyperspy_stereo.warning_classes import CalibrationWarning
 
 NOTES_OPTIONS = {
-    "notes": "table with the reflection and the holder's angles of each image, as a .csv file",
+    "notes": "table with a row for each image, as a .csv or .xlsx file",
     "holder_axis": "direction of the holder's rod in the images, in degrees clockwise from the "
-    "right; or of the axes of alpha and beta, such as 30,-60",
-    "mode": f"imaging mode, {WANTED['mode']}; by default from the files or the contrast",
-    "collection_angle": "semi-angle of the bright-field detector in mrad; by default --alpha",
+    "right; or of the axes of alpha and beta, such as 30,-60. It settles the mirror image",
+    "pattern_rotation": "degrees clockwise from a direction in the patterns to that in the images. "
+    "It settles the sign of g",
+    "microscope": "network.npz of an earlier series, to take these two angles from",
+    "mode": f"imaging mode, {COLUMNS['mode'].contents}; by default from the files or the contrast",
+    "collection_angle": "semi-angle of the bright-field detector in mrad; by default the probe's",
     "roi": "part of the first image to fit, in nm from its top left: left,top,right,bottom",
 }
 
@@ -32,14 +34,13 @@ class NotedSeries:
 
     table: Path
     rows: list[NotesRow]
-    holder_axis: list[float]
-    collection_angle: float | None
-    rectangle: list[float] | None  # left, top, right and bottom, nm
-    mode: str | None = None
-    refine: bool | None = None
+    options: dict[str, Any]  # as arguments of ``reconstruct_series``
+    rectangle: list[float]  # left, top, right and bottom in nm, or nothing
 
     @classmethod
-    def of_options(cls, given: Mapping[str, Any], files: Sequence[str]) -> NotedSeries | None:
+    def of_options(
+        cls, given: Mapping[str, Any], files: Sequence[str], folder: Path | None = None
+    ) -> NotedSeries | None:
         """Read the table of the `given` options, and choose the rows of `files`; None without."""
         if "notes" not in given:
             if orphans := [name for name in (*NOTES_OPTIONS, "refine") if name in given]:
@@ -47,8 +48,6 @@ class NotedSeries:
             return None
         if twice := [name for name in ("g", "zone_axis") if name in given]:
             raise ValueError(f"With --notes, {_option(twice[0])} is a column of the table.")
-        if "holder_axis" not in given:
-            raise ValueError(f"--notes needs --holder-axis, the {NOTES_OPTIONS['holder_axis']}.")
         if len(set(given.get("alpha", []))) > 1:
             raise ValueError(
                 "With --notes, all files have one convergence angle: give --alpha once."
@@ -56,75 +55,55 @@ class NotedSeries:
         rectangle = _numbers(given, "roi", (4,))
         if rectangle and not (rectangle[0] < rectangle[2] and rectangle[1] < rectangle[3]):
             raise ValueError(f"--roi is {given['roi']!r}; it must be: {NOTES_OPTIONS['roi']}.")
-        collection_angle = _numbers(given, "collection_angle", (1,))
-        holder_axis = _numbers(given, "holder_axis", (1, 2))
+        options = {name: given.get(name) for name in ("refine", "microscope")}
+        options["holder_axis"] = _numbers(given, "holder_axis", (1, 2)) or None
+        for name in given.keys() & {"collection_angle", "pattern_rotation"}:
+            (options[name],) = _numbers(given, name, (1,))
         mode = given["mode"].upper() if "mode" in given else None
         if mode not in (None, *MODES):
-            raise ValueError(f"--mode is {given['mode']!r}; it must be {WANTED['mode']}.")
+            raise ValueError(f"--mode is {given['mode']!r}; it must be {COLUMNS['mode'].contents}.")
         table = Path(given["notes"])
-        rows = read_notes_table(table)
-        if files:
-            rows = [_row_of(Path(file), rows, table) for file in files]
-        _check_files(rows)
-        angle = collection_angle[0] if collection_angle else None
-        return cls(table, rows, holder_axis, angle, rectangle or None, mode, given.get("refine"))
+        rows = [replace(row, mode=row.mode or mode) for row in read_notes_table(table, folder)]
+        if paths := [Path(file) for file in files]:
+            chosen = zip(find_rows(paths, rows), paths, strict=True)
+            rows = [replace(row, file=path.absolute()) for row, path in chosen]
+        check_files(rows)
+        return cls(table, rows, options, rectangle)
 
     @property
     def files(self) -> list[str]:
         """The paths of the files."""
         return [str(row.file) for row in self.rows]
 
-    def completed(self, jobs: Sequence[Job]) -> list[Job]:
-        """Return the job of each file with the values of its row, which win over the options."""
-        return [
-            replace(
-                job,
-                g=row.g,
-                zone_axis=row.zone_axis,
-                pixel=row.pixel or job.pixel,
-                beam_energy=row.beam_energy or job.beam_energy,
-            )
-            for job, row in zip(jobs, self.rows, strict=True)
-        ]
+    @property
+    def inputs(self) -> list[Path]:
+        """The table and the patterns."""
+        return [self.table, *(row.pattern for row in self.rows if row.pattern)]
 
-    def load(self, jobs: Sequence[Job]) -> list[Any]:
-        """Load the image or scan of each job, and say in the words of the table what it lacks."""
-        from hyperspy_stereo.signals.scan_state import BEAM_ENERGY, CONVERGENCE_ANGLE
-        from hyperspy_stereo.signals.series.stage import STAGE
+    def load(self, jobs: Sequence[Job]) -> tuple[list[Any], dict[str, Any]]:
+        """Return the image or scan of each job, and the arguments of ``reconstruct_series``."""
+        from hyperspy_stereo.signals.series.images.pixels import has_pixel_size, is_image
+        from hyperspy_stereo.signals.series.images.tags import read_convergence_angle
+        from hyperspy_stereo.signals.series.logbook.arguments import list_arguments, open_row
 
-        signals = [_load(row, job) for row, job in zip(self.rows, jobs, strict=True)]
-        if not any(signal.metadata.has_item(BEAM_ENERGY) for signal in signals):
+        signals = []
+        for row, job in zip(self.rows, jobs, strict=True):
+            assert row.file is not None
+            energy = row.beam_energy or job.beam_energy
+            completed = replace(row, pixel=row.pixel or job.pixel, beam_energy=energy)
+            signals.append(open_row(row.file, completed, job.shape))
+            if not is_image(signals[-1]):
+                checked_scan(signals[-1], row.file, replace(job, pixel=None))
+        has_probe = jobs[0].alpha is not None or any(map(read_convergence_angle, signals))
+        if self.options["refine"] and not has_probe:
             raise ValueError(
-                "The files lack the energy of the electrons: give --beam-energy in keV, or the "
-                "column 'energy'."
+                "--refine needs the semi-angle of the probe: give --convergence-angle, in mrad."
             )
-        has_angle = any(signal.metadata.get_item(CONVERGENCE_ANGLE) for signal in signals)
-        needs_angle = self.refine or all(each.axes_manager.navigation_dimension for each in signals)
-        if needs_angle and jobs[0].alpha is None and not has_angle:
-            raise ValueError("The files lack the convergence semi-angle: give --alpha, in mrad.")
-        is_double_tilt = any(row.beta is not None for row in self.rows)
-        for row, signal in zip(self.rows, signals, strict=True):
-            for name in ("alpha", "beta") if is_double_tilt else ("alpha",):
-                is_in_file = signal.metadata.has_item(f"{STAGE}.tilt_{name}")
-                if getattr(row, name) is None and not is_in_file:
-                    raise ValueError(
-                        f"{row.place} has nothing in the column {name!r}, and {row.file.name} "
-                        f"lacks that angle too. Give {WANTED[name]}."
-                    )
-        return signals
-
-    def arguments(self, first: Any) -> dict[str, Any]:
-        """Return the arguments of ``reconstruct_series`` that only noted series have."""
-        modes = [row.mode or self.mode for row in self.rows]
-        return {
-            "mode": modes if any(modes) else None,
-            "refine": self.refine,
-            "g_azimuth": [row.g_azimuth for row in self.rows],
-            "holder_angles": [(row.alpha, row.beta) for row in self.rows],
-            "holder_axis": self.holder_axis,
-            "collection_angle": self.collection_angle,
-            "roi": None if self.rectangle is None else _roi(self.rectangle, first),
-        }
+        arguments = self.options | list_arguments(self.rows)
+        arguments.setdefault("g_azimuth", [None] * len(signals))  # so that scans may be summed
+        if self.rectangle and has_pixel_size(signals[0]):  # else the series asks for that size
+            arguments["roi"] = _roi(self.rectangle, signals[0])
+        return signals, arguments
 
 
 def _option(name: str) -> str:
@@ -146,64 +125,6 @@ def _numbers(given: Mapping[str, Any], name: str, counts: tuple[int, ...]) -> li
     if len(numbers) not in counts:
         raise ValueError(f"{_option(name)} is {given[name]!r}; it must be: {NOTES_OPTIONS[name]}.")
     return numbers
-
-
-def _row_of(file: Path, rows: list[NotesRow], table: Path) -> NotesRow:
-    """Return the row that has the path of a file, or else its name."""
-    matches = [row for row in rows if row.file.resolve() == file.resolve()]
-    if not matches:
-        matches = [row for row in rows if row.file.name.casefold() == file.name.casefold()]
-    if not matches:
-        raise ValueError(f"{table.name} has no row for {file}: add one, or leave the file out.")
-    if len(matches) > 1:
-        first, second = matches[:2]
-        raise ValueError(f"{first.place} and {second.place} both name {file.name}: keep one.")
-    return replace(matches[0], file=file.absolute())
-
-
-def _check_files(rows: list[NotesRow]) -> None:
-    places: dict[Path, str] = {}
-    for row in rows:
-        has_wildcards = any(sign in row.file.name for sign in "*?")
-        if not (has_wildcards or row.file.exists()):
-            raise ValueError(
-                f"{row.place}, column 'file': there is no file {row.file}. Give its name with the "
-                "ending, relative to the table."
-            )
-        if row.file in places:
-            raise ValueError(f"{places[row.file]} and {row.place} both name {row.file.name}.")
-        places[row.file] = row.place
-
-
-def _load(row: NotesRow, job: Job) -> Any:
-    from hyperspy_stereo.signals.loading import load
-    from hyperspy_stereo.signals.scan_state import BEAM_ENERGY
-    from hyperspy_stereo.signals.series.images.conditions import ENERGY_TOLERANCE
-    from hyperspy_stereo.signals.series.images.pixels import image_axes, is_image, pixel_size_of
-
-    signal = load(row.file, navigation_shape=job.shape)
-    if not is_image(signal):
-        checked_scan(signal, row.file, job)
-    elif job.pixel is not None:
-        set_step(image_axes(signal), job.pixel, row.file.name)
-    try:
-        pixel_size_of(signal)
-    except ValueError:
-        raise ValueError(
-            f"{row.file.name} does not state one size for its pixels: give --pixel in nm, or the "
-            f"column 'pixel size' in {row.place}."
-        ) from None
-    if job.beam_energy is not None:
-        stated = signal.metadata.get_item(BEAM_ENERGY)
-        if stated and not math.isclose(stated, job.beam_energy, rel_tol=ENERGY_TOLERANCE):
-            warnings.warn(
-                f"{row.file.name} states {stated:g} keV, and the given {job.beam_energy:g} keV "
-                "are used.",
-                CalibrationWarning,
-                stacklevel=2,
-            )
-        signal.metadata.set_item(BEAM_ENERGY, job.beam_energy)
-    return signal
 
 
 def _roi(rectangle: list[float], first: Any) -> Any:

@@ -31,7 +31,8 @@ def series_jobs(
     if len(files) < 2 or "crystal" not in texts:
         raise ValueError(
             "A series needs two or more scans and their crystal, such as: series a.mib b.mib c.mib "
-            "--crystal Ni. Images need a table as well: series --notes notes.csv --crystal Ni."
+            "--crystal Ni. For images, give their folder or their table: series --notes notes.csv "
+            "--crystal Ni."
         )
     settings = [{**texts, "scan": file} for file in files]
     for name, values in per_scan.items():
@@ -56,7 +57,7 @@ def run_series(
     """Reconstruct a series, write its files to the folder `out`, and print what was found."""
     inputs = [path for job in jobs for path in job.inputs]
     if noted is not None:
-        inputs.append(noted.table)
+        inputs += noted.inputs
     outputs.check_folder(out, inputs, (*outputs.JOB_FILES, *outputs.SERIES_FILES))
     network = reconstruct_jobs(jobs, noted, min_probability)
     outputs.write_result(outputs.Result(network), out, interactive_page=True)
@@ -73,15 +74,17 @@ def reconstruct_jobs(
     # They stand in the result and its report. Others' notices mean nothing on a command line.
     warnings.filterwarnings("ignore", category=RecordedWarning)
     warnings.filterwarnings("ignore", module=r"(hyperspy|pyxem|rsciio|traits)\.")
-    of_notes: dict[str, Any] = {}
     if noted is None:
+        of_notes: dict[str, Any] = {
+            "g": [each.g for each in jobs],
+            "zone_axis": [each.zone_axis for each in jobs],
+        }
         for each in jobs:
             assert each.scan is not None
             scans.append(load_scan(each.scan, each))
             each.check_for_refining(scans[-1])
     else:
-        scans = noted.load(jobs)
-        of_notes = noted.arguments(scans[0])
+        scans, of_notes = noted.load(jobs)
     of_loading = list(log.messages)
     has_one_angle = len({each.alpha for each in jobs}) == 1
     for scan, each in zip(scans, jobs, strict=True):
@@ -100,8 +103,6 @@ def reconstruct_jobs(
         job.crystal,
         job.alpha if has_one_angle else None,
         job.defocus_sign,
-        g=[each.g for each in jobs],
-        zone_axis=[each.zone_axis for each in jobs],
         min_probability=min_probability,
         foil_thickness=job.thickness,
         show_progressbar=False,

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import math
 import re
+import warnings
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from hyperspy_stereo.geometry.pixel_size import known_pixel_size, length_name
+from hyperspy_stereo.geometry.pixel_size import METRES, known_pixel_size, length_name
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.axes import UniformDataAxis
 
 
+STEP_TOLERANCE = 0.01  # relative, within which two scan steps are the same
 # Units of angles and of reciprocal lengths.
 _RECIPROCAL = re.compile(r"[mµu]?rad|deg|°|1/.+|.+(\^?-1|⁻¹|\$\^\{-1\}\$)", re.IGNORECASE)
 # Tags of the image in Gatan's files.
@@ -56,6 +61,29 @@ def calibrate(axis: UniformDataAxis) -> None:
         axis.scale, axis.units, axis.offset = scale, units, 0.0
     elif units != "px":
         axis.units = units
+
+
+def set_step(axes: Sequence[UniformDataAxis], step: float, file_name: str) -> None:
+    """Give the axes x and y a step in nm, and name the steps of the file that it replaces."""
+    if step <= 0:
+        raise ValueError(f"pixel is {step:g}; the scan step must be above 0 nm.")
+    if all(axis.units in METRES for axis in axes):
+        x, y = (abs(axis.scale) * METRES[axis.units] / METRES["nm"] for axis in axes)
+        message = f"{file_name} has steps of {x:.4g} nm in x and {y:.4g} nm in y"
+        message += f", which pixel replaces by {step:g} nm."
+        if not math.isclose(x, y, rel_tol=STEP_TOLERANCE):
+            message += " If the steps differ, the lines are distorted: rebin to square pixels."
+        if not all(math.isclose(own, step, rel_tol=STEP_TOLERANCE) for own in (x, y)):
+            warnings.warn(message, CalibrationWarning, stacklevel=2)
+    for axis, name in zip(axes, "xy", strict=True):
+        axis.name = name
+        axis.scale = math.copysign(step, axis.scale)
+        axis.units = "nm"
+
+
+def is_reciprocal(axis: UniformDataAxis) -> bool:
+    """Return whether an axis has the unit of a diffraction pattern."""
+    return bool(_RECIPROCAL.fullmatch(str(axis.units).replace(" ", "")))
 
 
 def patterns_first(signal) -> bool:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
-from typing import Any
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from hyperspy_stereo.multiview.notes.notes import Notes
 from hyperspy_stereo.multiview.preparing import bin_and_mask, binning_for
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.multiview.patterns.indexing import PatternIndexing
 
 
 @dataclass(frozen=True)
@@ -78,7 +81,7 @@ class ImageSet:
     images : list of RecordedImage
         The first one gives the frame of the result.
     notes : Notes
-        Reflections, zone axes and angles.
+        Reflections, zone axes and angles, as they were typed or stand in the files.
     beam_energy : float
         Energy of the electrons, keV.
     convergence_angle, collection_angle : float or None
@@ -87,6 +90,12 @@ class ImageSet:
         The part of the binned first image that is to be fitted.
     record : dict
         What was taken from the files or chosen, in values that JSON can write.
+    patterns : PatternIndexing or None
+        The indexed diffraction patterns, if any were given.
+    pattern_rotation : float or None
+        The typed degrees, clockwise, that take a direction in a pattern to that in the images.
+    hints : list of str
+        Sentences on the files that may explain a later refusal.
     """
 
     images: list[RecordedImage]
@@ -96,3 +105,6 @@ class ImageSet:
     collection_angle: float | None
     region: np.ndarray
     record: dict[str, Any]
+    patterns: PatternIndexing | None = None
+    pattern_rotation: float | None = None
+    hints: list[str] = field(default_factory=list)

@@ -40,6 +40,14 @@ DIRECT_ELECTRON_VOLTAGE = "de_metadata.Instrument Accelerating Voltage (V)"
 BLO_HEADER = struct.Struct("<6sHIIIHHHH")
 
 
+class SeveralDataSetsError(ValueError):
+    """A file contains several `signals`, such as the images of all inserted detectors."""
+
+    def __init__(self, message: str, signals: Sequence[hs.signals.BaseSignal] = ()) -> None:
+        super().__init__(message)
+        self.signals = list(signals)
+
+
 def load(
     filename: str | Path | Sequence[str | Path],
     navigation_shape: Sequence[int] | None = None,
@@ -349,9 +357,10 @@ def _read(path: Path, known: dict, given: dict, lazy: bool):
         listed = "; ".join(f"[{i}] {s}" for i, s in enumerate(signal))
         has_scan = any(s.axes_manager.navigation_dimension > 1 for s in signal)
         then = f", and for a scan then set_signal_type({SCAN_TYPE!r})" if has_scan else ""
-        raise ValueError(
+        raise SeveralDataSetsError(
             f"{path.name} contains {len(signal)} data sets: load it by hs.load(...)[i] with the "
-            f"one you need{then}. They are: {listed}."
+            f"one you need{then}. They are: {listed}.",
+            signal,
         )
     if signal.axes_manager.signal_dimension > 2:  # a plain array, as of .npy
         signal = signal.transpose(signal_axes=2)

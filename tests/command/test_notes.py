@@ -6,9 +6,9 @@ import pytest
 from tifffile import imwrite
 
 from hyperspy_stereo.command.__main__ import main
-from hyperspy_stereo.command.cells import read_index_cell
-from hyperspy_stereo.command.notes_table import read_notes_table
 from hyperspy_stereo.crystal.structure import crystal
+from hyperspy_stereo.files.sheets.cells import read_index_cell
+from hyperspy_stereo.files.sheets.notes_table import read_notes_table
 from hyperspy_stereo.signals.series import reconstructing
 from hyperspy_stereo.signals.series.images.reading import read_images
 from hyperspy_stereo.warning_classes import WarningLog
@@ -18,7 +18,7 @@ file,g,zone axis,g azimuth,alpha,beta
 a.tif,1 -1 1,0 1 1,30.5,-7,1.5
 b.tif,1 -1 1,0 1 1,31,7.25,2
 """
-OPTIONS = ["--crystal", "Ni", "--alpha", "10.5", "--holder-axis", "-30"]
+OPTIONS = ["--crystal", "Ni", "--convergence-angle", "10.5", "--holder-axis", "-30"]
 CALIBRATION = ["--pixel", "3.5", "--beam-energy", "200"]
 
 
@@ -39,6 +39,12 @@ def rows_of(tmp_path, text, encoding="utf-8"):
             "a.tif\t−7°\t1,5°\t11\u03041\t[0 1 1]\t30,5\tme\n\t\t\n# c.tif\t1\t2\n"
             "b.tif\t+7,25\t2\t'1-11\t11\t31 deg\n",
             "utf-16",
+        ),
+        (
+            "material, mode;beam energy, keV\nNi;200\n"
+            "image;name of the file;reflection g;nearest zone axis;direction of g;"
+            "holder α;holder β\n1;a.tif;1-11;011;30.5;-7;1.5\n2;b.tif;1-11;011;31;7.25;2\n3;;;\n",
+            "utf-8",
         ),
         (
             "File name;g;ZA;g_azimuth_deg;tilt alpha;tilt beta;\n"
@@ -73,10 +79,10 @@ def test_units_of_headings_and_cells_are_converted(tmp_path):
     [
         ("b.tif,1 -1 1", "b.tif,11-Jan", "row 3, column 'g' is '11-Jan'. A spreadsheet"),
         ("b.tif,1 -1 1", "b.tif,11-01", "row 3, column 'g' is"),
-        ("0 1 1,30.5", ",30.5", "row 2, column 'zone axis' is empty"),
+        ("a.tif", "", "row 2, column 'file' is empty"),
         ("7.25", "725", "row 3, column 'alpha' is '725'"),
         ("7.25", "7,25", "row 3 has 7 cells for 6 columns"),
-        ("g azimuth", "rotation", "lacks a column: 'g azimuth'.*not known: rotation"),
+        (",g,", ",spot,", "lacks a column: 'g'.*not known: spot"),
         ("alpha", "alpha (mrad)", "has the unit 'mrad'"),
         ("beta", "α", "two columns for alpha"),
     ],
@@ -94,7 +100,7 @@ class Reached(Exception):
 def run(tmp_path, monkeypatch):
     def read_only(signals, name, convergence_angle, _, **given):
         keys = "collection_angle", "g", "zone_axis", "g_azimuth", "holder_angles", "holder_axis"
-        notes = [given[key] for key in (*keys, "roi", "mode")]
+        notes = [given.get(key) for key in (*keys, "roi", "mode")]
         raise Reached(read_images(signals, crystal(name), convergence_angle, *notes))
 
     monkeypatch.setattr(reconstructing, "reconstruct_series", read_only)
@@ -159,16 +165,16 @@ def test_the_files_fill_empty_cells_and_typed_values_win(run):
 @pytest.mark.parametrize(
     ("arguments", "table", "words"),
     [
-        (OPTIONS[:4], TABLE, "needs --holder-axis"),
-        (OPTIONS, TABLE, "give --pixel in nm"),
-        (OPTIONS + CALIBRATION[:2], TABLE, "give --beam-energy"),
+        (OPTIONS, TABLE.replace("g azimuth", "rotation"), "g_azimuth for each image"),
+        (OPTIONS, TABLE, "by --pixel"),
+        (OPTIONS + CALIBRATION[:2], TABLE, "by --beam-energy"),
         (OPTIONS + CALIBRATION, TABLE.replace("b.tif", "c.tif"), "row 3, column 'file': there is"),
         (OPTIONS + CALIBRATION, TABLE.replace("b.tif", "a.tif"), "row 3 both name a.tif"),
-        (OPTIONS + CALIBRATION, TABLE.replace(",1.5", ","), "row 2 has nothing in the column 'be"),
+        (OPTIONS + CALIBRATION, TABLE.replace(",1.5", ","), "angles for image 1 (a.tif)"),
         (["area/a.tif", "x.tif", *OPTIONS], TABLE, "has no row for x.tif"),
         ([*OPTIONS, "--roi", "1,2,3"], TABLE, "left,top,right,bottom"),
         ([*OPTIONS, "--mode", "dark"], TABLE, "one of BF-STEM"),
-        ([*OPTIONS[:2], *OPTIONS[4:], *CALIBRATION, "--refine"], TABLE, "give --alpha"),
+        ([*OPTIONS[:2], *OPTIONS[4:], *CALIBRATION, "--refine"], TABLE, "give --convergence-angle"),
     ],
 )
 def test_what_is_missing_is_asked_for(run, capsys, arguments, table, words):

@@ -196,10 +196,10 @@ def test_a_foreign_image_is_left_out_of_a_field_that_is_too_large_to_refine(foil
     foreign.data = foreign.data.T  # all drawn foils have like lines at like positions
     images = [foreign, *foil.images[1:]]
     network = reconstruct_series(images, "Ni", 10, **NOTES)
-    assert series_record(network)["left_out"] == ["images[0]"]
+    assert series_record(network)["left_out"] == ["image 1"]
     assert series_record(network)["image_indices"] == [1, 2, 3, 4, 5]
     assert series_record(network)["courses"] == "geometry"
-    assert has_warning(network, "in the frame of images[1]")
+    assert has_warning(network, "in the frame of image 2")
     foil.check_lines(network, min_found=0.7, frame=1)
 
 

@@ -128,7 +128,7 @@ def test_the_files_complete_the_notes_and_typed_values_win():
     assert recorded.notes.holder_angles.tolist() == [[-6, 2.5], [9, 2.5]]
     assert recorded.convergence_angle == 12
     assert recorded.record["holder_angles_source"] == ["file"] * 2
-    with pytest.warns(CalibrationWarning, match=r"α of images\[1\] is 9°, not 7°"):
+    with pytest.warns(CalibrationWarning, match=r"α of image 2 is 9°, not 7°"):
         recorded = read(signals, convergence_angle=12, holder_angles=[None, 7])
     assert recorded.notes.holder_angles.tolist() == [[-6, 2.5], [7, 2.5]]
     with pytest.warns(CalibrationWarning, match="10.5 mrad is used"):
@@ -167,14 +167,14 @@ def test_a_guessed_mode_is_said():
         assert read(signals, convergence_angle=None).convergence_angle is None
     with pytest.warns(ImageQualityWarning, match="WB-TEM, because the lines seem to be bright"):
         read([dark_field(0), dark_field(1)], convergence_angle=0.5)
-    with pytest.warns(ImageQualityWarning, match=r"images\[1\] is taken to be ADF-STEM"):
+    with pytest.warns(ImageQualityWarning, match=r"image 2 is taken to be ADF-STEM"):
         read([signals[0], dark_field(1)])
     signals[1].metadata.set_item(f"{TEM}.acquisition_mode", "TEM")
     assert read(signals).record["mode"] == ["BF-STEM", "BF-TEM"]
 
 
 def test_a_given_mode_wins_but_is_compared_with_the_contrast():
-    with pytest.warns(ImageQualityWarning, match=r"images\[1\].*but the lines seem to be dark"):
+    with pytest.warns(ImageQualityWarning, match=r"image 2.*but the lines seem to be dark"):
         record = read(pair(), mode=["bf-tem", "WB-TEM"]).record
     assert record["mode"] == ["BF-TEM", "WB-TEM"]
     assert record["mode_source"] == ["given"] * 2
@@ -200,13 +200,13 @@ def test_what_cannot_be_fitted_is_refused_with_a_remedy():
     first, second = pair()
     faster = second.deepcopy()
     faster.metadata.set_item(f"{TEM}.beam_energy", 300)
-    with pytest.raises(ValueError, match=r"300 keV in images\[1\]"):
+    with pytest.raises(ValueError, match=r"300 keV in image 2"):
         read([first, faster])
     with pytest.raises(ValueError, match="are the same image"):
         read([first, first])
-    with pytest.raises(ValueError, match=r"images\[1\]: Its pixel size is unknown.*signal_axes"):
+    with pytest.raises(ValueError, match=r"pixel size of image 2.*signal_axes"):
         read([first, hs.signals.Signal2D(second.data)])
-    with pytest.raises(TypeError, match=r"images\[1\] is a ndarray"):
+    with pytest.raises(TypeError, match=r"image 2 is a ndarray"):
         read([first, second.data])
     second.axes_manager[0].scale = 4
     with pytest.raises(ValueError, match="square"):

@@ -15,7 +15,7 @@ from hyperspy_stereo.crystal.strong_reflections import is_faint
 from hyperspy_stereo.scan.indexing.hints import MAX_OFF_BAND_DEG, band_reflection
 from hyperspy_stereo.scan.indexing.in_grain import Grain, index_as_one_grain
 from hyperspy_stereo.signals.series.calibrating import Member
-from hyperspy_stereo.signals.series.images.conditions import completed_holder_angles
+from hyperspy_stereo.signals.series.images.holder_angles import complete_holder_angles
 from hyperspy_stereo.signals.series.stage import angle_between
 from hyperspy_stereo.signals.steps.rollback import Snapshot
 from hyperspy_stereo.warning_classes import CalibrationWarning
@@ -23,12 +23,8 @@ from hyperspy_stereo.warning_classes import CalibrationWarning
 
 def read_holder_tilts(scans: Sequence[Any], names: Sequence[str], typed: Any) -> np.ndarray:
     """Return the degrees (n, n) between any two scans by the holder; NaN where it is not known."""
-    angles, _ = completed_holder_angles(scans, names, typed)
+    angles = complete_holder_angles(scans, names, typed).angles
     tilts = np.full((len(scans), len(scans)), np.nan)
-    for name, entry in zip(names, angles, strict=True):
-        is_pair = np.shape(entry) == (2,) and np.issubdtype(np.asarray(entry).dtype, np.number)
-        if entry is not None and not (is_pair and np.isfinite(entry).all()):
-            raise ValueError(f"holder_angles has {entry!r} for {name}: give (α, β) in degrees.")
     known = [number for number, entry in enumerate(angles) if entry is not None]
     for one, other in combinations(known, 2):
         if angles[one] != angles[other]:  # else the stage was not read out

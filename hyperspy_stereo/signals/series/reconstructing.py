@@ -27,6 +27,8 @@ from hyperspy_stereo.signals.series import calibrating, common_indexing, joining
 from hyperspy_stereo.signals.series.given_thickness import GivenThickness
 from hyperspy_stereo.signals.series.images.fitting import reconstruct_images
 from hyperspy_stereo.signals.series.images.reading import is_image
+from hyperspy_stereo.signals.series.logbook.arguments import open_series
+from hyperspy_stereo.signals.series.logbook.microscope import reuse_calibration
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.signals.series.scan_steps import Step, resumable, run_in_turn, run_side_by_side
 from hyperspy_stereo.signals.series.tracing import Tracer
@@ -37,12 +39,14 @@ from hyperspy_stereo.threads import one_blas_thread
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning, set_warnings
 
 if TYPE_CHECKING:
+    import pandas as pd
     from hyperspy.roi import BaseROI
     from hyperspy.signals import Signal2D
 
     from hyperspy_stereo.lines.network import DislocationNetwork
     from hyperspy_stereo.scan.indexing.hints import Hints
     from hyperspy_stereo.signals.scan import Diffraction4DStereo
+    from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
 
 CALIBRATING_STAGE, JOINT_STAGE = "Calibrating the scans", "Fitting all scans"
 # The time of each stage in any one unit: for each scan, and for each 10,000 of its positions.
@@ -53,7 +57,16 @@ STAGE_COSTS = {
     JOINT_STAGE: (1.0, 7.5),
 }
 MIN_WIDE_PROBE_MRAD = 24.0  # a narrower disc has too little parallax; with notes, it is summed
-ONLY_FOR_IMAGES = ("g_azimuth", "collection_angle", "roi", "mode", "refine")
+ONLY_FOR_IMAGES = (
+    "g_azimuth",
+    "collection_angle",
+    "roi",
+    "mode",
+    "refine",
+    "patterns",
+    "pattern_rotation",
+    "microscope",
+)
 UNEXPLAINED = (
     "The network that fits the other scans explains nothing of its contrast. Its reflection may be "
     "wrong, or too faint: give g, zone_axis and holder_angles."
@@ -65,16 +78,25 @@ ASK_FOR_NOTES = (
 
 
 def reconstruct_series(
-    scans: Sequence[Diffraction4DStereo | Signal2D],
-    crystal: str | os.PathLike | Crystal,
+    scans: Sequence[Diffraction4DStereo | Signal2D | str | os.PathLike]
+    | str
+    | os.PathLike
+    | None = None,
+    crystal: str | os.PathLike | Crystal | None = None,
     convergence_angle: float | None = None,
     defocus_sign: int | None = None,
     *,
+    notes: str | os.PathLike | pd.DataFrame | None = None,
+    patterns: Sequence[Signal2D | np.ndarray | str | os.PathLike | None]
+    | IndexedPatterns
+    | None = None,
     g: Sequence[Sequence[int] | None] | Sequence[int] | None = None,
     zone_axis: Sequence[Sequence[float] | None] | Sequence[float] | None = None,
     g_azimuth: Sequence[float | None] | float | None = None,
     holder_angles: Sequence[Sequence[float] | float | None] | None = None,
     holder_axis: float | Sequence[float] | None = None,
+    pattern_rotation: float | None = None,
+    microscope: DislocationNetwork | str | os.PathLike | None = None,
     mode: str | Sequence[str | None] | None = None,
     refine: bool | None = None,
     collection_angle: float | None = None,
@@ -87,8 +109,8 @@ def reconstruct_series(
 ) -> DislocationNetwork:
     """Find all dislocations of an area, with their Burgers vectors, from several reflections.
 
-    The recordings are tilted images of any mode with the operator's notes, or 4D scans under a
-    wide probe.
+    The recordings are tilted images of any mode with their diffraction patterns or the operator's
+    notes, or 4D scans under a wide probe.
 
     Images give the lines by their parallax, and the Burgers vectors by the reflections that show
     each line. In a small area of bright-field STEM, and always for scans, one network in one foil
@@ -101,12 +123,13 @@ def reconstruct_series(
 
     Parameters
     ----------
-    scans : sequence of Diffraction4DStereo or Signal2D
+    scans : sequence of Diffraction4DStereo, Signal2D or path; or a folder
         Two or more scans, or 2 to 60 images, lazy or not, of one area in one grain, each under
         another reflection or at another tilt. Between them the specimen may have been shifted and
         tilted; 4D scans may also have been rotated. They need their step in a unit of length, and
         the beam energy in their metadata. An image has at most 8192 pixels on a side, and at most
-        6 µm without a `roi`.
+        6 µm without a `roi`. A folder stands for the files in its ``notes.csv`` or ``notes.xlsx``,
+        or else for all its images and patterns. By default, the files of `notes` are taken.
     crystal : str, path or Crystal
         Name of a built-in crystal, such as "Ni", or a ``.cif`` file.
     convergence_angle : float, optional
@@ -115,11 +138,19 @@ def reconstruct_series(
     defocus_sign : {-1, 1}, optional
         Whether the specimen lies mostly beyond (+1) or before (-1) the focus in all scans. Images
         do not need it.
+    notes : path or DataFrame, optional
+        A table with a row for each image, as ``.csv`` or ``.xlsx``. Its columns are file, pattern,
+        g, g azimuth, alpha, beta, pixel size, energy, mode, detector and a few more. Loaded images
+        find their rows by the names of their files, or else by their order. An argument with an
+        entry for each image replaces its column.
+    patterns : sequence of Signal2D, ndarray, path or None; or IndexedPatterns, optional
+        The diffraction pattern of each image, in place of `g` and `g_azimuth`, or the result of
+        ``index_patterns``.
     g, zone_axis : sequence of indices, optional
         The excited reflection and the nearest zone axis of each recording; signs do not matter.
         Those of the first choose the indices of the result. For images, one set of indices may
         stand for all, and an image whose g is None serves only the geometry. For a scan they are
-        the hints of ``calibrate_crystal``, or None.
+        the hints of ``calibrate_crystal``, or None. Images do not need the zone axis.
     g_azimuth : float or sequence of float, optional
         For each image, the direction of the excited g in degrees clockwise from the right. The
         signs of all Burgers vectors rest on it.
@@ -128,7 +159,14 @@ def reconstruct_series(
         need them, and they help to index scans. For a single-tilt holder, give α alone.
     holder_axis : float or (float, float), optional
         Direction of the axis of α in the images, or of the axes of α and β, in degrees clockwise
-        from the right, as for ``next_reflections``. Scans do not need it.
+        from the right, as for ``next_reflections``. It is fitted to the images, but only a given
+        one, even a rough one, tells the network from its mirror image. Scans do not need it.
+    pattern_rotation : float, optional
+        Degrees clockwise that take a direction in the patterns to the same direction in the first
+        image. It is fitted, but only a given one, even a rough one, tells g from -g.
+    microscope : DislocationNetwork or path, optional
+        An earlier result of the same microscope, holder and scan rotation, which had been given
+        `holder_axis` or `pattern_rotation`. Both are taken from it.
     mode : {"BF-STEM", "ADF-STEM", "BF-TEM", "DF-TEM", "WB-TEM"} or sequence, optional
         The imaging mode of all images, or of each. By default it comes from the files, or else
         from the contrast; ``metadata.Stereo.Series`` says which.
@@ -173,16 +211,23 @@ def reconstruct_series(
     Examples
     --------
     >>> network = reconstruct_series([a, b, c], "Ni", 45, defocus_sign=1)  # doctest: +SKIP
-    >>> network = reconstruct_series(images, "Ni", mode="WB-TEM", **notes)  # doctest: +SKIP
+    >>> network = reconstruct_series(images, "Al", patterns=patterns)  # doctest: +SKIP
+    >>> network = reconstruct_series(notes="notes.xlsx", crystal="Ni")  # doctest: +SKIP
     """
-    scans = _checked_sequence(scans)
+    if crystal is None:
+        raise TypeError('The crystal is missing: give its name or its .cif file, as crystal="Ni".')
     if min_probability is not None:
         check_probability(min_probability)
     if not isinstance(refine, bool | np.bool_ | None):
         raise TypeError(f"refine must be True, False or None, got {refine!r}. A region is a roi.")
     measured = None if foil_thickness is None else GivenThickness.checked(foil_thickness)
     thickness = None if measured is None else measured.value
-    of_images = {
+    settings: dict[str, Any] = {
+        "convergence_angle": convergence_angle,
+        "g": g,
+        "zone_axis": zone_axis,
+        "patterns": patterns,
+        "pattern_rotation": pattern_rotation,
         "g_azimuth": g_azimuth,
         "holder_angles": holder_angles,
         "holder_axis": holder_axis,
@@ -190,43 +235,36 @@ def reconstruct_series(
         "roi": roi,
         "mode": mode,
     }
-    has_notes = g_azimuth is not None
-    are_images = any(map(is_image, scans))
-    if not are_images:
-        _check_scans(scans, convergence_angle, defocus_sign)
     material = look_up(Path(crystal) if isinstance(crystal, os.PathLike) else crystal)
     show, remarks = checks.wanted(show_progressbar), Remarks()
 
     def from_images() -> DislocationNetwork:
-        settings = of_images | {
-            "convergence_angle": convergence_angle,
-            "g": g,
-            "zone_axis": zone_axis,
-        }
         with remarks.of():
+            if microscope is not None:
+                settings.update(reuse_calibration(microscope, signals[0], settings))
             return reconstruct_images(
-                scans, material, settings, min_probability, show, device, thickness, refine
+                signals, material, settings, min_probability, show, device, thickness, refine
             )
 
     def from_scans() -> DislocationNetwork:
-        given = zip(_one_each(g, "g", scans), _one_each(zone_axis, "zone_axis", scans), strict=True)
-        hints = [checked_hints(material, *each) for each in given]
+        given = [_one_each(settings[name], name, signals) for name in ("g", "zone_axis")]
+        hints = [checked_hints(material, *each) for each in zip(*given, strict=True)]
         options: dict[str, Any] = {"device": device, "weights": weights, "show_progressbar": False}
         threshold = MIN_VECTOR_PROBABILITY if min_probability is None else min_probability
         with (
-            resumable(scans),
-            restore_on_failure(*scans),
+            resumable(signals),
+            restore_on_failure(*signals),
             one_blas_thread(),
-            stages(list(STAGE_COSTS), "Reconstructed", show, _estimate_durations(scans)) as job,
+            stages(list(STAGE_COSTS), "Reconstructed", show, _estimate_durations(signals)) as job,
         ):
-            known = material, hints, holder_angles, convergence_angle, defocus_sign
-            members = _calibrated(scans, *known, job, remarks, needs_all=has_notes)
+            known = material, hints, settings["holder_angles"], convergence_angle, defocus_sign
+            members = _calibrated(signals, *known, job, remarks, needs_all=has_notes)
             network = _join(
                 members, Tracer(defocus_sign, options, job), remarks, threshold, thickness
             )
         if network.series is not None:
             _judge_network(network, remarks)
-        arguments = of_images | {"refine": refine}
+        arguments = settings | {"refine": refine, "microscope": microscope}
         if unused := [name for name in ONLY_FOR_IMAGES if arguments[name] is not None]:
             remarks.add(
                 f"Scans under a wide probe do not use {', '.join(unused)}.", CalibrationWarning
@@ -234,7 +272,15 @@ def reconstruct_series(
         return network
 
     try:
-        if are_images or (has_notes and _has_narrow_probe(scans, convergence_angle)):
+        with remarks.of():
+            signals, settings = open_series(scans, notes, settings)
+        of_opening = Remarks()
+        of_opening.extend(remarks)
+        has_notes = settings["g_azimuth"] is not None or settings["patterns"] is not None
+        are_images = any(map(is_image, signals))
+        if not are_images:
+            _check_scans(signals, convergence_angle, defocus_sign)
+        if are_images or (has_notes and _has_narrow_probe(signals, convergence_angle)):
             network = from_images()
         else:
             try:
@@ -242,7 +288,7 @@ def reconstruct_series(
             except UnindexedError as refusal:
                 if not has_notes:
                     raise ValueError(f"{refusal} {ASK_FOR_NOTES}") from None
-                remarks = Remarks()
+                remarks = of_opening
                 remarks.add(f"The scans are summed to images. {refusal}", CalibrationWarning)
                 network = from_images()
         with remarks.of():
@@ -259,15 +305,6 @@ def reconstruct_series(
 
 class UnindexedError(ValueError):
     """Too few scans of a series have a disc and a pattern that can be calibrated."""
-
-
-def _checked_sequence(scans: Sequence[Any]) -> list[Any]:
-    if isinstance(scans, str | os.PathLike) or hasattr(scans, "axes_manager"):
-        raise TypeError(
-            f"scans is one {type(scans).__name__}: give a list of two or more scans or images, "
-            "such as [load(name) for name in names]. For one scan, call s.reconstruct()."
-        )
-    return list(scans)
 
 
 def _estimate_durations(scans: Sequence[Diffraction4DStereo]) -> list[float]:

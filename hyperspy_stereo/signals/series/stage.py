@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -14,10 +15,10 @@ STAGE = "Acquisition_instrument.TEM.Stage"  # RosettaSciIO gives its tilts in de
 TILT_TOLERANCE_DEG = 0.5  # a typed angle may be rounded
 
 
-def read_number(signal: Any, path: str) -> float | None:
+def read_number(signal: Any, path: str, tree: str = "metadata") -> float | None:
     """Return an entry of the metadata if it is a finite number; an array has none."""
     try:
-        value = float(signal.metadata.get_item(path))
+        value = float(getattr(signal, tree).get_item(path))
     except (AttributeError, TypeError, ValueError):
         return None
     return value if np.isfinite(value) else None
@@ -26,6 +27,17 @@ def read_number(signal: Any, path: str) -> float | None:
 def read_stage(signal: Any) -> list[float | None]:
     """Return α and β of a signal in degrees, each None if it is not stated."""
     return [read_number(signal, f"{STAGE}.tilt_{angle}") for angle in ("alpha", "beta")]
+
+
+def read_stages(signals: Sequence[Any]) -> np.ndarray:
+    """Return α and β (S, 2) of a series in degrees; NaN where they are not stated.
+
+    A stage that is the same in all files, mostly at zero, was not read out.
+    """
+    stated = np.array([read_stage(signal) for signal in signals], float).reshape(-1, 2)
+    if len(stated) > 1 and np.allclose(stated, stated[0], equal_nan=True):
+        stated[:] = np.nan
+    return stated
 
 
 def angle_between(first: Any, second: Any) -> float:

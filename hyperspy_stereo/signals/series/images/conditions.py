@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
-from numbers import Real
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-import numpy as np
-
-from hyperspy_stereo.multiview.notes.notes import one_per_image
 from hyperspy_stereo.signals import checks, scan_state
-from hyperspy_stereo.signals.series.stage import TILT_TOLERANCE_DEG, read_number, read_stage
+from hyperspy_stereo.signals.series.images.tags import read_convergence_angle
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
@@ -23,11 +19,16 @@ MIN_CONVERGENCE_MRAD = 2.0  # a narrower beam counts as parallel
 MAX_ANGLE_MRAD = 200.0
 
 
+def has_energy(signal: Signal2D) -> bool:
+    """Return whether a signal states its beam energy; files have 0 for an unknown one."""
+    return bool(signal.metadata.get_item(scan_state.BEAM_ENERGY))
+
+
 def common_energy(signals: Sequence[Signal2D], names: Sequence[str]) -> float:
     """Return the one energy in keV of all images that state any."""
     energies = {}
     for signal, name in zip(signals, names, strict=True):
-        if signal.metadata.has_item(scan_state.BEAM_ENERGY):
+        if has_energy(signal):
             energies[name] = _energy(signal, name)
     if not energies:
         return _energy(signals[0], names[0])
@@ -45,7 +46,7 @@ def common_convergence_angle(
     """Return the probe's semi-angle in mrad, typed or from the files; None without a probe."""
     stated = {}
     for signal, name in zip(signals, names, strict=True):
-        if angle := read_number(signal, scan_state.CONVERGENCE_ANGLE):  # 0 stands for "unknown"
+        if angle := read_convergence_angle(signal):
             stated[name] = angle
     if typed is None and not stated:
         return None
@@ -93,41 +94,6 @@ def checked_collection_angle(typed: float | None, convergence_angle: float | Non
             "detector in mrad, such as 18."
         )
     return angle
-
-
-def completed_holder_angles(
-    signals: Sequence[Signal2D], names: Sequence[str], typed: Any
-) -> tuple[list[Any], list[str]]:
-    """Return the holder angles of each image, and whether they are "given" or from the "file"."""
-    entries, origins, contradictions = [], [], []
-    given = one_per_image(typed, "holder_angles", len(signals))
-    for signal, name, entry in zip(signals, names, given, strict=True):
-        stated = read_stage(signal)
-        angles = np.array(entry, object).ravel().tolist()
-        are_numbers = all(each is None or isinstance(each, Real) for each in angles)
-        if len(angles) not in (1, 2) or not are_numbers:
-            entries.append(entry)  # the notes refuse it
-            origins.append("given")
-            continue
-        angles = [*angles, None][:2]
-        pairs = list(zip(angles, stated, strict=True))
-        alpha, beta = (of_file if angle is None else angle for angle, of_file in pairs)
-        entries.append(None if alpha is None else (alpha, beta or 0.0))
-        is_read = any(angle is None and of_file is not None for angle, of_file in pairs)
-        origins.append("file" if is_read else "given")
-        for label, (angle, of_file) in zip("αβ", pairs, strict=True):
-            if angle is None or of_file is None:
-                continue
-            if abs(angle - of_file) > TILT_TOLERANCE_DEG:
-                contradictions.append(f"{label} of {name} is {of_file:g}°, not {angle:g}°")
-    if contradictions:
-        warnings.warn(
-            f"The given holder_angles are used, but in the files {'; '.join(contradictions)}. "
-            "Check the order of the images.",
-            CalibrationWarning,
-            stacklevel=4,
-        )
-    return entries, origins
 
 
 def _energy(signal: Signal2D, name: str) -> float:

@@ -12,16 +12,13 @@ import numpy as np
 from hyperspy_stereo.image.modes import MODES, has_dark_lines, is_scanned
 from hyperspy_stereo.multiview.preparing import binned, binning_for, bright_to_dark
 from hyperspy_stereo.multiview.recorded import RecordedImage
-from hyperspy_stereo.signals.series.images.pixels import is_image
+from hyperspy_stereo.signals.series.images.tags import read_illumination
 from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
-ACQUISITION_MODE = "Acquisition_instrument.TEM.acquisition_mode"
-GATAN_TAGS = "ImageList.TagGroup0.ImageTags"
-VELOX_OPERATING_MODES = {"1": "TEM", "2": "STEM"}
 # Words in the title of an image or the name of its detector, and the modes that they allow.
 WORDS = {
     r"bf(s?tem)?|bright[ _-]?field": ("BF-STEM", "BF-TEM"),
@@ -59,10 +56,10 @@ def checked_modes(mode: Any, count: int) -> list[str | None]:
 
 def read_possible_modes(signal: Signal2D) -> list[str]:
     """Return the modes that the metadata of an image allow, the likeliest first."""
-    if not is_image(signal):
+    if signal.axes_manager.navigation_dimension > 1:
         return ["BF-STEM"]
     modes = ["BF-STEM", "BF-TEM", "ADF-STEM", "WB-TEM", "DF-TEM"]
-    if (illumination := _read_illumination(signal)) in ("TEM", "STEM"):
+    if (illumination := read_illumination(signal)) in ("TEM", "STEM"):
         modes = [mode for mode in modes if is_scanned(mode) == (illumination == "STEM")]
     tags = signal.original_metadata
     labels = [signal.metadata.get_item("General.title"), tags.get_item("BinaryResult.Detector")]
@@ -125,18 +122,6 @@ def choose_modes(
             stacklevel=4,
         )
     return chosen
-
-
-def _read_illumination(signal: Signal2D) -> str | None:
-    """Return "TEM" or "STEM" if the file says which it is."""
-    tags = signal.original_metadata
-    # Gatan's files of some microscopes call the illumination "TEM" while the beam is scanned.
-    operation = str(tags.get_item(f"{GATAN_TAGS}.Microscope Info.Operation Mode"))
-    if operation.upper() == "SCANNING" or tags.has_item(f"{GATAN_TAGS}.DigiScan"):
-        return "STEM"
-    if stated := signal.metadata.get_item(ACQUISITION_MODE):
-        return str(stated).upper()
-    return VELOX_OPERATING_MODES.get(str(tags.get_item("Optics.OperatingMode")))
 
 
 def _measure_polarity(image: RecordedImage) -> float:

@@ -8,7 +8,7 @@ import numpy as np
 from hyperspy.signals import Signal2D
 from scipy import ndimage as ndi
 
-from hyperspy_stereo.files.axes import pixel_along
+from hyperspy_stereo.files.axes import is_reciprocal, pixel_along
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.scan.descan import mean_pattern
@@ -54,6 +54,11 @@ def fingerprint_of(signal: Signal2D, detector_radius: float = 1.0) -> str:
 def check_kind(signal: Any, name: str) -> None:
     """Refuse what is neither an image nor a 4D scan."""
     if is_image(signal):
+        if is_reciprocal(axis := image_axes(signal)[0]):
+            raise ValueError(
+                f"{name} has pixels in {axis.units}, like a diffraction pattern. Give patterns as "
+                "patterns=, or in the column 'pattern'. If it is an image, give its pixel size."
+            )
         return
     from hyperspy_stereo.signals.scan import Diffraction4DStereo  # images need no pyxem
 
@@ -73,8 +78,13 @@ def check_kind(signal: Any, name: str) -> None:
 def image_axes(signal: Signal2D) -> tuple[UniformDataAxis, UniformDataAxis]:
     """Return the axes x and y of an image, or of the positions of a scan."""
     axes = signal.axes_manager
-    x, y = axes.signal_axes if is_image(signal) else axes.navigation_axes
+    x, y = axes.navigation_axes if axes.navigation_dimension == 2 else axes.signal_axes
     return x, y
+
+
+def has_pixel_size(signal: Signal2D) -> bool:
+    """Return whether both axes of an image have a unit of length."""
+    return all(axis.is_uniform and pixel_along(axis)[1] != "px" for axis in image_axes(signal))
 
 
 def pixel_size_of(signal: Signal2D) -> float:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -10,22 +11,34 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.image.modes import has_dark_lines
+from hyperspy_stereo.lines.series.names import list_images, name_image
 from hyperspy_stereo.multiview import preparing
-from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.notes.notes import Notes, list_missing
 from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.series.images import conditions, modes
+from hyperspy_stereo.signals.series.images.holder_angles import HolderAngles, complete_holder_angles
 from hyperspy_stereo.signals.series.images.pixels import (
     check_kind,
     fingerprint_of,
+    has_pixel_size,
     image_of,
     is_image,
     pixel_size_of,
 )
-from hyperspy_stereo.signals.series.images.region import check_size, region_of
+from hyperspy_stereo.signals.series.images.region import (
+    check_size,
+    region_of,
+    warn_of_unusual_sizes,
+)
+from hyperspy_stereo.signals.series.images.scan_rotation import find_image_rotations, rotate_back
+from hyperspy_stereo.signals.series.images.tags import read_scan_rotation
 from hyperspy_stereo.threads import in_threads
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -52,6 +65,8 @@ def read_images(
     holder_axis: Any,
     roi: Any,
     mode: Any = None,
+    patterns: Any = None,
+    pattern_rotation: float | None = None,
 ) -> ImageSet:
     """Check, bin and mask the images or 4D scans of a series, and complete their notes.
 
@@ -70,19 +85,32 @@ def read_images(
             f"steps of tilt add little: give images[::{-(-len(signals) // MAX_IMAGES)}], with "
             "their notes."
         )
-    names = [_name(number, signal) for number, signal in enumerate(signals)]
-    pixel_sizes = []
+    names = name_images(signals)
     for signal, name in zip(signals, names, strict=True):
         check_kind(signal, name)
+    holder = complete_holder_angles(signals, names, holder_angles)
+    has_patterns = patterns is not None
+    if request := ask_for_missing(signals, holder, g, g_azimuth, has_patterns):
+        raise ValueError(request)
+    if holder.is_doubtful:
+        warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=3)
+    if has_patterns or g is not None:
+        warn_of_unusual_cell(crystal)
+    pattern_rotation = _checked_pattern_rotation(pattern_rotation, has_patterns)
+
+    pixel_sizes = []
+    for signal, name in zip(signals, names, strict=True):
         with _naming(name):
             pixel_sizes.append(pixel_size_of(signal))
             check_size(signal, pixel_sizes[-1], roi, is_first=name == names[0])
+    size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes)
     typed_modes = modes.checked_modes(mode, len(signals))
     energy = conditions.common_energy(signals, names)
     convergence = conditions.common_convergence_angle(signals, names, convergence_angle)
     collection = conditions.checked_collection_angle(collection_angle, convergence)
-    angles, origins = conditions.completed_holder_angles(signals, names, holder_angles)
-    notes = Notes.checked(names, crystal, g, zone_axis, g_azimuth, angles, holder_axis)
+    notes = Notes.checked(
+        names, crystal, g, zone_axis, g_azimuth, holder.angles, holder_axis, has_patterns
+    )
 
     # Files are read one after the other, and scans have threads of their own.
     detector_radius = collection / convergence if collection and convergence else 1.0
@@ -95,6 +123,16 @@ def read_images(
     images = [replace(image, mode=each) for image, each in zip(images, chosen, strict=True)]
     images = in_threads(_mask_holes, images)
 
+    rotations, rotation_hints = find_image_rotations(signals, images, notes.stereo_angles)
+    images = [rotate_back(*each) for each in zip(images, rotations, strict=True)]
+    notes = replace(notes, g_azimuth=notes.g_azimuth - rotations * notes.has_g)
+    indexing = None
+    if has_patterns:
+        from hyperspy_stereo.signals.series.indexed_patterns import index_for_images
+
+        known = notes.holder_angles, chosen, notes.g, energy
+        indexing = index_for_images(patterns, crystal, names, *known).indexing
+
     record = {
         "mode": chosen,
         "mode_source": mode_sources,
@@ -104,7 +142,10 @@ def read_images(
         "collection_angle": collection,
         "collection_angle_source": "assumed" if collection_angle is None else "given",
         "holder_angles": notes.holder_angles.tolist(),
-        "holder_angles_source": origins,
+        "holder_angles_source": holder.sources,
+        "holder_axis_source": "fitted" if holder_axis is None else "given",
+        "scan_rotation": read_scan_rotation(signals[0]),
+        "image_rotation": rotations.tolist(),
         "pixel_size_nm": pixel_sizes,
         "binning": [image.binning for image in images],
         "masked_fraction": [round(1 - float(image.is_valid.mean()), 4) for image in images],
@@ -114,13 +155,73 @@ def read_images(
     for angle in ("convergence_angle", "collection_angle"):
         if record[angle] is None:
             del record[f"{angle}_source"]
+    if has_patterns:
+        record["pattern_rotation_source"] = "fitted" if pattern_rotation is None else "given"
     region = region_of(roi, signals[0], images[0])
-    return ImageSet(images, notes, energy, convergence, collection, region, record)
+    hints = [*holder.hints, *size_hints, *rotation_hints]
+    return ImageSet(
+        images,
+        notes,
+        energy,
+        convergence,
+        collection,
+        region,
+        record,
+        indexing,
+        pattern_rotation,
+        hints,
+    )
 
 
-def _name(number: int, signal: Any) -> str:
-    files = sources_of(signal) if hasattr(signal, "axes_manager") else []
-    return f"images[{number}]" + (f" ({files[0]})" if files else "")
+def name_images(signals: Sequence[Any]) -> list[str]:
+    """Return what messages call each image."""
+    return [
+        name_image(index, sources_of(signal) if hasattr(signal, "axes_manager") else [])
+        for index, signal in enumerate(signals)
+    ]
+
+
+def ask_for_missing(
+    signals: Sequence[Signal2D], holder: HolderAngles, g: Any, g_azimuth: Any, has_patterns: bool
+) -> str:
+    """Return one message with all that neither the files nor the notes state; or nothing."""
+    names = name_images(signals)
+    missing = list_missing(names, g, g_azimuth, holder.angles, has_patterns)
+    remarks = []
+    if missing:
+        remarks.append(
+            "In a table of notes, the angles are the columns 'alpha', 'beta' and 'g azimuth'."
+        )
+    if None in holder.angles:
+        remarks += holder.hints
+    if any(lacks_size := [not has_pixel_size(signal) for signal in signals]):
+        axes = "signal_axes" if is_image(signals[lacks_size.index(True)]) else "navigation_axes"
+        missing.append(
+            f"the pixel size of {list_images(names, lacks_size)} in nm: by the column 'pixel "
+            f"""size', by --pixel, or by s.axes_manager.{axes}.set(scale=..., units="nm")"""
+        )
+    if not any(map(conditions.has_energy, signals)):
+        missing.append(
+            "the energy of the electrons in keV: by the column 'energy', by --beam-energy, or by "
+            f's.metadata.set_item("{scan_state.BEAM_ENERGY}", ...)'
+        )
+    if not missing:
+        return ""
+    items = [f"- {phrase}" for phrase in missing]
+    return "\n".join(
+        ["The files and the notes of the images are incomplete. Give", *items, *remarks]
+    )
+
+
+def _checked_pattern_rotation(typed: float | None, has_patterns: bool) -> float | None:
+    if typed is None:
+        return None
+    if not has_patterns:
+        raise ValueError(
+            f"pattern_rotation={typed!r} was given without patterns. Give them too, or leave it "
+            "out: a g_azimuth is a direction in the image."
+        )
+    return checks.real_number(typed, "pattern_rotation", "degrees")
 
 
 @contextmanager

@@ -1,15 +1,19 @@
-"""The part of the first image that a HyperSpy region of interest chooses."""
+"""The size of the images, and the part of the first that a region of interest chooses."""
 
 from __future__ import annotations
 
+import warnings
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from hyperspy import roi as rois
 from skimage.measure import points_in_poly
 
+from hyperspy_stereo.lines.series.names import list_images
 from hyperspy_stereo.multiview.preparing import binning_for
 from hyperspy_stereo.signals.series.images.pixels import image_axes
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
@@ -19,17 +23,28 @@ if TYPE_CHECKING:
 MIN_REGION_PX = 16**2  # pixels, binned as for the contrast fit
 MAX_FIELD_NM = 6000.0  # along either side of what is reconstructed
 MAX_SIDE_PX = 8192
+MIN_FIELD_NM = 10.0  # above the largest field, if its µm are taken for nm
+# Beyond these, Å and nm may have been confused.
+MIN_USUAL_FIELD_NM = 60.0
+MAX_USUAL_PIXEL_NM = 12.0
+MAX_FIELD_RATIO = 5.0  # between an image and the median of its series
+CHECK_UNIT = "Check the unit of the pixel size; the column 'pixel size' of the notes replaces it."
 N_EXTENT_SAMPLES = 256  # along each side of an image
 
 
 def check_size(signal: Signal2D, pixel_size: float, roi: Any, is_first: bool) -> None:
-    """Refuse too large an image or region by its axes alone; the pixel size is in nm."""
+    """Refuse an image or a region of an impossible size, by its axes; the pixel size is in nm."""
     axes = image_axes(signal)
     sides = np.array([axis.size for axis in axes])
     if sides.max() > MAX_SIDE_PX:
         raise ValueError(
             f"It has {sides[0]} x {sides[1]} pixels, and the limit is {MAX_SIDE_PX} on a side. Bin "
             "it with s.rebin(scale=(2, 2)), or cut it with s.isig[...] or a roi of hs.roi."
+        )
+    if pixel_size * sides.max() < MIN_FIELD_NM:
+        raise ValueError(
+            f"With a pixel size of {pixel_size:.3g} nm, it spans only "
+            f"{pixel_size * sides.max():.3g} nm. {CHECK_UNIT}"
         )
     if roi is not None and not is_first:
         return
@@ -43,9 +58,33 @@ def check_size(signal: Signal2D, pixel_size: float, roi: Any, is_first: bool) ->
         raise ValueError(
             f"{'It' if roi is None else 'Its roi'} spans {width:.3g} x {height:.3g} µm, and the "
             f"limit is {MAX_FIELD_NM / 1000:g} µm on a side. Check the pixel size of "
-            f"{pixel_size:.3g} nm, or choose a part of the first image with "
+            f"{pixel_size:.3g} nm and its unit, or choose a part of the first image with "
             "roi=hs.roi.RectangularROI(left, top, right, bottom)."
         )
+
+
+def warn_of_unusual_sizes(
+    signals: Sequence[Signal2D], names: Sequence[str], pixel_sizes: Sequence[float]
+) -> list[str]:
+    """Warn of pixel sizes in nm that may be in another unit, and return the warnings."""
+    sizes = np.array(pixel_sizes)
+    fields = sizes * [max(axis.size for axis in image_axes(signal)) for signal in signals]
+    doubts = {
+        "is too coarse to show dislocations": sizes > MAX_USUAL_PIXEL_NM,
+        "makes the field narrower than a foil is thick": fields < MIN_USUAL_FIELD_NM,
+        "gives another field than the other images have": (
+            np.abs(np.log(fields / np.median(fields))) > np.log(MAX_FIELD_RATIO)
+        ),
+    }
+    messages = [
+        f"The pixel size of {list_images(names, is_meant)}, {sizes[is_meant][0]:.3g} nm, {doubt}. "
+        f"{CHECK_UNIT}"
+        for doubt, is_meant in doubts.items()
+        if is_meant.any()
+    ]
+    for message in messages:
+        warnings.warn(message, CalibrationWarning, stacklevel=4)
+    return messages
 
 
 def region_of(roi: Any, signal: Signal2D, image: RecordedImage) -> np.ndarray:

@@ -1,11 +1,13 @@
-"""Numbers and Miller indices as people type them, in an option or in the cell of a table."""
+"""Numbers, Miller indices and names of files as people type them, in an option or in a cell."""
 
 from __future__ import annotations
 
 import math
 import re
 import unicodedata
+from pathlib import Path
 
+ENERGY_LIMITS_KEV = (10.0, 3000.0)
 DASHES = re.compile("[\u2010-\u2015\u2212]")
 INVISIBLE = re.compile("[\u200b-\u200f\u202a-\u202e\u2060\ufeff]")
 # A digit under a combining bar, after a macron or an overline, or in LaTeX.
@@ -46,3 +48,11 @@ def read_index_cell(text: str) -> tuple[int, ...]:
     if match := WHOLE_DECIMAL.fullmatch(number):
         text = number = match[1]
     return read_indices(number.zfill(3) if number.isdecimal() else text)
+
+
+def locate(name: str, folder: Path) -> Path:
+    """Return the absolute path of a file, whose name may have been written on Windows."""
+    path = folder / Path(name).expanduser()
+    return (
+        path if path.exists() else folder / Path(name.replace("\\", "/")).expanduser()
+    ).absolute()

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import csv
 import io
+from collections.abc import Iterable
 from pathlib import Path
 
 from hyperspy_stereo.files.text_table import decoded
 
 SEPARATORS = ",;\t|"
+
+NumberedRows = list[tuple[int, list[str]]]
 
 
 def table_text(path: Path, contents: str) -> str:
@@ -20,13 +23,18 @@ def table_text(path: Path, contents: str) -> str:
     return decoded(path.read_bytes()).replace("\0", "").rstrip("\x1a")
 
 
-def numbered_rows(text: str, separator: str) -> list[tuple[int, list[str]]]:
+def numbered_rows(text: str, separator: str) -> NumberedRows:
     """Return the rows that are not empty, each with the number that a spreadsheet shows."""
     reader = csv.reader(io.StringIO(text, newline=None), delimiter=separator, skipinitialspace=True)
     try:
-        return [(number, row) for number, row in enumerate(reader, 1) if any(map(stripped, row))]
+        return number_filled_rows(reader)
     except csv.Error:  # not this separator, or no text at all
         return []
+
+
+def number_filled_rows(rows: Iterable[list[str]], first: int = 1) -> NumberedRows:
+    """Number some rows, and leave out the empty ones."""
+    return [(number, row) for number, row in enumerate(rows, first) if any(map(stripped, row))]
 
 
 def stripped(cell: str) -> str:
