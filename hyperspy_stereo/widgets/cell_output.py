@@ -36,10 +36,16 @@ def in_red(problem: object) -> str:
     return f'<span style="color:{OKABE_ITO["vermilion"]}">{escape(str(problem))}</span>'
 
 
-def fill_tooltips(widget: Any) -> None:
-    """Set all missing tooltips: ipywidgets would show "null" under the mouse."""
+def prepare_for_mouse(widget: Any) -> None:
+    """Keep the events of a widget and its children in order, and set all missing tooltips."""
     for child in getattr(widget, "children", ()):
-        fill_tooltips(child)
+        prepare_for_mouse(child)
+    # ipykernel 7.4 handles the first event of a widget in the main thread, and later ones in a
+    # subshell. A click on an image could thus overtake the choice of its tool. The kernel asks
+    # this hook for the subshell, where None means the main thread; earlier kernels ignore it.
+    if getattr(widget, "comm", None) is not None:
+        widget.comm._reply_subshell_for = lambda *_: None
+    # ipywidgets would show "null" under the mouse.
     if getattr(widget, "tooltip", "") is None:
         widget.tooltip = ""
     if getattr(widget, "tooltips", None) == ():
@@ -57,7 +63,7 @@ class LastingPanel:
         """The pictures with their controls; built on first use."""
         if self._widget is None:
             self._widget = self._assemble()
-            fill_tooltips(self._widget)
+            prepare_for_mouse(self._widget)
         return self._widget
 
     def show(self) -> None:

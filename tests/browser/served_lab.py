@@ -17,6 +17,13 @@ import nbformat
 ROOT = Path(__file__).resolve().parents[2]
 FIND = "[...jupyterapp.shell.widgets('main')].find(w => w.content?.widgets)"
 CELL = "book.content.widgets"
+EXECUTE = """(async code => {
+    const request = book.sessionContext.session.kernel.requestExecute({code, store_history: false});
+    let text = '';
+    request.onIOPub = ({content}) => { if (content.name === 'stdout') text += content.text; };
+    const {content} = await request.done;
+    return {...content, text};
+})"""
 
 
 class Lab:
@@ -112,12 +119,10 @@ def run(page, number: int, seconds: float = 60.0) -> None:
 
 
 def printed(page, number: int):
-    """Run one cell again, and return the JSON that it prints."""
-    page.ask(f"{CELL}[{number}].model.clearExecution()")
-    run(page, number)
-    return json.loads(
-        page.ask(f"[].concat({CELL}[{number}].model.sharedModel.outputs[0].text).join('')")
-    )
+    """Return the JSON that the code of a cell prints, without scrolling to that cell."""
+    reply = page.ask(f"{EXECUTE}({CELL}[{number}].model.sharedModel.source)")
+    assert reply["status"] == "ok", f"{reply.get('ename')}: {reply.get('evalue')}"
+    return json.loads(reply["text"])
 
 
 def run_all(page, seconds: float) -> None:

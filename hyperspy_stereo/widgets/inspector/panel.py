@@ -24,7 +24,7 @@ from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, pn
 from hyperspy_stereo.progress import watched_by
 from hyperspy_stereo.series.by_hand.difference import difference_image
 from hyperspy_stereo.series.by_hand.refit import NOT_BY_CONTRAST, is_by_parallax
-from hyperspy_stereo.widgets.cell_output import fill_tooltips, in_red
+from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
@@ -153,7 +153,7 @@ class Panel:
             right = [widgets.Box([section.live(self._clicked, self._dragged)])]
             right[0].layout.overflow = "clip"
             for widget in (*left, *right):
-                fill_tooltips(widget)
+                prepare_for_mouse(widget)
             self._panes_by_scan[index] = _ScanPanes(image, controls, section, left, right)
         self.image, self.controls, self.section, left, right = self._panes_by_scan[index]
         self._left.children, self._section_box.children = left, right
