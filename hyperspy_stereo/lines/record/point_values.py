@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.lines.contrast_match import PER_POINT, Match
 from hyperspy_stereo.lines.series.poses import positions_in_scans
-from hyperspy_stereo.lines.series.record import Choice, Series
+from hyperspy_stereo.lines.series.record import OF_VERDICTS, Choice, Series
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -58,6 +58,11 @@ def take_series(series: Series, change: PointChange) -> Series:
     if (is_new := unmoved == UNKNOWN).any():
         positions[is_new] = positions_in_scans(change.before, change.after.points_in_scan[is_new])
     chosen_by = series.chosen_by
+    of_verdicts: dict[str, Any] = {
+        name: _take_rows(getattr(series, name), change.sources, fill_value)
+        for name, fill_value in OF_VERDICTS.items()
+        if getattr(series, name) is not None
+    }
     return replace(
         series,
         chosen_by=None if chosen_by is None else _take_rows(chosen_by, change.sources, Choice.FIT),
@@ -67,6 +72,7 @@ def take_series(series: Series, change: PointChange) -> Series:
         is_open=None if series.is_open is None else _take_rows(series.is_open, unmoved, False),
         g_dot_b=_take_rows(series.g_dot_b, change.sources, np.nan),
         probability=_take_rows(series.probability, change.sources, 0.0),
+        **of_verdicts,
     )
 
 

@@ -23,7 +23,15 @@ if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 PER_POINT = ("positions", "visibility", "g_dot_b", "probability", "junctions")
-LATER_PER_POINT = ("is_open", "chosen_by")
+NO_VERDICT = 255
+# What is known of a line as a whole, with the value for the points of a new line.
+OF_VERDICTS = {
+    "_verdicts": NO_VERDICT,
+    "_verdicts_by_hand": NO_VERDICT,
+    "_original_probability": 0,
+    "_is_foreign": 0,
+}
+LATER_PER_POINT = ("is_open", "chosen_by", *OF_VERDICTS)
 # Files may lack these.
 LATER = (
     *LATER_PER_POINT,
@@ -112,6 +120,10 @@ class Series:
     _fit_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `series.result.StoredFit`
     prediction: Prediction | None = None
     _posed_arrays: dict[str, np.ndarray] = field(default_factory=dict)  # of `PosedImages`
+    _verdicts: np.ndarray | None = None  # (N, S), each a measured `Verdict` or `NO_VERDICT`
+    _verdicts_by_hand: np.ndarray | None = None  # likewise
+    _original_probability: np.ndarray | None = None  # (N, K), before any verdict by hand
+    _is_foreign: np.ndarray | None = None  # (N,), 1 where the contrast contradicts all candidates
 
     @property
     def is_shared(self) -> np.ndarray:
@@ -127,8 +139,9 @@ class Series:
         """Return arrays for a file; they are flat but for those of the fit."""
         arrays = {name: value for name, value in vars(self).items() if name not in LATER}
         for name in LATER_PER_POINT:
-            if getattr(self, name) is not None:
-                arrays[name] = getattr(self, name).astype(np.uint8)
+            if (values := getattr(self, name)) is not None:
+                is_float = values.dtype.kind == "f"
+                arrays[name.lstrip("_")] = values if is_float else values.astype(np.uint8)
         if self.agreement is not None:
             arrays |= {f"check_{name}": each for name, each in arrays_of(self.agreement).items()}
         if self.prediction is not None:
@@ -160,6 +173,11 @@ class Series:
         if check := _with_prefix(arrays, f"{PREFIX}check_"):
             check["positions"] = check["positions"].reshape(-1, 2)
         prediction = _with_prefix(arrays, f"{PREFIX}prediction_")
+
+        def read_table(name: str, n_columns: int) -> np.ndarray | None:
+            values = arrays.get(PREFIX + name)
+            return None if values is None else values.reshape(n_points, n_columns)
+
         return cls(
             reflections=flat["reflections"].reshape(-1, 3).astype(int),
             azimuths=flat["azimuths"],
@@ -180,6 +198,10 @@ class Series:
             prediction=prediction_from_arrays(prediction) if prediction else None,
             _fit_arrays=_with_prefix(arrays, f"{PREFIX}fit_"),
             _posed_arrays=_with_prefix(arrays, f"{PREFIX}posed_"),
+            _verdicts=read_table("verdicts", n_scans),
+            _verdicts_by_hand=read_table("verdicts_by_hand", n_scans),
+            _original_probability=read_table("original_probability", len(candidates)),
+            _is_foreign=arrays.get(f"{PREFIX}is_foreign"),
         )
 
     def __repr__(self) -> str:

@@ -1,0 +1,143 @@
+"""How each recording of a series shows each line, and the Burgers vectors that this allows."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, is_in_fields, series_of
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+MIN_VISIBLE_G_DOT_B = 0.4
+# Mean probabilities of a line, for results whose contrast was not measured.
+MIN_DETECTED_VISIBLE = 0.5
+MIN_DETECTED_RESIDUAL = 0.2
+MIN_JUDGED_FRACTION = 0.25  # of such a line that a recording contains, clear of other lines
+MIN_INSIDE_FRACTION = 0.5  # of such a line that is overlapped, and not out of view
+
+
+class Verdict(IntEnum):
+    """How a recording shows a line, compared with the lines around it."""
+
+    STRONG = 0
+    VISIBLE = 1
+    RESIDUAL = 2
+    INVISIBLE = 3
+    OVERLAPPED = 4
+    OUTSIDE = 5
+    BEND_CONTOUR = 6
+
+    @property
+    def label(self) -> str:
+        """The words for it in tables and figures."""
+        return "not in view" if self is Verdict.OUTSIDE else self.name.lower().replace("_", " ")
+
+    @property
+    def is_judged(self) -> bool:
+        """Whether it says anything about g·b."""
+        return self in SHOWN or self in EXTINCT
+
+
+SHOWN = Verdict.STRONG, Verdict.VISIBLE
+EXTINCT = Verdict.RESIDUAL, Verdict.INVISIBLE
+
+
+def line_verdicts(network: DislocationNetwork) -> np.ndarray:
+    """Return the `Verdict` (n_lines, S) of each line in each recording, with those by hand."""
+    by_hand = verdicts_by_hand(network)
+    return np.where(by_hand == NO_VERDICT, measured_verdicts(network), by_hand)
+
+
+def overruled(network: DislocationNetwork) -> np.ndarray:
+    """Return which verdicts (n_lines, S) were given by hand."""
+    return verdicts_by_hand(network) != NO_VERDICT
+
+
+def verdicts_by_hand(network: DislocationNetwork) -> np.ndarray:
+    """Return the verdicts (n_lines, S) that the user gave; elsewhere `NO_VERDICT`."""
+    return _prevailing(network, series_of(network, "contrast_table")._verdicts_by_hand)
+
+
+def measured_verdicts(network: DislocationNetwork) -> np.ndarray:
+    """Return the verdicts (n_lines, S) before any was overruled."""
+    series = series_of(network, "contrast_table")
+    verdicts = _prevailing(network, series._verdicts)
+    paths = network.split_by_line(np.arange(len(network.points)))
+    can_overlap = kind_of(network).has_views
+    for line, scan in np.argwhere(verdicts == NO_VERDICT):
+        verdicts[line, scan] = _judge_by_detector(series, paths[line], scan, can_overlap)
+    return verdicts
+
+
+def remaining_vectors(network: DislocationNetwork, line: int) -> np.ndarray:
+    """Return one sign (n, 3) of the candidates that a line's verdicts allow, the likeliest first."""
+    series = series_of(network, "contrast_table")
+    is_allowed = count_contradictions(series, line_verdicts(network), overruled(network))[line] == 0
+    probability = series.probability[np.searchsorted(network.line_index, line)]
+    order = np.argsort(-probability, kind="stable")
+    ranked = series.candidates[order[is_allowed[order]]]
+    unsigned = dict.fromkeys(tuple(uvw if is_positive(uvw) else 0.0 - uvw) for uvw in ranked)
+    return np.reshape(list(unsigned), (-1, 3))
+
+
+def fits_no_candidate(network: DislocationNetwork) -> np.ndarray:
+    """Return which lines (n_lines,) have no vector because their contrast contradicts them all."""
+    is_foreign = series_of(network, "contrast_table")._is_foreign
+    if is_foreign is None:
+        return np.zeros(network.n_lines, bool)
+    return is_foreign[np.searchsorted(network.line_index, range(network.n_lines))] > 0
+
+
+def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarray) -> np.ndarray:
+    """Return how many reflections (L, K) speak against each candidate, by `verdicts` (L, S).
+
+    A reflection speaks if all its judged images agree. Those marked `by_hand` silence the others.
+    """
+    counts = np.zeros((len(verdicts), len(series.candidates)), int)
+    is_judged = np.isin(verdicts, SHOWN + EXTINCT)
+    for shows, is_member in zip(*group_reflections(series.reflections, series.candidates), strict=True):
+        is_decisive = is_member & is_judged & by_hand
+        is_heard = np.where(is_decisive.any(axis=1, keepdims=True), is_decisive, is_member)
+        is_shown = (is_heard & np.isin(verdicts, SHOWN)).any(axis=1, keepdims=True)
+        is_extinct = (is_heard & np.isin(verdicts, EXTINCT)).any(axis=1, keepdims=True)
+        counts += (is_shown != is_extinct) & (is_shown != shows)
+    return counts
+
+
+def group_reflections(reflections: np.ndarray, uvw: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Return which vectors (R, K) each known ±g shows, and which recordings (R, S) have that ±g."""
+    unsigned = np.array([hkl if is_positive(hkl) else -hkl for hkl in reflections])
+    distinct = np.unique(unsigned[unsigned.any(axis=1)], axis=0)
+    shows = np.abs(distinct @ uvw.T) > MIN_VISIBLE_G_DOT_B
+    return shows, (distinct[:, None] == unsigned).all(axis=2)
+
+
+def _prevailing(network: DislocationNetwork, of_points: np.ndarray | None) -> np.ndarray:
+    """Return the commonest verdict (n_lines, S) among the points of each line that have one."""
+    if of_points is None or network.n_lines == 0:
+        n_scans = len(series_of(network, "contrast_table").steps)
+        return np.full((network.n_lines, n_scans), NO_VERDICT)
+    starts = np.searchsorted(network.line_index, range(network.n_lines))
+    votes = np.add.reduceat(of_points[..., None] == list(Verdict), starts, dtype=int)
+    return np.where(votes.any(axis=2), votes.argmax(axis=2), NO_VERDICT)
+
+
+def _judge_by_detector(series: Series, path: np.ndarray, scan: int, can_overlap: bool) -> Verdict:
+    """Return the verdict on the points of a line from their ``visibility`` alone."""
+    visibility = series.visibility[path, scan]
+    if np.isfinite(visibility).mean() < MIN_JUDGED_FRACTION:
+        is_inside = is_in_fields(series.positions[path, scan, None], series.shapes[[scan]])
+        is_hidden = can_overlap and is_inside.mean() >= MIN_INSIDE_FRACTION
+        return Verdict.OVERLAPPED if is_hidden else Verdict.OUTSIDE
+    detected = np.nanmean(visibility)
+    if detected < MIN_DETECTED_RESIDUAL:
+        return Verdict.INVISIBLE
+    is_measured_zero = np.mean(series.g_dot_b[path, scan] == 0) > 0.5
+    is_residual = is_measured_zero or detected < MIN_DETECTED_VISIBLE
+    return Verdict.RESIDUAL if is_residual else Verdict.VISIBLE

@@ -1,0 +1,83 @@
+"""A verdict on the visibility of a line that the user gives, and the vector that follows."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import numpy as np
+
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, Series, choices_of, series_of
+from hyperspy_stereo.lines.series.verdicts import (
+    Verdict,
+    count_contradictions,
+    measured_verdicts,
+    verdicts_by_hand,
+)
+from hyperspy_stereo.series.by_hand.vectors import apply_conservation
+
+MISJUDGED_ODDS = 0.03  # that the measured verdicts under one reflection are wrong
+UNRANKED_PROBABILITY = 1e-3  # below it, only the verdicts rank the candidates
+INSPECTED_PROBABILITY = 0.9  # at least, that a line which the user has judged is a dislocation
+
+
+def overrule(
+    network: DislocationNetwork, line: int, image: int, verdict: Verdict | None
+) -> DislocationNetwork:
+    """Return a network with a verdict by hand on a line in an image, both given by their index.
+
+    None restores the measured verdict. The vector of the line follows, unless it was set by hand.
+    """
+    by_hand = verdicts_by_hand(network)
+    by_hand[line, image] = NO_VERDICT if verdict is None else verdict
+    return with_verdicts(network, by_hand)
+
+
+def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> DislocationNetwork:
+    """Return a network with these verdicts `by_hand` (n_lines, S), and the vectors that follow."""
+    series = series_of(network, "overrule")
+    assert network.burgers is not None
+    original = series._original_probability
+    if original is None:
+        original = series.probability
+    measured = measured_verdicts(network)
+    probability = series.probability.copy()
+    burgers = network.burgers.copy()
+    for line in np.flatnonzero((by_hand != verdicts_by_hand(network)).any(axis=1)):
+        points = np.flatnonzero(network.line_index == line)
+        revised = _revise(original[points[0]], series, measured[[line]], by_hand[[line]])
+        probability[points] = revised
+        if choices_of(series)[points[0]] != Choice.HAND:
+            is_given = revised.any() and revised.max() >= series_entry(network, "min_probability")
+            burgers[points] = series.candidates[revised.argmax()] if is_given else np.nan
+
+    has_any = (by_hand != NO_VERDICT).any()
+    result = network.replaced()
+    result.burgers = burgers
+    result.series = replace(
+        series,
+        probability=probability,
+        _verdicts_by_hand=by_hand[network.line_index].astype(np.uint8) if has_any else None,
+        _original_probability=original if has_any else None,
+    )
+    apply_conservation(result)
+    return result
+
+
+def _revise(
+    probability: np.ndarray, series: Series, measured: np.ndarray, by_hand: np.ndarray
+) -> np.ndarray:
+    """Return the `probability` (K,) of a line's vectors, after verdicts (1, S) by hand."""
+    is_overruled = (by_hand != NO_VERDICT) & series.reflections.any(axis=1)
+    if not is_overruled.any():
+        return probability
+    verdicts = np.where(is_overruled, by_hand, measured)
+    (before,) = count_contradictions(series, measured, np.zeros_like(is_overruled))
+    (after,) = count_contradictions(series, verdicts, is_overruled)
+    (by_user,) = count_contradictions(series, by_hand, is_overruled)
+    if after.all():
+        return np.zeros_like(probability)
+    without_verdicts = np.minimum(probability / MISJUDGED_ODDS**before, probability.max())
+    weights = (without_verdicts + UNRANKED_PROBABILITY) * MISJUDGED_ODDS**after * (by_user == 0)
+    return max(probability.sum(), INSPECTED_PROBABILITY) * weights / weights.sum()
