@@ -44,11 +44,13 @@ from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 s = load_demo_scan()[0].calibrate_disc().calibrate_rotation(defocus_sign=1).calibrate_crystal("Ni")
 editor = s.inspect(s.refine(s.reconstruct())).select(0)
 """
-INSPECT_SERIES = """
+INSPECT_SERIES = f"""
+from pathlib import Path
+from benchmarks.fields.ground import field_paths, load_field
 from hyperspy_stereo import reconstruct_series
-from hyperspy_stereo.datasets import example_series
-scans, _ = example_series()
-editor = reconstruct_series(scans, "Ni", defocus_sign=1).inspect(scans).select(1)
+folder = Path({str(HERE.parent)!r}, "benchmark_data")
+images, given, _ = load_field(field_paths("development", 2, folder)[1])
+editor = reconstruct_series(images, **given).inspect(images).select(10)
 """
 SCENES = (
     "[...document.querySelectorAll('canvas')]"

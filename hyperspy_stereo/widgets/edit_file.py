@@ -23,9 +23,9 @@ from hyperspy_stereo.lines.series.record import find_scan, recording_noun
 from hyperspy_stereo.widgets.stored_lines import are_same_lines, calibrated_like
 
 FORMAT = "hyperspy_stereo edits"
-# 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, and 5 no series of
-# images and no results of their fits.
-VERSION = 6
+# 3 had neither the series of its lines nor the scan of each edit, 4 no vectors, 5 no series of
+# images and no results of their fits, and 6 no verdicts.
+VERSION = 7
 SOURCES_WITHOUT_LINES = {1: "pair", 2: "scan"}  # these versions have only the positions
 
 
@@ -36,21 +36,29 @@ class Edit:
     Positions on a pair are x and y in px of its left view. Those in a scan are x, y and maybe z in
     the unit of its lines, and a refinement is a step without any. For the lines of a series, `scan`
     is the index of the scan or image that the positions are in, and `vector` the label of one that
-    is set.
+    is set. `verdict` overrules that in the scan of the index `judged_scan`; "" restores it.
     """
 
     tool: str
     positions: tuple[tuple[float, ...], ...]
     scan: int = 0
     vector: str = ""
+    judged_scan: int = 0
+    verdict: str = ""
+
+    @property
+    def arguments(self) -> tuple[Any, ...]:
+        """What the call takes after its positions."""
+        if self.tool == "overrule":
+            return self.judged_scan, self.verdict or None
+        return (self.vector,) if self.tool == "set_vector" else ()
 
     @property
     def code(self) -> str:
         """The call as Python."""
         positions = (", ".join(f"{value:g}" for value in position) for position in self.positions)
         arguments = [f"({position})" for position in positions]
-        if self.vector:
-            arguments.append(f'"{self.vector}"')
+        arguments += [repr(each).replace("'", '"') for each in self.arguments]
         return f"editor.{self.tool}({', '.join(arguments)})"
 
     def scaled(self, factors: tuple[float, float, float]) -> Edit:
@@ -94,6 +102,9 @@ class EditFile:
         self.source = source
         self.path = path_to_write(path, (".json",))[0].absolute()
         self._image = ""  # the fingerprint of the source
+        self._texts: list[
+            tuple[DislocationNetwork, str]
+        ] = []  # of the lines that were written last
         self._content = self._read()  # as this editor has last seen it
         if self._content is None:
             check_writable(self.path)
@@ -177,6 +188,9 @@ class EditFile:
         self.check_unchanged()
         assert corrections.corrected is not None  # an editor always knows its lines
         steps = [*corrections.edits, *corrections.later]
+        start, corrected, *fits = self._encode(
+            [corrections.start, corrections.corrected, *corrections.fits.values()]
+        )
         content = {
             "format": FORMAT,
             "version": VERSION,
@@ -184,13 +198,19 @@ class EditFile:
             "edits": [vars(step) for step in steps],
             "n_made": len(corrections.edits),
             "image": self._image,
-            "start": _text_of(corrections.start),
-            "corrected": _text_of(corrections.corrected),
-            "fits": {step: _text_of(each) for step, each in corrections.fits.items()},
+            "start": start,
+            "corrected": corrected,
+            "fits": dict(zip(corrections.fits, fits, strict=True)),
         }
         text = json.dumps(content) + "\n"
         write_file(self.path, text)
         self._content = json.loads(text) if steps else None
+
+    def _encode(self, networks: Sequence[DislocationNetwork]) -> list[str]:
+        """Return networks as texts. Compression is slow, so those of the last call are reused."""
+        known = {id(lines): text for lines, text in self._texts}
+        self._texts = [(lines, known.get(id(lines)) or _text_of(lines)) for lines in networks]
+        return [text for _, text in self._texts]
 
     def _read(self) -> dict[str, Any] | None:
         """Return what the file contains; None if there are no corrections to lose."""
@@ -228,8 +248,14 @@ def _edit_of(entry: dict[str, Any], source: str, default_scan: int) -> Edit:
     allowed = {2} if source == "pair" else {2, 3}
     if not set(map(len, positions)) <= allowed:
         raise ValueError(f"{list(positions)} are no positions")
-    scan = int(entry.get("scan", default_scan))
-    return Edit(str(entry["tool"]), positions, scan, str(entry.get("vector", "")))
+    return Edit(
+        str(entry["tool"]),
+        positions,
+        scan=int(entry.get("scan", default_scan)),
+        vector=str(entry.get("vector", "")),
+        judged_scan=int(entry.get("judged_scan", 0)),
+        verdict=str(entry.get("verdict", "")),
+    )
 
 
 def _text_of(lines: DislocationNetwork) -> str:

@@ -15,8 +15,8 @@ from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.record import recording_noun
-from hyperspy_stereo.summaries import describe_explained, format_explained
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
     CalibrationWarning,
@@ -49,9 +49,10 @@ class Tool(NamedTuple):
 
 
 class Step(NamedTuple):
-    """An edit, the lines before it, and those that the last correction by hand had left."""
+    """An edit in code and words, the lines before it, and those after the last one by hand."""
 
     edit: Edit
+    description: str
     before: DislocationNetwork
     by_hand_before: DislocationNetwork
 
@@ -69,7 +70,8 @@ class Editor(LastingPanel):
         self._edits: list[Edit] = []
         self._unused: list[Edit] = []  # of the file: they stay in it, though they fit no line now
         self._made: list[Step] = []  # the edits that this editor has carried out itself
-        self._undone: list[tuple[Edit, DislocationNetwork]] = []  # each with the lines after it
+        self._undone: list[tuple[Step, DislocationNetwork]] = []  # each with the lines after it
+        self._outcome = ""  # of the last call, for the status line
         self._start = lines
         # The refinements of one scan are not stored but repeated, so that they follow the crystal.
         self._corrected_by_hand = lines
@@ -125,8 +127,7 @@ class Editor(LastingPanel):
         return refusals
 
     def _carry_out(self, edit: Edit) -> None:
-        vector = [edit.vector] if edit.tool == "set_vector" else []
-        getattr(self, edit.tool)(*edit.positions, *vector)
+        getattr(self, edit.tool)(*edit.positions, *edit.arguments)
 
     @property
     def _scan_indices(self) -> Sequence[int]:
@@ -160,7 +161,8 @@ class Editor(LastingPanel):
         self._keep(self._edits[:-1], self._made[-1].by_hand_before)
         self._fits.pop(len(self._edits), None)
         step = self._made.pop()
-        self._undone.append((step.edit, self.lines))
+        self._undone.append((step, self.lines))
+        self._outcome = f"Undone: {step.description}"
         self.lines = step.before
         self._refresh()
         return self
@@ -169,7 +171,8 @@ class Editor(LastingPanel):
         """Make the correction again that was undone last."""
         if not self._undone:
             raise ValueError("There is nothing to redo.")
-        self._go_on(*self._undone[-1])
+        step, lines = self._undone[-1]
+        self._go_on(step.edit, step.description, lines)
         self._undone.pop()
         self._refresh()
         return self
@@ -179,27 +182,34 @@ class Editor(LastingPanel):
         tool: str,
         lines: DislocationNetwork,
         *positions: ArrayLike,
-        vector: str = "",
+        **details: Any,
     ) -> AnyEditor:
-        """Go on with the `lines` that a tool has made."""
+        """Go on with the `lines` that a tool has made; the `details` are those of its `Edit`."""
         plain_positions = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
-        edit = Edit(tool, plain_positions, self._scan_index, vector)
+        edit = Edit(tool, plain_positions, self._scan_index, **details)
         if positions:  # a step without any is not made by hand, and has a record of its own
-            where = f" on {recording_noun(lines)} {edit.scan + 1}" if edit.scan else ""
+            where = (
+                f" on {recording_noun(lines)} {image_number(lines, edit.scan)}" if edit.scan else ""
+            )
             lines.note_edit(edit.code + where)
         elif edit in self._unused:
             self._unused.remove(edit)
-        self._go_on(edit, lines)
+        self._go_on(edit, self._describe(edit, lines), lines)
         self._undone = []
         self._refresh()
         return self
 
-    def _go_on(self, edit: Edit, lines: DislocationNetwork) -> None:
-        step = Step(edit, self.lines, self._corrected_by_hand)
+    def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
+        """Return what the status line says of an edit that leads to some `lines`."""
+        return edit.code
+
+    def _go_on(self, edit: Edit, description: str, lines: DislocationNetwork) -> None:
+        step = Step(edit, description, self.lines, self._corrected_by_hand)
         if not edit.positions and lines.series is not None:
             self._fits[len(self._edits)] = lines
         self._keep([*self._edits, edit], lines if edit.positions else self._corrected_by_hand)
         self._made.append(step)
+        self._outcome = description
         self.lines = lines
 
     def _keep(self, edits: list[Edit], by_hand: DislocationNetwork) -> None:
@@ -245,6 +255,7 @@ class Editor(LastingPanel):
 
     def _try(self, correct: Callable[..., Any], *positions: Any) -> None:
         """Apply a correction; errors go to the status line, where the user sees them."""
+        self._outcome = ""
         try:
             with self._in_use, warnings.catch_warnings(record=True) as caught:
                 for category in SHOWN_WARNINGS:
@@ -254,16 +265,13 @@ class Editor(LastingPanel):
             self._refresh()
             self._status.value = in_red(error)
         else:
-            last = f"<code>{escape(self.history[-1])}</code>" if self.history else "as detected"
-            doubts = [in_red(each.message) for each in caught if each.category in SHOWN_WARNINGS]
-            state = f"{self.lines.n_lines} lines; {last}"
-            if self.lines.match is not None:
-                state += f"; the last fit {describe_explained(self.lines.match.explained)}"
-            elif explained := self.lines.metadata.get_item("Stereo.Series.explained"):
-                state += f"; the last fit explained {', '.join(map(format_explained, explained))}"
-                if before := self.lines.metadata.get_item("Stereo.Series.explained_before"):
-                    state += f", and the one before it {', '.join(map(format_explained, before))}"
-            self._status.value = "<br>".join([state, *dict.fromkeys(doubts)])
+            # The last warning comes first, as it judges the finished result.
+            shown = [each.message for each in caught[::-1] if each.category in SHOWN_WARNINGS]
+            doubts = list(dict.fromkeys(map(in_red, shown)))
+            if len(doubts) > 1:
+                doubts.insert(0, f"<b>{len(doubts)} warnings:</b>")
+            state = f"{self.lines.n_lines} lines. {escape(self._outcome)}"
+            self._status.value = " ".join([*doubts, state])
 
     def _history_buttons(self, width: int) -> list[widgets.Button]:
         """Return the buttons for undo and redo; their width is in px."""

@@ -139,10 +139,10 @@ class LineEditor(Editor):
         return self._changed("boundary", others, at)
 
     def _changed(
-        self, tool: str, lines: DislocationNetwork, *positions: ArrayLike, vector: str = ""
+        self, tool: str, lines: DislocationNetwork, *positions: ArrayLike, **details: Any
     ) -> LineEditor:
         lines.provenance = self.lines.provenance
-        return super()._changed(tool, lines, *positions, vector=vector)
+        return super()._changed(tool, lines, *positions, **details)
 
     # Results ---------------------------------------------------------------------------------
 

@@ -22,7 +22,7 @@ from hyperspy_stereo.plotting.renderers.matplotlib_view import bar_png, figure_o
 from hyperspy_stereo.plotting.renderers.page import scene_html
 from hyperspy_stereo.plotting.scene import Camera, Label, Lines, Scene, Segment, Tomogram, from_y_up
 from hyperspy_stereo.plotting.style import SELECTED, png_of
-from hyperspy_stereo.widgets.cell_output import COPY, LastingPanel, running_cell
+from hyperspy_stereo.widgets.cell_output import COPY, LastingPanel, prepare_for_mouse, running_cell
 
 if TYPE_CHECKING:
     from hyperspy_stereo.plotting.renderers.ipyvolume_view import IpyvolumeFigure
@@ -111,6 +111,7 @@ class View3D(LastingPanel):
             from hyperspy_stereo.plotting.renderers.ipyvolume_view import IpyvolumeFigure
 
             self._drawn = IpyvolumeFigure(self.scene, self.size)
+            prepare_for_mouse(self._drawn.clicks)
         return self._drawn
 
     def colour_by(self, name: str) -> View3D:
@@ -246,6 +247,13 @@ class View3D(LastingPanel):
         if self._drawn is not None:
             self._drawn.scene = self.scene
             self._drawn.show_lines(lines)
+
+    def _recolour_lines(self, lines: Lines) -> None:
+        """Like `_show_lines` for lines that differ only in their colours, which is much faster."""
+        self.scene = replace(self.scene, lines=lines)
+        if self._drawn is not None:
+            self._drawn.scene = self.scene
+            self._drawn.colour_by(self.scene.scalar)
 
     def _thickness_slider(self) -> list[widgets.FloatLogSlider]:
         """Return a slider for the radius of the tubes, if there are any."""

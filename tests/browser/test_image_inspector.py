@@ -1,88 +1,134 @@
-"""The inspector of six images fits a laptop, and a click means a line of the shown image."""
+"""The inspector of images fits a laptop; by mouse, a line is redrawn and a verdict overruled."""
 
+import pytest
 from headless_chromium import settled
 from inspector_page import (
-    AFTER_REDRAWING,
     IMAGE,
     LAPTOP,
     NOTEBOOK,
-    REDRAWN,
     SCENE,
     SECTION,
+    TABLE,
     WHOLE,
+    choose_tool,
     on_screen,
     places_of_panes,
     press,
-    redraw_from_difference,
     wait_for_text,
 )
-from served_lab import printed, run
+from served_lab import CELL, printed, run
 
 START = """
 import json
+import numpy as np
+from hyperspy_stereo import load
 from tests.series.fitted_images import fitted_images
 from tests.series.modelled_images import with_open_sign
 network, images = fitted_images(3, (12, 8))
-editor = with_open_sign(network, 1).inspect(images).select(1)
+with_open_sign(network, 1).save("images.npz")
+"""
+OPEN = """
+editor = load("images.npz").inspect(images, "image_edits.json").select(1)
 editor
 """
 WHOLE_FIELD = """
 from tests.multiview.drawn_result import REFLECTIONS, drawn_result, scattered_ends
 network, images, _ = drawn_result(2 * REFLECTIONS, scattered_ends(120, 400), 400)
-editor = network.inspect(images)
-editor
+network.inspect(images)
 """
-ON_LINE = """
+# The vector of the first line, and its points as fractions of the canvas.
+FIRST_LINE = """
 pane = editor._panel.image
-x, y = pane.ax.transData.transform(pane._paths[0][8]) / pane.figure.bbox.size
-print(json.dumps([x, 1 - y]))
+x, y = (pane.ax.transData.transform(pane._paths[0]) / pane.figure.bbox.size).T
+is_inside = np.maximum(abs(x - 0.5), abs(y - 0.5)) < 0.48
+columns, rows = np.rint(pane._paths[0][is_inside] - editor._evidence.corner).astype(int).T
+path = np.column_stack([x, 1 - y])[is_inside].tolist()
+print(json.dumps([editor.lines.contrast_table().burgers[0], path]))
 """
-# How many of the buttons and texts below the panes are cut off, or would scroll.
-N_CLIPPED = """(below => [...below.querySelectorAll('button, td, .widget-html')].filter(e =>
-    e.scrollWidth > e.clientWidth + 1
-    || e.matches('.widget-html') && e.scrollHeight > e.clientHeight + 1
-    || e.getBoundingClientRect().bottom > below.getBoundingClientRect().bottom + 1).length
-)(document.querySelector('.stereo-two-rows').closest('.stereo-pane'))"""
+STATE = """
+grey = float(pane.ax.images[0].get_array()[rows, columns].mean())
+n_junctions = len(editor.lines.junction_table())
+print(json.dumps([grey, n_junctions, editor.lines.contrast_table().burgers.iloc[-1]]))
+"""
+CELLS = [START, OPEN, WHOLE_FIELD, FIRST_LINE, STATE]
+CROPS = "document.querySelectorAll('.stereo-crop svg')"
+DIFFERENCE = "document.querySelector('.stereo-compact input[type=checkbox]')"
+# The buttons and texts of a series that are cut off, or would scroll.
+CLIPPED = """[...document.querySelectorAll(
+    '.stereo-compact, .stereo-compact :is(button, .widget-box, .widget-html)'
+)].filter(e => e.scrollWidth > e.clientWidth + 1 || e.scrollHeight > e.clientHeight + 1)
+.map(e => e.innerText)"""
 
 
-def test_six_images_fit_and_a_line_is_deleted_by_a_click(lab, browser, pictures):
+@pytest.fixture(scope="module")
+def page(lab, browser):
     page = browser.page(LAPTOP)
-    cells = [START, ON_LINE, REDRAWN, AFTER_REDRAWING]
-    lab.open(page, cells, "images.ipynb")
+    lab.open(page, CELLS, "images.ipynb")
     page.ask("jupyterapp.shell.activateById('filebrowser')")
-    run(page, 0, 300)
-    page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}")
+    run(page, CELLS.index(START), 300)
+    yield page
+    page.ask("book.sessionContext.shutdown().then(() => 0)")
+    page.close()
+
+
+def open_inspector(page, cell):
+    """Show the inspector of a cell in place of the earlier one."""
+    page.ask(f"{CELL}[{CELLS.index(OPEN)}].model.clearExecution()")
+    page.until(f"!{TABLE}")
+    run(page, CELLS.index(cell), 300)
+    page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}?.isConnected")
+
+
+def check_layout(page, picture):
+    settled(page, page.box(WHOLE))
+    page.picture(None, picture)
+    assert page.box(WHOLE)[3] < page.ask(f"{NOTEBOOK}.clientHeight")
+    assert page.ask(CLIPPED) == []
+
+
+def test_an_overruled_verdict_changes_the_vector_also_after_reopening(page, pictures):
+    open_inspector(page, OPEN)
     wait_for_text(page, "b = ±1/2[110]")
     panes = places_of_panes(page)
-    settled(page, page.box(SCENE))
-    page.box(WHOLE)
-    page.picture(None, pictures / "inspector_of_images.png")
-    assert panes[0][3] < page.ask(f"{NOTEBOOK}.clientHeight")
-    assert page.ask(N_CLIPPED) == 0
-
-    redraw_from_difference(page, cells, pictures / "difference_of_images.png")
-    on_line = printed(page, 1)
-    press(page, "Delete")
-    page.click(on_screen(page, IMAGE, on_line))
-    wait_for_text(page, "2 lines;")
-    press(page, "Image 6: (2-20)")
-    press(page, "Undo")
-    wait_for_text(page, "3 lines;")
+    for image, verdict in ((1, "invisible"), (3, "invisible"), (5, "visible")):
+        page.click(on_screen(page, f"{CROPS}[{image - 1}]"))
+        wait_for_text(page, f"Marked line 1 as {verdict} in image {image}.")
+    wait_for_text(page, "b = ±1/2[011]")
     assert places_of_panes(page) == panes
-    page.ask("book.sessionContext.shutdown().then(() => 0)")
-    page.close()
+
+    open_inspector(page, OPEN)
+    wait_for_text(page, "b = ±1/2[011]")
+    wait_for_text(page, "invisible*")
+    check_layout(page, pictures / "inspector_of_images.png")
+    for _ in range(3):
+        press(page, "Undo")
+    wait_for_text(page, "b = ±1/2[110]")
 
 
-def test_a_whole_field_of_eight_images_fits(lab, browser, pictures):
-    page = browser.page(LAPTOP)
-    lab.open(page, [WHOLE_FIELD], "field.ipynb")
-    run(page, 0, 300)
-    page.until(f"{SECTION}?.getBoundingClientRect().width > 300 && {SCENE}")
-    press(page, "4: (?)")
-    wait_for_text(page, "120 lines;")
-    settled(page, page.box(IMAGE))
+def test_a_deleted_line_shows_in_the_difference_and_is_drawn_again(page, pictures):
+    panes = places_of_panes(page)
+    vector, path = printed(page, CELLS.index(FIRST_LINE))
+    page.click(on_screen(page, DIFFERENCE))
+    choose_tool(page, "Delete")
+    explained, n_junctions, _ = printed(page, CELLS.index(STATE))
+    page.click(on_screen(page, IMAGE, path[len(path) // 2]))
+    wait_for_text(page, "2 lines. Deleted line 0.")
+    assert printed(page, CELLS.index(STATE))[0] < explained - 0.2
+
+    choose_tool(page, "Draw")
     page.box(WHOLE)
-    page.picture(None, pictures / "inspector_of_a_field.png")
-    assert page.ask(N_CLIPPED) == 0
-    page.ask("book.sessionContext.shutdown().then(() => 0)")
-    page.close()
+    page.picture(None, pictures / "difference_of_images.png")
+    for end in (path[0], path[-1]):
+        page.click(on_screen(page, IMAGE, end))
+    wait_for_text(page, "Drew line 3.")
+    press(page, "Refine")
+    wait_for_text(page, "Refined. Explained", 400)
+    assert printed(page, CELLS.index(STATE))[1:] == [n_junctions, vector]
+    assert places_of_panes(page) == panes
+
+
+def test_a_whole_field_of_eight_images_fits(page, pictures):
+    open_inspector(page, WHOLE_FIELD)
+    press(page, "4: (?)")
+    wait_for_text(page, "120 lines.")
+    check_layout(page, pictures / "inspector_of_a_field.png")

@@ -10,6 +10,7 @@ from inspector_page import (
     SECTION,
     TABLE,
     WHOLE,
+    choose_tool,
     on_screen,
     places_of_panes,
     press,
@@ -103,40 +104,40 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
     (jump,) = printed(page, CELLS.index(PLACES))["jumps"]
     assert printed(page, CELLS.index(STATE))["is_unchanged"]
 
-    press(page, "Cut")
+    choose_tool(page, "Cut")
     page.click(on_screen(page, SECTION, jump))
-    wait_for_text(page, "editor.cut(")
+    wait_for_text(page, "Cut line")
     x, y = on_screen(page, SECTION, printed(page, CELLS.index(PLACES))["on_curve"])
     page.drag((x, y), (x, y + 25))
-    wait_for_text(page, "editor.drag(")
+    wait_for_text(page, "Moved line")
     press(page, "Undo")
-    wait_for_text(page, "editor.cut(")
-    press(page, "Extend")
+    wait_for_text(page, "Undone: Moved line")
+    choose_tool(page, "Extend")
     for name in ("short_end", "true_end"):
         page.click(on_screen(page, IMAGE, places[name]))
-    wait_for_text(page, "editor.extend(")
+    wait_for_text(page, "Extended line 3")
     state = printed(page, CELLS.index(STATE))
     assert state["added"] == 1
     assert 1.2 < state["gained"] < 1.5
 
-    press(page, "Join")
+    choose_tool(page, "Join")
     for name in ("loose_end", "neighbour"):
         page.click(on_screen(page, IMAGE, places[name]))
-    for button, last_call, n_junctions in (
-        ("", "join", 1),
-        ("Undo", "extend", 0),
-        ("Redo", "join", 1),
+    for button, status, n_junctions in (
+        ("", "lines. Joined line", 1),
+        ("Undo", "Undone: Joined line", 0),
+        ("Redo", "lines. Joined line", 1),
     ):
         if button:
             press(page, button)
-        wait_for_text(page, f"editor.{last_call}(")
+        wait_for_text(page, status)
         assert printed(page, CELLS.index(STATE))["junctions"] == n_junctions
         assert places_of_panes(page) == panes
 
     press(page, "Refine")
     wait_for_text(page, "Fitting the contrast", 400)
     assert places_of_panes(page) == panes
-    wait_for_text(page, "editor.refine()", 400)
+    wait_for_text(page, "Refined: the fit", 400)
     state = printed(page, CELLS.index(STATE))
     assert state["tools"] == ["cut", "extend", "join", "refine"]
     assert state["junctions"] == 1

@@ -253,10 +253,10 @@ def test_lines_are_deleted_and_drawn_with_the_mouse(page, pictures):
         box = np.array(page.box(canvas))
         for point in points:
             page.click(tuple(box[:2] + np.array(point) * box[2:]))
-        page.until(f"{STATUS}.some(e => e.textContent.startsWith({status!r}))")
+        page.until(f"{STATUS}.some(e => e.textContent.includes({status!r}))")
 
-    use("Delete", [middle], f"{count - 1} lines; editor.delete")
-    use("Draw", ends, f"{count} lines; editor.draw")
+    use("Delete", [middle], f"{count - 1} lines. editor.delete")
+    use("Draw", ends, f"{count} lines. editor.draw")
     settled(page, page.box(canvas))
     page.picture(None, pictures / "editor.png")
     _, history, _ = printed(page, EDITED)

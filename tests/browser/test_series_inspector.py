@@ -1,15 +1,14 @@
-"""By mouse, a line of a series is dragged and a vector set; then a fit, and a new kernel."""
+"""By mouse, a line of a series is dragged and a vector set; then a fit, and the file reopened."""
 
 import warnings
 from dataclasses import replace
 
 import numpy as np
+import pytest
 from headless_chromium import first_coloured, settled
 from inspector_page import (
-    AFTER_REDRAWING,
     LAPTOP,
     NOTEBOOK,
-    REDRAWN,
     SCENE,
     SECTION,
     TABLE,
@@ -17,14 +16,15 @@ from inspector_page import (
     on_screen,
     places_of_panes,
     press,
-    redraw_from_difference,
     wait_for_text,
 )
-from served_lab import CELL, printed, run
+from served_lab import printed, run
 
 from benchmarks.scans.proving_ground import as_signal
 from benchmarks.scans.series_ground import ROUTES, simulated_series
-from hyperspy_stereo import reconstruct_series
+from hyperspy_stereo import load, reconstruct_series
+from hyperspy_stereo.image.sampling import nearest_values
+from hyperspy_stereo.series.by_hand.difference import difference_image
 
 START = """
 import json, warnings
@@ -48,8 +48,7 @@ print(json.dumps({
     "points": editor.lines.points.tolist(),
 }))
 """
-REPORT = 'editor.lines.report("series_report.html");'  # it has all tables and figures
-CELLS = [START, STATE, REPORT, REDRAWN, AFTER_REDRAWING]
+CELLS = [START, STATE]
 
 
 def save_series(folder):
@@ -73,7 +72,8 @@ def select(page, line):
     return printed(page, CELLS.index(STATE))
 
 
-def test_a_dragged_line_regains_its_vector_also_after_a_restart(lab, browser, pictures):
+@pytest.mark.filterwarnings("ignore::hyperspy_stereo.ImageQualityWarning")
+def test_a_dragged_line_regains_its_vector_also_in_another_process(lab, browser, pictures):
     table = save_series(lab.folder).contrast_table()
     dragged, decided = table.head(4).sort_values("probability").line.tolist()[:1:-1]
     page = browser.page(LAPTOP)
@@ -84,7 +84,6 @@ def test_a_dragged_line_regains_its_vector_also_after_a_restart(lab, browser, pi
     panes = places_of_panes(page)
     assert panes[0][3] < page.ask(f"{NOTEBOOK}.clientHeight")
 
-    redraw_from_difference(page, CELLS, pictures / "difference_of_scans.png")
     x, y = on_screen(page, SECTION, select(page, dragged)["on_curve"])
     page.drag((x, y), (x, y + 6))
     wait_for_text(page, "not fitted since it was changed")
@@ -94,7 +93,7 @@ def test_a_dragged_line_regains_its_vector_also_after_a_restart(lab, browser, pi
     press(page, state["candidate"])
     wait_for_text(page, "set by hand")
     press(page, "Refine")
-    wait_for_text(page, "editor.refine()", 400)
+    wait_for_text(page, "Refined. Explained", 400)
     state = select(page, dragged)
     assert state["burgers"][dragged] == table.burgers[dragged]
     assert state["chosen_by"][decided] == "hand" and "editor.show_scan(1)" in state["code"]
@@ -104,17 +103,25 @@ def test_a_dragged_line_regains_its_vector_also_after_a_restart(lab, browser, pi
     page.box(WHOLE)
     page.picture(None, pictures / "inspector_of_a_series.png")
 
-    page.ask("book.context.save().then(() => book.sessionContext.shutdown()).then(() => 0)")
-    page.close()
-    page = browser.page(LAPTOP)
-    lab.reopen(page, "series.ipynb")
-    page.ask(f"{CELL}[0].model.clearExecution()")
-    run(page, 0, 600)
-    again = printed(page, CELLS.index(STATE))
-    np.testing.assert_allclose(again["points"], state["points"], atol=1e-3)
-    assert all(again[name] == state[name] for name in ("burgers", "chosen_by", "code"))
-    run(page, CELLS.index(REPORT), 200)
-    report = (lab.folder / "series_report.html").read_text("utf-8")
-    assert f"chosen by hand for line {decided}." in report and "Match with each scan" in report
     page.ask("book.sessionContext.shutdown().then(() => 0)")
     page.close()
+
+    scans = [load(lab.folder / f"series_{number}.hspy", lazy=True) for number in range(2)]
+    network = load(lab.folder / "series.npz")
+    again = network.inspect(scans, lab.folder / "series_edits.json", show_progressbar=False)
+    np.testing.assert_allclose(again.lines.points, state["points"], atol=1e-3)
+    table = again.lines.contrast_table()
+    assert all(list(table[name]) == state[name] for name in ("burgers", "chosen_by"))
+    assert again.code == state["code"]
+    report = again.lines.report(lab.folder / "series_report.html").read_text("utf-8")
+    assert f"chosen by hand for line {decided}." in report and "Match with each scan" in report
+
+    # The difference of the scans shows a line as dark once it is deleted.
+    is_of_line = network.line_index == dragged
+    seen = np.abs(network.series.reflections @ network.burgers[is_of_line][0]).argmax()
+    positions = network.series.positions[is_of_line & network.series.is_shared, seen]
+    without = network.keep(~is_of_line)
+    before, after = (
+        nearest_values(difference_image(each, seen), positions) for each in (network, without)
+    )
+    assert after.mean() < before.mean() - 0.1

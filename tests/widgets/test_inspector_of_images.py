@@ -1,5 +1,6 @@
 """The inspector of a series of images, which were binned and cropped for their fit."""
 
+import json
 import warnings
 from dataclasses import replace
 from functools import cache
@@ -14,6 +15,7 @@ from hyperspy_stereo import DislocationNetwork, ImageQualityWarning
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.verdicts import overruled
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series.images.pixels import fingerprint_of
 from tests.series.fitted_images import fitted_images
@@ -201,13 +203,19 @@ def test_the_panel_speaks_of_images_and_of_open_signs(network, images):
     assert panel.controls.depth not in panel.controls.rows and len(panel.controls.rows) == 1
     assert panel.series_bar.scans.label == "Image 1: (200)"
     assert "b = ±1/2[110]" in panel.series_bar.facts.value
-    assert "<td>±1</td><td>0</td>" in panel.series_bar.facts.value
+    crops = panel.series_bar.crops.pictures
+    assert "g·b = ±1" in crops[3].value and "g·b = 0" in crops[4].value
     assert panel.table.rows.label.endswith("±1/2[110]")
     assert panel.image.ax.get_xlim()[0] == pytest.approx(CORNER[0] + 1 / 3 - 0.5)
 
     panel.tool.value = "delete"
     panel._clicked_image(tuple(middle_of(editor, 1)[:2] / STEP))
+    assert panel.status.value == "2 lines. Deleted line 1."
+    assert "<th>line</th>" not in editor.lines.contrast_table()._repr_html_()
+    panel.controls.has_lines.value = False
+    panel.image.zoom(1.4)
     panel.series_bar.scans.value = 5
+    assert panel.image.magnification == pytest.approx(1.4) and not panel.image._lines.get_visible()
     assert editor.lines.n_lines == 2 and editor._scan_index == 5
     assert editor._picture().startswith(b"\x89PNG")
 
@@ -231,9 +239,9 @@ def test_the_difference_shows_a_line_once_it_is_deleted(editor):
     shown = editor._panel.image.ax.images[0]
     before = shown.get_array()[y, x].mean()
     editor.delete(middle_of(editor, 0))
-    assert shown.get_array()[y, x].mean() < 0.5 < before
-    with pytest.warns(ImageQualityWarning, match="has fallen from"):
-        editor.refine()
+    assert shown.get_array()[y, x].mean() < 0.25 and before == pytest.approx(0.5, abs=0.1)
+    editor._try(editor.refine)
+    assert editor._status.value.index("has fallen from") < editor._status.value.index("Refined")
 
 
 def test_a_click_in_a_second_image_gives_the_depth(editor, network):
@@ -243,21 +251,76 @@ def test_a_click_in_a_second_image_gives_the_depth(editor, network):
     editor._panel.tool.value = "depth"
     editor._panel._clicked_image(point[:2] / STEP)
     editor._panel.series_bar.scans.value = 4
+    guide = editor._panel.image.guide.get_xydata()
+    assert distances(seen, guide) < 0.5
     editor._panel._clicked_image(seen)
+    assert editor._status.value == "3 lines. Moved line 0."
     np.testing.assert_allclose(editor.lines.lines[0][middle], point, atol=0.1)
     with pytest.raises(ValueError, match="another image"):
         editor.triangulate(STEP * seen, 4, STEP * seen)
+    along = guide[1] - guide[0]
+    for wrong in (guide[1] + along, seen + along[::-1] * (1, -1)):
+        with pytest.warns(ImageQualityWarning, match="not the same point"):
+            editor.show_scan(0).triangulate(point, 4, STEP * wrong).undo()
 
 
-def test_the_least_probable_line_is_the_first_doubtful_one(network, images):
-    factors = np.array([0.7, 1.0, 0.2])[network.line_index, None]
+def test_a_doubtful_line_comes_before_a_doubtful_vector(network, images):
+    factors = np.array([0.55, 0.85, 1.0])[network.line_index, None]
+    network.confidence = np.where(network.line_index == 2, 0.4, 0.9)
     is_best = network.series.probability == network.series.probability.max(axis=1, keepdims=True)
     network.series = replace(network.series, probability=factors * is_best)
     editor = network.inspect(images)
     assert editor.widget is not None
-    for line in (2, 0):
+    assert editor._panel.series_bar.next_doubt.description == "Next doubt (2)"
+    for line, reason in ((2, "the line has a confidence"), (0, "the vector is only 55% probable")):
         editor._panel.series_bar.next_doubt.click()
-        assert editor.selected == line and "probable" in editor._status.value
+        assert editor.selected == line and reason in editor._status.value
+
+
+@pytest.mark.slow
+def test_three_clicks_on_a_crop_restore_its_verdict(editor, network):
+    assert editor.select(1).widget is not None
+    for outcome in ("as invisible in image 2", "as overlapped in image 2", "Restored"):
+        editor._panel.series_bar.crops.buttons[1].click()
+        assert outcome in editor._status.value
+    assert not overruled(editor.lines).any()
+    np.testing.assert_array_equal(editor.lines.burgers, network.burgers)
+
+
+@pytest.mark.slow
+def test_a_verdict_by_hand_outlasts_a_fit_the_file_and_the_code(network, images, tmp_path):
+    path = tmp_path / "edits.json"
+    editor = network.inspect(images, path, show_progressbar=False)
+    at = middle_of(editor, 1)
+    editor.overrule(at, 0, "invisible").overrule(at, 2, "residual").overrule(at, 4, "strong")
+    script = {"network": network, "images": images}
+    exec(editor.code, script)
+    editor.refine()
+    reopened = network.inspect(images, path)
+    for lines in (script["editor"].lines, editor.lines, reopened.lines, reopened.undo().lines):
+        assert np.argwhere(overruled(lines)).tolist() == [[1, 0], [1, 2], [1, 4]]
+        assert lines.contrast_table().burgers[1] == "±1/2[011]"
+    assert reopened.undo().undo().undo().lines is network
+
+
+def test_an_unknown_verdict_or_image_is_refused(editor):
+    with pytest.raises(ValueError, match=r"one of 'strong', .*None; 'gone' was given"):
+        editor.overrule(middle_of(editor, 1), 0, "gone")
+    with pytest.raises(ValueError, match="has 6 images"):
+        editor.overrule(middle_of(editor, 1), 6, "visible")
+
+
+def test_a_file_of_format_6_is_repeated(network, images, tmp_path):
+    path = tmp_path / "edits.json"
+    editor = network.inspect(images, path)
+    editor.set_vector(middle_of(editor, 1), "1/2[-101]").delete(middle_of(editor, 2))
+    content = json.loads(path.read_text()) | {"version": 6}
+    for edit in content["edits"]:
+        del edit["judged_scan"], edit["verdict"]
+    path.write_text(json.dumps(content))
+    reopened = network.inspect(images, path)
+    np.testing.assert_array_equal(reopened.lines.burgers, editor.lines.burgers)
+    assert reopened.undo().undo().lines is network
 
 
 @pytest.mark.slow

@@ -1,53 +1,107 @@
-"""Which lines of a series deserve a second look, and why."""
+"""Which lines of a series may be false, which of their vectors may be wrong, and why.
+
+A vector that is merely undecided is not doubtful, as nothing is claimed of it.
+"""
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import numpy as np
 
+from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import Choice, choices_of, scan_names, series_of
+from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    SHOWN,
+    count_contradictions,
+    fits_no_candidate,
+    line_verdicts,
+    overruled,
+)
 
 if TYPE_CHECKING:
-    import pandas as pd
-
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-SURE_PROBABILITY = 0.9
-CONTRADICTION_FACTOR = 0.8  # on the rank of a line, for each sign against it
-MIN_SHARED_FRACTION = 0.3  # of a line; those that few scans contain are unsure anyway
+MIN_CONFIDENCE = 0.7  # mean along a line
+MIN_VECTOR_PROBABILITY = 0.65  # of b and -b together
+MIN_TOTAL_PROBABILITY = 0.3  # of all candidates together
+MAX_G_DOT_B_ERROR = 0.5
 
 
-def find_doubtful_lines(network: DislocationNetwork, table: pd.DataFrame) -> dict[int, str]:
-    """Return the reasons for each line's index, the most doubtful first, by the contrast table."""
+def find_doubtful_lines(network: DislocationNetwork) -> dict[int, str]:
+    """Return the reasons by the index of each line: doubtful lines first, then doubtful vectors."""
+    of_lines = _collect(_doubt_lines(network))
+    of_vectors = _collect(_doubt_vectors(network))
+    probability = series_of(network, "contrast_table").probability[_first_points(network)]
+    certainty = probability.max(axis=1, initial=0)
+    texts = {}
+    for line in sorted(of_lines | of_vectors, key=lambda n: (n not in of_lines, certainty[n])):
+        parts = [f"the line {of_lines[line]}"] if line in of_lines else []
+        parts += [f"the vector {of_vectors[line]}"] if line in of_vectors else []
+        texts[line] = "; ".join(parts)
+    return texts
+
+
+def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
+    """Yield each line that may be false or at a wrong depth, with a reason."""
+    kind = kind_of(network)
+    verdicts = line_verdicts(network)
+    n_shown = np.isin(verdicts, SHOWN).sum(axis=1)
+    is_missed = np.isin(verdicts, EXTINCT).any(axis=1)
+    for line, confidence in enumerate(network.split_by_line(network.confidence)):
+        if confidence.mean() < MIN_CONFIDENCE:
+            yield line, f"has a confidence of only {confidence.mean():.2f}"
+        if is_missed[line] and n_shown[line] == 0:
+            yield line, f"is clearly seen in no {kind.noun}"
+        elif is_missed[line] and n_shown[line] == 1 and not kind.has_views:
+            yield line, "is clearly seen in only one image"
+
+
+def _doubt_vectors(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
+    """Yield each line whose vector may be wrong, or which no vector suits, with a reason."""
     series = series_of(network, "contrast_table")
-    at_open_places = {
-        line for node in find_open_nodes(network) for line in network.line_index[node.points]
-    }
-    firsts = np.searchsorted(network.line_index, range(network.n_lines))
-    shared = [part.mean() for part in network.split_by_line(series.is_shared)]
-    names, choices = scan_names(network), choices_of(series)[firsts]
-    ranks, texts = {}, {}
-    for line, row in enumerate(table.to_dict("records")):
-        reasons = [text for name in names if (text := _contradiction(row, name))]
-        if line in at_open_places:
-            reasons.append("ends at an open place")
-        # Small loops, and lines that were just corrected, have not been fitted.
-        probability = (choices[line] == Choice.FIT and row["probability"]) or 1.0
-        rank = probability * CONTRADICTION_FACTOR ** len(reasons)
-        if probability < SURE_PROBABILITY:
-            reasons.insert(0, f"{probability:.0%} probable")
-        if reasons:
-            ranks[line] = shared[line] <= MIN_SHARED_FRACTION, rank
-            texts[line] = "; ".join(reasons)
-    return {line: texts[line] for line in sorted(ranks, key=ranks.__getitem__)}
+    assert network.burgers is not None
+    firsts = _first_points(network)
+    probability = series.probability[firsts]
+    is_fitted = choices_of(series)[firsts] == Choice.FIT
+    total = probability.sum(axis=1)  # 0 for small loops, and for lines that were just corrected
+    is_unexplained = is_fitted & (total > 0) & (total < MIN_TOTAL_PROBABILITY)
+    for line in np.flatnonzero(fits_no_candidate(network) | is_unexplained).tolist():
+        yield line, "may be none of the candidates"
+
+    vectors = vectors_up_to_sign(network, firsts)[:, None]
+    is_given = np.isclose(vectors, series.candidates).all(axis=2)
+    is_given |= np.isclose(vectors, -series.candidates).all(axis=2)
+    n_against = count_contradictions(series, line_verdicts(network), overruled(network))
+    for line in np.flatnonzero(is_given.any(axis=1)).tolist():
+        certainty = probability[line] @ is_given[line]
+        if is_fitted[line] and certainty < MIN_VECTOR_PROBABILITY:
+            yield line, f"is only {certainty:.0%} probable"
+        if n_against[line] @ is_given[line]:
+            yield line, "contradicts the visibility"
+
+    errors = np.abs(network.burgers[firsts] @ series.reflections.T - series.g_dot_b[firsts])
+    names = scan_names(network)
+    for line, scan in np.argwhere(errors > MAX_G_DOT_B_ERROR).tolist():
+        yield line, f"contradicts the g·b measured under {names[scan]}"
+    for node in find_open_nodes(network):
+        if node.n_branches > 2 and np.isfinite(node.excess(network.burgers)).all():
+            for line in np.unique(network.line_index[node.points]).tolist():
+                yield line, "is not conserved at a junction"
 
 
-def _contradiction(row: dict, name: str) -> str:
-    expected, measured = row[f"g·b {name}"], row[f"measured {name}"]
-    if expected == 0 and row[name] == "visible":
-        return f"visible under {name}, where g·b = 0"
-    if abs(expected - measured) > 0.5:
-        return f"another g·b is measured under {name}"
-    return ""
+def _first_points(network: DislocationNetwork) -> np.ndarray:
+    return np.searchsorted(network.line_index, range(network.n_lines))
+
+
+def _collect(doubts: Iterator[tuple[int, str]]) -> dict[int, str]:
+    """Return all distinct reasons of each line as one phrase."""
+    reasons = defaultdict(list)
+    for line, reason in dict.fromkeys(doubts):
+        reasons[line].append(reason)
+    return {line: ", and ".join(phrases) for line, phrases in reasons.items()}

@@ -67,6 +67,10 @@ def as_table(table: pd.DataFrame, units: str) -> pd.DataFrame:
 
 
 def _as_html(table: pd.DataFrame, has_index: bool) -> str:
+    if {"line", "label"} <= set(table.columns):
+        # After a deletion, only the label is the number that figures and the inspector print.
+        table = table.drop(columns="line")
+        has_index = False
     html = table.to_html(
         index=has_index,
         na_rep="",

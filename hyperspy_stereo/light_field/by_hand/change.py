@@ -88,6 +88,12 @@ def changed_network(network: DislocationNetwork, change: Change) -> DislocationN
     return result
 
 
+def find_new_lines(before: DislocationNetwork, after: DislocationNetwork) -> list[int]:
+    """Return the indices of the lines that have other points, and were not merely renumbered."""
+    old = {line.tobytes() for line in before.lines}
+    return [index for index, line in enumerate(after.lines) if line.tobytes() not in old]
+
+
 def _lines_after(network: DislocationNetwork, change: Change) -> list[_Line]:
     whole = Trace(network.points, network.sigma, network.confidence)
     indices = network.split_by_line(np.arange(len(whole)))

@@ -106,7 +106,7 @@ def _path_between(cores: ScanCores, start: np.ndarray, end: np.ndarray) -> np.nd
 
     search = MCP_Geometric(1 / (by_plane + EMPTY_PROBABILITY), sampling=(PLANE_LENGTH_PX, 1, 1))
     targets = voxels_at(pixels[1], end[2])
-    costs, _ = search.find_costs(voxels_at(pixels[0], start[2]), targets)
+    costs, _ = search.find_costs(voxels_at(pixels[0], start[2]), targets, find_all_ends=False)
     voxels = np.array(search.traceback(min(targets, key=lambda voxel: costs[voxel])))
     path = _on_crest(by_plane, voxels) + corner
     is_anchored = np.isfinite([start[2], end[2]])

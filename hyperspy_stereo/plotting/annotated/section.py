@@ -104,13 +104,16 @@ def _mark_crossings(
 ) -> None:
     """Mark, with their numbers, the other lines where they come nearest in the image."""
     own = cKDTree(traces[number].points[:, :2])
-    for other, trace in enumerate(traces):
+    points = np.vstack([trace.points[:, :2] for trace in traces])
+    owners = np.repeat(np.arange(len(traces)), [len(trace) for trace in traces])
+    distances, _ = own.query(points, distance_upper_bound=radius)
+    for other in np.setdiff1d(owners[distances < radius], number):
+        trace = traces[other]
         distances, nearest = own.query(trace.points[:, :2])
-        is_near = np.flatnonzero(distances < radius) if other != number else np.zeros(0, int)
-        for run in np.split(is_near, np.flatnonzero(np.diff(is_near) > 1) + 1):
-            if len(run):
-                point = run[distances[run].argmin()]
-                position = along[nearest[point]], trace.points[point, 2]
-                ax.plot(*position, "o", mfc=OKABE_ITO["orange"], mec="white", ms=6)
-                text = ax.annotate(str(labels[other]), position, (4, 3), textcoords="offset points")
-                text.set(size=8, path_effects=[withStroke(linewidth=2, foreground="white")])
+        near = np.flatnonzero(distances < radius)
+        for run in np.split(near, np.flatnonzero(np.diff(near) > 1) + 1):
+            point = run[distances[run].argmin()]
+            position = along[nearest[point]], trace.points[point, 2]
+            ax.plot(*position, "o", mfc=OKABE_ITO["orange"], mec="white", ms=6)
+            text = ax.annotate(str(labels[other]), position, (4, 3), textcoords="offset points")
+            text.set(size=8, path_effects=[withStroke(linewidth=2, foreground="white")])

@@ -8,34 +8,60 @@ from scipy.spatial import cKDTree
 
 from hyperspy_stereo.lines.contrast_match import Match
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.nodes import likeliest_vectors
 from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, series_record
+from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 from hyperspy_stereo.series.by_hand.refit import is_by_parallax, simulate_matches
 from hyperspy_stereo.series.result.stored_fit import posed_images_of
 
 SAME_LINE_PX = 4.5  # working pixels, from a line to the rim of its image
+FALSE_LINE_PX = 2.0  # working pixels, half the width with which a false line is drawn
+DETECTED_PROBABILITY = 0.5  # of a line map, from which a line is not false at all
+SIGN_SIGMA_PX = 2.0  # of the area in which the stronger of two contrasts is determined
 NOISE_SIGMA_PX = 0.7  # of a blur that suppresses noise more than lines
 BLACK_QUANTILE, BLACK_FRACTION = 0.99, 0.8  # of the measured contrast
 
 
 def difference_image(network: DislocationNetwork, index: int) -> np.ndarray:
-    """Return an image (H, W) that is 1 where all is explained, and 0 on a line that is missing."""
+    """Return grey levels (H, W): 0 on a missing line, 1 on a false one, and else 0.5."""
     if is_by_geometry(network):
-        return 1 - _find_unexplained(network, index)
-    match = _present_match(network, index)
-    of_lines = BLACK_FRACTION * np.quantile(_amplitude(match.measured), BLACK_QUANTILE)
-    return np.clip(1 - _amplitude(match.difference) / (of_lines or 1.0), 0, 1)
+        excess = _compare_lines(network, index)
+    else:
+        excess = _compare_contrast(_present_match(network, index))
+    return np.clip((1 + excess) / 2, 0, 1)
 
 
-def _find_unexplained(network: DislocationNetwork, index: int) -> np.ndarray:
-    """Return the line map of an image without the lines of the network."""
+def _compare_lines(network: DislocationNetwork, index: int) -> np.ndarray:
+    """Return 1 where only the network has a visible line, and -1 where only the image has one."""
     series = series_of(network, "inspect")
     posed = posed_images_of(series)
     image = posed.images[index]
-    is_line = image.line_map > 0
-    distances, _ = cKDTree(series.positions[:, index]).query(np.argwhere(is_line)[:, ::-1])
-    unexplained = image.line_map.copy()
-    unexplained[is_line] *= distances * image.step > SAME_LINE_PX * posed.working_pixel
-    return unexplained
+    working_px = posed.working_pixel / image.step
+    radius = SAME_LINE_PX * working_px
+    pixels = np.dstack(np.indices(image.line_map.shape)[::-1])
+    tree = cKDTree(series.positions[:, index])
+    distances, nearest = tree.query(pixels, distance_upper_bound=radius)
+    is_near = np.isfinite(distances)
+
+    g = series.reflections[index]
+    is_extinct = g.any() & (np.abs(likeliest_vectors(network) @ g) < MIN_VISIBLE_G_DOT_B)
+    expected = np.exp(-((distances / (FALSE_LINE_PX * working_px)) ** 2)) * image.is_valid
+    expected[is_near] *= ~is_extinct[nearest[is_near]]
+    detected = ndimage.maximum_filter(image.line_map, 2 * int(radius) + 1)
+    absence = np.maximum(1 - detected / DETECTED_PROBABILITY, 0)
+    return np.where(is_near, expected * absence, -image.line_map)
+
+
+def _compare_contrast(match: Match) -> np.ndarray:
+    """Return the simulated less the measured contrast (H, W), relative to that of a line."""
+    measured = _amplitude(match.measured)
+    of_lines = BLACK_FRACTION * np.quantile(measured, BLACK_QUANTILE) or 1.0
+    if len(match.measured) == 1:  # a bright-field image, whose lines are dark
+        return ndimage.gaussian_filter(match.difference[0], NOISE_SIGMA_PX) / of_lines
+    # A line is dark in some rows of a scan and bright in others, so its strength gives the sign.
+    residual = _amplitude(match.difference).clip(min=0)
+    surplus = ndimage.gaussian_filter(_amplitude(match.simulated) - measured, SIGN_SIGMA_PX)
+    return np.sign(surplus) * np.sqrt(np.abs(surplus) * residual) / of_lines
 
 
 def _present_match(network: DislocationNetwork, index: int) -> Match:

@@ -23,13 +23,14 @@ from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
 from hyperspy_stereo.lines.series.poses import scan_poses
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
+from hyperspy_stereo.lines.series.verdicts import verdicts_by_hand
 from hyperspy_stereo.multiview.reconstruction import refit_lines
 from hyperspy_stereo.multiview.result.of_geometry import assemble_on_images, list_named_segments
 from hyperspy_stereo.multiview.result.posed_images import PosedImage
 from hyperspy_stereo.multiview.visibility.naming import name_vectors
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.refinement.result import match_of_fit
-from hyperspy_stereo.series.by_hand.vectors import apply_conservation
+from hyperspy_stereo.series.by_hand.overruling import with_verdicts
 from hyperspy_stereo.series.joint.arms import LOOSE, Arm, resample
 from hyperspy_stereo.series.joint.evidence import Evidence
 from hyperspy_stereo.series.joint.start import suggest_vector
@@ -122,8 +123,7 @@ def refit_network(
     )
     before = series_record(network)["explained"]
     result.note(Series=series_record(result) | {"explained_before": before})
-    _hand_on_decisions(network, result, stretches)
-    return result
+    return _hand_on_decisions(network, result, stretches)
 
 
 def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
@@ -157,8 +157,7 @@ def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
         burgers = network.burgers[ends[0]] if is_by_hand[ends[0]] else segments[number].burgers
         segments[number] = replace(segments[number], burgers=burgers, junctions=junctions[ends])
     result = assemble_on_images(network, segments, named.candidates, posed, series.prediction)
-    _hand_on_decisions(network, result, stretches)
-    return result
+    return _hand_on_decisions(network, result, stretches)
 
 
 def _close_nodes(lines: Sequence[np.ndarray], stretches: Sequence[_Stretch]) -> list[np.ndarray]:
@@ -175,11 +174,12 @@ def _close_nodes(lines: Sequence[np.ndarray], stretches: Sequence[_Stretch]) -> 
 
 def _hand_on_decisions(
     before: DislocationNetwork, after: DislocationNetwork, stretches: Sequence[_Stretch]
-) -> None:
-    """Give the fitted stretches their numbers and what was set by hand, and record the fit."""
+) -> DislocationNetwork:
+    """Return the fitted stretches with their numbers and what was set by hand; record the fit."""
     series = series_of(before, "refine")
     is_by_hand = choices_of(series) == Choice.HAND
-    choices = Choice.HAND * is_by_hand[[each.points[0] for each in stretches]]
+    firsts = [stretch.points[0] for stretch in stretches]
+    choices = Choice.HAND * is_by_hand[firsts]
     after.series = replace(
         series_of(after, "refine"),
         steps=series.steps,
@@ -189,7 +189,7 @@ def _hand_on_decisions(
     record = after.provenance["Stereo"]
     refits = [*record["Series"].get("refits", []), len(record.get("edits", []))]
     after.note(Series=record["Series"] | {"refits": refits})
-    apply_conservation(after)
+    return with_verdicts(after, verdicts_by_hand(before)[before.line_index[firsts]])
 
 
 @one_blas_thread()

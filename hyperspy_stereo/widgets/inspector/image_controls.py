@@ -53,7 +53,7 @@ class ImageControls:
         self.rows = [self.depth, self.row, last_row] if len(evidence.row_incidence) else [last_row]
 
     def _buttons(self) -> list[Any]:
-        has_lines = widgets.Checkbox(True, description="Lines", indent=False)
+        self.has_lines = has_lines = widgets.Checkbox(True, description="Lines", indent=False)
         has_lines.layout = _of_width(CHECKBOX_PX) | {"margin": "-2px 0 0 8px"}
         has_lines.observe(lambda change: self._pane.set_lines_visible(change["new"]), "value")
         buttons = [has_lines]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 import numpy as np
@@ -12,7 +13,7 @@ from matplotlib.backends.backend_agg import RendererAgg
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.plotting.annotated.colouring import line_scale
-from hyperspy_stereo.plotting.annotated.labels import LineLabels
+from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
 from hyperspy_stereo.plotting.annotated.lines import g_arrow, sense_arrows
 from hyperspy_stereo.plotting.overlay import REFOCUSED_PERCENTILES, stretch
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED
@@ -23,6 +24,7 @@ ARROW_SIZE_PT = 9.0
 MAX_BICUBIC_PX = 160  # a larger image is hardly enlarged, and the sliders gain the time
 RING_SIZE_PT = 13.0
 LABEL_SIZE_PT = 8.0
+CLOSE_UP_PX = 200  # of the image, across a view in which a line can be judged
 DOTTED = (0, (0.1, 2.2))
 
 
@@ -38,9 +40,10 @@ class ImagePane(EditorCanvas):
         self.ax.images[0].set_interpolation_stage("data")  # several times faster than in colour
         (self._selected,) = self.ax.plot([], [], "-o", color=SELECTED, lw=2, ms=5, mec="white")
         (self._rings,) = self.ax.plot([], [], "o", mfc="none", mec=OKABE_ITO["sky"])
-        self._labels: LineLabels | None = None
-        self._corner: list[Artist] = []
-        self._notes = _Layer()
+        (self.guide,) = self.ax.plot([], [], "--", color=OKABE_ITO["green"], lw=1.6)
+        self._network = lines
+        self._is_dotted = np.zeros(0, bool)
+        self._notes = _Layer(self._annotate)
         self.ax.add_artist(self._notes)
         self.show_image(image)
 
@@ -66,15 +69,29 @@ class ImagePane(EditorCanvas):
         self._lines.set_linestyle([DOTTED if each else "-" for each in is_dotted] or "-")
         self._is_dotted = is_dotted
         self._rings.set_data(*lines.points_in_scan[ringed, :2].T)
-        paths = lines.split_by_line(lines.points_in_scan[:, :2])
-        self._arrows = sense_arrows(self.ax, paths, ARROW_SIZE_PT)
-        self._arrows.set_facecolor(OKABE_ITO["orange"])
-        self._corner = g_arrow(self.ax, lines, 9.0)
-        numbers = [str(label) for label in labels_of(lines)]
-        obstacles = [self._bar, *self._corner]
-        self._labels = LineLabels(self.ax, paths, numbers, LABEL_SIZE_PT, obstacles)
-        self._notes.take_over([self._arrows, *self._corner, *self._labels.parts])
-        self.show(paths, [], [])
+        if not np.array_equal(lines.points, self._network.points):
+            self._notes.forget()
+        self._network = lines
+        self.show(lines.split_by_line(lines.points_in_scan[:, :2]), [], [])
+
+    def _annotate(self) -> list[Artist]:
+        """Return g, and numbers for the longest lines in view; a few lines also get arrows."""
+        lines = self._network
+        low, high = np.sort(self.ax.viewLim.get_points(), axis=0)
+        points = lines.points_in_scan[:, :2]
+        n_in_view = np.bincount(lines.line_index[((points > low) & (points < high)).all(axis=1)])
+        # One line more than can be numbered tells the labels that they are in a crowd.
+        n_chosen = min(int(np.count_nonzero(n_in_view)), MAX_NUMBERED_LINES + 1)
+        chosen = np.argsort(-n_in_view, kind="stable")[:n_chosen]
+        paths = [self._paths[line] for line in chosen]
+        numbers = np.array(labels_of(lines), str)[chosen].tolist()
+        corner = g_arrow(self.ax, lines, 9.0)
+        labels = LineLabels(self.ax, paths, numbers, LABEL_SIZE_PT, [self._bar, *corner])
+        arrows = sense_arrows(
+            self.ax, [] if n_chosen > MAX_NUMBERED_LINES else paths, ARROW_SIZE_PT
+        )
+        arrows.set_facecolor(OKABE_ITO["orange"])
+        return [arrows, *corner, *labels.parts]
 
     def mark(self, number: int | None, clicks: list[np.ndarray]) -> None:
         """Mark the selected line, and the clicks that wait for another."""
@@ -82,13 +99,48 @@ class ImagePane(EditorCanvas):
         self._selected.set(data=tuple(path.T), markevery=[0, len(path) - 1] if len(path) else None)
         self._selected.set_linestyle(":" if number is not None and self._is_dotted[number] else "-")
         self._marks.set_data(*np.reshape(clicks, (-1, 2)).T)
+        self.guide.set_data([], [])
         self._redraw()
 
-    def centre_on(self, position: np.ndarray) -> None:
-        """Mark a position, and bring it as near to the middle as the zoom allows."""
+    def show_guide(self, ends: np.ndarray) -> None:
+        """Show the straight line (2, 2) on which the next click belongs."""
+        self.guide.set_data(*ends.T)
+        self.look_at(ends.mean(axis=0), self.magnification)
+
+    def point_out(self, position: np.ndarray) -> None:
+        """Mark a position, and zoom in on it if the image is large."""
         self._marks.set_data(*position[:, None])
-        limits = np.array([self.ax.get_xlim(), self.ax.get_ylim()])
-        self._set_limits(limits + (position - limits.mean(axis=1))[:, None])
+        self.look_at(position, max(self.magnification, np.ptp(self._whole[0]) / CLOSE_UP_PX))
+
+    def bring_into_view(self, number: int) -> None:
+        """Move to a line of which nothing is in view."""
+        path = self._paths[number]
+        if not self.ax.bbox.count_contains(self.ax.transData.transform(path)):
+            self.look_at(path[len(path) // 2], self.magnification)
+
+    def look_at(self, position: np.ndarray, magnification: float) -> None:
+        """Bring a position as near to the middle as a magnification allows."""
+        around = self._whole - self._whole.mean(axis=1, keepdims=True)
+        self._set_limits(position[:, None] + around / magnification)
+
+    def follow(self, other: ImagePane) -> None:
+        """Show the part of the foil that another pane of the same lines shows."""
+        centre = other.ax.viewLim.get_points().mean(axis=0)
+        here, there = (np.vstack([np.zeros((0, 2)), *pane._paths]) for pane in (self, other))
+        if len(here) == len(there) > 0:
+            nearest = np.linalg.norm(there - centre, axis=1).argmin()
+            centre += here[nearest] - there[nearest]
+        self.look_at(centre, other.magnification)
+
+    @property
+    def magnification(self) -> float:
+        """The zoom, which is 1 for the whole image."""
+        return float(np.ptp(self._whole[0]) / np.ptp(self.ax.get_xlim()))
+
+    @property
+    def screen_pixel(self) -> float:
+        """The size of a pixel of the screen, in px of the image."""
+        return float(np.abs(self.ax.viewLim.size).max() / WIDTH_PX)
 
     def set_lines_visible(self, is_visible: bool) -> None:
         """Show the lines, or the bare image."""
@@ -97,22 +149,14 @@ class ImagePane(EditorCanvas):
         self._redraw()
 
     def _redraw(self) -> None:
-        if self._labels is not None:
-            self._scale_marks()
+        self._scale_marks()
         super()._redraw()
 
-    def _set_limits(self, limits: np.ndarray) -> None:
-        super()._set_limits(limits)
-        if self._labels is not None:
-            self._labels.obstacles = [self._bar, *self._corner]
-
     def _scale_marks(self) -> None:
-        """Thin the lines and rings, and hide the arrows, while many lines are in view."""
-        zoom = np.ptp(self._whole[0]) / np.ptp(self.ax.get_xlim())
-        scale = line_scale(round(len(self._is_dotted) / zoom**2))
+        """Thin the lines and rings while many lines are in view."""
+        scale = line_scale(round(len(self._is_dotted) / self.magnification**2))
         self._lines.set_linewidth((scale * np.where(self._is_dotted, 1.8, 1.1)).tolist() or 1.1)
         self._rings.set(markersize=RING_SIZE_PT * scale**2, markeredgewidth=2 * scale**2)
-        self._arrows.set_visible(scale == 1)
 
 
 def move_image(ax: Axes, corner: np.ndarray) -> np.ndarray:
@@ -125,23 +169,19 @@ def move_image(ax: Axes, corner: np.ndarray) -> np.ndarray:
 
 
 class _Layer(Artist):
-    """Artists that are rendered once for each zoom: texts are too slow for a slider."""
+    """Artists that are made and rendered once for each zoom: texts are too slow for a slider."""
 
     zorder = 5
 
-    def __init__(self) -> None:
+    def __init__(self, make_artists: Callable[[], list[Artist]]) -> None:
         super().__init__()
-        self._artists: list[Artist] = []
+        self._make_artists = make_artists
         self._rendered_for: tuple | None = None
         self._pixels = np.zeros((0, 0, 4), np.uint8)
 
-    def take_over(self, artists: list[Artist]) -> None:
-        """Draw some artists of the same axes in place of them, and no longer the earlier ones."""
-        for artist in artists:
-            artist.remove()
-            artist.axes = self.axes
-            artist.set_figure(self.figure)
-        self._artists, self._rendered_for = artists, None
+    def forget(self) -> None:
+        """Make the artists anew when they are next drawn."""
+        self._rendered_for = None
 
     def draw(self, renderer: Any) -> None:
         if not self.get_visible() or self.axes is None:
@@ -150,7 +190,8 @@ class _Layer(Artist):
         state = size, self.axes.get_xlim(), self.axes.get_ylim()
         if state != self._rendered_for:
             layer = RendererAgg(*size)
-            for artist in sorted(self._artists, key=Artist.get_zorder):
+            for artist in sorted(self._make_artists(), key=Artist.get_zorder):
                 artist.draw(layer)
+                artist.remove()
             self._pixels, self._rendered_for = np.array(layer.buffer_rgba())[::-1], state
         renderer.draw_image(renderer.new_gc(), 0, 0, self._pixels)

@@ -11,21 +11,23 @@ import numpy as np
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.light_field.by_hand import corrections
-from hyperspy_stereo.light_field.by_hand.change import Change, changed_network
+from hyperspy_stereo.light_field.by_hand.change import Change, changed_network, find_new_lines
 from hyperspy_stereo.light_field.by_hand.picking import point_at
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
+from hyperspy_stereo.lines.series.record import recording_noun, series_of
+from hyperspy_stereo.lines.series.verdicts import Verdict
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.provenance import variable_name
-from hyperspy_stereo.series.by_hand import vectors
+from hyperspy_stereo.series.by_hand import overruling, vectors
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
 from hyperspy_stereo.warning_classes import WarningLog
-from hyperspy_stereo.widgets.edit_file import Corrections, EditFile
+from hyperspy_stereo.widgets.edit_file import Corrections, Edit, EditFile
 from hyperspy_stereo.widgets.editor import Editor, Tool
 from hyperspy_stereo.widgets.inspector import origin
 from hyperspy_stereo.widgets.inspector.evidence import Evidence, check_frame, check_type
@@ -33,6 +35,7 @@ from hyperspy_stereo.widgets.inspector.image_pane import move_image
 from hyperspy_stereo.widgets.inspector.other_scan import OtherScan, other_scan_of
 from hyperspy_stereo.widgets.inspector.panel import Panel
 from hyperspy_stereo.widgets.inspector.series_images import ImageEvidence
+from hyperspy_stereo.widgets.inspector.wording import describe_edit
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.orientation import FoilOrientation
@@ -48,6 +51,7 @@ TOOLS = {
     "delete": Tool("Click a false line.", 1),
     "drag": Tool("Drag the line in the section.", 2),
     "set_vector": Tool("Click a candidate for the vector of the selected line.", 1),
+    "overrule": Tool("Click a crop of the selected line.", 1),
     "refine": Tool("Fit the lines again, and find their Burgers vectors.", 0),
 }
 
@@ -139,6 +143,7 @@ class Inspector(Editor):
         start = saved.start
         self._last_seen: tuple[DislocationNetwork, DislocationNetwork] | None = None
         self._panel: Panel | None = None
+        self._in_copies = start
         self.selected = int(start.line_lengths.argmax()) if start.n_lines else None
         if file is not None:
             self._take_up(file, saved, given)
@@ -235,6 +240,43 @@ class Inspector(Editor):
         label = lines.crystal_frame.vector_label(vector)
         return self._changed("set_vector", lines, position, vector=label)
 
+    def overrule(self, at: ArrayLike, index: int, verdict: str | None) -> Inspector:
+        """Say how one scan or image of a series shows a line; its Burgers vector follows at once.
+
+        ``refine()`` keeps the verdict, and tables and figures mark it.
+
+        Parameters
+        ----------
+        at : (x, y) or (x, y, z)
+            Position on the line, in the scan that is shown.
+        index : int
+            Index of the scan or image that is judged, from 0.
+        verdict : str or None
+            "strong" or "visible" exclude g·b = 0, and "residual" or "invisible" demand it.
+            "overlapped", "not in view" and "bend contour" leave g·b open. None restores the
+            measured verdict.
+        """
+        self._check_index(index, "overrule")
+        choices = {each.label: each for each in Verdict} | {None: None}
+        if verdict not in list(choices):
+            raise ValueError(
+                f"A verdict is one of {', '.join(map(repr, choices))}; {verdict!r} was given."
+            )
+        position = checked_position(at)
+        self.selected, _ = point_at(self._seen, position)
+        lines = overruling.overrule(self.lines, self.selected, int(index), choices[verdict])
+        return self._changed(
+            "overrule", lines, position, judged_scan=int(index), verdict=verdict or ""
+        )
+
+    def _check_index(self, index: int, method: str) -> None:
+        n_scans = len(series_of(self.lines, method).steps)
+        if index not in range(n_scans):
+            raise ValueError(
+                f"The series has {n_scans} {recording_noun(self.lines)}s, numbered from 0; "
+                f"{index!r} was given."
+            )
+
     def refine(self, show_progressbar: bool | None = None) -> Inspector:
         """Fit the lines as ``s.refine(lines)`` does, or a series to all its scans or images.
 
@@ -266,8 +308,11 @@ class Inspector(Editor):
         lines = log.added_to(changed_network(self.lines, change), "edit")
         if lines.series is not None and lines.burgers is not None:
             vectors.apply_conservation(lines)
-        self.selected = None if tool == "delete" else _first_changed(self.lines, lines)
+        self.selected = min(find_new_lines(self.lines, lines), default=None)
         return self._changed(tool, lines, *checked)
+
+    def _describe(self, edit: Edit, lines: DislocationNetwork) -> str:
+        return describe_edit(edit, self.lines, lines, self.selected)
 
     def _assemble(self) -> Any:
         self._panel = Panel(self)
@@ -279,7 +324,9 @@ class Inspector(Editor):
             self.selected = None
         if self._panel is not None:
             self._panel.refresh()
-        self._update_copies_later()
+        if self.lines is not self._in_copies:  # a new picture would delay the next selection
+            self._in_copies = self.lines
+            self._update_copies_later()
 
     @plain_style
     def _picture(self) -> bytes:
@@ -306,9 +353,3 @@ def checked_position(position: ArrayLike) -> np.ndarray:
     if values.shape not in ((2,), (3,)) or not np.isfinite(values).all():
         raise ValueError(f"A position is (x, y) or (x, y, z) in the scan; {position!r} was given.")
     return values.astype(float)
-
-
-def _first_changed(before: DislocationNetwork, after: DislocationNetwork) -> int | None:
-    """Return the number of the first line that is new, and was not merely renumbered."""
-    old = {line.tobytes() for line in before.lines}
-    return next((n for n, line in enumerate(after.lines) if line.tobytes() not in old), None)

@@ -12,6 +12,7 @@ import numpy as np
 from hyperspy_stereo.crystallography.structure.shapes import path_label
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.open_signs import open_sign_vectors
 
 ROW = "{:>4} {:>6} {:>5} {:>3} {}"
 HEADER_PX = 18
@@ -35,6 +36,7 @@ class LineList:
         self.widget = widgets.VBox([header, self.rows], layout={"flex": "0 0 auto"})
         self.widget.add_class("stereo-line-list")
         self._on_select, self._is_updating = on_select, False
+        self._vector_labels: dict[bytes, str] = {}  # hundreds would delay each correction
 
     def show(
         self,
@@ -46,10 +48,15 @@ class LineList:
         """List some lines by their labels; `depths` and `g_dot_b` have a value for each point."""
         labels, lengths, frame = labels_of(lines), lines.line_lengths, lines.crystal_frame
         paths, options = lines.split_by_line(np.arange(len(lines.points))), []
+        unsigned = open_sign_vectors(lines, np.searchsorted(lines.line_index, range(len(paths))))
         for number in np.argsort(labels).tolist():
             path = paths[number]
             order = np.nan if g_dot_b is None else g_dot_b[path[0]]
-            verdict = "" if frame is None else path_label(lines, path, frame)
+            signed = b"" if lines.burgers is None else lines.burgers[path].tobytes()
+            key = signed + unsigned[number].tobytes()
+            if key not in self._vector_labels:
+                self._vector_labels[key] = path_label(lines, path, frame)
+            verdict = self._vector_labels[key]
             if lines.match and lines.match.refuted is not None and lines.match.refuted[path[0]]:
                 verdict = "refuted"
             text = ROW.format(

@@ -14,7 +14,8 @@ from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.picking import RADIUS_PX
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
-from hyperspy_stereo.lines.series.record import find_unseen_lines, recording_noun
+from hyperspy_stereo.lines.series.record import recording_noun
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdicts, measured_verdicts
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
@@ -25,13 +26,14 @@ from hyperspy_stereo.progress import watched_by
 from hyperspy_stereo.series.by_hand.difference import difference_image
 from hyperspy_stereo.series.by_hand.refit import NOT_BY_CONTRAST, is_by_parallax
 from hyperspy_stereo.widgets.cell_output import in_red, prepare_for_mouse
+from hyperspy_stereo.widgets.inspector import crop_row
 from hyperspy_stereo.widgets.inspector.image_controls import ImageControls
 from hyperspy_stereo.widgets.inspector.image_pane import WIDTH_PX as IMAGE_PX
 from hyperspy_stereo.widgets.inspector.image_pane import ImagePane
 from hyperspy_stereo.widgets.inspector.line_list import LineList
 from hyperspy_stereo.widgets.inspector.section_pane import SIZE_INCH as SECTION_INCH
 from hyperspy_stereo.widgets.inspector.section_pane import SectionPane
-from hyperspy_stereo.widgets.inspector.series_bar import SeriesBar
+from hyperspy_stereo.widgets.inspector.series_bar import VECTOR_HEIGHT_PX, SeriesBar
 from hyperspy_stereo.widgets.view3d import rigid
 
 if TYPE_CHECKING:
@@ -43,18 +45,23 @@ CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete")
 SELECT_HINT = (
     "Click a line in the image, the table or 3D. In the section, drag it to another depth."
 )
+SERIES_HINT = " Click a crop below to overrule its verdict. A line is dotted where it is not seen."
 DEPTH_HINT = "Click a point of a line, switch to another {noun}, and click the same point there."
 # Every pane has a fixed place. They fit beside JupyterLab's file browser at 1280 x 800 px.
 WIDTH_PX, STATUS_HEIGHT_PX, PROOF_HEIGHT_PX = 834, 48, 112
-SCENE_SIZE_PX, LIST_SIZE_PX = (244, 224), (224, 250)
+SCENE_WIDTH_PX, LIST_WIDTH_PX, LIST_HEIGHT_PX = 244, 224, 250
+SCENE_TOOLS_PX = 26  # height of the icons above the scene
+CLICK_RADIUS_PX = 8.0  # on the screen, within which a click means a line at any zoom
 SELECTED_RADIUS_PX = 2.5  # within which a click means the selected line, also at a crossing
 DIGITS = 5  # of a clicked position, so that the code repeats it exactly
-STYLE = """<style>
+STYLE = """
 .stereo-text .widget-html-content { line-height: 16px; }
 .stereo-pane :is(.jupyter-matplotlib, .jupyter-matplotlib-canvas-div) { margin: 0; }
-.stereo-two-rows .widget-toggle-button { height: 22px; line-height: 22px; padding: 0; }
-.stereo-two-rows .widget-toggle-button { margin: 1px 2px; }
-</style>"""
+.stereo-compact { --jp-widgets-inline-height: 22px; --jp-widgets-font-size: 12px; flex: none; }
+.stereo-compact { --jp-widgets-margin: 1px 2px; }
+.stereo-compact button { padding: 0; }
+.stereo-compact .widget-checkbox input[type='checkbox'] { margin-right: 4px; }
+"""
 
 
 class _ScanPanes(NamedTuple):
@@ -73,36 +80,44 @@ class Panel:
     def __init__(self, inspector: Inspector) -> None:
         self._inspector = inspector
         self._shown: DislocationNetwork | None = None
+        self._in_scene: DislocationNetwork | None = None
+        self._marked: int | None = None  # the line that was selected at the last refresh
+        self._panes: _ScanPanes | None = None
         self._clicks: list[np.ndarray] = []
         self._sighting: tuple[int, np.ndarray] | None = None  # scan and point that await a depth
         self._panes_by_scan: dict[int, _ScanPanes] = {}
         self._has_numbers = inspector.lines.n_lines <= MAX_NUMBERED_LINES
-        self.view = inspector.lines.plot(size=SCENE_SIZE_PX, show=False, numbers=self._has_numbers)
+        is_series = inspector.lines.series is not None
+        list_height = LIST_HEIGHT_PX - is_series * VECTOR_HEIGHT_PX
+        scene_size = SCENE_WIDTH_PX, list_height - SCENE_TOOLS_PX
+        self.view = inspector.lines.plot(size=scene_size, show=False, numbers=self._has_numbers)
         self.view.follow_clicks(lambda point: inspector.select(inspector.lines.line_index[point]))
-        self.table = LineList(LIST_SIZE_PX, inspector.select)
-        self.status = _text(SELECT_HINT, STATUS_HEIGHT_PX)
+        self.table = LineList((LIST_WIDTH_PX, list_height), inspector.select)
+        self._hints = {"select": SELECT_HINT + is_series * SERIES_HINT}
+        self.status = _text(self._hints["select"], STATUS_HEIGHT_PX)
         self.proof = widgets.Image(format="png", layout={"margin": "0"})
         self._facts = _text("", PROOF_HEIGHT_PX)
 
-        self.series_bar = None
-        if inspector.lines.series is not None:
-            self.series_bar = SeriesBar(inspector, self._switch, self._go_to, self._set_vector)
-            self.series_bar.difference.observe(lambda _: self._show_difference(), "value")
-
         self._section_box = _fixed([], *np.rint(100 * np.array(SECTION_INCH)).astype(int))
-        scene = _fixed([self.view.figure], SCENE_SIZE_PX[0], LIST_SIZE_PX[1])
+        scene = _fixed([self.view.figure], SCENE_WIDTH_PX, list_height)
         self._left = left = widgets.VBox(layout=rigid(IMAGE_PX))
         right = widgets.VBox([self._section_box, widgets.HBox([scene, self.table.widget])])
-        right.layout.margin = "0 0 6px 8px"
+        right.layout.margin = "0 0 4px 8px"
         panes = widgets.HBox([left, right], layout={"flex_flow": "row wrap"})  # on a narrow page
         self._below = _fixed([], WIDTH_PX, PROOF_HEIGHT_PX)
-        style = widgets.HTML(STYLE, layout={"display": "none"})
+        self.series_bar = None
+        if is_series:
+            callbacks = self._switch, self._go_to, self._set_vector, self._overrule
+            self.series_bar = SeriesBar(inspector, *callbacks)
+            self.series_bar.difference.observe(lambda _: self._show_difference(), "value")
+            right.children += (self.series_bar.vector,)
+            self._below = self.series_bar.evidence
+        style = widgets.HTML(f"<style>{STYLE}{crop_row.STYLE}</style>", layout={"display": "none"})
         self.widget = widgets.VBox([style, self._tool_bar(), self.status, panes, self._below])
         self.refresh()
 
     def _tool_bar(self) -> widgets.HBox:
         inspector = self._inspector
-        self._hints = {"select": SELECT_HINT}
         self._hints |= {name: inspector._tools[name].hint for name in CLICK_TOOLS}
         if len(inspector._scan_indices) > 1:
             self._hints["depth"] = DEPTH_HINT.format(noun=recording_noun(inspector.lines))
@@ -125,23 +140,29 @@ class Panel:
     def refresh(self) -> None:
         """Show the inspector's lines and its selection in all panes."""
         lines, number = self._inspector._seen, self._inspector.selected
+        previous = self._panes
         if lines is not self._shown:
             self._show_scan(lines)
             self._show_lines(lines)
             self._show_difference()
+        if previous is not None and previous is not self._panes:
+            self.image.follow(previous.image)
+            self.controls.has_lines.value = previous.controls.has_lines.value
+        if number is not None and number != self._marked:
+            self.image.bring_into_view(number)
         self._clicks = []
         self.table.mark(number)
         self.image.mark(number, [])
         self.section.show(lines, number, number is not None and self._has_jump[number])
         self._show_tubes(number)
+        self._marked = number
         if self.series_bar is None:
             self._show_proof(lines, number)
         else:
             self.series_bar.refresh()
-            self._below.children = [self.series_bar.widget]
 
     def _show_scan(self, lines: DislocationNetwork) -> None:
-        """Put in the panes of the inspector's scan; each scan keeps its zoom and its sliders."""
+        """Put in the panes of the inspector's scan; each scan keeps its sliders."""
         index, evidence = self._inspector._scan_index, self._inspector._evidence
         self._step = lines.view_geometry.scan_step
         if index not in self._panes_by_scan:
@@ -149,32 +170,32 @@ class Panel:
             controls = ImageControls(image, evidence, lines.units)
             section = SectionPane(evidence.cores, self._step)
             left = [_fixed([image.live(self._clicked_image)], IMAGE_PX, IMAGE_PX), *controls.rows]
+            left += [] if self.series_bar is None else [self.series_bar.leads]
             # A canvas stays in the page when it is replaced, unless its own box goes with it.
             right = [widgets.Box([section.live(self._clicked, self._dragged)])]
             right[0].layout.overflow = "clip"
             for widget in (*left, *right):
                 prepare_for_mouse(widget)
             self._panes_by_scan[index] = _ScanPanes(image, controls, section, left, right)
-        self.image, self.controls, self.section, left, right = self._panes_by_scan[index]
+        self._panes = self._panes_by_scan[index]
+        self.image, self.controls, self.section, left, right = self._panes
         self._left.children, self._section_box.children = left, right
 
     def _show_lines(self, lines: DislocationNetwork) -> None:
         network, scan = self._inspector.lines, self._inspector._scan_index
         self._shown, self._traces = lines, traces_of(lines)
         open_points = [node.points[0] for node in find_open_nodes(network)]
-        self.image.show_lines(lines, find_unseen_lines(network, scan), open_points)
         if network.series is None:
             cores = self._inspector._evidence.cores
             self._has_jump = [len(depth_jumps(cores, trace)) > 0 for trace in self._traces]
             g_dot_b = None if lines.match is None else lines.match.g_dot_b
+            is_unseen = np.zeros(lines.n_lines, bool)
         else:  # one scan cannot overrule the depths that all have given
             self._has_jump = [False] * lines.n_lines
             g_dot_b = network.series.g_dot_b[:, scan]
+            is_unseen = np.isin(line_verdicts(network)[:, scan], EXTINCT)
+        self.image.show_lines(lines, is_unseen, open_points)
         self.table.show(network, lines.points[:, 2], self._has_jump, g_dot_b)
-        scene = network_scene(
-            network, radius=self.view.scene.lines.radius, numbers=self._has_numbers
-        )
-        self._tubes = upright(scene, network.view_geometry).lines
 
     def _show_difference(self) -> None:
         """Show the difference in place of the image while its box is ticked."""
@@ -187,13 +208,24 @@ class Panel:
         self.controls.show_difference(levels)
 
     def _show_tubes(self, number: int | None) -> None:
+        """Show the lines in 3D; the browser gets a new mesh only if their points have changed."""
+        network, earlier = self._inspector.lines, self._in_scene
+        self._in_scene = network
+        is_reshaped = earlier is None or not np.array_equal(earlier.points, network.points)
+        if not is_reshaped and number == self._marked:
+            return
+        if is_reshaped:
+            radius = self.view.scene.lines.radius
+            scene = network_scene(network, radius=radius, numbers=self._has_numbers)
+            self._tubes = upright(scene, network.view_geometry).lines
         assert self._tubes is not None  # the scene of a network has them
         depth = self._tubes.scalars["depth"]
         values = np.where(self._tubes.line_index == number, np.nan, depth.values)
         marked = replace(
             depth, values=values, cmap=colormaps[depth.cmap].with_extremes(bad=SELECTED)
         )
-        self.view._show_lines(replace(self._tubes, scalars={"depth": marked}))
+        show = self.view._show_lines if is_reshaped else self.view._recolour_lines
+        show(replace(self._tubes, scalars={"depth": marked}))
 
     @plain_style
     def _show_proof(self, lines: DislocationNetwork, number: int | None) -> None:
@@ -218,21 +250,35 @@ class Panel:
         if index != inspector._scan_index:
             self.status.value = f"Reading the {recording_noun(inspector.lines)} …"
             inspector._try(inspector.show_scan, index)
-            if self._sighting is not None:
-                self.status.value = "Now click where the point really is in this picture."
+            if self._sighting is not None and self._sighting[0] != inspector._scan_index:
+                first, point = self._sighting
+                _, ends = inspector._project_ray(point, first, inspector._scan_index)
+                self.image.show_guide(ends / self._step)
+                self.status.value = "Now click the same point here. It is on the dashed green line."
 
     def _go_to(self, point: int, text: str) -> None:
         lines = self._inspector._seen
         self._inspector.select(lines.line_index[point])
-        self.image.centre_on(lines.points_in_scan[point, :2])
+        self.image.point_out(lines.points_in_scan[point, :2])
         self.status.value = escape(text)
 
     def _set_vector(self, label: str) -> None:
         if (number := self._inspector.selected) is not None:
-            points = self._traces[number].points
-            self._inspector._try(
-                self._inspector.set_vector, _rounded(points[len(points) // 2]), label
-            )
+            self._inspector._try(self._inspector.set_vector, self._middle_of(number), label)
+
+    def _overrule(self, index: int) -> None:
+        inspector = self._inspector
+        if (number := inspector.selected) is None:
+            return
+        measured = Verdict(measured_verdicts(inspector.lines)[number, index])
+        present = Verdict(line_verdicts(inspector.lines)[number, index])
+        verdict = crop_row.next_verdict(measured, present)
+        label = None if verdict is None else verdict.label
+        inspector._try(inspector.overrule, self._middle_of(number), index, label)
+
+    def _middle_of(self, number: int) -> np.ndarray:
+        points = self._traces[number].points
+        return _rounded(points[len(points) // 2])
 
     def _refine(self, button: widgets.Button) -> None:
         button.disabled, self.progress.layout.visibility = True, "visible"
@@ -248,6 +294,9 @@ class Panel:
 
     def _clicked_image(self, pixel: tuple[float, float]) -> None:
         position, tool = self._step * np.array(pixel), self.tool.value
+        is_on_line = tool in ("select", "cut", "delete", "join")
+        if is_on_line or (tool == "extend" and not self._clicks):
+            position = self._snap_to_line(position)
         if tool == "select":
             self._select_at(position)
         elif tool == "depth":
@@ -256,6 +305,14 @@ class Panel:
             self._clicked(position)
         else:
             self._clicked(self._on_selected_line(position, is_end=tool in ("join", "extend")))
+
+    def _snap_to_line(self, position: np.ndarray) -> np.ndarray:
+        """Move a click onto a line that is near on the screen, but many pixels of a field away."""
+        points = self._inspector._seen.points_in_scan[:, :2]
+        distances = np.linalg.norm(points - position / self._step, axis=1)
+        if RADIUS_PX < distances.min(initial=np.inf) < CLICK_RADIUS_PX * self.image.screen_pixel:
+            return self._step * points[distances.argmin()]
+        return position
 
     def _sight(self, position: np.ndarray) -> None:
         """Note a point of a line; a click in another scan then gives its depth."""

@@ -52,11 +52,14 @@ class SectionPane:
     @plain_style
     def show(self, lines: DislocationNetwork, number: int | None, marks_jumps: bool) -> None:
         """Show the section along the line of an index, or none."""
-        self.ax.clear()
+        # Unlike ax.clear(), this keeps the ticks, which are slow to build.
+        for artist in (*self.ax.images, *self.ax.lines, *self.ax.collections, *self.ax.texts):
+            artist.remove()
+        self.ax.axis("off" if number is None else "on")
         self._trace = None if number is None else traces_of(lines)[number]
         if number is None:
-            self.ax.set_axis_off()
-            self.ax.text(0.5, 0.5, "Select a line to see its section.", ha="center", color="0.4")
+            hint = "Select a line to see its section."
+            self.ax.text(0.5, 0.5, hint, ha="center", color="0.4", transform=self.ax.transAxes)
         else:
             self._held = shared_points(lines, number)
             self._curve = draw_section(self.ax, self._cores, lines, number, marks_jumps)

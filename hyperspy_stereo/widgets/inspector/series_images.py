@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 import numpy as np
@@ -17,6 +18,7 @@ from hyperspy_stereo.lines.series.record import is_by_geometry, series_of, serie
 from hyperspy_stereo.series.by_hand.sweep import sweep_cores
 from hyperspy_stereo.series.result.stored_fit import posed_images_of
 from hyperspy_stereo.signals.series.images.pixels import check_kind, image_of
+from hyperspy_stereo.signals.series.logbook.arguments import open_images
 from hyperspy_stereo.widgets.inspector.other_scan import OtherScan
 
 if TYPE_CHECKING:
@@ -55,19 +57,21 @@ def check_fit(lines: DislocationNetwork) -> None:
     _poses_of(lines)
 
 
-def first_of_images(signals: Sequence[Signal2D], lines: DislocationNetwork) -> np.ndarray:
+def first_of_images(
+    signals: Sequence[Signal2D] | str | Path, lines: DislocationNetwork
+) -> np.ndarray:
     """Return the first image of a series as it was given; refuse `signals` that lack any."""
     record = series_record(lines)
-    if not isinstance(signals, Sequence) or isinstance(signals, str):
+    if not isinstance(signals, Sequence | Path):
         raise TypeError(
             f"Give the list of the {len(record['names'])} loaded images that reconstruct_series() "
-            "got: network.inspect(images)."
+            "got, or their folder or table of notes: network.inspect(images)."
         )
     detector_radius = 1.0
     if record.get("collection_angle") and record.get("convergence_angle"):
         detector_radius = record["collection_angle"] / np.ravel(record["convergence_angle"])[0]
     by_index, refusals = {}, []
-    for number, signal in enumerate(signals):
+    for number, signal in enumerate(open_images(signals)):
         try:
             check_kind(signal, f"images[{number}]")
             image = image_of(signal, detector_radius)

@@ -49,6 +49,8 @@ if TYPE_CHECKING:
 
 MAX_LOSS = 0.015  # of the explained fraction by a refinement; more gives a warning
 MIN_TILT_DEG = 3.0  # between two scans that give a depth
+MAX_MISS_PX = 4.0  # of a position in the second scan, from where the point can appear
+FACE_MARGIN = 0.2  # fraction of the thickness by which a point may be outside the fitted foil
 
 
 class SeriesInspector(Inspector):
@@ -105,7 +107,7 @@ class SeriesInspector(Inspector):
 
     def show_scan(self, index: int) -> SeriesInspector:
         """Show the scan or image with an index, from 0; further positions are then in it."""
-        self._check_index(index)
+        self._check_index(index, "show_scan")
         self._read_scan(int(index))
         self._scan_index, self._last_seen = int(index), None
         self._refresh()
@@ -113,6 +115,8 @@ class SeriesInspector(Inspector):
 
     def triangulate(self, at: ArrayLike, index: int, seen_at: ArrayLike) -> SeriesInspector:
         """Drag a point of a line to the depth at which a second scan or image shows it.
+
+        It warns if the two positions cannot be the same point of the foil.
 
         Parameters
         ----------
@@ -123,31 +127,43 @@ class SeriesInspector(Inspector):
         seen_at : (x, y)
             Position of the same point in the second scan.
         """
-        self._check_index(index)
+        self._check_index(index, "triangulate")
         line, number = point_at(self._seen, checked_position(at))
         point = traces_of(self._seen)[line].points[number]
-        ray = point + np.array([[0, 0, 0], [0, 0, 1]])
-        if self._other_scan is not None:
-            ray = moved_points(inverse_pose(self._other_scan.pose), ray)
-        if (second := self._read_scan(int(index)).other) is not None:
-            ray = moved_points(second.pose, ray)
-        per_depth = ray[1, :2] - ray[0, :2]
-        if np.linalg.norm(per_depth) < np.sin(np.radians(MIN_TILT_DEG)):
+        depths, (start, end) = self._project_ray(point, self._scan_index, int(index))
+        course = end - start
+        if np.linalg.norm(course) < np.ptp(depths) * np.sin(np.radians(MIN_TILT_DEG)):
             raise ValueError(
                 f"A depth needs the same point in another {recording_noun(self.lines)}, which is "
                 f"tilted by {MIN_TILT_DEG:g}° or more from the first."
             )
-        shift = checked_position(seen_at)[:2] - ray[0, :2]
-        depth = point[2] + shift @ per_depth / (per_depth @ per_depth)
-        self.drag(point, [*point[:2], depth])
+        shift = checked_position(seen_at)[:2] - start
+        fraction = shift @ course / (course @ course)
+        self.drag(point, [*point[:2], depths[0] + fraction * (depths[1] - depths[0])])
+        miss = np.linalg.norm(shift - np.clip(fraction, 0, 1) * course)
+        if miss > MAX_MISS_PX * self._seen.view_geometry.scan_step:
+            warnings.warn(
+                f"The second position is {miss:.3g} {self.lines.units} from where the first can "
+                "appear, so they are not the same point, and the new depth is probably wrong. "
+                "undo() takes it back.",
+                ImageQualityWarning,
+                stacklevel=2,
+            )
         return self
 
-    def _check_index(self, index: int) -> None:
-        if index not in self._scan_indices:
-            raise ValueError(
-                f"The series has {len(self._scan_indices)} {recording_noun(self.lines)}s, numbered "
-                f"from 0; {index!r} was given."
-            )
+    def _project_ray(
+        self, point: np.ndarray, first: int, second: int
+    ) -> tuple[np.ndarray, np.ndarray]:
+        """Return the limits (2,) of a point's depth in one scan, and x and y (2, 2) in another."""
+        source = self._read_scan(first)
+        top, bottom = source.evidence.cores.faces(point[None, :2])[:, 0]
+        depths = top + (bottom - top) * np.array([-FACE_MARGIN, 1 + FACE_MARGIN])
+        ray = np.array([[*point[:2], depth] for depth in depths])
+        if source.other is not None:
+            ray = moved_points(inverse_pose(source.other.pose), ray)
+        if (target := self._read_scan(second).other) is not None:
+            ray = moved_points(target.pose, ray)
+        return depths, ray[:, :2]
 
     @property
     def _scan_indices(self) -> Sequence[int]:
@@ -229,12 +245,15 @@ def _warn_of_worse_match(lines: DislocationNetwork) -> None:
         )
 
 
-def _call_of(signals: Sequence[Signal2D], lines: DislocationNetwork) -> str:
+def _call_of(signals: Sequence[Signal2D] | str | Path, lines: DislocationNetwork) -> str:
     """Return the code that opens the inspector, with the names of the notebook."""
+    network = variable_name(lines, "network")
+    if isinstance(signals, str | Path):
+        return f"{network}.inspect({str(signals)!r})"
     plural = f"{recording_noun(lines)}s"
     names = [variable_name(each, f"{plural}[{number}]") for number, each in enumerate(signals)]
     listed = variable_name(signals, f"[{', '.join(names)}]")
-    return f"{variable_name(lines, 'network')}.inspect({listed})"
+    return f"{network}.inspect({listed})"
 
 
 def _in_order(

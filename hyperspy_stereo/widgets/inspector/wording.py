@@ -1,0 +1,94 @@
+"""The inspector's sentences: what a correction has done, and what is known of a vector."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from hyperspy_stereo.crystallography.evidence_table.rows import NONE_FITS, Row
+from hyperspy_stereo.light_field.by_hand.change import find_new_lines
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.open_signs import unsigned_label
+from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
+from hyperspy_stereo.lines.series.verdicts import remaining_vectors
+from hyperspy_stereo.plotting.evidence.row import name_recording
+from hyperspy_stereo.summaries import describe_explained, format_explained
+from hyperspy_stereo.widgets.edit_file import Edit
+
+MAX_LISTED_VECTORS = 3
+CHOSEN_BY = {Choice.HAND: "set by hand", Choice.CONSERVATION: "follows from a vector set by hand"}
+PAST_TENSE = {
+    "cut": "Cut",
+    "join": "Joined",
+    "extend": "Extended",
+    "draw": "Drew",
+    "delete": "Deleted",
+    "drag": "Moved",
+}
+
+
+def describe_edit(
+    edit: Edit, before: DislocationNetwork, after: DislocationNetwork, selected: int | None
+) -> str:
+    """Return a sentence about an edit, which has left the line of an index `selected`."""
+    if edit.tool == "refine":
+        return f"Refined{_describe_match(after)}."
+    labels = labels_of(after)
+    if edit.tool in PAST_TENSE:
+        changed = [labels[line] for line in find_new_lines(before, after)]
+        changed += set(labels_of(before)) - set(labels)
+        if edit.tool == "cut" and len(changed) == 2:
+            return f"Cut line {changed[1]} off line {changed[0]}."
+        names = " and ".join(f"line {label}" for label in changed)
+        return f"{PAST_TENSE[edit.tool]} {names or 'nothing'}."
+    assert selected is not None
+    line = f"line {labels[selected]}"
+    if edit.tool == "set_vector":
+        return f"Gave {line} the vector {edit.vector}."
+    recording = name_recording(after, edit.judged_scan)
+    if edit.verdict:
+        return f"Marked {line} as {edit.verdict} in {recording}."
+    return f"Restored the measured verdict on {line} in {recording}."
+
+
+def _describe_match(lines: DislocationNetwork) -> str:
+    if lines.match is not None:
+        return f": the fit {describe_explained(lines.match.explained)}"
+    before = series_entry(lines, "explained_before")
+    if before is None:
+        return ""
+    pairs = zip(before, series_entry(lines, "explained"), strict=True)
+    changes = [f"{format_explained(old)} → {format_explained(new)}" for old, new in pairs]
+    return f". Explained contrast: {', '.join(changes)}"
+
+
+def describe_vector(network: DislocationNetwork, row: Row) -> str:
+    """Return the vector of a line with its origin, or why it has none."""
+    series = series_of(network, "inspect")
+    point = np.searchsorted(network.line_index, row.line)
+    choice = Choice(choices_of(series)[point])
+    if choice in CHOSEN_BY:
+        return f"b = {row.burgers}, {CHOSEN_BY[choice]}"
+    if row.has_vector:
+        return f"b = {row.burgers}" + (f" ({row.probability:.0%})" if row.probability else "")
+    if row.burgers == NONE_FITS:
+        return "no candidate for b fits"
+    if series.probability[point].any() or any(entry.marks for entry in row.entries):
+        return "b is undecided"
+    if series_entry(network, "courses"):  # also a line that only its parallax has given
+        return "no vector was fitted to it"
+    return "not fitted since it was changed"
+
+
+def describe_remaining(network: DislocationNetwork, line: int) -> str:
+    """Return a sentence about the vectors that the verdicts on a line allow."""
+    if network.crystal_frame is None:
+        return ""
+    vectors = remaining_vectors(network, line)
+    listed = ", ".join(
+        unsigned_label(uvw, network.crystal_frame) for uvw in vectors[:MAX_LISTED_VECTORS]
+    )
+    if len(vectors) > MAX_LISTED_VECTORS:
+        listed += f" and {len(vectors) - MAX_LISTED_VECTORS} more"
+    return f"Verdicts allow {listed or 'no vector'}."
