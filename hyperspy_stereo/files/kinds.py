@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import zipfile
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -102,6 +103,11 @@ def _is_result_table(path: Path) -> bool:
     return any(all(column in header for column in (*columns, "units")) for columns in kinds)
 
 
+def _is_evidence_table(path: Path) -> bool:
+    """Recognise it by its first columns, which in LaTeX a comment names."""
+    return re.match(r"\W*line\W+burgers\W+probability", _head(path)) is not None
+
+
 def _is_configuration(path: Path) -> bool:
     """Tell it from the description of weights, which quotes a configuration."""
     return "engine" in json.loads(decoded(path.read_bytes()))
@@ -134,4 +140,5 @@ MERLIN_HEADER = FileKind("the header of a Merlin acquisition", _with_marks("HDR,
 CALIBRATION = FileKind("the calibration of a job", _with_marks('"step"', '"disc_centre_px"'))
 RECEIPT = FileKind("the receipt of a job", _with_marks('"job"', '"summary"', '"median_sigma"'))
 RESULT_TABLE = FileKind("a table of a job", _is_result_table)
+EVIDENCE_TABLE = FileKind("a table of evidence", _is_evidence_table)
 SUMMARY = FileKind("the summary of a batch", _is_summary)

@@ -638,23 +638,64 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def contrast_table(self) -> pd.DataFrame:
         """Return for each line of a series how each reflection shows it, and its vector.
 
-        A column for each g says "visible", "faint", "residual" (seen, but with a measured g·b of
-        0), "invisible", "overlapped" (by another line) or "not in view". `measured` is the g·b that
+        A column for each g says "strong", "visible", "residual" or "invisible", whatever the vector
+        is. A line cannot be judged if it is "overlapped" by another, "not in view" or in a "bend
+        contour". :meth:`evidence_table` is the short form for a paper. `measured` is the g·b that
         the contrast of that scan alone gives, and `g·b` is that of the line's vector; either is NaN
         if it is unsure. `probability` is that of the likeliest vector, which is named in `burgers`
         if it is probable enough and contradicts no junction; else `candidates` lists the likeliest.
         `doubt` says what speaks against a line. Once a vector was set by hand, `chosen_by` says
-        "hand", "conservation" (it follows from that) or "fit".
+        "hand", "conservation" (it follows from that) or "fit". Once a verdict was given by hand,
+        `overruled` names its column.
 
         Where scans or images share a g, their columns also have their number, counted from 1. For
         a series of images, a vector whose sign is open is given as "±1/2[110]". Its `probability`
         is that of both signs together, and its `g·b` is NaN unless it is 0. Without a fit of the
-        contrast, no g·b is `measured`, and "residual" means seen where the inferred vector has
-        g·b = 0. An image without a known g is named "(?)".
+        contrast, no g·b is `measured`. An image without a known g is named "(?)".
         """
         from hyperspy_stereo.crystallography import contrast_table
 
         return contrast_table(self)
+
+    def evidence_table(
+        self,
+        lines: int | Sequence[int] | None = None,
+        *,
+        indices: Sequence[int] | None = None,
+        path: str | Path | None = None,
+    ) -> pd.DataFrame:
+        """Return the table of g·b for a paper, with one column for each reflection of a series.
+
+        Parameters
+        ----------
+        lines : int or sequence of int, optional
+            Numbers of the lines, as figures print them; by default all lines.
+        indices : sequence of int, optional
+            Scans or images that get a column each, counted from 0. By default each known
+            reflection has a column, with the median verdict of its images.
+        path : str or Path, optional
+            A ``.csv`` or ``.tex`` file that receives the table. The LaTeX needs no package.
+
+        Returns
+        -------
+        pandas.DataFrame
+            The number of each `line`; its vector `burgers`, or "undecided", or "none fits"; the
+            `probability` of that vector; and entries such as "invisible (0)", which are the
+            verdict on the contrast and the g·b of the vector. An asterisk marks what was set by
+            hand, and † a reflection whose images disagree.
+
+        Raises
+        ------
+        ValueError
+            If the lines are not those of ``reconstruct_series``, or no line has one of the numbers.
+
+        Examples
+        --------
+        >>> network.evidence_table([0, 3], path="evidence.tex")  # doctest: +SKIP
+        """
+        from hyperspy_stereo.crystallography import tabulate_evidence
+
+        return tabulate_evidence(self, lines, indices, path)
 
     def dislocation_table(self) -> pd.DataFrame:
         """Return a row for each whole dislocation, however often others cross it.
@@ -1041,7 +1082,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             the depth counts from a plane along the foil, through the median of the points.
         vectors : bool
             Whether a label includes the Burgers vector, or g·b where only that is known. Both hold
-            for the sense of the arrow. In a crowded figure, the colour "burgers" replaces them.
+            for the sense of the arrow. A crowded figure has only numbers, on its longest lines.
         figsize : (float, float), optional
             Width and height of a new figure in inches. Lines and labels follow the font size.
 
@@ -1059,20 +1100,23 @@ class DislocationNetwork(Calibrated, WithProvenance):
         lines: bool = True,
         figsize: tuple[float, float] | None = None,
         indices: Sequence[int] | None = None,
+        numbers: bool | Sequence[int] = True,
     ) -> Figure:
         """Show the scans or images of a series side by side, with the same numbered lines.
 
         Parameters
         ----------
         lines : bool
-            Whether to draw the lines, coloured by Burgers vector, and dotted where a scan does not
-            show them. Without them, the numbers stand on the bare images. Of more than 60 lines,
-            only the longest are numbered.
+            Whether to draw the lines, coloured by Burgers vector, and dotted where they are
+            invisible or residual.
         figsize : (float, float), optional
             Width and height of the figure in inches.
         indices : sequence of int, optional
             Which scans or images to show, counted from 0. By default up to nine, which are spread
             over the series.
+        numbers : bool or sequence of int
+            Whether the longest lines get their numbers where there is room, or the numbers to
+            print. With ``lines=False, numbers=False``, nothing covers the images.
 
         Raises
         ------
@@ -1082,7 +1126,47 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """
         from hyperspy_stereo.plotting.annotated import plot_scans
 
-        return plot_scans(self, lines, figsize, indices=indices)
+        return plot_scans(self, lines, figsize, indices=indices, numbers=numbers)
+
+    def plot_evidence(
+        self,
+        lines: int | Sequence[int] | None = None,
+        *,
+        indices: Sequence[int] | None = None,
+        simulated: bool = False,
+    ) -> Figure:
+        """Show some lines of a series under each reflection, with their verdicts and g·b.
+
+        The crops of a row show the same stretch of a line at one scale. Each crop has the range of
+        contrast of its whole image, so that an extinct line stays faint. Two pointers stand beside
+        the line, whose sense runs from the orange pointer to the white one. The texts are those of
+        :meth:`evidence_table`, and their size follows ``rcParams["font.size"]``.
+
+        Parameters
+        ----------
+        lines : int or sequence of int, optional
+            Numbers of the lines, as figures print them. By default up to six long lines that most
+            images can judge, with different vectors.
+        indices : sequence of int, optional
+            Scans or images that get a column each, counted from 0. By default each known
+            reflection has a column.
+        simulated : bool
+            Whether to show the simulated contrast below the measured one, both without their
+            background. It needs a result whose contrast was fitted.
+
+        Raises
+        ------
+        ValueError
+            If the lines are not those of ``reconstruct_series``, or were read from another format
+            than ``.npz``, or if no line has one of the numbers.
+
+        Examples
+        --------
+        >>> network.plot_evidence([0, 3]).savefig("evidence.pdf", dpi=300)  # doctest: +SKIP
+        """
+        from hyperspy_stereo.plotting.annotated import plot_evidence
+
+        return plot_evidence(self, lines, indices, simulated)
 
     def plot_character(self, ax: Axes | None = None) -> Axes:
         """Draw the histogram of the length from screw to edge, stacked by Burgers vector."""
@@ -1093,8 +1177,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def plot_stereogram(self, ax: Axes | None = None) -> Axes:
         """Draw the directions of whole dislocations, their vectors and the traces of glide planes.
 
-        The view is along the beam, with x and y as in the images. A dislocation has the lowest
-        number of its lines; loops and very short lines have no direction, and are left out.
+        The view is along the beam, with x and y as in the images. If there are at most 30
+        dislocations, each has the lowest number of its lines. Loops and very short lines have no
+        direction, and are left out.
         """
         from hyperspy_stereo.plotting.annotated import plot_stereogram
 

@@ -15,7 +15,7 @@ from scipy.spatial import ConvexHull
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
-from hyperspy_stereo.plotting.annotated.labels import place_numbers
+from hyperspy_stereo.plotting.annotated.labels import place_axis_names, place_numbers
 from hyperspy_stereo.plotting.style import OKABE_ITO
 from hyperspy_stereo.tomography.volume import Volume
 
@@ -431,7 +431,8 @@ class Scene:
             NUMBER_LIFT * self.foil.size,
             lambda points: self.camera.project(points, target, distance, (1, 1))[..., :2],
         )
-        return [Label(at, text) for at, text in zip(positions, texts, strict=True)]
+        placed = zip(positions, texts, strict=True)
+        return [Label(at, text) for at, text in placed if np.isfinite(at).all()]
 
     @property
     def depth_range(self) -> tuple[float, float]:
@@ -491,11 +492,14 @@ def axes_and_scale_bar(
         [left[0] - (0.3 if has_long_names else 0.23) * size, left[1] - 0.4 * arm, foil.high - arm]
     )
     rows = np.eye(3) if vectors is None else np.asarray(vectors, dtype=np.float64)
+    rows = rows / np.linalg.norm(rows, axis=1, keepdims=True)
+    screen = from_y_up(Camera().axes()[:2])
+    tips = rows @ screen.T
+    centres = rows + (place_axis_names(tips, names) - tips) @ screen
     bars, labels = [], []
-    for row, name, colour in zip(rows, names, AXIS_COLOURS, strict=True):
-        step = arm * row / np.linalg.norm(row)
-        bars.append(Segment(origin, origin + step, colour, 4.0))
-        labels.append(Label(origin + (1.6 if has_long_names else 1.3) * step, name, colour))
+    for row, centre, name, colour in zip(rows, centres, names, AXIS_COLOURS, strict=True):
+        bars.append(Segment(origin, origin + arm * row, colour, 4.0))
+        labels.append(Label(origin + arm * centre, name, colour))
     length = nice_length(0.28 * float(np.ptp(x)))
     # In front of the near edge, where the box leaves room below it.
     end = np.array([near[0] - 0.08 * size, y.max() + 0.07 * size, foil.high])

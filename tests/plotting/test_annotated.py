@@ -8,6 +8,7 @@ import pandas as pd
 import pytest
 from hyperspy.utils.markers import Points
 from scipy.spatial.distance import pdist
+from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
@@ -17,7 +18,7 @@ from hyperspy_stereo.lines.record.labels import set_labels
 from hyperspy_stereo.lines.record.source_images import SourceImages
 from hyperspy_stereo.plotting import style
 from hyperspy_stereo.plotting.annotated.colouring import colouring_of, draw_rimmed_lines
-from hyperspy_stereo.plotting.annotated.labels import place_labels
+from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, place_axis_names, place_labels
 from hyperspy_stereo.plotting.annotated.left_out import without_wedge
 from hyperspy_stereo.plotting.renderers.ipyvolume_view import ATLAS_CELLS
 from hyperspy_stereo.plotting.report.miller import vector_text
@@ -45,12 +46,17 @@ def network(n_lines):
     return lines
 
 
-@pytest.mark.parametrize(("n_lines", "inches", "vectors"), [(25, 6, True), (60, 3.4, False)])
-def test_labels_neither_cover_each_other_nor_leave_the_image(n_lines, inches, vectors):
-    ax = network(n_lines).plot_overlay(plt.subplots(figsize=(inches, inches))[1], "orange", vectors)
+@pytest.mark.parametrize(("n_lines", "inches", "n_labels"), [(20, 6, 20), (60, 3.4, 14)])
+def test_the_longest_lines_get_labels_that_stay_apart_and_in_the_image(n_lines, inches, n_labels):
+    lines = network(n_lines)
+    ax = lines.plot_overlay(plt.subplots(figsize=(inches, inches))[1], "orange")
     ax.figure.canvas.draw()
-    assert [text.get_visible() for text in ax.texts] == [True] * n_lines
-    boxes = [text.get_window_extent() for text in ax.texts]
+    longest = np.argsort([-np.hypot(*np.ptp(line[:, :2], axis=0)) for line in lines.lines])
+    is_labelled = [text.get_visible() for text in ax.texts]
+    assert set(np.flatnonzero(is_labelled)) == set(longest[:n_labels])
+    scale_bar, g = ax.artists[:2]
+    assert min(scale_bar.get_window_extent().y0, g.get_window_extent().y0) >= ax.bbox.y1
+    boxes = [text.get_window_extent() for text in itertools.compress(ax.texts, is_labelled)]
     assert not any(one.overlaps(other) for one, other in itertools.combinations(boxes, 2))
     assert all(ax.bbox.contains(*corner) for box in boxes for corner in box.get_points())
 
@@ -149,6 +155,13 @@ def test_numbers_keep_apart_where_lines_meet_at_their_top():
     arms = np.vstack([np.linspace((0, 0, 0), end, 30) for end in ends])
     scene = DislocationNetwork(arms, np.repeat([0, 1, 2], 30)).plot(show=False, numbers=True).scene
     assert pdist([label.position for label in scene.numbers]).min() > 20
+
+
+def test_the_names_of_crystal_axes_stay_apart_in_any_orientation():
+    names = "[100]", "[010]", "[001]"
+    for rotation in Rotation.random(50, 0).as_matrix():
+        centres = place_axis_names(rotation[:, :2], names)
+        assert pdist(centres / LETTER_SIZE / (len(names[0]), 1), "chebyshev").min() >= 1
 
 
 def test_the_box_follows_a_fitted_foil():

@@ -96,7 +96,8 @@ def test_every_colour_that_is_offered_can_be_shown(known):
         assert view.scene.colour == name
         assert name == "burgers" or bytes(bar.value) != before
     figure = known.in_crystal(FOIL).plot(backend="matplotlib")
-    assert next(t.get_text() for t in figure.axes[0].get_legend().get_texts()) == "1/2[11-1]"
+    first = figure.axes[0].get_legend().get_texts()[0]
+    assert first.get_text() == r"$\frac{1}{2}[11\overline{1}]$"
 
 
 def test_without_a_crystal_the_error_says_what_is_needed(known):

@@ -1,3 +1,4 @@
+import hyperspy_stereo.plotting.evidence.figure
 import hyperspy_stereo.plotting.metallurgy.character
 import hyperspy_stereo.plotting.metallurgy.projection
 import hyperspy_stereo.plotting.metallurgy.stereogram
@@ -9,4 +10,5 @@ from .scans import plot_scans as plot_scans
 plot_agreement = hyperspy_stereo.plotting.report.agreement.plot_agreement
 plot_along = hyperspy_stereo.plotting.metallurgy.projection.plot_along
 plot_character = hyperspy_stereo.plotting.metallurgy.character.plot_character
+plot_evidence = hyperspy_stereo.plotting.evidence.figure.plot_evidence
 plot_stereogram = hyperspy_stereo.plotting.metallurgy.stereogram.plot_stereogram

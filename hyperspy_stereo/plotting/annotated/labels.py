@@ -15,10 +15,11 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
 
 ANCHOR_FRACTIONS = np.array([0.5, 0.35, 0.65, 0.2, 0.8, 0.05, 0.95])  # of a line's visible part
-MAX_NUMBERED_LINES = 60  # in view; of more, only the longest get their labels
-ROOM_PER_LABEL_EM2 = 100.0  # of the axes, for each of those
+MAX_NUMBERED_LINES = 60  # in view; more lines are a crowd
+ROOM_PER_LABEL_EM2 = 50.0  # of the axes; with less, only the longest lines get their labels
+ROOM_IN_CROWD_EM2 = 100.0
 N_DIRECTIONS = 12
-GAPS_PT = np.array([2.5, 9.0, 20.0, 36.0, 60.0])  # between a line and its label
+GAPS_PT = np.array([2.5, 9.0, 20.0, 36.0])  # between a line and its label
 PADDING_PT = 2.0  # around a text
 # Costs of a position, in points of distance from the line.
 COVERED_LINE_COST, COVERED_LABEL_COST = 30.0, 1e4
@@ -26,6 +27,9 @@ CROWDED_COST, CROWDED_RADIUS_PT = 14.0, 9.0  # of pointing at a spot that anothe
 OFF_CENTRE_COST = 6.0  # of the end of a line against its middle
 # In 3D, relative to the distance of a number from its line: more room than this gains nothing.
 NUMBER_CLEARANCE, LINE_CLEARANCE = 3.0, 0.9
+MIN_NUMBER_CLEARANCE = 1.5  # nearer numbers would touch
+LETTER_SIZE = np.array([0.21, 0.42])  # width and height in the name of an axis of length 1
+NAME_GAPS = np.array([0.1, 0.35, 0.7])  # between such an axis and its name
 
 
 class LineLabels(Artist):
@@ -100,14 +104,14 @@ class LineLabels(Artist):
 
 
 def _choose_labelled(paths: Sequence[np.ndarray], frame: np.ndarray, size: float) -> list[int]:
-    """Return the paths that get a label of some font size: all in a frame, or only the longest."""
+    """Return the longest paths in a frame, as many as leave room for labels of some font size."""
     lengths = np.zeros(len(paths))
     for number, path in enumerate(paths):
         if len(visible := _visible_points(path, frame)):
             lengths[number] = PADDING_PT + arc_length(visible)[-1]
-    count = int(np.count_nonzero(lengths))
-    if count > MAX_NUMBERED_LINES:
-        count = min(count, int(np.ptp(frame, axis=0).prod() / size**2 / ROOM_PER_LABEL_EM2))
+    n_in_view = int(np.count_nonzero(lengths))
+    room = ROOM_IN_CROWD_EM2 if n_in_view > MAX_NUMBERED_LINES else ROOM_PER_LABEL_EM2
+    count = min(n_in_view, int(np.ptp(frame, axis=0).prod() / size**2 / room))
     return sorted(np.argsort(-lengths, kind="stable")[:count].tolist())
 
 
@@ -153,11 +157,12 @@ def place_numbers(
     """Return a position (L, 3) at a `distance` from each of some paths in space.
 
     In the view to which they are projected, the positions keep clear of lines and of each other.
+    A position is NaN where no room is left.
     """
     dense = [evenly(path, distance / 2) if np.ptp(path, axis=0).any() else path for path in paths]
     lines = cKDTree(project(np.vstack(dense)))
     offsets = distance * np.array([(0, 0, -1), (1.3, 0, 0), (-1.3, 0, 0), (0, 0, 1)])
-    positions, taken = np.zeros((len(paths), 3)), np.full((len(paths), 2), np.inf)
+    positions, taken = np.full((len(paths), 3), np.nan), np.full((len(paths), 2), np.inf)
     for number in np.argsort([len(path) for path in dense], kind="stable"):
         anchors = dense[number][np.rint(ANCHOR_FRACTIONS * (len(dense[number]) - 1)).astype(int)]
         candidates = (anchors[:, None] + offsets).reshape(-1, 3)
@@ -167,12 +172,40 @@ def place_numbers(
         to_lines = lines.query(on_screen)[0] / room
         merits = to_numbers.clip(max=NUMBER_CLEARANCE) + to_lines.clip(max=LINE_CLEARANCE)
         best = np.argmax(merits - np.abs(ANCHOR_FRACTIONS - 0.5).repeat(len(offsets)) / 2)
-        positions[number], taken[number] = candidates[best], on_screen[best]
+        if to_numbers[best] >= MIN_NUMBER_CLEARANCE:
+            positions[number], taken[number] = candidates[best], on_screen[best]
     return positions
 
 
+def place_axis_names(tips: np.ndarray, names: Sequence[str]) -> np.ndarray:
+    """Return centres (3, 2) for the names of unit vectors that are projected to `tips` (3, 2).
+
+    A name stands beyond its tip, unless it would cover an axis or another name there.
+    """
+    on_axes = np.linspace(0, tips, 12).reshape(-1, 2)
+    half_size = LETTER_SIZE * (max(map(len, names)), 1) / 2
+    turns = np.linspace(-np.pi, np.pi, N_DIRECTIONS, endpoint=False)
+    gaps, turns = map(np.ravel, np.meshgrid(NAME_GAPS, turns))
+    centres = np.full(tips.shape, np.inf)
+    for axis in np.argsort(np.linalg.norm(tips, axis=1)):
+        angles = np.arctan2(tips[axis, 1], tips[axis, 0]) + turns
+        directions = np.column_stack([np.cos(angles), np.sin(angles)])
+        to_edge = 1 / np.abs(directions / half_size).max(axis=1)
+        candidates = tips[axis] + (to_edge + gaps)[:, None] * directions
+        covers_axis = (np.abs(candidates[:, None] - on_axes) < half_size).all(axis=2).any(axis=1)
+        covers_name = (
+            (np.abs(candidates[:, None] - centres) < 2 * half_size).all(axis=2).any(axis=1)
+        )
+        detours = gaps + np.abs(turns) / (2 * np.pi)
+        centres[axis] = candidates[np.lexsort([detours, covers_axis, covers_name])[0]]
+    return centres
+
+
 def _visible_points(path: np.ndarray, frame: np.ndarray) -> np.ndarray:
-    points = evenly(path, PADDING_PT) if np.ptp(path, axis=0).max() > PADDING_PT else path
+    low, high = path.min(axis=0), path.max(axis=0)
+    if (high < frame[0]).any() or (low > frame[1]).any():
+        return path[:0]
+    points = evenly(path, PADDING_PT) if (high - low).max() > PADDING_PT else path
     return points[((points >= frame[0]) & (points <= frame[1])).all(axis=1)]
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 from matplotlib import rcParams
@@ -14,11 +14,12 @@ from matplotlib.offsetbox import AnchoredOffsetbox, DrawingArea, HPacker, TextAr
 from matplotlib.patches import FancyArrow
 from matplotlib.path import Path
 from matplotlib.patheffects import withStroke
-from matplotlib.transforms import Affine2D, IdentityTransform
+from matplotlib.transforms import Affine2D, Bbox, IdentityTransform
 
 from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.record import (
+    UNKNOWN_G,
     first_image,
     reflection_labels,
 )
@@ -44,7 +45,7 @@ if TYPE_CHECKING:
 ARROW_HEAD = Path([(0.6, 0), (-0.5, 0.42), (-0.2, 0), (-0.5, -0.42), (0.6, 0)], closed=True)
 ARROW_FRACTION = 0.7  # of the length of a line, at which its arrow stands
 ARROW_EDGE_PT = 0.6
-G_ARROW_PT = 24.0
+G_ARROW_EM = 2.4
 LINE_WIDTH = 0.16  # relative to the font size, so that one setting suits a slide or a column
 LEGEND_STYLE: dict[str, Any] = {"frameon": False, "columnspacing": 1.2, "handlelength": 1.4}
 MIN_LOOP_PX = 11.0  # diameter in the image; an arrow would hide a smaller loop
@@ -70,9 +71,11 @@ def plot_overlay(
         ax.figure.figure.set_size_inches(figsize)
         ax.figure.figure.set_layout_engine("compressed")  # keeps the image in the middle
     ax.set_autoscale_on(False)
-    corners: list[Artist] = list(ax.artists[-1:])  # the scale bar
-
     font_size = rcParams["font.size"]
+    move_above(ax, ax.artists[-1], "right")  # the scale bar
+    for arrow in g_arrow(ax, network, font_size):
+        move_above(ax, arrow, "left")
+
     colours = network.split_by_line(colouring.colours)
     scale = line_scale(network.n_lines)
     draw_rimmed_lines(ax, paths, colours, scale**0.5 * LINE_WIDTH * font_size, scale**2)
@@ -90,10 +93,7 @@ def plot_overlay(
 
     is_crowded = width_in_em(ax) ** 2 < MIN_ROOM_EM2 * network.n_lines
     size = font_size * (0.7 if is_crowded or network.n_lines > MANY_LINES else 0.9)
-    if is_crowded and colour == "burgers":  # the colours tell the vectors
-        vectors = False
-    corners += g_arrow(ax, network, font_size)
-    LineLabels(ax, paths, _line_texts(network, vectors), size, corners)
+    LineLabels(ax, paths, _line_texts(network, vectors and not is_crowded), size)
     return ax
 
 
@@ -133,23 +133,41 @@ def draw_g(
     ax: Axes, indices: str, azimuth: float | None, size: float, prefix: str = ""
 ) -> AnchoredOffsetbox:
     """Draw an arrow at `azimuth` degrees into a corner, with `indices` such as (1-11)."""
-    arrow = DrawingArea(0, G_ARROW_PT)
-    label = f"{prefix}$\\mathbf{{g}}$ unknown"
-    if azimuth is not None and np.isfinite(azimuth):
-        x = G_ARROW_PT * np.cos(np.radians(azimuth))
-        y = -G_ARROW_PT * np.sin(np.radians(azimuth))
-        shape: dict[str, Any] = {"width": 1.2, "head_width": 5.5, "length_includes_head": True}
-        start = (G_ARROW_PT - x) / 2, (G_ARROW_PT - y) / 2
-        arrow = DrawingArea(G_ARROW_PT, G_ARROW_PT)
-        arrow.add_artist(FancyArrow(*start, x, y, fc="black", lw=0, **shape))
-        label = f"{prefix}$\\mathbf{{g}}$ = {plane_text(indices)}"
-    text = TextArea(label, textprops={"size": size, "color": "black"})
+    arrow = arrow_area(azimuth, G_ARROW_EM * size, "black")
+    text = TextArea(prefix + g_text(indices), textprops={"size": size, "color": "black"})
     both = HPacker(children=[arrow, text], align="center", pad=0, sep=3)
     box = AnchoredOffsetbox("upper left", child=both, pad=0.3, borderpad=0.5)
     box.patch.set(alpha=0.75, linewidth=0, facecolor="white")
     box.set_zorder(6)
     ax.add_artist(box)
     return box
+
+
+def g_text(indices: str) -> str:
+    """Return the mathtext that names a reflection such as (1-11)."""
+    return r"$\mathbf{g}$ " + ("unknown" if indices == UNKNOWN_G else f"= {plane_text(indices)}")
+
+
+def arrow_area(azimuth: float | None, length: float, colour: str) -> DrawingArea:
+    """Return a box with an arrow of `length` pt at `azimuth` degrees; it is empty without one."""
+    if azimuth is None or np.isnan(azimuth):
+        return DrawingArea(0, length)
+    x = length * np.cos(np.radians(azimuth))
+    y = -length * np.sin(np.radians(azimuth))
+    start = (length - x) / 2, (length - y) / 2
+    shape: dict[str, Any] = {"width": 0.05 * length, "head_width": 0.23 * length}
+    area = DrawingArea(length, length)
+    area.add_artist(FancyArrow(*start, x, y, fc=colour, lw=0, length_includes_head=True, **shape))
+    return area
+
+
+def move_above(ax: Axes, box: Artist, side: Literal["left", "right"]) -> None:
+    """Move the arrow of g or a scale bar above a corner of its image, where it covers no line."""
+    assert isinstance(box, AnchoredOffsetbox)
+    box.set_bbox_to_anchor(Bbox.from_bounds(int(side == "right"), 1, 0, 0), ax.transAxes)
+    box.loc = box.codes[f"lower {side}"]
+    box.borderpad = 0.1
+    box.set_clip_on(False)
 
 
 def _arrow_point(path: np.ndarray) -> int:

@@ -3,26 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import compress
 from typing import TYPE_CHECKING
 
 import matplotlib.pyplot as plt
 import numpy as np
 from matplotlib import rcParams
 from matplotlib.axes import Axes
+from matplotlib.collections import LineCollection
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
-from matplotlib.transforms import Bbox
 
+from hyperspy_stereo.crystallography.evidence_table.choosing import (
+    check_indices,
+    find_numbered_lines,
+)
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import (
     choose_recordings,
-    find_unseen_lines,
     recording_noun,
     reflection_labels,
-    series_of,
 )
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
 from hyperspy_stereo.plotting.annotated.colouring import (
     colouring_of,
     draw_rimmed_lines,
@@ -30,7 +35,8 @@ from hyperspy_stereo.plotting.annotated.colouring import (
     line_scale,
 )
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES, LineLabels
-from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, MANY_LINES, draw_g, sense_arrows
+from hyperspy_stereo.plotting.annotated.lines import LEGEND_STYLE, draw_g, move_above, sense_arrows
+from hyperspy_stereo.plotting.evidence.crops import series_with_images
 from hyperspy_stereo.plotting.overlay import (
     scale_bar,
     show_recording,
@@ -55,20 +61,16 @@ def plot_scans(
     figsize: tuple[float, float] | None,
     figure: Figure | None = None,
     indices: Sequence[int] | None = None,
+    numbers: bool | Sequence[int] = True,
 ) -> Figure:
     """See `DislocationNetwork.plot_scans`; it draws into a `figure` if one is given."""
-    series = series_of(network, "plot_scans")
-    if not series.images:
-        raise ValueError(
-            "These lines keep no images of their series. They do when they come from "
-            'reconstruct_series(), or from a file that was saved as ".npz".'
-        )
+    series = series_with_images(network, "plot_scans")
     n_all = len(series.images)
-    shown = choose_recordings(series.reflections, MAX_PANELS)
-    if indices is not None:
-        shown = np.ravel(indices).tolist()
-    if not shown or not all(type(index) is int and 0 <= index < n_all for index in shown):
-        raise ValueError(f"indices are whole numbers from 0 to {n_all - 1}; got {indices!r}.")
+    if indices is None:
+        shown = choose_recordings(series.reflections, MAX_PANELS)
+    else:
+        shown = check_indices(series, indices)
+    numbered = _choose_numbered(network, numbers)
     n_scans = len(shown)
     n_columns = 2 if n_scans == 4 else min(n_scans, MAX_COLUMNS)
     n_rows, aspect = -(-n_scans // n_columns), np.max(np.divide(*series.shapes[shown].T))
@@ -86,12 +88,23 @@ def plot_scans(
     panels = np.arange(n_rows * n_columns).reshape(n_rows, n_columns)
     if _has_column_for_each_reflection(series.reflections[shown], n_rows, n_columns):
         panels = panels.T
-    for number, panel in zip(shown, panels.ravel().tolist(), strict=False):
-        draw_scan(figure.add_subplot(n_rows, n_columns, panel + 1), network, number, colours, lines)
+    is_extinct = np.isin(line_verdicts(network), EXTINCT)
+    labels = labels_of(network)
+    texts = [str(labels[line]) for line in numbered]
+    font_size = rcParams["font.size"]
+    for index, panel in zip(shown, panels.ravel().tolist(), strict=False):
+        ax = figure.add_subplot(n_rows, n_columns, panel + 1)
+        _draw_recording(ax, network, index)
+        paths = network.split_by_line(series.positions[:, index].astype(float))
+        numbered_paths = [paths[line] for line in numbered]
+        if lines:
+            _draw_lines(ax, paths, colours, is_extinct[:, index])
+            arrows = sense_arrows(ax, numbered_paths, 0.7 * font_size)
+            arrows.set_facecolor([colours[line][0] for line in numbered])
+        LineLabels(ax, numbered_paths, texts, 0.8 * font_size)
     if lines:
         handles = legend_handles(colouring.legend)
-        unseen = f"not seen in this {recording_noun(network)}"
-        handles.append(Line2D([], [], color=UNNAMED, ls=":", label=unseen))
+        handles.append(Line2D([], [], color=UNNAMED, ls=":", label="invisible or residual"))
         per_row = -(-len(handles) // (1 + (len(handles) > 8)))
         figure.legend(
             handles=handles,
@@ -111,48 +124,48 @@ def _has_column_for_each_reflection(reflections: np.ndarray, n_rows: int, n_colu
     return bool((by_column == by_column[:, :1]).all())
 
 
-def draw_scan(
-    ax: Axes, network: DislocationNetwork, number: int, colours: list[np.ndarray], lines: bool
-) -> None:
-    """Draw the image of one scan with the numbers of the lines, and perhaps the `lines`."""
+def _choose_numbered(network: DislocationNetwork, numbers: bool | Sequence[int]) -> list[int]:
+    """Return the indices of the lines that get their numbers where there is room."""
+    if not isinstance(numbers, bool):
+        return find_numbered_lines(network, numbers)
+    if not numbers:
+        return []
+    if network.n_lines > MAX_NUMBERED_LINES:
+        return np.argsort(-network.line_lengths)[:N_LONGEST].tolist()
+    return list(range(network.n_lines))
+
+
+def _draw_recording(ax: Axes, network: DislocationNetwork, index: int) -> None:
+    """Draw the bare image of one recording, below its g and its scale bar."""
     series = network.series
     assert series is not None
-    image = series.images[number]
+    image = series.images[index]
     show_recording(ax, image)
     ax.set_axis_off()
     ax.set_autoscale_on(False)
-    size = rcParams["font.size"]
-    label = reflection_labels(network)[number]
-    prefix = f"image {number + 1}, " if kind_of(network).is_numbered else ""
-    # Above the image, where they cover no line.
-    for box, x, corner in (
-        (draw_g(ax, label, series.azimuths[number], size, prefix), 0, "lower left"),
-        (scale_bar(ax, image.shape, series.steps[number], "nm"), 1, "lower right"),
-    ):
-        box.set_bbox_to_anchor(Bbox.from_bounds(x, 1, 0, 0), ax.transAxes)
-        box.loc, box.borderpad = box.codes[corner], 0.1
-        box.set_clip_on(False)
-    paths = network.split_by_line(series.positions[:, number].astype(float))
-    is_crowded = network.n_lines > MAX_NUMBERED_LINES
-    numbered = np.arange(network.n_lines)
-    if is_crowded:
-        numbered = np.argsort(-network.line_lengths)[:N_LONGEST]
-    numbered_paths = [paths[line] for line in numbered]
-    if lines:
-        width = line_scale(network.n_lines) * (CROWDED_LINE_PT if is_crowded else LINE_PT)
-        is_unseen = find_unseen_lines(network, number)
-        for line in np.flatnonzero(is_unseen):
-            ax.plot(*paths[line].T, ":", color=colours[line][0], lw=1.6 * width, in_layout=False)
-        visible = np.flatnonzero(~is_unseen)
-        draw_rimmed_lines(
-            ax,
-            [paths[line] for line in visible],
-            [colours[line] for line in visible],
-            width,
-            rim_scale=0 if is_crowded else 1,
-        )
-        arrows = sense_arrows(ax, numbered_paths, 0.7 * size)
-        arrows.set_facecolor([colours[line][0] for line in numbered])
-    labels = labels_of(network)
-    texts = [str(labels[line]) for line in numbered]
-    LineLabels(ax, numbered_paths, texts, size * (0.65 if network.n_lines > MANY_LINES else 0.8))
+    label = reflection_labels(network)[index]
+    prefix = f"image {image_number(network, index)}, " if kind_of(network).is_numbered else ""
+    move_above(ax, draw_g(ax, label, series.azimuths[index], rcParams["font.size"], prefix), "left")
+    move_above(ax, scale_bar(ax, image.shape, series.steps[index], "nm"), "right")
+
+
+def _draw_lines(
+    ax: Axes, paths: list[np.ndarray], colours: list[np.ndarray], is_extinct: np.ndarray
+) -> None:
+    """Draw all lines on one recording, and dot those that it does not show."""
+    is_crowded = len(paths) > MAX_NUMBERED_LINES
+    width = line_scale(len(paths)) * (CROWDED_LINE_PT if is_crowded else LINE_PT)
+    dotted = LineCollection(
+        list(compress(paths, is_extinct)),
+        colors=[of_points[0] for of_points in compress(colours, is_extinct)],
+        linestyles=":",
+        linewidths=1.6 * width,
+    )
+    ax.add_collection(dotted, autolim=False)
+    draw_rimmed_lines(
+        ax,
+        list(compress(paths, ~is_extinct)),
+        list(compress(colours, ~is_extinct)),
+        width,
+        rim_scale=0 if is_crowded else 1,
+    )

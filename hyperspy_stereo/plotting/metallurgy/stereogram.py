@@ -65,7 +65,7 @@ def plot_stereogram(network: DislocationNetwork, ax: Axes | None) -> Axes:
     points, labels = network.view_geometry.upright(network.points), labels_of(network)
     lengths = np.array([arc_length(points[each.points])[-1] for each in dislocations])
     min_chord = MIN_CHORD_PX * fitted_pixel_size(network)
-    for rank, number in enumerate(np.argsort(-lengths)):
+    for number in np.argsort(-lengths):
         own, length = dislocations[number].points, lengths[number]
         chord = points[own[-1]] - points[own[0]]
         if np.linalg.norm(chord) < max(min_chord, MIN_STRAIGHTNESS * length):
@@ -74,7 +74,7 @@ def plot_stereogram(network: DislocationNetwork, ax: Axes | None) -> Axes:
         colour = colouring.colours[own[has_vector[own].argmax()]] if is_named else UNSURE_COLOUR
         pole, size = stereographic([chord]), 3 + 4 * np.sqrt(length / lengths.max())
         ax.plot(*pole.T, "o", color=colour, ms=size, mec="0.15", mew=0.5)
-        if rank < MAX_NUMBERS:
+        if len(dislocations) <= MAX_NUMBERS:
             paths.append(pole)
             texts.append(str(labels[network.line_index[own.min()]]))
     LineLabels(ax, paths, texts, 0.72 * rcParams["font.size"])

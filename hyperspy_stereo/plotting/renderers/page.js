@@ -148,6 +148,10 @@ function place(cam, ratio) {
     tags[i].style.transform = `translate(${x / ratio}px, ${y / ratio}px) translate(-50%, -50%)`;
     tags[i].style.color = readable(label.colour);
     tags[i].at = [x, y];
+    // A number gives way to an earlier label that it would touch.
+    const touches = (other) => !other.hidden && Math.abs(other.at[1] - y) < 11 * ratio &&
+      Math.abs(other.at[0] - x) < 4 * ratio * (other.textContent.length + label.text.length);
+    tags[i].hidden = /^\d+$/.test(label.text) && tags.slice(0, i).some(touches);
   });
 }
 function niceTicks(low, high) {
@@ -293,6 +297,7 @@ byId("save").addEventListener("click", () => {
   const family = getComputedStyle(document.body).fontFamily;
   ctx.textAlign = "center"; ctx.textBaseline = "middle"; ctx.font = `700 ${16 * ratio}px ${family}`;
   data.labels.forEach((label, i) => {
+    if (tags[i].hidden) return;
     ctx.fillStyle = readable(label.colour); ctx.fillText(label.text, ...tags[i].at);
   });
   if (state.bar) {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 import matplotlib as mpl
 import numpy as np
@@ -14,9 +15,11 @@ from matplotlib.colors import Normalize
 from matplotlib.figure import Figure
 from matplotlib.font_manager import FontProperties
 from matplotlib.lines import Line2D
+from matplotlib.transforms import Affine2D, ScaledTranslation
 
-from hyperspy_stereo.plotting.annotated.labels import LineLabels
+from hyperspy_stereo.plotting.annotated.labels import LineLabels, place_axis_names
 from hyperspy_stereo.plotting.renderers.matplotlib_view import near_faces, warped_picture
+from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import Scene
 from hyperspy_stereo.plotting.style import literal
 
@@ -25,6 +28,7 @@ MARGIN = 0.035  # of the canvas's width, for text at the border
 USUAL_WIDTH_INCH = 6.4  # at which lines have the width of the style
 MIN_STEP = 2.5  # between the points of a drawn line, on the canvas
 FULL_TEXT_INCH = 4.5  # narrower figures get the style's small text
+AXIS_EM = 2.8  # length of an axis that lies in the plane of the figure
 
 Projection = Callable[[np.ndarray], np.ndarray]
 
@@ -51,6 +55,7 @@ def print_figure(
     _draw_lines(scene, ax, project, line_width)
     _draw_spheres(scene, ax, project)
     _draw_axes(scene, ax, project, line_width, font_size)
+    _draw_labels(scene, ax, project, line_width, font_size)
     extent = project(scene.extent)[:, :2]
     (left, top), (right, bottom) = extent.min(axis=0), extent.max(axis=0)
     margin = MARGIN * CANVAS[1]
@@ -123,12 +128,34 @@ def _draw_spheres(scene: Scene, ax: Axes, project: Projection) -> None:
 
 
 def _draw_axes(scene: Scene, ax: Axes, project: Projection, width: float, size: float) -> None:
-    """Draw the axes and the scale bar; black becomes the style's text colour."""
+    """Draw the three axes at the scale of their names, which then stay apart in any figure."""
+    axes = scene.bars[:3]
+    if not axes:
+        return
+    names = [label.text for label in scene.labels[:3]]
+    x, y, _, scale = project(axes[0].start)
+    length = scale * np.linalg.norm(axes[0].end - axes[0].start)
+    tips = (project(np.array([axis.end for axis in axes]))[:, :2] - (x, y)) / length
+    centres = place_axis_names(tips, names)
+
+    # Larger axes grow to the left, away from the foil.
+    right = max(centres[:, 0].max(), 0)
+    inches = AXIS_EM * size / 72
+    transform = Affine2D().translate(-right, 0).scale(inches, -inches) + ax.figure.dpi_scale_trans
+    transform += ScaledTranslation(x + right * length, y, ax.transData)  # type: ignore[arg-type]
+    for axis, tip, centre, name in zip(axes, tips, centres, names, strict=True):
+        style: dict[str, Any] = {"color": axis.colour, "transform": transform, "clip_on": False}
+        ax.add_artist(Line2D([0, tip[0]], [0, tip[1]], lw=width, ls="-", marker="", **style))
+        ax.text(centre[0], centre[1], literal(name), size=size, ha="center", va="center", **style)
+
+
+def _draw_labels(scene: Scene, ax: Axes, project: Projection, width: float, size: float) -> None:
+    """Draw the scale bar and the numbers; black becomes the style's text colour."""
 
     def styled(colour: str) -> str:
         return mpl.rcParams["text.color"] if colour == "#111111" else colour
 
-    for bar in scene.bars:
+    for bar in scene.bars[3:]:
         x, y = project(np.stack([bar.start, bar.end])).T[:2]
         ax.add_line(
             Line2D(
@@ -142,7 +169,7 @@ def _draw_axes(scene: Scene, ax: Axes, project: Projection, width: float, size: 
                 solid_capstyle="butt",
             )
         )
-    for label in scene.labels:  # the last is that of the scale bar
+    for label in scene.labels[3:]:  # the last is that of the scale bar
         x, y = project(label.position)[:2]
         ax.text(
             x,
@@ -159,11 +186,15 @@ def _draw_axes(scene: Scene, ax: Axes, project: Projection, width: float, size: 
         LineLabels(ax, [project(path)[:, :2] for path in paths], texts, 0.8 * size, list(ax.texts))
 
 
+def _key_text(name: str) -> str:
+    return vector_text(name) if name.endswith("]") else literal(name)
+
+
 def _draw_key(scene: Scene, ax: Axes, width: float, size: float) -> None:
     scalar = scene.scalar
     if scalar.legend:
         handles = [
-            Line2D([], [], color=c, lw=2 * width, label=literal(n)) for n, c in scalar.legend
+            Line2D([], [], color=c, lw=2 * width, label=_key_text(n)) for n, c in scalar.legend
         ]
         ax.legend(
             handles=handles,

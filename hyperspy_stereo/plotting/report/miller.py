@@ -18,6 +18,18 @@ def vector_text(label: str) -> str:
     return f"${factor}[{_with_bars(indices)}]$"
 
 
+def bar_indices_in_html(html: str) -> str:
+    """Return HTML whose planes and directions show bars, and are still copied with minus signs."""
+
+    def with_bars(label: re.Match) -> str:
+        digits = r"\d+" if " " in label[0] else r"\d"
+        return re.sub(rf"-({digits})", r'<span class="bar"><span>-</span>\1</span>', label[0])
+
+    return re.sub(r"[(\[](?:-?\d ?){3,}[)\]]", with_bars, html)
+
+
 def _with_bars(indices: str) -> str:
     digits = r"\d+" if " " in indices else r"\d"
-    return re.sub(rf"-({digits})", r"\\overline{\1}", indices).replace(" ", r"\;")
+    barred = re.sub(rf"-({digits})", r"\\overline{\1}", indices)
+    separated = barred.replace(r"}\overline", r"}\,\overline")  # or two bars would merge
+    return separated.replace(" ", r"\;")

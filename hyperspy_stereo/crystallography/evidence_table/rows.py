@@ -1,0 +1,152 @@
+"""What the table and the figure of the evidence both say of a line."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from fractions import Fraction
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from hyperspy_stereo.crystal.indices import LARGEST_DENOMINATOR
+from hyperspy_stereo.crystallography.evidence_table.choosing import choose_typical
+from hyperspy_stereo.crystallography.structure.shapes import path_label, path_vector_up_to_sign
+from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.record import Choice, Series, choices_of, series_of
+from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    SHOWN,
+    Verdict,
+    fits_no_candidate,
+    line_verdicts,
+    overruled,
+)
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+BY_HAND = "*"
+DISPUTED = "†"
+FOOTNOTES = {BY_HAND: "set by hand", DISPUTED: "another image under this g disagrees"}
+UNDECIDED = "undecided"
+NONE_FITS = "none fits"
+
+
+@dataclass(frozen=True)
+class Entry:
+    """How one reflection shows one line.
+
+    Attributes
+    ----------
+    image : int
+        Index of the recording that stands for the reflection.
+    verdict : Verdict
+        The contrast of the line in that recording.
+    marks : str
+        The keys of the `FOOTNOTES` that apply.
+    g_dot_b : str
+        Product of g with the line's vector, such as "+1" or "±2/3"; "" if either is unknown.
+    """
+
+    image: int
+    verdict: Verdict
+    marks: str
+    g_dot_b: str
+
+
+@dataclass(frozen=True)
+class Row:
+    """The evidence for one line.
+
+    Attributes
+    ----------
+    line, number : int
+        Index of the line, and the number that figures print on it.
+    burgers : str
+        Label of the vector, `UNDECIDED` or `NONE_FITS`.
+    marks : str
+        `BY_HAND` if the vector was set by hand or follows from such a vector; else "".
+    probability : float
+        Probability of the vector as it is labelled; NaN unless the data have decided it.
+    entries : list of Entry
+        One entry for each column.
+    """
+
+    line: int
+    number: int
+    burgers: str
+    marks: str
+    probability: float
+    entries: list[Entry]
+
+    @property
+    def has_vector(self) -> bool:
+        """Whether `burgers` is a vector."""
+        return self.burgers not in (UNDECIDED, NONE_FITS)
+
+
+def collect_rows(
+    network: DislocationNetwork, lines: Sequence[int], columns: Sequence[Sequence[int]]
+) -> list[Row]:
+    """Return the evidence for some lines; each of the `columns` lists its recordings."""
+    series = series_of(network, "evidence_table")
+    verdicts = line_verdicts(network)
+    is_overruled = overruled(network)
+    is_foreign = fits_no_candidate(network)
+    is_chosen = choices_of(series) != Choice.FIT
+    numbers = labels_of(network)
+    paths = network.split_by_line(np.arange(len(network.points)))
+
+    rows = []
+    for line in lines:
+        path = paths[line]
+        uvw = path_vector_up_to_sign(network, path)
+        label = path_label(network, path, network.crystal_frame)
+        is_sign_open = label.startswith("±")
+        entries = []
+        for column in columns:
+            image = choose_typical(column, verdicts[line], is_overruled[line])
+            marks = _mark_entry(verdicts[line, column], is_overruled[line, column])
+            g_dot_b = format_g_dot_b(series.reflections[image], uvw, is_sign_open)
+            entries.append(Entry(image, Verdict(verdicts[line, image]), marks, g_dot_b))
+
+        probability = np.nan
+        if label and not is_chosen[path[0]]:
+            probability = _probability_of(series, path[0], uvw)
+            if is_sign_open:
+                probability += _probability_of(series, path[0], -uvw)
+        burgers = label or (NONE_FITS if is_foreign[line] else UNDECIDED)
+        marks = BY_HAND if is_chosen[path[0]] else ""
+        rows.append(Row(line, numbers[line], burgers, marks, probability, entries))
+    return rows
+
+
+def format_g_dot_b(hkl: np.ndarray, uvw: np.ndarray, is_sign_open: bool) -> str:
+    """Return g·b as a signed fraction; "" for an unknown g, which is zero, or an unknown b."""
+    if not hkl.any() or np.isnan(uvw).any():
+        return ""
+    product = Fraction(float(hkl @ uvw)).limit_denominator(LARGEST_DENOMINATOR)
+    if product == 0:
+        return "0"
+    sign = "+" if product > 0 else "-"
+    return f"{'±' if is_sign_open else sign}{abs(product)}"
+
+
+def list_footnotes(rows: Sequence[Row]) -> list[str]:
+    """Return each mark that occurs in some rows, followed by its meaning."""
+    used = "".join(row.marks + entry.marks for row in rows for entry in row.entries)
+    return [f"{mark} {meaning}" for mark, meaning in FOOTNOTES.items() if mark in used]
+
+
+def _mark_entry(verdicts: np.ndarray, is_overruled: np.ndarray) -> str:
+    """Return the marks for the verdicts on one line in the recordings of one column."""
+    distinct = set(verdicts.tolist())
+    marks = BY_HAND if is_overruled.any() else ""
+    if distinct.intersection(SHOWN) and distinct.intersection(EXTINCT):
+        marks += DISPUTED
+    return marks
+
+
+def _probability_of(series: Series, point: int, uvw: np.ndarray) -> float:
+    return float(series.probability[point] @ np.isclose(series.candidates, uvw).all(axis=1))

@@ -1,0 +1,74 @@
+"""The evidence as a DataFrame, and its files."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pandas as pd
+
+from hyperspy_stereo.crystallography.evidence_table.choosing import (
+    find_numbered_lines,
+    group_columns,
+)
+from hyperspy_stereo.crystallography.evidence_table.latex import format_latex
+from hyperspy_stereo.crystallography.evidence_table.rows import Entry, collect_rows
+from hyperspy_stereo.crystallography.structure.table_display import as_table
+from hyperspy_stereo.files import kinds
+from hyperspy_stereo.files.paths import path_to_write
+from hyperspy_stereo.files.writing import write_file
+from hyperspy_stereo.lines.series.record import (
+    UNKNOWN_G,
+    reflection_labels,
+    scan_names,
+    series_of,
+)
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+
+def tabulate_evidence(
+    network: DislocationNetwork,
+    lines: int | Sequence[int] | None,
+    indices: Sequence[int] | None,
+    path: str | Path | None,
+) -> pd.DataFrame:
+    """See `DislocationNetwork.evidence_table`."""
+    columns = group_columns(series_of(network, "evidence_table"), indices)
+    chosen = range(network.n_lines) if lines is None else find_numbered_lines(network, lines)
+    rows = collect_rows(network, chosen, columns)
+    if lines is None:
+        rows.sort(key=lambda row: row.number)
+    heads = _name_columns(network, columns)
+    cells = [
+        [row.number, row.burgers + row.marks, row.probability, *map(_format_entry, row.entries)]
+        for row in rows
+    ]
+    table = pd.DataFrame(cells, columns=["line", "burgers", "probability", *heads]).round(2)
+
+    if path is not None:
+        path, suffix = path_to_write(path, (".csv", ".tex"))
+        kinds.EVIDENCE_TABLE.check_target(path)
+        if suffix == ".tex":
+            write_file(path, format_latex(rows, heads))
+        else:  # with the byte order mark, a spreadsheet reads ±
+            write_file(path, table.to_csv(index=False, lineterminator="\n").encode("utf-8-sig"))
+    return as_table(table, network.units)
+
+
+def _name_columns(network: DislocationNetwork, columns: list[list[int]]) -> list[str]:
+    """Return the g of each column; where that is ambiguous, also its first recording."""
+    reflections = reflection_labels(network)
+    names = scan_names(network)
+    heads = [reflections[column[0]] for column in columns]
+    return [
+        head if heads.count(head) == 1 and head != UNKNOWN_G else names[column[0]]
+        for head, column in zip(heads, columns, strict=True)
+    ]
+
+
+def _format_entry(entry: Entry) -> str:
+    verdict = entry.verdict.label + entry.marks
+    return f"{verdict} ({entry.g_dot_b})" if entry.g_dot_b else verdict

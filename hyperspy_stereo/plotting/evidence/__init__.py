@@ -1,0 +1,1 @@
+"""The figure that proves Burgers vectors: crops of some lines under each reflection."""
