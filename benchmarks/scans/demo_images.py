@@ -41,6 +41,7 @@ def write_demo_images(folder: Path) -> None:
         points=np.concatenate(truth.lines).astype(np.float32),
         line_starts=np.cumsum([len(line) for line in truth.lines[:-1]]),
         is_visible=truth.is_visible,
+        burgers=truth.burgers,
         thickness=truth.thickness,
         step=truth.step,
         shape=truth.scan_shape,

@@ -47,4 +47,5 @@ def load_demo_truth() -> TrueFoil:
             scan_shape=tuple(stored["shape"].tolist()),
             scan_rotation=0.0,
             is_visible=stored["is_visible"],
+            burgers=stored["burgers"],
         )

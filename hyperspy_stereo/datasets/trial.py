@@ -129,9 +129,13 @@ def describe_truth(
     foil: PreparedFoil, focus: float, step: float, shape: tuple[int, int]
 ) -> TrueFoil:
     """Return the lines of a foil, with their depths from a `focus` in nm below its upper face."""
-    specimen, lines, is_visible = foil.specimen, [], []
+    specimen = foil.specimen
+    lines = []
+    vectors = []
     for line in specimen.dislocations:
         for points in foil.inner_parts(line, step / 2):
             lines.append(points - np.array([0, 0, focus]))
-            is_visible.append(round(specimen.beam.g @ line.burgers, 2) != 0)
-    return TrueFoil(lines, specimen.thickness, step, shape, 0.0, np.array(is_visible, bool))
+            vectors.append(line.burgers)
+    burgers = np.reshape(vectors, (-1, 3))
+    is_visible = (burgers @ specimen.beam.g).round(2) != 0
+    return TrueFoil(lines, specimen.thickness, step, shape, 0.0, is_visible, burgers)

@@ -44,6 +44,7 @@ class TrueFoil:
     scan_shape: tuple[int, int]  # rows, columns
     scan_rotation: float  # degrees
     is_visible: np.ndarray  # for each line, whether g·b is other than 0
+    burgers: np.ndarray | None = None  # (n_lines, 3), nm, for the order of each line's points
 
     def score(self, network: DislocationNetwork) -> Score:
         """Compare the lines that were found in the scan with the true ones.

@@ -4,6 +4,7 @@ import re
 
 import numpy as np
 import pytest
+from scipy.spatial import KDTree
 
 from hyperspy_stereo import Diffraction4DStereo, load
 from hyperspy_stereo.command import outputs
@@ -33,6 +34,19 @@ def test_the_notes_of_a_user_are_not_replaced(tmp_path, capsys):
     assert [path.read_text() for path in tmp_path.iterdir()] == ["file,g\n"]
 
 
+def fraction_with_true_vector(network, burgers, truth):
+    """Of the points with a signed vector, those that have the vector of the nearest true line."""
+    true_vectors = np.repeat(truth.burgers, list(map(len, truth.lines)), axis=0)
+    true_tangents = np.vstack([np.gradient(line, axis=0) for line in truth.lines])
+    tangents = np.vstack([np.gradient(line, axis=0) for line in network.lines])
+    points = truth.step * network.points_in_scan - (0, 0, truth.score(network).offset)
+    _, nearest = KDTree(np.vstack(truth.lines)).query(points)
+    sense = np.sign(np.vecdot(tangents, true_tangents[nearest]))
+    errors = burgers @ network.crystal_frame.cell - sense[:, None] * true_vectors[nearest]
+    is_true = np.linalg.norm(errors, axis=1) < 0.05  # nm; the next vector differs by 0.25
+    return is_true[np.isfinite(burgers[:, 0])].mean()
+
+
 # Not marked slow: make test shall run the main job once.
 def test_six_images_give_a_checked_network_with_vectors(tmp_path, capsys):
     write_example("images", tmp_path)  # as an earlier run leaves them
@@ -41,7 +55,12 @@ def test_six_images_give_a_checked_network_with_vectors(tmp_path, capsys):
     assert re.search("prediction +passed", printed)
     assert int(re.search(r"(\d+)% of all length", printed)[1]) >= 80
     assert int(re.search(r"(\d+)% of the points", printed)[1]) >= 85
-    assert (load(tmp_path / "network.npz").line_table().burgers != "").sum() >= 4
+    network = load(tmp_path / "network.npz")
+    truth = load_demo_truth()
+    assert (network.line_table().burgers != "").sum() >= 4
+    assert fraction_with_true_vector(network, network.burgers, truth) > 0.8
+    for wrong in (-network.burgers, np.roll(network.burgers, 1, axis=1)):
+        assert fraction_with_true_vector(network, wrong, truth) < 0.2
     expected = {"notes.csv", "comparison.png", *outputs.RESULT_FILES, *outputs.SERIES_FILES}
     assert {path.name for path in tmp_path.iterdir()} > expected
 
