@@ -8,7 +8,6 @@ import shutil
 from functools import partial
 from pathlib import Path
 
-import hyperspy.api as hs
 import numpy as np
 import pytest
 from hyperspy.signals import Signal1D, Signal2D
@@ -21,7 +20,6 @@ from hyperspy_stereo.command.__main__ import main as run_command
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets import demo_images, example_atoms
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan, uncalibrated_scan
-from hyperspy_stereo.files.sheets.notes_table import read_notes_table
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.simulation import simulate_scan
@@ -38,8 +36,9 @@ FIRST_PAGES = (
     "metallurgy.md",
     "images.md",
     "inspector.md",
+    "evidence.md",
 )
-AFTER_GETTING_STARTED = ("series.md", "metallurgy.md", "inspector.md")
+AFTER_GETTING_STARTED = ("series.md", "metallurgy.md", "inspector.md", "evidence.md")
 README_ROW = re.compile(r'^\|[^|]*`"(\w+)"` \|([^|]*)\|', re.MULTILINE)
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
 PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
@@ -91,14 +90,11 @@ def series(tmp_path_factory):
 
 def provide_images(monkeypatch):
     """Write the images of the demo, which also stand for the trial of the page."""
-    *files, table = datasets.write_example("images")
-    rows = read_notes_table(table)
-    notes = {name: [getattr(row, name) for row in rows] for name in ("g", "zone_axis")}
-    notes["g_azimuth"] = [round(row.g_azimuth) for row in rows]
-    notes["holder_angles"] = [(row.alpha, row.beta) for row in rows]
+    *_, table = datasets.write_example("images")
+    notes = {"notes": table.name}
     notes["holder_axis"] = demo_images.HOLDER_AXIS_DEG
     notes["convergence_angle"] = demo_images.CONVERGENCE_ANGLE_MRAD
-    trial = [hs.load(file) for file in files], notes, demo_images.load_demo_truth()
+    trial = None, notes, demo_images.load_demo_truth()
     monkeypatch.setattr(datasets, "simulate_image_trial", lambda *_, **__: trial)
     remember_calls({}, monkeypatch)
 
@@ -112,10 +108,11 @@ def remember_calls(networks, monkeypatch):
     """A call that this page or another has made with the same files is not made again."""
     reconstruct = hyperspy_stereo.reconstruct_series
 
-    def reconstruct_once(scans, *arguments, **options):
-        call = repr(([sources_of(scan) for scan in scans], arguments, sorted(options.items())))
+    def reconstruct_once(scans=None, crystal=None, *arguments, **options):
+        files = [sources_of(scan) for scan in scans] if isinstance(scans, list) else scans
+        call = repr((files, crystal, arguments, sorted(options.items())))
         if call not in networks:
-            networks[call] = reconstruct(scans, *arguments, **options)
+            networks[call] = reconstruct(scans, crystal, *arguments, **options)
         return copy.deepcopy(networks[call])
 
     monkeypatch.setattr(hyperspy_stereo, "reconstruct_series", reconstruct_once)
