@@ -42,11 +42,12 @@ def read_job_table(path: Path) -> list[dict[str, str]]:
 
 
 def _column_name(cell: str) -> str:
-    name = re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", stripped(cell)).strip().casefold())
-    return "alpha" if name == "convergence_angle" else name
+    return re.sub(r"[\s-]+", "_", unicodedata.normalize("NFKC", stripped(cell)).strip().casefold())
 
 
 def _records(path: Path, names: list[str], rows: list[list[str]]) -> list[dict[str, str]]:
+    if "alpha" not in names:
+        names = ["alpha" if name == "convergence_angle" else name for name in names]
     if twice := [name for name in COLUMNS if names.count(name) > 1]:
         raise ValueError(f"{path.name} has the column {twice[0]!r} twice: remove one.")
     if unknown := [name for name in names if name and name not in COLUMNS]:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from hyperspy_stereo.command.job import Job, checked_scan
 from hyperspy_stereo.files.sheets.cells import read_number
@@ -15,12 +15,16 @@ from hyperspy_stereo.files.sheets.notes_files import check_files, find_rows
 from hyperspy_stereo.files.sheets.notes_table import NotesRow, read_notes_table
 from hyperspy_stereo.image.modes import MODES
 
+if TYPE_CHECKING:
+    from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
+
 NOTES_OPTIONS = {
     "notes": "table with a row for each image, as a .csv or .xlsx file",
     "holder_axis": "direction of the holder's rod in the images, in degrees clockwise from the "
     "right; or of the axes of alpha and beta, such as 30,-60. It settles the mirror image",
     "pattern_rotation": "degrees clockwise from a direction in the patterns to that in the images. "
     "It settles the sign of g",
+    "pattern_corrections": ".json file of the spots that were corrected in a notebook",
     "microscope": "network.npz of an earlier series, to take these two angles from",
     "mode": f"imaging mode, {COLUMNS['mode'].contents}; by default from the files or the contrast",
     "collection_angle": "semi-angle of the bright-field detector in mrad; by default the probe's",
@@ -36,6 +40,7 @@ class NotedSeries:
     rows: list[NotesRow]
     options: dict[str, Any]  # as arguments of ``reconstruct_series``
     rectangle: list[float]  # left, top, right and bottom in nm, or nothing
+    pattern_corrections: str | None
 
     @classmethod
     def of_options(
@@ -68,7 +73,7 @@ class NotedSeries:
             chosen = zip(find_rows(paths, rows), paths, strict=True)
             rows = [replace(row, file=path.absolute()) for row, path in chosen]
         check_files(rows)
-        return cls(table, rows, options, rectangle)
+        return cls(table, rows, options, rectangle, given.get("pattern_corrections"))
 
     @property
     def files(self) -> list[str]:
@@ -104,6 +109,28 @@ class NotedSeries:
         if self.rectangle and has_pixel_size(signals[0]):  # else the series asks for that size
             arguments["roi"] = _roi(self.rectangle, signals[0])
         return signals, arguments
+
+    def index_patterns(
+        self, signals: Sequence[Any], arguments: Mapping[str, Any], job: Job
+    ) -> IndexedPatterns:
+        """Index the patterns of the loaded series ahead of its fit, so that they can be drawn."""
+        from hyperspy_stereo.signals.series.images import conditions, reading
+        from hyperspy_stereo.signals.series.images.holder_angles import complete_holder_angles
+        from hyperspy_stereo.signals.series.indexed_patterns import index_patterns
+
+        assert job.crystal is not None
+        names = reading.name_images(signals)
+        holder = complete_holder_angles(signals, names, arguments.get("holder_angles"))
+        reading.refuse_missing(signals, holder, None, None, has_patterns=True)
+        return index_patterns(
+            arguments["patterns"],
+            job.crystal,
+            holder.angles,
+            mode=arguments.get("mode"),
+            g=arguments.get("g"),
+            beam_energy=conditions.common_energy(signals, names),
+            corrections=self.pattern_corrections,
+        )
 
 
 def _option(name: str) -> str:

@@ -41,7 +41,10 @@ SCAN_FILES = ("calibration.json", "refocused.hspy", "refocused.png", "match.png"
 SCANS_FIGURE = "scans.png"
 SERIES_TABLES = ("contrast.csv", "slip_systems.csv", "junctions.csv", "dislocations.csv")
 AGREEMENT_FIGURE = "agreement.png"
-SERIES_FILES = (SCANS_FIGURE, AGREEMENT_FIGURE, *SERIES_TABLES)
+EVIDENCE_FIGURE = "evidence.png"
+EVIDENCE_TABLE = "evidence.csv"
+SERIES_FILES = (SCANS_FIGURE, AGREEMENT_FIGURE, EVIDENCE_FIGURE, EVIDENCE_TABLE, *SERIES_TABLES)
+PATTERNS_FIGURE = "patterns.png"
 PAGE = "network.html"
 RECEIPT = "job.json"  # of a batch, written last: a folder without it is not finished
 DEMO_FILES = ("network.png", "views.hspy", "anaglyph.png", "detection.png", "comparison.png")
@@ -53,6 +56,8 @@ KINDS = {
     **dict.fromkeys((LINE_TABLE, *SERIES_TABLES), kinds.RESULT_TABLE),
     **dict.fromkeys(NETWORK_FILES, kinds.LINES),
     **dict.fromkeys(("refocused.hspy", "views.hspy"), kinds.VIEWS),
+    **dict.fromkeys((EVIDENCE_FIGURE, PATTERNS_FIGURE), kinds.DRAWING),
+    EVIDENCE_TABLE: kinds.EVIDENCE_TABLE,
     "calibration.json": kinds.CALIBRATION,
     "report.html": kinds.REPORT,
     PAGE: kinds.SCENE_PAGE,
@@ -128,11 +133,10 @@ def _find_earlier_extras(folder: Path) -> list[str]:
     A user's own figure may have such a name, so a figure counts only beside the files that are
     written with it.
     """
-    names = [
-        name for name in ("report.html", *SERIES_FILES, *DEMO_FILES) if (folder / name).is_file()
-    ]
+    of_series = [*SERIES_FILES, PATTERNS_FIGURE]
+    names = [name for name in ("report.html", *of_series, *DEMO_FILES) if (folder / name).is_file()]
     found = {name for name in names if KINDS[name].is_in(folder / name)}
-    extras = list(SERIES_FILES) if found.intersection(SERIES_TABLES) else []
+    extras = of_series if found.intersection(SERIES_TABLES) else []
     if found >= {"report.html", "network.png", "detection.png"}:
         extras += ["network.png", "detection.png", "comparison.png"]
         extras += ["anaglyph.png", "views.hspy"] if "anaglyph.png" in found else []
@@ -217,6 +221,9 @@ def _write_series_files(network: DislocationNetwork, out: Path) -> None:
     )
     for name, table in zip(SERIES_TABLES, tables, strict=True):
         write_table(table, out / name)
+    if network.n_lines:
+        network.evidence_table(path=out / EVIDENCE_TABLE)
+        save_figure(network.plot_evidence(), out / EVIDENCE_FIGURE)
 
 
 def remove_results(folder: Path, inputs: Collection[Path] = ()) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import cycle
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,6 +15,7 @@ from hyperspy_stereo.warning_classes import RecordedWarning, WarningLog, set_war
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
 
 SHARED_OPTIONS = (
     *("crystal", "defocus_sign", "flip", "clean", "beam_energy", "thickness"),
@@ -56,16 +57,35 @@ def run_series(
 ) -> None:
     """Reconstruct a series, write its files to the folder `out`, and print what was found."""
     inputs = [path for job in jobs for path in job.inputs]
+    names = [*outputs.JOB_FILES, *outputs.SERIES_FILES]
     if noted is not None:
         inputs += noted.inputs
-    outputs.check_folder(out, inputs, (*outputs.JOB_FILES, *outputs.SERIES_FILES))
-    network = reconstruct_jobs(jobs, noted, min_probability)
-    outputs.write_result(outputs.Result(network), out, interactive_page=True)
+        if any(row.pattern for row in noted.rows):
+            names.append(outputs.PATTERNS_FIGURE)
+    outputs.check_folder(out, inputs, names)
+
+    indexed: list[IndexedPatterns] = []
+    try:
+        network = reconstruct_jobs(jobs, noted, min_probability, on_indexed=indexed.append)
+    except ValueError as refusal:
+        if not indexed:
+            raise
+        out.mkdir(parents=True, exist_ok=True)
+        figure = out / outputs.PATTERNS_FIGURE
+        outputs.save_figure(indexed[0].plot(), figure)
+        raise ValueError(f"{refusal} The spots are marked in {figure}.") from None
+    with outputs.replacing_results(out) as staging:
+        outputs.write_files(outputs.Result(network), staging, interactive_page=True)
+        if indexed:
+            outputs.save_figure(indexed[0].plot(), staging / outputs.PATTERNS_FIGURE)
     outputs.print_result(outputs.Result(network))
 
 
 def reconstruct_jobs(
-    jobs: Sequence[Job], noted: NotedSeries | None = None, min_probability: float | None = None
+    jobs: Sequence[Job],
+    noted: NotedSeries | None = None,
+    min_probability: float | None = None,
+    on_indexed: Callable[[IndexedPatterns], None] | None = None,
 ) -> DislocationNetwork:
     """Load the scan or the image of each job, and return the network of all."""
     from hyperspy_stereo.signals.series.reconstructing import reconstruct_series
@@ -86,6 +106,10 @@ def reconstruct_jobs(
     else:
         scans, of_notes = noted.load(jobs)
     of_loading = list(log.messages)
+    if noted is not None and "patterns" in of_notes:
+        of_notes["patterns"] = noted.index_patterns(scans, of_notes, job)
+        if on_indexed is not None:
+            on_indexed(of_notes["patterns"])
     has_one_angle = len({each.alpha for each in jobs}) == 1
     for scan, each in zip(scans, jobs, strict=True):
         if scan.axes_manager.navigation_dimension == 0:  # an image has no patterns to calibrate

@@ -12,6 +12,7 @@ from openpyxl import Workbook
 from scipy import ndimage as ndi
 from tifffile import imwrite
 
+from benchmarks.fields.patterns import simulate_set
 from hyperspy_stereo import CalibrationWarning, DislocationNetwork, ImageQualityWarning
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
@@ -149,6 +150,20 @@ def test_the_command_writes_what_the_files_of_a_folder_state(tmp_path, capsys, n
     ]
 
 
+@pytest.mark.slow
+def test_the_command_draws_the_patterns_of_a_refused_series(tmp_path, capsys):
+    simulated = simulate_set(0)
+    for number, tilt in enumerate(simulated.holder_angles[:3]):
+        as_signal(foil(), tilt).save(tmp_path / f"image_{number}.hspy")
+        imwrite(tmp_path / f"diff_{number}.tif", simulated.patterns[number])
+    command = ["series", str(tmp_path), f"--crystal={simulated.material}", f"--out={tmp_path}/out"]
+    assert main(command) == 0
+    assert "3 images and 3 patterns" in capsys.readouterr().out
+    assert main(command) == 2
+    assert "are the same image" in capsys.readouterr().err
+    assert [path.name for path in (tmp_path / "out").iterdir()] == ["patterns.png"]
+
+
 def test_one_of_several_detectors_is_chosen(read):
     titles = ("HAADF", "DF4", "BF")
     files = [
@@ -261,7 +276,7 @@ def test_a_pixel_size_in_another_unit_is_doubted(read):
 def test_an_earlier_result_gives_the_holder_at_its_own_scan_rotation(read):
     earlier = DislocationNetwork([[0, 0, 0], [9, 9, 9]], [0, 0])
     record = {"holder_axis": 31.0, "beta_sign": -1.0, "scan_rotation": 10.0}
-    earlier.note(Series=record | {"holder_axis_source": "given"})
+    earlier.note(Series=record | {"open": []})
     images = pair()
     set_scan_rotation(images[0], 370)
     notes = read(images, microscope=earlier.save("talos.npz")).notes
@@ -269,7 +284,7 @@ def test_an_earlier_result_gives_the_holder_at_its_own_scan_rotation(read):
     set_scan_rotation(images[0], 190)
     with pytest.raises(ValueError, match=r"scan rotation of 10°.*has 190°"):
         read(images, microscope=earlier)
-    earlier.note(Series=record | {"holder_axis_source": "fitted"})
+    earlier.note(Series=record | {"open": ["The network may be the mirror image."]})
     with pytest.raises(ValueError, match="reconstructed with a holder_axis"):
         read(images, microscope=earlier)
 

@@ -127,7 +127,7 @@ def read_heading(cell: str) -> Heading:
     text = " ".join(plain_text(cell).casefold().split())
     unit = ""
     if match := HEADING_UNIT.search(text):
-        unit = re.sub(r"\s*/\s*(px|pixel)$", "", match[match.lastindex or 0].strip())
+        unit = re.sub(r"/\s*(px|pixel)$|\s", "", match[match.lastindex or 0].strip())
         text = text[: match.start()]
     word = re.sub(r"[\W_]", "", text)
     for name, column in COLUMNS.items():

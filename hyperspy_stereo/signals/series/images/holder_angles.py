@@ -68,7 +68,7 @@ def complete_holder_angles(
             f"Files and notes have no β for {list_images(names, is_assumed)}, so it is taken as 0, "
             f"as in a single-tilt holder. {ASK_FOR_BETA}"
         )
-    elif is_read[:, 1].all() and not stated[:, 1].any():
+    elif (angles[:, 1] == 0).all() and (stated[:, 1] == 0).all():
         hints.append(f"All files state a β of 0, as of a single-tilt holder. {ASK_FOR_BETA}")
     if (is_zero := is_read.all(axis=1) & (stated == 0).all(axis=1)).any():
         hints.append(

@@ -37,6 +37,7 @@ from hyperspy_stereo.signals.series.images.region import (
 )
 from hyperspy_stereo.signals.series.images.scan_rotation import find_image_rotations, rotate_back
 from hyperspy_stereo.signals.series.images.tags import read_scan_rotation
+from hyperspy_stereo.signals.series.indexed_patterns import index_for_images
 from hyperspy_stereo.threads import in_threads
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
@@ -90,8 +91,7 @@ def read_images(
         check_kind(signal, name)
     holder = complete_holder_angles(signals, names, holder_angles)
     has_patterns = patterns is not None
-    if request := ask_for_missing(signals, holder, g, g_azimuth, has_patterns):
-        raise ValueError(request)
+    refuse_missing(signals, holder, g, g_azimuth, has_patterns)
     if holder.is_doubtful:
         warnings.warn(" ".join(holder.hints), CalibrationWarning, stacklevel=3)
     if has_patterns or g is not None:
@@ -128,8 +128,6 @@ def read_images(
     notes = replace(notes, g_azimuth=notes.g_azimuth - rotations * notes.has_g)
     indexing = None
     if has_patterns:
-        from hyperspy_stereo.signals.series.indexed_patterns import index_for_images
-
         known = notes.holder_angles, chosen, notes.g, energy
         indexing = index_for_images(patterns, crystal, names, *known).indexing
 
@@ -143,7 +141,6 @@ def read_images(
         "collection_angle_source": "assumed" if collection_angle is None else "given",
         "holder_angles": notes.holder_angles.tolist(),
         "holder_angles_source": holder.sources,
-        "holder_axis_source": "fitted" if holder_axis is None else "given",
         "scan_rotation": read_scan_rotation(signals[0]),
         "image_rotation": rotations.tolist(),
         "pixel_size_nm": pixel_sizes,
@@ -155,8 +152,6 @@ def read_images(
     for angle in ("convergence_angle", "collection_angle"):
         if record[angle] is None:
             del record[f"{angle}_source"]
-    if has_patterns:
-        record["pattern_rotation_source"] = "fitted" if pattern_rotation is None else "given"
     region = region_of(roi, signals[0], images[0])
     hints = [*holder.hints, *size_hints, *rotation_hints]
     return ImageSet(
@@ -181,10 +176,10 @@ def name_images(signals: Sequence[Any]) -> list[str]:
     ]
 
 
-def ask_for_missing(
+def refuse_missing(
     signals: Sequence[Signal2D], holder: HolderAngles, g: Any, g_azimuth: Any, has_patterns: bool
-) -> str:
-    """Return one message with all that neither the files nor the notes state; or nothing."""
+) -> None:
+    """Name all that neither the files nor the notes state in one ValueError."""
     names = name_images(signals)
     missing = list_missing(names, g, g_azimuth, holder.angles, has_patterns)
     remarks = []
@@ -205,12 +200,9 @@ def ask_for_missing(
             "the energy of the electrons in keV: by the column 'energy', by --beam-energy, or by "
             f's.metadata.set_item("{scan_state.BEAM_ENERGY}", ...)'
         )
-    if not missing:
-        return ""
-    items = [f"- {phrase}" for phrase in missing]
-    return "\n".join(
-        ["The files and the notes of the images are incomplete. Give", *items, *remarks]
-    )
+    if missing:
+        request = "The files and the notes of the images are incomplete. Give"
+        raise ValueError("\n".join([request, *(f"- {phrase}" for phrase in missing), *remarks]))
 
 
 def _checked_pattern_rotation(typed: float | None, has_patterns: bool) -> float | None:

@@ -52,7 +52,9 @@ def find_image_rotations(
         return rotations, []
 
     sense = find_sense(images, rotations, stereo_angles)
-    changes = [f"{rotations[i]:.4g}° in {images[i].name}" for i in np.flatnonzero(rotations)]
+    changes = [
+        f"{rotations[i]:.4g}° in {images[i].name}" for i in np.flatnonzero(rotations).tolist()
+    ]
     message = f"The scan rotation changes by {', '.join(changes)}. "
     if sense is None:
         message += (

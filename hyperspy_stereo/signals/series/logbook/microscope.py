@@ -24,20 +24,16 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -
     network = load(Path(earlier)) if isinstance(earlier, str | os.PathLike) else earlier
     record = series_record(network) if isinstance(network, DislocationNetwork) else {}
     # A direction that was only fitted is open by 180°, and must not pass for a known one.
-    settled: dict[str, Any] = {}
-    if record.get("holder_axis_source") == "given":
-        axis = record["holder_axis"]
-        settled["holder_axis"] = axis, axis + 90 * record["beta_sign"]
-    if record.get("pattern_rotation_source") == "given":
-        settled["pattern_rotation"] = record["pattern_rotation"]
-    if not settled:
+    if "open" not in record or len(record["open"]) > 0:
         raise ValueError(
-            "microscope must be the result of images that were reconstructed with a holder_axis or "
-            'a pattern_rotation, or its .npz file. The page "The mirror image and the sign of g" '
-            "of the manual says how to find both."
+            "microscope must be the result of images that were reconstructed with a holder_axis, "
+            "and with a pattern_rotation if they had patterns; or its .npz file. See 'The mirror "
+            "image and the sign of g' in the manual."
         )
-    if given["patterns"] is None:
-        settled.pop("pattern_rotation", None)
+    axis = record["holder_axis"]
+    settled = {"holder_axis": (axis, axis + 90 * record["beta_sign"])}
+    if given["patterns"] is not None and "pattern_rotation" in record:
+        settled["pattern_rotation"] = record["pattern_rotation"]
     reused = {name: value for name, value in settled.items() if given[name] is None}
     if reused:
         _check_scan_rotation(record, read_scan_rotation(first), list(reused))

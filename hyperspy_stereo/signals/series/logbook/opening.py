@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import numpy as np
 from hyperspy.signals import BaseSignal, Signal2D
 
 from hyperspy_stereo.files.axes import restore_pixel_sizes
@@ -141,7 +140,7 @@ def _choose_frame(stack: Signal2D, frame: int | None) -> Signal2D:
     )
     if image._lazy:
         image.compute(show_progressbar=False)
-    image.data = np.asarray(mean, np.float32)
+    image.data = mean
     return image
 
 
