@@ -9,6 +9,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -16,6 +17,7 @@ import pytest
 from distributed import Client
 from tifffile import imwrite
 
+from benchmarks.evaluation import command as evaluation
 from hyperspy_stereo import load
 from hyperspy_stereo.command.__main__ import main as run_command
 from hyperspy_stereo.datasets import stereo_pair
@@ -105,10 +107,14 @@ def test_longer_training(tmp_path, monkeypatch):
     config = json.loads((CONFIGS / "detector.json").read_text("utf-8")) | json.loads(changes)
     config["engine"] |= {"steps": 2, "warmup": 1, "learning_rate": 0.001, "workers": 0}
     config["validation"] |= {"physical": 2, "crude": 2, "side": 192}
+    config["data"] |= {"batch": 2, "size": 128}
     Path("mine.json").write_text(json.dumps(config))
     monkeypatch.setattr(export, "export_detector", partial(export.export_detector, scenes=4))
+    small_pairs = [replace(evaluation.POINT_PAIRS[0], side=192)]
+    monkeypatch.setattr(evaluation, "FROZEN_PAIRS", small_pairs)
+    monkeypatch.setattr(evaluation, "POINT_PAIRS", small_pairs)
 
-    more = {"shards": ["--workers", "1"], "evaluate": ["--pairs", "1", "--workers", "1"]}
+    more = {"shards": ["--side", "192", "--workers", "1"], "evaluate": ["--workers", "1"]}
     for words in commands(page):
         assert words[:3] == ["python", "-m", "hyperspy_stereo.training"]
         arguments = smaller(words[3:]) + more.get(words[3], [])

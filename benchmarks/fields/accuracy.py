@@ -16,16 +16,20 @@ import re
 import warnings
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import hyperspy.api as hs
 import numpy as np
 
 from benchmarks.fields.ground import field_paths, load_field
+from benchmarks.fields.junctions import describe_junctions, score_junctions
+from benchmarks.fields.patterns import field_patterns
 from benchmarks.fields.scores import format_row, score_field
 from benchmarks.scans.images import GOOD_DEPTH, POOR_DEPTH, recorded_areas
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.lines.series.agreement import VERDICTS
+from hyperspy_stereo.lines.series.record import series_record
 from hyperspy_stereo.warning_classes import warnings_of
 
 AXIS_ERROR_DEG = 20
@@ -47,6 +51,24 @@ def recorded_fields(folder: Path, chosen: tuple[int, ...]) -> Iterator[Field]:
             yield name, images, given, truths
 
 
+def fields_with_patterns(paths: list[Path], chosen: tuple[int, ...]) -> Iterator[Field]:
+    """Yield own fields with patterns at random rotations, and without indices or arrows."""
+    rng = np.random.default_rng(0)
+    for path in paths:
+        images, given, truths = load_field(path, chosen)
+        del given["g"], given["zone_axis"], given["g_azimuth"]
+        given["patterns"] = field_patterns(path, rng.uniform(0, 360), chosen)
+        yield path.stem, images, given, truths
+
+
+def undo_mirror(network: DislocationNetwork, true_axis: float) -> None:
+    """Mirror a network in depth if its fitted axis is the opposite of the true one."""
+    if np.cos(np.radians(series_record(network)["holder_axis"] - true_axis)) < 0:
+        network.points = network.points * (1, 1, -1)
+        frame = network.crystal_frame
+        network.crystal_frame = frame and replace(frame, cell=frame.cell * (-1, -1, 1))
+
+
 def reconstruct(images: list, given: dict) -> tuple[DislocationNetwork | None, str]:
     """Return the network, or None for a refusal, and the verdict of its check."""
     try:
@@ -56,13 +78,17 @@ def reconstruct(images: list, given: dict) -> tuple[DislocationNetwork | None, s
     return network, VERDICTS[network.series.prediction.passed]
 
 
-def print_accuracy(fields: Iterable[Field]) -> None:
+def print_accuracy(fields: Iterable[Field], has_axis: bool = True) -> None:
     """Print a row for each field and each mode, their mean, and how often the check passes."""
     by_mode, good, poor, thickness_errors = defaultdict(list), [], [], []
+    junctions = []
     for name, images, given, truths in fields:
-        network, verdict = reconstruct(images, given)
+        network, verdict = reconstruct(images, given if has_axis else given | {"holder_axis": None})
+        if network is not None and not has_axis:
+            undo_mirror(network, given["holder_axis"])
         scores = score_field(network, truths)
         print(f"{format_row(name, [scores])}  check {verdict}", flush=True)
+        junctions.append(score_junctions(network, truths))
         by_mode[given["mode"]].append(scores)
         if network is not None:
             thickness_errors.append(network.foil_thickness / truths[0]["thickness_nm"] - 1)
@@ -74,6 +100,7 @@ def print_accuracy(fields: Iterable[Field]) -> None:
         print(format_row(f"{mode}, {len(rows)}", rows))
     rows = [row for of_mode in by_mode.values() for row in of_mode]
     print(format_row(f"all, {len(rows)}", rows))
+    print(describe_junctions(junctions))
     print(f"the thickness errs by {np.median(np.abs(thickness_errors)):.0%} in the median")
     print(f"from {GOOD_DEPTH} at depth, {good.count('passed')} of {len(good)} pass")
     print(f"below {POOR_DEPTH} at depth, {poor.count('passed')} of {len(poor)} pass")
@@ -111,16 +138,23 @@ def main() -> None:
     parser.add_argument("--fields", type=int, help="take only the first frozen fields")
     parser.add_argument("--recorded", type=Path, help="score the images in this folder")
     parser.add_argument("--mistakes", action="store_true")
+    parser.add_argument("--patterns", action="store_true")
+    parser.add_argument("--without-axis", action="store_true", help="scores up to the mirror image")
     options = parser.parse_args()
     hs.preferences.General.show_progressbar = False
     warnings.simplefilter("ignore")
     chosen = tuple(options.images)
     if options.recorded:
         fields = recorded_fields(options.recorded, chosen)
+    elif options.patterns:
+        fields = fields_with_patterns(field_paths("frozen", options.fields), chosen)
     else:
         paths = field_paths("frozen", options.fields)
         fields = ((path.stem, *load_field(path, chosen)) for path in paths)
-    (print_mistakes if options.mistakes else print_accuracy)(fields)
+    if options.mistakes:
+        print_mistakes(fields)
+    else:
+        print_accuracy(fields, not options.without_axis)
 
 
 if __name__ == "__main__":

@@ -33,7 +33,7 @@ MAX_THICKNESS_PER_FIELD = 0.7
 N_RIVALS = 3  # of the best axis of the grid, which are fitted finely too
 SCORE_SIGMA = 3.0  # by which the fits of equally good axes scatter
 SCORE_SIGMA_FRACTION = 0.025  # of the score, in addition
-USABLE_SIGMAS = 0.7
+USABLE_SIGMAS = 0.4
 SURE_SIGMAS = 2.5
 
 

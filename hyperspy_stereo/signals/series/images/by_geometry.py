@@ -14,6 +14,7 @@ from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.multiview.cameras import beam_directions
 from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.junctions.joining import join_lines
 from hyperspy_stereo.multiview.notes.orienting import Orientations
 from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.multiview.result.of_geometry import network_of_geometry, pose_images
@@ -60,12 +61,14 @@ def finish_geometry(
     to_foil = placed.crystal_to_foil if placed.n_reflections else None
     has_known_poses = record["registered_by"] == "texture"
     region = None if recorded.region.all() else recorded.region
+    modes = [image.mode for image in images]
+    name = partial(name_vectors, foils=placed.foils, modes=modes, crystal_to_foil=to_foil)
     steps: list[Callable[[], Any]] = [
         partial(check_by_prediction, geometry, placed.contradicts_holder, has_known_poses),
-        partial(name_vectors, geometry, placed.foils, [image.mode for image in images], to_foil),
+        partial(join_lines, geometry, name),
         partial(pose_images, geometry, images, placed.foils, crystal, to_foil, region),
     ]
-    prediction, named, posed = in_threads(operator.call, steps)
+    prediction, joined, posed = in_threads(operator.call, steps)
 
     of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
     record = {
@@ -77,7 +80,9 @@ def finish_geometry(
         * posed.measure_thickness(),
         "length_error": LENGTH_ERROR,
     }
-    network = network_of_geometry(geometry, named, posed, images, record, prediction)
+    network = network_of_geometry(
+        joined.geometry, joined.named, posed, images, record, prediction, joined.junctions
+    )
     note_microscope(network)
     _warn_of_doubts(geometry, placed)
     return network
