@@ -42,7 +42,7 @@ SUBJECTS = {
         "demo-scan",
         "demo-images",
     ],
-    "fields": ["accuracy", "measured", "speed", "lines", "calibration"],
+    "fields": ["accuracy", "patterns", "measured", "speed", "lines", "calibration", "junctions"],
     "detection": ["real-pictures", "people-labels", "adapting", "unlabelled"],
     "particles": ["accuracy", "light-field", "outlines", "real-tilts", "changing"],
     "columns": ["accuracy", "real-images", "regions", "interstitials", "shapes", "platinum"],

@@ -32,6 +32,7 @@ from .signals.micrograph import Micrograph as Micrograph
 from .signals.mosaic import stitch as stitch
 from .signals.particle_map import ParticleMap as ParticleMap
 from .signals.scan import Diffraction4DStereo as Diffraction4DStereo
+from .signals.series.indexed_patterns import index_patterns as index_patterns
 from .signals.series.reconstructing import reconstruct_series as reconstruct_series
 from .signals.stereo_pair import StereoPair as StereoPair
 from .topology.result import TopologyScore as TopologyScore
