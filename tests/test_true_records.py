@@ -91,7 +91,7 @@ def report_of(lines, folder):
 
 def assert_true_numbers(report, lines, claims):
     """Check every number of the methods: `claims` gives the true ones for each phrase."""
-    methods = re.search("<h2>Methods</h2>\n<p>(.*)</p>", report)[1]  # all paragraphs
+    methods = re.search("<h2>Methods</h2></summary>\n<p>(.*)</p>", report)[1]  # all paragraphs
     edits = lines.provenance["Stereo"].get("edits", [])
     claims = claims | {
         "The # views, spanning #°": [len(lines.incidence), stereo_angle(lines.incidence)],

@@ -629,7 +629,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         the number that figures print, and `line` remains the index. A notebook shows the most
         important columns first, with their units.
 
-        For a series of images, a vector whose sign is open is given as "±1/2[110]".
+        A line with a vector has the `plane` of :meth:`dislocation_table`. For a series of images, a
+        vector whose sign is open is given as "±1/2[110]".
         """
         from hyperspy_stereo.crystallography import line_table
 
@@ -724,8 +725,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         ----------
         *others : DislocationNetwork
             Further areas. Those whose lattices lie within 5° in their first images are pooled as
-            one `grain`, in the indices of its first area, with the error from their scatter. Each
-            other grain gets rows of its own, and `areas` says which networks it has.
+            one `grain`, in the indices of its first area, with the error from their scatter if that
+            is larger. Each other grain gets rows of its own, and `areas` lists its networks.
         load : array-like, optional
             Direction [uvw] of a uniaxial load, or one for each grain; it adds the `schmid` factor.
         """
@@ -736,12 +737,12 @@ class DislocationNetwork(Calibrated, WithProvenance):
     def junction_table(self) -> pd.DataFrame:
         """Return a row for each place at which lines meet, with the `reaction` between them.
 
-        `kind` is "crossing" if all lines go on with their own vectors. Else it is "Lomer", "Hirth",
-        "glissile", "coplanar" or "<100>", or just "junction" if the crystal has no name for it, or
-        vectors or planes are unsure. `x`, `y`, `z` and `lines` are those of the figures. The arm
-        with a longer vector, or else the shortest, is taken for the product, and "?" is an unknown
-        vector. `balanced` says whether the vectors add up, and is missing (``pandas.NA``) unless
-        all are known with their signs.
+        `kind` is "crossing" if all lines go on with their own vectors and, in a series, without a
+        kink. Else it is "Lomer", "Hirth", "glissile", "coplanar" or "<100>", or just "junction" if
+        the crystal has no name for it, or vectors or planes are unsure. `x`, `y`, `z` and `lines`
+        are those of the figures. The product is the lock, the arm along both glide planes, or the
+        longest vector; else the shortest arm. "?" is an unknown vector. `balanced` says whether the
+        vectors add up, and is missing (``pandas.NA``) unless all are known with their signs.
         """
         from hyperspy_stereo.crystallography import junction_table
 
@@ -782,6 +783,7 @@ class DislocationNetwork(Calibrated, WithProvenance):
             `points`, `lines`, `length`, `direction`, `normal`, `plane`, `character`, `burgers` and
             `burgers_uvw`, which holds for the sense away from the node `start` and is NaN for ±b.
             ``graph.graph["loops"]`` lists `centre`, `diameter`, `normal` and `plane` of each loop.
+            A series calls a node "crossing" if its lines keep their vectors and their directions.
 
         Examples
         --------

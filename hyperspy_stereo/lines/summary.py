@@ -24,7 +24,8 @@ from hyperspy_stereo.lines.loops import describe_loops
 from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.nodes import find_nodes, find_open_nodes, likeliest_vectors
+from hyperspy_stereo.lines.series.next_reflection import advise_reflection
+from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes, find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import (
@@ -33,6 +34,7 @@ from hyperspy_stereo.lines.series.record import (
     is_by_geometry,
     series_record,
 )
+from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
 from hyperspy_stereo.summaries import (
     format_explained,
@@ -180,21 +182,28 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
     if n_open := len(lines_with_open_sign(network)):
         vectors += f", and {n_open} as ±b"
     nodes = [node for node in find_nodes(network) if series.junctions[node.points].any()]
-    likeliest = likeliest_vectors(network)
-    are_crossings = [node.is_crossing(likeliest) for node in nodes if node.n_branches > 2]
+    is_crossing = find_crossings(network)
+    are_crossings = [is_crossing[node.points[0]] for node in nodes if node.n_branches > 2]
     figures = [
         _describe_reflections(network),
         ("lines with a Burgers vector", vectors),
     ]
-    if are_crossings or not is_by_geometry(network):
+    if n_foreign := np.count_nonzero(fits_no_candidate(network)):
+        figures.append(("lines that fit no candidate", f"{n_foreign}"))
+    if advice := advise_reflection(network):
+        figures.append(("next reflection", advice))
+    if are_crossings or were_junctions_sought(network):
         figures.append(("junctions", f"{are_crossings.count(False)}"))
-        figures.append(("crossings", f"{are_crossings.count(True)}"))
     else:
-        figures.append(("junctions", "not sought"))
+        figures.append(("junctions", "not sought without two directions of g"))
+    if any(are_crossings) or not is_by_geometry(network):
+        figures.append(("crossings", f"{are_crossings.count(True)}"))
     if series.is_open is not None:
         figures.append(("open places", f"{len(find_open_nodes(network))}"))
     if series.agreement is not None:
         figures.insert(1, ("check by tilting", describe_agreement(series.agreement)))
+    if open_questions := record.get("open"):
+        figures.insert(1, ("still open", " ".join(open_questions)))
     if kind_of(network).oriented_by == "notes":
         figures.insert(1, ("signs of b and handedness", describe_handedness(network)))
     if record.get("courses", "contrast") != "contrast":
@@ -209,6 +218,13 @@ def _series_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
             images += f"; left out: {', '.join(left_out)}"
         figures.insert(0, ("images", images))
     return figures
+
+
+def were_junctions_sought(network: DislocationNetwork) -> bool:
+    """Return whether a series could find junctions; a geometry needs vectors for that."""
+    assert network.series is not None
+    n_directions = int(np.linalg.matrix_rank(network.series.reflections))
+    return n_directions >= 2 or not is_by_geometry(network)
 
 
 def _describe_reflections(network: DislocationNetwork) -> tuple[str, str]:

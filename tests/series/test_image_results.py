@@ -16,7 +16,6 @@ from hyperspy_stereo.lines.series.open_signs import lines_with_open_sign
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.plotting.annotated.colouring import UNSURE, colouring_of
 from hyperspy_stereo.plotting.network_scene import network_scene
-from hyperspy_stereo.plotting.report.image_tables import contrast_tables
 from hyperspy_stereo.plotting.report.methods import methods_of
 from hyperspy_stereo.warning_classes import RecordedWarning
 from tests.series.modelled_images import (
@@ -82,8 +81,8 @@ def test_the_contrast_table_claims_no_sign_of_g_dot_b(network):
     row = table.loc[OPEN_LINE]
     assert (row.burgers, row.probability) == (OPEN_LABEL, pytest.approx(0.97))
     assert np.isnan(row["g·b (200) image 1"]) and row["g·b (2-20) image 5"] == 0
-    in_report = contrast_tables(network)[1].loc[OPEN_LINE]
-    assert in_report[["g·b (200)", "g·b (11-1)", "g·b (2-20)"]].tolist() == ["±1", "±1", "0"]
+    entries = network.evidence_table().loc[OPEN_LINE, ["(200)", "(11-1)", "(2-20)"]]
+    assert [entry.split()[-1] for entry in entries] == ["(±1)", "(±1)", "(0)"]
 
 
 def test_a_line_with_an_open_sign_that_ends_alone_lacks_its_own_vector(network):
@@ -121,7 +120,7 @@ def test_what_images_cannot_give_is_refused_with_advice(network):
 
 
 def test_the_sentence_on_signs_follows_the_record():
-    assert "holder's sense (which the notes confirm)" in describe_signs(network_of_images())
+    assert "sense (which together agree with the indices)" in describe_signs(network_of_images())
     unchecked = network_of_images(is_holder_checked=False)
     assert "holder's sense (which the notes could not check)" in describe_signs(unchecked)
     assert "arrow of g (which cannot be checked)" in describe_signs(unchecked)
@@ -211,6 +210,22 @@ def test_the_methods_follow_the_record():
     assert not re.search("scan|U-Net|tilting", text)
 
 
+def test_the_methods_say_what_was_fitted_and_what_stays_open():
+    record = {"indexed_by": "patterns", "pattern_rotation": 37.2, "holder_axis_source": "parallax"}
+    network = network_of_images(**record, open=["It may be mirrored."])
+    text = methods_of(network, "Dislocations")[0]
+    assert "clockwise by 37°" in text and "axis was fitted to the parallax" in text
+    assert "operator's notes" not in text and "A signed Burgers vector" not in text
+    assert "It may be mirrored." in text and "It may be mirrored." in repr(network)
+
+
+def test_the_evidence_shows_a_simulation_on_the_grey_scale_of_its_image(network):
+    axes = network.plot_evidence(0, indices=[0], simulated=True).axes
+    measured, simulated = (ax.images[0] for ax in axes)
+    assert simulated.get_clim() == measured.get_clim()
+    assert np.isin(simulated.get_array(), network.series.matches[0].simulated).all()
+
+
 def test_a_mirror_image_is_named_as_the_cause_of_the_failure(network):
     with_prediction(network, replace(network.series.prediction, is_mirrored=True))
     assert "are not known" in describe_signs(network)
@@ -219,10 +234,14 @@ def test_a_mirror_image_is_named_as_the_cause_of_the_failure(network):
 
 
 @pytest.mark.slow
-def test_the_report_begins_with_the_prediction(network, tmp_path):
+def test_the_report_begins_with_the_results(network, tmp_path):
+    network.metadata.Stereo.Series.open = ["The sign of every g is open."]
     html = network.report(tmp_path / "report.html").read_text(encoding="utf-8")
     text = re.sub(r'src="[^"]*"', "", html)
-    heads = re.findall("<h2>(.*)</h2>", text)
-    assert heads[0] == "Check by prediction" and "Match with each image" in heads
+    unfolded, _, folded = text.partition("<details>")
+    heads = re.findall("<h2>(.*)</h2>", unfolded)
+    assert heads == ["Network", "Slip systems", "Character and directions", "Verdict"]
+    assert unfolded.count("m⁻²") == 1 and "The sign of every g is open." in unfolded
+    assert "Check by prediction" in folded and "Match with each image" in folded
     assert OPEN_LABEL in text and "area1_6.dm4" in text and "round detector" in text
     assert not re.search("scan|U-Net|tilting", text)

@@ -195,7 +195,8 @@ def test_an_open_place_names_the_vector_that_would_close_it():
 def test_junctions_are_those_of_the_graph_and_balanced_where_known():
     network = reconstructed()[0]
     table, kinds = network.junction_table(), dict(network.graph().nodes(data="kind"))
-    assert len(table) == list(kinds.values()).count("junction") > 0
+    assert sum(table.kind != "crossing") == list(kinds.values()).count("junction") > 0
+    assert sum(table.kind == "crossing") == list(kinds.values()).count("crossing")
     assert table.balanced.dropna().all()
     unknown = copy(network)
     unknown.burgers = np.nan * network.burgers
@@ -437,7 +438,7 @@ def test_the_inspector_of_a_series_repeats_corrections_on_all_scans(tmp_path):
     editor.delete(middle_of_line(editor, 2)).show_scan(1)
     editor.set_vector(middle_of_line(editor, 0), (1, -1, 0))
     content = json.loads(path.read_text())
-    assert (content["version"], content["edits"][1]["vector"]) == (6, "1/2[1-10]")
+    assert (content["version"], content["edits"][1]["vector"]) == (7, "1/2[1-10]")
     again = network.inspect(given, path)
     assert_same_series(again.lines, editor.lines)
     assert again.undo().undo().lines is network

@@ -89,19 +89,14 @@ def plot_scans(
     if _has_column_for_each_reflection(series.reflections[shown], n_rows, n_columns):
         panels = panels.T
     is_extinct = np.isin(line_verdicts(network), EXTINCT)
-    labels = labels_of(network)
-    texts = [str(labels[line]) for line in numbered]
-    font_size = rcParams["font.size"]
     for index, panel in zip(shown, panels.ravel().tolist(), strict=False):
         ax = figure.add_subplot(n_rows, n_columns, panel + 1)
-        _draw_recording(ax, network, index)
-        paths = network.split_by_line(series.positions[:, index].astype(float))
-        numbered_paths = [paths[line] for line in numbered]
+        paths = draw_scan(ax, network, index, numbered)
         if lines:
             _draw_lines(ax, paths, colours, is_extinct[:, index])
-            arrows = sense_arrows(ax, numbered_paths, 0.7 * font_size)
+            numbered_paths = [paths[line] for line in numbered]
+            arrows = sense_arrows(ax, numbered_paths, 0.7 * rcParams["font.size"])
             arrows.set_facecolor([colours[line][0] for line in numbered])
-        LineLabels(ax, numbered_paths, texts, 0.8 * font_size)
     if lines:
         handles = legend_handles(colouring.legend)
         handles.append(Line2D([], [], color=UNNAMED, ls=":", label="invisible or residual"))
@@ -135,8 +130,10 @@ def _choose_numbered(network: DislocationNetwork, numbers: bool | Sequence[int])
     return list(range(network.n_lines))
 
 
-def _draw_recording(ax: Axes, network: DislocationNetwork, index: int) -> None:
-    """Draw the bare image of one recording, below its g and its scale bar."""
+def draw_scan(
+    ax: Axes, network: DislocationNetwork, index: int, numbered: Sequence[int]
+) -> list[np.ndarray]:
+    """Draw one recording with its g and the numbers of some lines; return all lines in its px."""
     series = network.series
     assert series is not None
     image = series.images[index]
@@ -147,6 +144,12 @@ def _draw_recording(ax: Axes, network: DislocationNetwork, index: int) -> None:
     prefix = f"image {image_number(network, index)}, " if kind_of(network).is_numbered else ""
     move_above(ax, draw_g(ax, label, series.azimuths[index], rcParams["font.size"], prefix), "left")
     move_above(ax, scale_bar(ax, image.shape, series.steps[index], "nm"), "right")
+
+    paths = network.split_by_line(series.positions[:, index].astype(float))
+    labels = labels_of(network)
+    texts = [str(labels[line]) for line in numbered]
+    LineLabels(ax, [paths[line] for line in numbered], texts, 0.8 * rcParams["font.size"])
+    return paths
 
 
 def _draw_lines(

@@ -96,7 +96,7 @@ def series_comparison_figure(
     colours = network.split_by_line(colouring_of(network, "burgers").colours)
     for number, ax in enumerate(upper.subplots(1, len(network.series.images))):
         with rc_context({"font.size": SMALL_FONT_PT} if is_crowded else {}):
-            draw_scan(ax, network, number, colours, lines=False)
+            draw_scan(ax, network, number, range(network.n_lines))
 
     in_3d, from_side, check = lower.subplots(1, 3, width_ratios=(1.7, 1.1, 1))
     camera = IMAGE_DEMO_CAMERA if is_crowded else Camera()

@@ -15,11 +15,12 @@ from matplotlib.ticker import MaxNLocator
 
 from hyperspy_stereo.lines.series.agreement import describe_agreement
 from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
-from hyperspy_stereo.lines.series.record import depths_to_show, is_by_geometry
-from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
-from hyperspy_stereo.plotting.annotated.scans import plot_scans
+from hyperspy_stereo.lines.series.record import choose_recordings, depths_to_show
+from hyperspy_stereo.plotting.annotated.scans import HEADER_INCH, MAX_PANELS, plot_scans
+from hyperspy_stereo.plotting.evidence.figure import plot_evidence
 from hyperspy_stereo.plotting.overlay import (
     plot_on_refocused,
     scale_bar,
@@ -47,23 +48,70 @@ DPI = 150
 WIDTH_INCH = 7.0
 N_MATCH_ROWS = 4
 N_LOOP_BINS = 20  # at most
+N_EVIDENCE_ROWS = 3
 OVERLAY_FONT_PT = 7.5
+CHART_FONT_PT = 9.0
+
+
+@plain_style
+def scene_html(result: Any) -> str:
+    """Return a network or a cloud in space, as HTML that contains the figure."""
+    if len(result.points) == 0:
+        return "<p>Nothing was found.</p>"
+    colour, meaning = ("burgers", "Burgers vector") if has_vectors(result) else ("depth", "depth")
+    figure = new_figure(WIDTH_INCH, 4.4)
+    # The picture is cropped to all that is drawn, including the key to the colours.
+    with rc_context({"font.size": CHART_FONT_PT, "savefig.bbox": "tight"}):
+        result.plot(colour, "matplotlib", ax=figure.add_axes((0, 0, 0.9, 1)))
+        return _captioned(figure, f"The result in the imaged volume, coloured by {meaning}.")
+
+
+def has_vectors(result: Any) -> bool:
+    """Return whether a result is a network in which any line has a Burgers vector."""
+    is_in_crystal = getattr(result, "crystal_frame", None) is not None
+    return is_in_crystal and bool(np.isfinite(vectors_up_to_sign(result)).any())
+
+
+@plain_style
+def character_html(network: Any) -> str:
+    """Return the histogram of the character beside the stereogram, as HTML that contains them."""
+    caption = (
+        "Left: the length of the lines with a Burgers vector, from screw to edge. Right: the "
+        "directions of whole dislocations and the traces of glide planes, seen along the beam. "
+        "The colours are those of the network."
+    )
+    figure = new_figure(WIDTH_INCH, 3.3)
+    with rc_context({"font.size": CHART_FONT_PT}):
+        network.plot_character(figure.add_axes((0.1, 0.14, 0.38, 0.78)))
+        network.plot_stereogram(figure.add_axes((0.52, 0.0, 0.48, 0.95)))
+        for ax in figure.axes:
+            if (legend := ax.get_legend()) is not None:
+                legend.remove()
+        return _captioned(figure, caption)
+
+
+@plain_style
+def evidence_html(network: Any) -> str:
+    """Return some lines of a series under each reflection, as HTML that contains the figure."""
+    if not network.series.images or network.crystal_frame is None or network.n_lines == 0:
+        return ""
+    caption = (
+        "Some lines under each reflection; plot_evidence() draws any others. Each crop has the "
+        "range of contrast of its whole image."
+    )
+    figure = plot_evidence(network, figure=new_figure(WIDTH_INCH, 3), n_examples=N_EVIDENCE_ROWS)
+    return _captioned(figure, caption)
 
 
 @plain_style
 def figures_html(result: Any) -> str:
-    """Return the figures of a network or a cloud, as HTML that contains them."""
+    """Return a result on its images, and its distributions, as HTML that contains the figures."""
     if len(result.points) == 0:
-        return "<p>Nothing was found.</p>"
+        return ""
     is_network = hasattr(result, "line_index")
-    scene = result.plot(backend="matplotlib", figsize=(WIDTH_INCH, 4.2))
-    scene.get_layout_engine().set(rect=(0, 0, 0.97, 1))  # room for the label of the colour bar
-    figures = [(scene, "The result in the imaged volume, coloured by depth.")]
-    if is_network and np.isfinite(vectors_up_to_sign(result)).any():
-        by_vector = result.plot("burgers", "matplotlib", figsize=(WIDTH_INCH, 4.6))
-        figures.append((by_vector, "The same, coloured by Burgers vector."))
+    figures = []
     if getattr(result, "series", None) is not None and result.series.images:
-        figures += _series_figures(result)
+        figures.append(_series_figure(result))
     elif getattr(result, "refocused_image", None) is not None:
         things = "numbered lines with their sense" if is_network else "particles"
         caption = f"The refocused image (left), and the {things} on it, coloured by depth (right)."
@@ -85,11 +133,7 @@ def figures_html(result: Any) -> str:
                 f"{np.nanmean(loops.diameter_errors / loops.diameters):.0%}."
             )
         figures.append((_loop_histogram(loops), caption))
-    return "\n".join(
-        f'<figure><img alt="{escape(caption)}" src="{_data_address(figure)}">'
-        f"<figcaption><b>Figure {number}.</b> {escape(caption)}</figcaption></figure>"
-        for number, (figure, caption) in enumerate(figures, start=1)
-    )
+    return "\n".join(_captioned(figure, caption) for figure, caption in figures)
 
 
 @plain_style
@@ -152,7 +196,8 @@ def series_matches_html(network: Any) -> str:
             " and what the one fitted network gives for it. The percentage is the contrast above "
             "the noise that is explained."
         )
-        draw_image_matches(figure, matches, network.metadata.Stereo.Series.g)
+        numbers = [image_number(network, index) for index in range(len(matches))]
+        draw_image_matches(figure, matches, network.metadata.Stereo.Series.g, numbers)
         return _captioned(figure, caption)
     caption = (
         "Each scan at the incidence with the strongest contrast, and what the one fitted network "
@@ -194,27 +239,23 @@ def _captioned(figure: Figure, caption: str) -> str:
     return f"<figure>{image}<figcaption>{escape(caption)}</figcaption></figure>"
 
 
-def _series_figures(network: Any) -> list[tuple[Figure, str]]:
-    """Return the recordings of a series under its lines; of a whole field, the first in large."""
-    figures = []
-    kind = kind_of(network)
-    caption = f"{kind.pictures}. A line has one number in all, and its vector holds for its arrow."
-    is_crowded = network.n_lines > MAX_NUMBERED_LINES
-    if is_crowded:
-        caption = f"{kind.pictures}, with the numbers of the longest lines."
+def _series_figure(network: Any) -> tuple[Figure, str]:
+    """Return one recording for each reflection under the lines, and the caption."""
+    caption = (
+        f"{kind_of(network).pictures}, under the different reflections. A line has one number in "
+        "all, and its vector holds for its arrow."
+    )
+    reflections = network.series.reflections
+    n_panels = np.clip(len(np.unique(reflections, axis=0)), 2, MAX_PANELS)
+    figure = new_figure(WIDTH_INCH, 3, layout="constrained")
     with rc_context({"font.size": OVERLAY_FONT_PT}):
-        if is_crowded or is_by_geometry(network):
-            aspect = np.clip(np.divide(*network.series.shapes[0]), 0.4, 1.4)
-            large = new_figure(WIDTH_INCH, 0.9 * aspect * WIDTH_INCH, layout="constrained")
-            network.plot_overlay(large.add_subplot(), vectors=not is_crowded)
-            figures.append((large, f"The lines on the first {kind.noun}, coloured by depth."))
-        panels = plot_scans(network, True, None, new_figure(WIDTH_INCH, 3, layout="constrained"))
-    return [*figures, (panels, caption)]
+        plot_scans(network, True, None, figure, choose_recordings(reflections, n_panels))
+    return figure, caption
 
 
 def _refocused(result: Any) -> Figure:
     height, width = result.refocused_image.shape
-    figure_height = min(0.44 * WIDTH_INCH * height / width, 6)
+    figure_height = min(0.44 * WIDTH_INCH * height / width, 6) + HEADER_INCH
     figure = new_figure(WIDTH_INCH, max(figure_height, 1.5), layout="constrained")
     bare, drawn = figure.subplots(1, 2)
     show_refocused(bare, result)

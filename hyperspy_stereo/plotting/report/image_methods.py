@@ -11,6 +11,8 @@ from hyperspy_stereo.lines.record.signs import describe_handedness
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.prediction import describe_prediction
 from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry, series_record
+from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
+from hyperspy_stereo.lines.summary import were_junctions_sought
 from hyperspy_stereo.summaries import format_explained
 
 if TYPE_CHECKING:
@@ -23,6 +25,7 @@ MODE_NAMES = {
     "DF-TEM": "dark-field TEM",
     "WB-TEM": "weak-beam dark-field TEM",
 }
+AXIS_SOURCES = {"arrows": "the directions of g", "parallax": "the parallax of the lines"}
 REGISTRATIONS = {
     "texture": "the texture of the two faces of the foil, each of which gives a correlation peak",
     "lines": "the dislocation lines themselves",
@@ -68,10 +71,7 @@ def describe_images(network: DislocationNetwork) -> list[str]:
         )
     if "roi" in record:
         sentences.append(f"Only a region of the first image was fitted: {record['roi']}.")
-    notes = "the angles of the holder"
-    if reflections:
-        notes = f"the reflection, its direction in the image, the nearest zone axis and {notes}"
-    sentences.append(f"The orientation of each image was taken from the operator's notes: {notes}.")
+    sentences += _describe_orientations(record)
     if reindexed := record.get("reindexed"):
         sentences.append(
             f"The noted indices of {len(reindexed)} of the images were replaced by equivalent "
@@ -81,6 +81,26 @@ def describe_images(network: DislocationNetwork) -> list[str]:
     sentences.append(f"The images were registered by {registration}.")
     if record.get("is_texture_removed"):
         sentences.append("The texture that the other images show was subtracted from each image.")
+    return sentences
+
+
+def _describe_orientations(record: dict[str, Any]) -> list[str]:
+    """Return sentences on what has given the indices, and the direction of the holder's axis."""
+    if record.get("indexed_by") == "patterns":
+        flipped = "mirrored and " if record.get("are_patterns_flipped") else ""
+        sentences = [
+            "The reflections and the orientation of the crystal were found by indexing the "
+            "diffraction patterns together, using the angles of the holder.",
+            f"The patterns were {flipped}rotated clockwise by {record['pattern_rotation']:.0f}° "
+            "into the frame of the images.",
+        ]
+    else:
+        notes = "the angles of the holder"
+        if any(record["g"]):
+            notes = f"the indices, the direction of g in the image and {notes}"
+        sentences = [f"The orientation of each image was taken from the operator's notes: {notes}."]
+    if source := AXIS_SOURCES.get(record.get("holder_axis_source", "given")):
+        sentences.append(f"The direction of the holder's axis was fitted to {source}.")
     return sentences
 
 
@@ -99,9 +119,16 @@ def describe_geometry(network: DislocationNetwork) -> list[str]:
             "rotation, magnification and shear of each image.",
             "The faces of the foil are the closest pair of smooth surfaces that enclose nearly all "
             "lines.",
-            "No contrast was simulated, and junctions were not sought.",
+            "No contrast was simulated.",
             "Errors are one standard deviation, calibrated on simulated images.",
         ]
+        sentences.append(
+            "Lines were joined where three or more arms met in space and a junction was probable. "
+            "A regression on simulated fields judged that from the deflection of the arms and from "
+            "the balance of their Burgers vectors."
+            if were_junctions_sought(network)
+            else "Junctions were not sought, since that takes two directions of g."
+        )
     return sentences
 
 
@@ -144,24 +171,42 @@ def describe_image_fit(network: DislocationNetwork) -> list[str]:
 
 def describe_image_vectors(network: DislocationNetwork) -> list[str]:
     """Return sentences on when a Burgers vector is given, and on what its sign rests."""
-    handedness = f"The signs of b and the handedness of the network {describe_handedness(network)}."
-    is_none_given = np.isnan(vectors_up_to_sign(network)).all()
-    if is_none_given and series_record(network)["courses"] != "contrast":
-        return ["No Burgers vectors were assigned.", handedness]
-    condition = "" if is_by_geometry(network) else " and no junction contradicts it"
-    evidence = (
-        "Burgers vectors were inferred from how strongly each reflection shows a line (the g·b "
-        "criterion [contrast]), from the glide planes that contain the line, and from its "
-        "neighbours. Signs come from the side of the core on which each reflection shows the "
-        "line, assuming positive excitation errors."
-    )
-    return [
-        *([evidence] if is_by_geometry(network) else []),
-        "A signed Burgers vector (FS/RH) is given if its probability, calibrated on simulated "
-        f"images, is {series_record(network)['min_probability']:.0%} or more{condition}. "
-        "Otherwise it is given as ±b if both signs together are that probable.",
-        handedness,
+    record = series_record(network)
+    open_questions = record.get("open") or []
+    on_signs = open_questions or [
+        f"The signs of b and the handedness of the network {describe_handedness(network)}."
     ]
+    is_none_given = np.isnan(vectors_up_to_sign(network)).all()
+    if is_none_given and record["courses"] != "contrast":
+        return ["No Burgers vectors were assigned.", *on_signs]
+
+    sentences = []
+    if is_by_geometry(network):
+        sentences.append(
+            "Burgers vectors were inferred from how strongly each reflection shows a line (the g·b "
+            "criterion [contrast]), from the glide planes that contain the line, and from its "
+            "neighbours. A perceptron, trained on simulated images, estimated g·b and its sign "
+            "from the profiles across the line, assuming positive excitation errors."
+        )
+    if n_foreign := np.count_nonzero(fits_no_candidate(network)):
+        sentences.append(
+            f"For {n_foreign} of the lines the contrast contradicted all candidates, and no vector "
+            "is given."
+        )
+    condition = (
+        "if its probability, calibrated on simulated images, is "
+        f"{record['min_probability']:.0%} or more"
+    )
+    if not is_by_geometry(network):
+        condition += " and no junction contradicts it"
+    if open_questions:
+        sentences.append(f"A Burgers vector is given as ±b {condition}.")
+    else:
+        sentences.append(
+            f"A signed Burgers vector (FS/RH) is given only {condition}. Where the sign is unsure, "
+            "the vector is given as ±b if both signs together are that probable."
+        )
+    return [*sentences, *on_signs]
 
 
 def describe_prediction_check(network: DislocationNetwork) -> list[str]:

@@ -66,10 +66,12 @@ def draw_series_matches(figure: Figure, matches: Sequence[Match], g: Sequence[st
         scale_bar(column[-1], match.measured.shape[1:], match.step, "nm")
 
 
-def draw_image_matches(figure: Figure, matches: Sequence[Match], g: Sequence[str]) -> None:
+def draw_image_matches(
+    figure: Figure, matches: Sequence[Match], g: Sequence[str], numbers: Sequence[int]
+) -> None:
     """Draw a row for each image of a series."""
     axes = _draw_rows(figure, matches, PANEL_INCH)
-    for number, (row, match, label) in enumerate(zip(axes, matches, g, strict=True), start=1):
+    for row, match, label, number in zip(axes, matches, g, numbers, strict=True):
         explained = "" if np.isnan(match.explained) else f": {match.explained:.0%}"
         name = f"image {number}{explained}\n$\\mathbf{{g}}$ = {plane_text(label)}"
         row[0].set_ylabel(name, fontsize=9)  # the row of a wide image is low

@@ -7,28 +7,32 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
-import numpy as np
-
+from hyperspy_stereo.crystallography.evidence_table.rows import FOOTNOTES
 from hyperspy_stereo.files import kinds
 from hyperspy_stereo.files.paths import path_to_write
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import is_by_geometry, recording_noun
+from hyperspy_stereo.lines.series.record import recording_noun
 from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.particles.summary import cloud_figures
-from hyperspy_stereo.plotting.annotated.scans import MAX_PANELS
 from hyperspy_stereo.plotting.report.calibration import calibration_of, calibration_rows
 from hyperspy_stereo.plotting.report.figures import (
     agreement_html,
+    character_html,
+    evidence_html,
     figures_html,
+    has_vectors,
     indexed_pattern_html,
     match_html,
     overview_html,
     prediction_html,
+    scene_html,
     series_matches_html,
 )
-from hyperspy_stereo.plotting.report.image_tables import contrast_tables, image_table
+from hyperspy_stereo.plotting.report.findings import key_figures_html, verdict_html, warnings_html
+from hyperspy_stereo.plotting.report.image_tables import image_table
 from hyperspy_stereo.plotting.report.methods import edits_and_fits, methods_of
+from hyperspy_stereo.plotting.report.miller import bar_indices_in_html
 from hyperspy_stereo.summaries import html_table
 
 MAX_ROWS = 500
@@ -38,7 +42,7 @@ CRYSTAL_COLUMNS = (
     *("direction", "plane", "plane_error", "loop", "next_g", "candidates"),
 )
 HEADS = {"burgers": "Burgers vector", "g_dot_b": "g·b", "g_dot_b_probability": "P(g·b)"}
-UNLISTED_SETTINGS = ("warnings", "doubts", "edits", "notes", "poses", "fingerprints")
+UNLISTED_SETTINGS = ("warnings", "doubts", "edits", "notes", "poses", "fingerprints", "reachable_g")
 STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; color: #1d2433; max-width: 52rem; margin: 2rem auto;
   padding: 0 1rem; background: white }
@@ -51,6 +55,11 @@ th { font-weight: 600 } thead th { border-bottom: 1px solid #1d2433 } .wide { ov
 .wide .dataframe td { white-space: nowrap } .wide .dataframe :is(td, th) { padding: 0.15rem 0.4rem }
 @media screen { .long { max-height: 24rem; overflow-y: auto }
   .long thead th { position: sticky; top: 0; background: white; box-shadow: 0 1px #1d2433 } }
+tbody th { white-space: nowrap; vertical-align: top }
+.bar { text-decoration: overline; margin: 0 0.04em } .bar span { font-size: 0 }
+details { border-top: 1px solid #e3e6ec; padding: 0.4rem 0 }
+details:first-of-type { margin-top: 2.5rem }
+summary { cursor: pointer } summary h2 { display: inline; font-size: 1rem }
 .warning { border-left: 3px solid #D55E00; padding-left: 0.8rem }
 """
 PAGE = """<!DOCTYPE html>
@@ -60,48 +69,69 @@ PAGE = """<!DOCTYPE html>
 {sections}
 </body></html>
 """
+FOLDED = "<details><summary><h2>{name}</h2></summary>\n{html}\n</details>"
 
 
 def write_report(result: Any, path: str | Path) -> Path:
     """Write the report of a network or a cloud."""
     path, _ = path_to_write(path, (".html",))
     kinds.REPORT.check_target(path)
-    record = result.provenance
-    stereo = record.get("Stereo", {})
     is_network = hasattr(result, "line_index")
     things = "Dislocations" if is_network else "Particles"
-    methods, references = methods_of(result, things)
-    warnings = [f'<p class="warning">{escape(text)}</p>' for text in stereo.get("warnings", [])]
-    is_series = getattr(result, "series", None) is not None
-    kind = kind_of(result)
-    matches = {f"Match with each {kind.noun}": series_matches_html(result)} if is_series else {}
-    has_notes = is_series and kind.oriented_by == "notes"
-    sections = {
-        "Check by prediction": prediction_html(result) if is_series else "",
-        "Check by tilting": agreement_html(result) if is_series else "",
-        **({} if has_notes else matches),
-        "Match with the scan": match_html(result.match) if is_network else "",
-        "Summary": html_table("", (summary_figures if is_network else cloud_figures)(result)),
-        "Warnings": "".join(warnings) or "<p>None were recorded.</p>",
-        **({"Images": _table(image_table(result), "nm"), **matches} if has_notes else {}),
-        "Calibration and cleaning of the scan": _scan_section(result, record),
-        "Figures": figures_html(result),
-        "Methods": "".join(f"<p>{escape(text)}</p>" for text in methods.split("\n\n")),
-        "What to cite": _numbered(references),
-        "Edits": _numbered(edits_and_fits(stereo)),
-        things: _line_tables(result) if is_network else _table(result.to_dataframe(), result.units),
-        **(_series_tables(result) if is_series else {}),
-        "Detected length that was kept or left out": _rejected(result) if is_network else "",
-        "All settings": f'<div class="wide">{html_table("", list(_flattened(record)))}</div>',
-    }
-    sources = ", ".join(stereo.get("sources", []))
+    results, details = _network_sections(result) if is_network else _cloud_sections(result)
+    details |= _record_sections(result, things)
+    sections = [f"<h2>{name}</h2>\n{html}" for name, html in results.items() if html]
+    sections += [FOLDED.format(name=name, html=html) for name, html in details.items() if html]
+    sources = ", ".join(result.provenance.get("Stereo", {}).get("sources", []))
     page = PAGE.format(
         title=f"{things} in 3D" if len(result.incidence) > 1 or is_network else things,
         style=STYLE,
         sources=escape(f"From {sources}" if sources else "From data that name no file"),
-        sections="\n".join(f"<h2>{name}</h2>\n{html}" for name, html in sections.items() if html),
+        sections="\n".join(sections),
     )
     return write_file(path, page)
+
+
+def _network_sections(network: Any) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the results of a network, and the details that are folded away, by their headings."""
+    summary = summary_figures(network)
+    results = {"Network": key_figures_html(network, summary) + scene_html(network)}
+    if network.series is not None and has_vectors(network):
+        results["Slip systems"] = _slip_section(network)
+        results["Character and directions"] = character_html(network)
+    results["Verdict"] = verdict_html(network, summary)
+
+    details = {} if network.series is None else _series_evidence(network)
+    details["Match with the scan"] = match_html(network.match)
+    details["Overlays and distributions"] = figures_html(network)
+    details["Summary"] = html_table("", summary)
+    details["Lines"] = _line_tables(network)
+    if network.series is not None:
+        details |= _series_tables(network)
+    details["Detected length that was kept or left out"] = _rejected(network)
+    return results, details
+
+
+def _cloud_sections(cloud: Any) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the same for particles."""
+    results = {
+        "Summary": html_table("", cloud_figures(cloud)) + scene_html(cloud) + figures_html(cloud),
+        "Warnings": warnings_html(cloud),
+    }
+    return results, {"Particles": _table(cloud.to_dataframe(), cloud.units)}
+
+
+def _record_sections(result: Any, things: str) -> dict[str, str]:
+    """Return the sections on how a result was made."""
+    record = result.provenance
+    methods, references = methods_of(result, things)
+    return {
+        "Calibration and cleaning of the scan": _scan_section(result, record),
+        "Methods": "".join(f"<p>{escape(text)}</p>" for text in methods.split("\n\n")),
+        "What to cite": _numbered(references),
+        "Edits": _numbered(edits_and_fits(record.get("Stereo", {}))),
+        "All settings": f'<div class="wide">{html_table("", list(_flattened(record)))}</div>',
+    }
 
 
 def _line_tables(network: Any) -> str:
@@ -118,46 +148,43 @@ def _line_tables(network: Any) -> str:
     return _table(table[[*numbers, "length", *used]], network.units) + geometry
 
 
-def _series_tables(network: Any) -> dict[str, str]:
-    """Return the sections that only the lines of a series have."""
-    sections = {"Contrast under each reflection": _contrast_section(network)}
-    if network.crystal_frame is not None:
-        sections |= _metallurgy_tables(network)
-    if network.series.is_open is not None:
-        sections["Open places"] = _table(network.open_places(), network.units)
-    return sections
+def _slip_section(network: Any) -> str:
+    """Return the slip systems with their fractions of the one density."""
+    table = network.slip_table()[["burgers", "plane", "lines", "length", "fraction"]]
+    table = table.assign(fraction=table.fraction.map("{:.0%}".format))
+    note = (
+        f"Lengths are in {network.units}, within the volume that all {recording_noun(network)}s "
+        "share. A plane is named only where the lines decide it."
+    )
+    return _table(table, network.units, note)
 
 
-def _metallurgy_tables(network: Any) -> dict[str, str]:
-    slip = network.slip_table()
-    densities = zip(slip.density, slip.pop("density_error"), strict=True)
-    unit = network.density_units
-    slip["density"] = [f"{value:.2g} ± {error:.1g} {unit}" for value, error in densities]
-    junctions = network.junction_table()
-    junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
+def _series_evidence(network: Any) -> dict[str, str]:
+    """Return the sections that support the vectors and the depths of a series."""
+    footnotes = "; ".join(f"{mark} {meaning}" for mark, meaning in FOOTNOTES.items())
+    note = f"The contrast of each line, with the g·b of its vector in brackets; {footnotes}."
+    table = _table(network.evidence_table(), network.units, note)
     return {
-        "Whole dislocations": _table(network.dislocation_table(), network.units),
-        "Slip systems": _table(slip, network.units),
-        "Junctions": _table(junctions, network.units),
+        "Contrast under each reflection": evidence_html(network) + table,
+        "Check by prediction": prediction_html(network),
+        "Check by tilting": agreement_html(network),
+        f"Match with each {recording_noun(network)}": series_matches_html(network),
     }
 
 
-def _contrast_section(network: Any) -> str:
-    by_image, by_reflection = contrast_tables(network)
-    noun = recording_noun(network)
-    measured = f"Lengths are in {network.units}."
-    if np.isfinite(network.series.g_dot_b).any():
-        measured += f" In brackets is the g·b that one {noun} alone gives."
-    if is_by_geometry(network) and network.crystal_frame is not None:
-        measured += " Residual means that a line is detected where its vector has g·b = 0."
-    if len(network.series.steps) > MAX_PANELS:
-        measured += f" These are {MAX_PANELS} of the {noun}s; contrast_table() has all."
-    if network.crystal_frame is None:
-        return _table(by_image, network.units, measured)
-    decided = "The g·b of each line's vector."
-    if kind_of(network).has_open_signs:
-        decided += " The probability of ±b is that of both signs together."
-    return _table(by_image, network.units, measured) + _table(by_reflection, network.units, decided)
+def _series_tables(network: Any) -> dict[str, str]:
+    """Return the further tables that only a series has."""
+    sections = {}
+    if network.crystal_frame is not None:
+        junctions = network.junction_table()
+        junctions["balanced"] = junctions.balanced.map({True: "yes", False: "no"}).fillna("unknown")
+        sections["Whole dislocations"] = _table(network.dislocation_table(), network.units)
+        sections["Junctions"] = _table(junctions, network.units)
+    if network.series.is_open is not None:
+        sections["Open places"] = _table(network.open_places(), network.units)
+    if kind_of(network).oriented_by == "notes":
+        sections["Images"] = _table(image_table(network), "nm")
+    return sections
 
 
 def _scan_section(result: Any, record: dict[str, Any]) -> str:
@@ -213,6 +240,7 @@ def _table(table: Any, units: str, note: str = "") -> str:
     )
     html = shown.to_html(index=False, na_rep="", float_format=_number, border=0)
     html = html.replace("%, ", "%<br>")  # each candidate vector on a row of its own
+    html = bar_indices_in_html(html)
     classes = "wide long" if len(table) > MAX_UNSCROLLED_ROWS else "wide"
     return f'<p class="note">{escape(note)}</p><div class="{classes}">{html}</div>'
 

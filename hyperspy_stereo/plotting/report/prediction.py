@@ -13,6 +13,7 @@ from matplotlib.lines import Line2D
 from matplotlib.patheffects import withStroke
 
 from hyperspy_stereo.lines.series.agreement import VERDICTS
+from hyperspy_stereo.lines.series.names import image_number
 from hyperspy_stereo.lines.series.prediction import (
     Prediction,
     describe_prediction,
@@ -46,19 +47,20 @@ def plot_prediction(
             f"The check by prediction has no distances to draw ({reason}). Look at "
             "plot_scans() instead."
         )
+    numbers = [image_number(network, index) for index in range(len(series.steps))]
     if ax is None:
         size = FIGURE_INCH if series.images else CHART_INCH
         figure = figure or plt.figure(figsize=size, layout="constrained")
         if series.images:
             image_ax, ax = figure.subplots(1, 2)
-            _draw_worst_image(image_ax, series, prediction)
+            _draw_worst_image(image_ax, series, prediction, numbers)
         else:
             ax = figure.add_subplot()
-    _draw_distances(ax, prediction, series_record(network)["g"])
+    _draw_distances(ax, prediction, series_record(network)["g"], numbers)
     return ax
 
 
-def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction) -> None:
+def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction, numbers: list[int]) -> None:
     """Draw the predicted lines and those of the flat network on the image that fits least."""
     index = prediction.worst_image
     assert index is not None
@@ -66,7 +68,7 @@ def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction) -> None:
     contrast = series.matches[index].measured[0] if series.matches else None
     show_series_image(ax, series, index, image=contrast)
     ax.set_autoscale_on(False)
-    ax.set_title(f"image {index + 1}, the worst, left out of the fit", fontsize="medium")
+    ax.set_title(f"image {numbers[index]}, the worst, left out of the fit", fontsize="medium")
 
     points = np.flatnonzero(prediction.image == index)
     stretches = np.split(points, np.flatnonzero(np.diff(prediction.line[points])) + 1)
@@ -89,7 +91,7 @@ def _draw_worst_image(ax: Axes, series: Series, prediction: Prediction) -> None:
     )
 
 
-def _draw_distances(ax: Axes, prediction: Prediction, g: list[str]) -> None:
+def _draw_distances(ax: Axes, prediction: Prediction, g: list[str], numbers: list[int]) -> None:
     """Draw two bars for each image: the median distances, with their quartiles as whiskers."""
     judged = np.flatnonzero(np.isfinite(prediction.distances))
     highest = 0.0
@@ -112,7 +114,7 @@ def _draw_distances(ax: Axes, prediction: Prediction, g: list[str]) -> None:
         highest = max(highest, high.max())
     for index in np.flatnonzero(np.isnan(prediction.distances)).tolist():
         ax.text(index, 0, " too few lines", rotation=90, ha="center", va="bottom", color="0.45")
-    labels = [f"{number}\n{plane_text(label)}" for number, label in enumerate(g, start=1)]
+    labels = [f"{number}\n{plane_text(label)}" for number, label in zip(numbers, g, strict=True)]
     stride = -(-len(g) // MAX_LABELS)
     ax.set_xticks(range(0, len(g), stride), labels[::stride])
     ax.set(xlim=(-0.6, len(g) - 0.4), ylim=(0, HEADROOM * highest or 1))

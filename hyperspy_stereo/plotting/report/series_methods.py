@@ -8,6 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.record import Choice, choices_of, recording_noun
+from hyperspy_stereo.lines.series.verdicts import overruled
 from hyperspy_stereo.summaries import format_explained
 
 
@@ -79,10 +80,15 @@ def describe_check(result: Any) -> list[str]:
 
 
 def describe_decisions(result: Any, stereo: dict[str, Any]) -> list[str]:
-    """Return sentences on the vectors that were set by hand, and on the fit after corrections."""
+    """Return sentences on what was decided by hand, and on the fit after corrections."""
     if getattr(result, "series", None) is None:
         return []
     sentences, labels = [], np.array(labels_of(result), int)[result.line_index]
+    if n_overruled := np.count_nonzero(overruled(result)):
+        sentences.append(
+            f"The operator overruled {n_overruled} of the verdicts on the visibility of the lines, "
+            "and the probabilities of their vectors were revised accordingly."
+        )
     for choice, text in (
         (Choice.HAND, "The Burgers vector was chosen by hand for {}."),
         (Choice.CONSERVATION, "Conservation of b at junctions then gave the vector of {}."),

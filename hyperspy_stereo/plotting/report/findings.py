@@ -1,0 +1,70 @@
+"""The texts with which a report begins: the key figures, and how far they can be trusted."""
+
+from __future__ import annotations
+
+from html import escape
+from typing import TYPE_CHECKING, Any
+
+from hyperspy_stereo.lines.density import is_of_scans, visible_fraction_of
+from hyperspy_stereo.lines.series.agreement import VERDICTS
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.summaries import html_table
+from hyperspy_stereo.warning_classes import warnings_of
+
+if TYPE_CHECKING:
+    from hyperspy_stereo.lines.network import DislocationNetwork
+
+# Names of rows in the summary of a network.
+DENSITY = "density of found lines"
+KEY_FIGURES = (
+    "lines",
+    "lines with a Burgers vector",
+    "junctions",
+    "total length",
+    "foil thickness",
+    DENSITY,
+    "density",
+)
+OF_THE_VERDICT = (
+    "check by prediction",
+    "check by tilting",
+    "contrast explained",
+    "depth sigma (median)",
+    "signs of b and handedness",
+    "still open",
+    "lines that fit no candidate",
+    "next reflection",
+)
+
+
+def key_figures_html(network: DislocationNetwork, summary: list[tuple[str, str]]) -> str:
+    """Return the rows of a `summary` that a paper quotes, and the verdict in a few words."""
+    values = dict(summary)
+    if DENSITY in values and is_of_scans(network) and visible_fraction_of(network) != 1:
+        values[DENSITY] += ", without the invisible lines (g·b = 0)"
+    rows = [(name, values[name]) for name in KEY_FIGURES if name in values]
+
+    outcomes = []
+    series = network.series
+    if series is not None and (check := series.prediction or series.agreement) is not None:
+        outcomes.append(f"check by {kind_of(network).check} {VERDICTS[check.passed]}")
+    if "still open" in values:
+        outcomes.append("questions remain open")
+    if n_warnings := len(warnings_of(network)):
+        outcomes.append("1 warning" if n_warnings == 1 else f"{n_warnings} warnings")
+    if outcomes:
+        rows.append(("verdict", "; ".join(outcomes) + " (see below)"))
+    return html_table("", rows)
+
+
+def verdict_html(network: DislocationNetwork, summary: list[tuple[str, str]]) -> str:
+    """Return the rows of a `summary` on checks and open questions, and all warnings."""
+    values = dict(summary)
+    rows = [(name, values[name]) for name in OF_THE_VERDICT if name in values]
+    return html_table("", rows) + warnings_html(network)
+
+
+def warnings_html(result: Any) -> str:
+    """Return the recorded warnings of a network or a cloud."""
+    paragraphs = [f'<p class="warning">{escape(text)}</p>' for text in warnings_of(result)]
+    return "".join(paragraphs) or "<p>No warnings were recorded.</p>"
