@@ -130,7 +130,7 @@ def count_doubts(network: DislocationNetwork, truths: list[dict]) -> Counter:
     true, is_counted = true_candidates(network, truths)
     probability = network.series.probability[np.searchsorted(network.line_index, range(len(true)))]
     is_wrong, is_counted = probability.argmax(axis=1) != true, is_counted & probability.any(axis=1)
-    first = list(find_doubtful_lines(network, network.contrast_table()))[:N_FIRST_DOUBTS]
+    first = list(find_doubtful_lines(network))[:N_FIRST_DOUBTS]
     return Counter(
         fitted=is_counted.sum(),
         wrong=is_wrong[is_counted].sum(),

@@ -183,10 +183,14 @@ def test_a_deleted_line_shows_in_the_difference_and_is_drawn_at_its_depth(drawn)
     network = drawn.network
     positions = network.series.positions[network.line_index == 0, 1]
     editor = network.inspect(drawn.signals).delete(middle_of(network, 0))
-    assert difference_image(network, 1).min() > 0.9
-    assert nearest_values(difference_image(editor.lines, 1), positions).mean() < 0.3
+    assert np.abs(difference_image(network, 1) - 0.5).max() < 0.05
+    assert nearest_values(difference_image(editor.lines, 1), positions).mean() < 0.15
     editor.draw(*network.lines[0][[0, -1], :2])
     np.testing.assert_allclose(middle_of(editor.lines, 3), middle_of(network, 0), atol=6)
+    with pytest.warns(UserWarning, match="hardly show a line"):
+        false = editor.draw((200, 40), (300, 50)).lines
+    positions = false.series.positions[false.line_index == 4, 0]
+    assert nearest_values(difference_image(false, 0), positions).mean() > 0.85
 
 
 @pytest.mark.slow

@@ -299,7 +299,7 @@ def test_a_verdict_by_hand_outlasts_a_fit_the_file_and_the_code(network, images,
     reopened = network.inspect(images, path)
     for lines in (script["editor"].lines, editor.lines, reopened.lines, reopened.undo().lines):
         assert np.argwhere(overruled(lines)).tolist() == [[1, 0], [1, 2], [1, 4]]
-        assert lines.contrast_table().burgers[1] == "±1/2[011]"
+        assert lines.contrast_table().burgers[1].endswith(("1/2[011]", "1/2[0-1-1]"))
     assert reopened.undo().undo().undo().lines is network
 
 

@@ -52,13 +52,13 @@ def _doubt_lines(network: DislocationNetwork) -> Iterator[tuple[int, str]]:
     kind = kind_of(network)
     verdicts = line_verdicts(network)
     n_shown = np.isin(verdicts, SHOWN).sum(axis=1)
-    is_missed = np.isin(verdicts, EXTINCT).any(axis=1)
+    n_extinct = np.isin(verdicts, EXTINCT).sum(axis=1)
     for line, confidence in enumerate(network.split_by_line(network.confidence)):
         if confidence.mean() < MIN_CONFIDENCE:
             yield line, f"has a confidence of only {confidence.mean():.2f}"
-        if is_missed[line] and n_shown[line] == 0:
+        if n_extinct[line] and n_shown[line] == 0:
             yield line, f"is clearly seen in no {kind.noun}"
-        elif is_missed[line] and n_shown[line] == 1 and not kind.has_views:
+        elif n_extinct[line] and n_shown[line] == 1 and not kind.has_views:
             yield line, "is clearly seen in only one image"
 
 

@@ -38,7 +38,7 @@ def _compare_lines(network: DislocationNetwork, index: int) -> np.ndarray:
     image = posed.images[index]
     working_px = posed.working_pixel / image.step
     radius = SAME_LINE_PX * working_px
-    pixels = np.dstack(np.indices(image.line_map.shape)[::-1])
+    pixels = np.moveaxis(np.indices(image.line_map.shape)[::-1], 0, -1)
     tree = cKDTree(series.positions[:, index])
     distances, nearest = tree.query(pixels, distance_upper_bound=radius)
     is_near = np.isfinite(distances)
@@ -59,9 +59,10 @@ def _compare_contrast(match: Match) -> np.ndarray:
     if len(match.measured) == 1:  # a bright-field image, whose lines are dark
         return ndimage.gaussian_filter(match.difference[0], NOISE_SIGMA_PX) / of_lines
     # A line is dark in some rows of a scan and bright in others, so its strength gives the sign.
+    # Without one of two close lines, the contrast differs but is as strong: that is dark too.
     residual = _amplitude(match.difference).clip(min=0)
     surplus = ndimage.gaussian_filter(_amplitude(match.simulated) - measured, SIGN_SIGMA_PX)
-    return np.sign(surplus) * np.sqrt(np.abs(surplus) * residual) / of_lines
+    return np.clip(2 * surplus - residual, -residual, residual) / of_lines
 
 
 def _present_match(network: DislocationNetwork, index: int) -> Match:

@@ -149,13 +149,9 @@ def refit_geometry(network: DislocationNetwork) -> DislocationNetwork:
     named = name_vectors(geometry, foils, modes, posed.crystal_to_foil, may_cut=False)
     segments = list_named_segments(geometry, named, posed.images[0].step, record["min_probability"])
 
-    assert network.burgers is not None
     junctions = _junction_probabilities(network)
-    is_by_hand = choices_of(series) == Choice.HAND
     for number, stretch in enumerate(stretches):
-        ends = stretch.points[[0, -1]]
-        burgers = network.burgers[ends[0]] if is_by_hand[ends[0]] else segments[number].burgers
-        segments[number] = replace(segments[number], burgers=burgers, junctions=junctions[ends])
+        segments[number] = replace(segments[number], junctions=junctions[stretch.points[[0, -1]]])
     result = assemble_on_images(network, segments, named.candidates, posed, series.prediction)
     return _hand_on_decisions(network, result, stretches)
 
@@ -180,6 +176,9 @@ def _hand_on_decisions(
     is_by_hand = choices_of(series) == Choice.HAND
     firsts = [stretch.points[0] for stretch in stretches]
     choices = Choice.HAND * is_by_hand[firsts]
+    assert before.burgers is not None and after.burgers is not None
+    sources = np.take(firsts, after.line_index)
+    after.burgers = np.where(is_by_hand[sources, None], before.burgers[sources], after.burgers)
     after.series = replace(
         series_of(after, "refine"),
         steps=series.steps,

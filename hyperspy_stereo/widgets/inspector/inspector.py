@@ -23,6 +23,7 @@ from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand import overruling, vectors
+from hyperspy_stereo.series.result.new_lines import judge_new_lines
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
 from hyperspy_stereo.signals.steps.rollback import restore_on_failure
@@ -307,6 +308,7 @@ class Inspector(Editor):
             change = self._other_scan.in_first_scan(change)
         lines = log.added_to(changed_network(self.lines, change), "edit")
         if lines.series is not None and lines.burgers is not None:
+            judge_new_lines(lines)
             vectors.apply_conservation(lines)
         self.selected = min(find_new_lines(self.lines, lines), default=None)
         return self._changed(tool, lines, *checked)
