@@ -16,10 +16,12 @@ from scipy import sparse
 from scipy.sparse.csgraph import connected_components
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.geometry.polyline import arc_length
+from hyperspy_stereo.topology.contacts import Station, find_contacts
 from hyperspy_stereo.topology.diagrams import content, relative, sliced_wasserstein
 
-# An end touches a line within this fraction of the usual step, and of the size of the network.
-CONTACT_STEPS, MAX_CONTACT_FRACTION = 0.75, 0.005
+MAX_CONTACT_FRACTION = 0.005  # of the size of a network, within which an end touches a line
+N_DEPTH_SAMPLES = 2000  # along all lines, at which two networks are brought to one depth
 _TOWARDS_NEIGHBOURS = np.array([each for each in product((-1, 0, 1), repeat=3) if each > (0, 0, 0)])
 DIRECTIONS = _TOWARDS_NEIGHBOURS / np.linalg.norm(_TOWARDS_NEIGHBOURS, axis=1, keepdims=True)
 
@@ -40,19 +42,18 @@ class LineGraph(NamedTuple):
     edges: np.ndarray
 
     @classmethod
-    def of_lines(cls, lines: Sequence[np.ndarray]) -> LineGraph:
-        """Connect polylines (n, 3) wherever an end lies on another line, or on its own start."""
-        lines = [line for line in lines if np.ptp(line, axis=0).any()]
+    def of_lines(cls, lines: Sequence[np.ndarray], radius: float) -> LineGraph:
+        """Connect polylines (n, 3) wherever an end is within a `radius` of a line."""
+        lines = [line[np.diff(arc_length(line), prepend=-1) > 0] for line in lines]
+        lines = [line for line in lines if len(line) > 1]
         if not lines:
             return cls(np.zeros((0, 3)), np.zeros((0, 2), int))
+        size = float(np.linalg.norm(np.ptp(np.vstack(lines), axis=0)))
+        radius = min(radius, MAX_CONTACT_FRACTION * size)
+        lines, contacts = _insert_contacts(lines, find_contacts(lines, radius), radius)
         points = np.vstack(lines)
         owners = np.repeat(np.arange(len(lines)), [len(line) for line in lines])
         starts = np.flatnonzero(np.diff(owners) == 0)
-        step = np.median(np.linalg.norm(points[starts + 1] - points[starts], axis=1))
-        size = np.linalg.norm(np.ptp(points, axis=0))
-        contacts = _find_contacts(
-            points, owners, min(CONTACT_STEPS * step, MAX_CONTACT_FRACTION * size)
-        )
         _, nodes = _components(contacts, len(points))
         merged = np.column_stack(
             [np.bincount(nodes, axis) / np.bincount(nodes) for axis in points.T]
@@ -94,26 +95,48 @@ def compare_graphs(one: LineGraph, other: LineGraph) -> float:
 
 def align_depths(graph: LineGraph, reference: LineGraph) -> LineGraph:
     """Move a network to the depth of the lines that have the same images: z has no origin."""
-    if len(graph.points) == 0 or len(reference.points) == 0:
+    if len(graph.edges) == 0 or len(reference.edges) == 0:
         return graph
-    _, nearest = cKDTree(reference.points[:, :2]).query(graph.points[:, :2])
-    offset = np.median(reference.points[nearest, 2] - graph.points[:, 2])
-    return graph._replace(points=graph.points + np.array([0, 0, offset]))
+    points, weights = _sample_edges(graph)
+    targets, _ = _sample_edges(reference)
+    _, nearest = cKDTree(targets[:, :2]).query(points[:, :2])
+    offsets = targets[nearest, 2] - points[:, 2]
+    order = np.argsort(offsets)
+    median = offsets[order[np.searchsorted(weights[order].cumsum(), weights.sum() / 2)]]
+    return graph._replace(points=graph.points + np.array([0, 0, median]))
 
 
-def _find_contacts(points: np.ndarray, owners: np.ndarray, radius: float) -> np.ndarray:
-    """Return pairs (n, 2) of an end and the nearest point of each line that it touches."""
-    is_first = np.diff(owners, prepend=-1) != 0
-    is_end = is_first | np.roll(is_first, -1)
-    ends, contacts = np.flatnonzero(is_end), []
-    for end, neighbours in zip(
-        ends, cKDTree(points).query_ball_point(points[ends], radius), strict=True
-    ):
-        near = np.array(neighbours)
-        near = near[(near != end) & (is_end[near] | (owners[near] != owners[end]))]
-        near = near[np.argsort(np.linalg.norm(points[near] - points[end], axis=1))]
-        contacts += [(end, point) for point in near[np.unique(owners[near], return_index=True)[1]]]
-    return np.array(contacts, int).reshape(-1, 2)
+def _sample_edges(graph: LineGraph) -> tuple[np.ndarray, np.ndarray]:
+    """Return close points (n, 3) on all edges, and the length that each point stands for."""
+    starts, stops = graph.points[graph.edges.T]
+    lengths = np.linalg.norm(stops - starts, axis=1)
+    counts = 1 + (N_DEPTH_SAMPLES * lengths / lengths.sum()).astype(int)
+    edge = np.repeat(np.arange(len(counts)), counts)
+    fractions = (counts.cumsum()[edge] - np.arange(len(edge)) - 0.5) / counts[edge]
+    return starts[edge] + fractions[:, None] * (stops - starts)[edge], (lengths / counts)[edge]
+
+
+def _insert_contacts(
+    lines: Sequence[np.ndarray], contacts: list[tuple[Station, Station]], radius: float
+) -> tuple[list[np.ndarray], np.ndarray]:
+    """Return the lines with a point at each contact, and the pairs (n, 2) of these points."""
+    feet: list[list[float]] = [[] for _ in lines]
+    for _, station in contacts:
+        feet[station.line].append(station.arc)
+    arcs, resampled = [], []
+    for line, own_feet in zip(lines, feet, strict=True):
+        arc = arc_length(line)
+        # A point between two contacts of one node would close a tiny loop.
+        is_clear = (np.abs(arc[:, None] - own_feet) > radius).all(axis=1)
+        arcs.append(np.unique([0, *arc[is_clear], *own_feet, arc[-1]]))
+        resampled.append(np.column_stack([np.interp(arcs[-1], arc, axis) for axis in line.T]))
+    firsts = np.cumsum([0, *map(len, arcs)])
+    indices = [
+        firsts[station.line] + np.searchsorted(arcs[station.line], station.arc)
+        for contact in contacts
+        for station in contact
+    ]
+    return resampled, np.array(indices, int).reshape(-1, 2)
 
 
 def _components(pairs: np.ndarray, n_points: int) -> tuple[int, np.ndarray]:

@@ -61,3 +61,25 @@ def test_an_empty_reference_scores_zero_and_a_mask_or_pixels_are_refused():
         network.topology_score(np.eye(8))
     with pytest.raises(ValueError, match="unit of length"):
         network.topology_score(network.replaced(units="px"))
+
+
+@pytest.mark.parametrize("n_points", [2, 7, 20, 21, 900])
+def test_the_score_does_not_depend_on_the_sampling(n_points):
+    bar = (0, 0, 0), (200, 0, 60)
+    struts = [((x, 0, 0.3 * x), (90, 80, 50)) for x in (37, 100)]
+    crossing = (150, -40, 45), (150, 40, 45)
+    fine, other = (
+        network_of([np.linspace(*ends, n) for ends in (bar, *struts, crossing)])
+        for n in (101, n_points)
+    )
+    score = other.topology_score(fine)
+    assert (score.n_pieces, score.n_loops) == (2, 1)
+    assert score.similarity == pytest.approx(1, abs=0.002)
+
+
+def test_a_line_ends_on_a_curve_that_is_drawn_with_few_points():
+    angles = np.linspace(-1.2, 1.2, 6)
+    bow = 200 * np.column_stack([np.cos(angles), np.sin(angles), 0 * angles])
+    for gap, n_pieces in ((0, 1), (4, 2)):
+        stem = np.linspace((200 + gap, 0, 0), (300, 0, 20), 3)
+        assert network_of([bow, stem]).topology_score().n_pieces == n_pieces

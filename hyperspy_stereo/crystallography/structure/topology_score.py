@@ -13,12 +13,15 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.topology.networks import LineGraph, align_depths
 from hyperspy_stereo.topology.result import NetworkTopology
 
+CONTACT_PX = 0.75  # within which an end touches a line
+
 
 def score_topology(
     network: DislocationNetwork, reference: DislocationNetwork | Sequence[ArrayLike] | None
 ) -> NetworkTopology:
     """See `DislocationNetwork.topology_score`."""
-    graph = LineGraph.of_lines(_lines_in(network, network.units))
+    radius = CONTACT_PX * network.pixel_size
+    graph = LineGraph.of_lines(_lines_in(network, network.units), radius)
     if reference is None:
         return NetworkTopology(graph, None, network.units)
     if isinstance(reference, DislocationNetwork):
@@ -30,7 +33,8 @@ def score_topology(
             f"The reference is a {type(reference).__name__}: give a DislocationNetwork, or a list "
             "of arrays (n, 3). A mask is compared with detect_dislocations().topology_score()."
         )
-    return NetworkTopology(graph, align_depths(LineGraph.of_lines(lines), graph), network.units)
+    aligned = align_depths(LineGraph.of_lines(lines, radius), graph)
+    return NetworkTopology(graph, aligned, network.units)
 
 
 def _lines_in(network: DislocationNetwork, units: str) -> list[np.ndarray]:
