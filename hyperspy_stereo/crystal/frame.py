@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass, replace
 from fractions import Fraction
-from itertools import product
+from itertools import compress, product, zip_longest
 from math import gcd, lcm
 from typing import TYPE_CHECKING, Any
 
@@ -26,6 +27,9 @@ if TYPE_CHECKING:
 MAX_INDEX = 2  # more indices fit anything
 FITTING_SIGMAS = 2.45  # 95 % of directions, which have two angles, are within this
 FRACTION_TOLERANCE = 1e-4  # of an index that a file gives in decimals
+MAX_INDEX_SUM = 0.02  # of u, v and t in rounded decimals, relative to the largest index
+INDEX_DIGITS = 5  # of the stored vectors
+DIRECTION_TOLERANCE = 1e-3  # relative, of vectors that are equal, parallel or perpendicular
 MAX_ERROR_DEG = 15.0  # beyond it no indices are given
 ORIENTATION_ERROR_DEG = 2.0  # of a nominal orientation
 
@@ -43,12 +47,15 @@ class CrystalFrame:
     """A crystal's `name`, and its `cell` (3, 3): rows a, b, c in the specimen frame, in nm.
 
     `slip_planes` are the indices (hkl) of all planes on which its dislocations glide.
+    `slip_vectors` has, for each of these planes, one sign of the vectors [uvw] that glide on it.
+    Without them, a vector glides on every slip plane that contains it.
     """
 
     name: str
     cell: np.ndarray
     hexagonal: bool = False
     slip_planes: tuple[tuple[int, ...], ...] = ()
+    slip_vectors: tuple[tuple[tuple[float, ...], ...], ...] = ()
 
     @classmethod
     def of_foil(cls, foil: FoilOrientation) -> CrystalFrame:
@@ -60,15 +67,28 @@ class CrystalFrame:
             )
         material = foil.crystal
         cell = material.direct @ foil.matrix.T
-        return cls(material.name, cell, material.hexagonal, _slip_planes(material))
+        return cls(material.name, cell, material.hexagonal).with_slip_of(material)
 
     @classmethod
     def from_list(cls, values: list[Any]) -> CrystalFrame:
-        """Return the frame of `to_list`; where older files lack slip planes, a preset has them."""
-        name, cell, hexagonal, *planes = values
-        if not planes and name.casefold() in PRESETS:
-            planes = list(_slip_planes(PRESETS[name.casefold()]))
-        return cls(name, np.array(cell), bool(hexagonal), tuple(map(tuple, planes)))
+        """Return the frame of `to_list`; where older files lack slip systems, a preset has them."""
+        name, cell, hexagonal, *rows = values
+        planes = tuple(tuple(row[:3]) for row in rows)
+        vectors = tuple(tuple(map(tuple, row[3:])) for row in rows if row[3:])
+        frame = cls(name, np.array(cell), bool(hexagonal), planes, vectors)
+        if vectors or name.casefold() not in PRESETS:
+            return frame
+        of_preset = frame.with_slip_of(PRESETS[name.casefold()])
+        return of_preset if planes in ((), of_preset.slip_planes) else frame
+
+    def with_slip_of(self, material: Crystal) -> CrystalFrame:
+        """Return the frame with the slip systems of a crystal."""
+        by_plane = defaultdict(list)
+        for system in slip_systems(material, [family.kind for family in material.burgers]):
+            uvw = tuple(round(float(index), INDEX_DIGITS) for index in system.burgers)
+            by_plane[tuple(map(int, system.plane))].append(uvw)
+        vectors = tuple(map(tuple, by_plane.values()))
+        return replace(self, slip_planes=tuple(by_plane), slip_vectors=vectors)
 
     def rotated(self, degrees: float) -> CrystalFrame:
         """Return the frame after a rotation about the beam, from x towards y."""
@@ -77,7 +97,9 @@ class CrystalFrame:
 
     def to_list(self) -> list[Any]:
         """Return the frame as plain values for a file."""
-        return [self.name, self.cell.tolist(), int(self.hexagonal), *map(list, self.slip_planes)]
+        systems = zip_longest(self.slip_planes, self.slip_vectors, fillvalue=())
+        rows = [[*plane, *map(list, vectors)] for plane, vectors in systems]
+        return [self.name, self.cell.tolist(), int(self.hexagonal), *rows]
 
     @property
     def axes(self) -> np.ndarray:
@@ -92,18 +114,36 @@ class CrystalFrame:
         indices = np.asarray(uvw)
         shapes = [(3,), (4,)] if self.hexagonal else [(3,)]
         are_numbers = indices.shape in shapes and indices.dtype.kind in "iuf"
-        if are_numbers and len(indices) == 4:
-            indices = np.append(indices[:2] - indices[2], indices[3])
         if not (are_numbers and np.isfinite(indices).all() and indices.any()):
             raise ValueError(f"{name} needs indices [uvw], such as (1, 1, 0); {uvw!s} was given.")
+        if len(indices) == 4:
+            if abs(indices[:3].sum()) > MAX_INDEX_SUM * np.abs(indices).max():
+                raise ValueError(
+                    f"The first three of four indices must add up to zero, and those of {name} "
+                    f"{tuple(indices.tolist())} do not. Write a bar as a minus sign."
+                )
+            indices = np.append(indices[:2] - indices[2], indices[3])
         vector = indices @ self.cell
         return vector / np.linalg.norm(vector)
 
+    def glide_planes(self, uvw: np.ndarray) -> tuple[tuple[int, ...], ...]:
+        """Return the slip planes (hkl) of a vector, or else those of the vectors parallel to it."""
+        tolerance = DIRECTION_TOLERANCE * np.linalg.norm(uvw)
+        if not self.slip_vectors:
+            return tuple(hkl for hkl in self.slip_planes if abs(uvw @ hkl) < tolerance)
+        systems = zip(self.slip_planes, self.slip_vectors, strict=True)
+        planes = [hkl for hkl, vectors in systems for _ in vectors]
+        listed = np.vstack(self.slip_vectors)
+        lengths = np.linalg.norm(listed, axis=1)
+        is_parallel = np.linalg.norm(np.cross(listed, uvw), axis=1) < tolerance * lengths
+        is_same = is_parallel & (np.abs(lengths - np.linalg.norm(uvw)) < tolerance)
+        return tuple(dict.fromkeys(compress(planes, is_same if is_same.any() else is_parallel)))
+
     def glide_normals(self, burgers: np.ndarray) -> np.ndarray:
-        """Return the unit normals (K, 3) of the slip planes that contain a vector (x, y, z)."""
-        normals = np.reshape(self.slip_planes, (-1, 3)) @ np.linalg.inv(self.cell).T
-        normals /= np.linalg.norm(normals, axis=1, keepdims=True)
-        return normals[np.abs(normals @ burgers) < 1e-4 * np.linalg.norm(burgers)]
+        """Return the unit normals (K, 3) of the slip planes of a vector (x, y, z)."""
+        to_indices = np.linalg.inv(self.cell)
+        normals = np.reshape(self.glide_planes(burgers @ to_indices), (-1, 3)) @ to_indices.T
+        return normals / np.linalg.norm(normals, axis=1, keepdims=True)
 
     def vector_label(self, uvw: np.ndarray) -> str:
         """Return a label such as 1/2[1-10], or 0.577[111] without a small fraction; "" for NaN."""
@@ -131,11 +171,6 @@ class CrystalFrame:
 
 def _fractions(values: np.ndarray) -> list[Fraction]:
     return [Fraction(float(value)).limit_denominator(LARGEST_DENOMINATOR) for value in values]
-
-
-def _slip_planes(material: Crystal) -> tuple[tuple[int, ...], ...]:
-    systems = slip_systems(material, [family.kind for family in material.burgers])
-    return tuple(dict.fromkeys(tuple(map(int, system.plane)) for system in systems))
 
 
 def _simplest(basis: np.ndarray, unit_vector: np.ndarray, error_deg: float) -> list[int] | None:

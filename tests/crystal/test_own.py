@@ -164,7 +164,7 @@ def test_a_file_may_use_the_other_origin_of_its_space_group(tmp_path):
 @pytest.mark.parametrize(
     ("name", "group", "position", "cell", "planes"),
     [
-        ("W", 229, (0, 0, 0), (3.165,) * 3 + (90,) * 3, {"(110)", "(101)"}),
+        ("W", 229, (0, 0, 0), (3.165,) * 3 + (90,) * 3, {"(110)", "(101)", "(112)"}),
         (
             "Mg",
             194,
@@ -177,7 +177,7 @@ def test_a_file_may_use_the_other_origin_of_its_space_group(tmp_path):
 def test_lines_of_ones_own_crystal_glide_on_its_densest_planes(name, group, position, cell, planes):
     own = crystal(phase(name, group, [(name, position)], *cell))
     labels = {system.label.partition("]")[2] for system in slip_systems(own, own.burgers[0].kind)}
-    assert planes <= labels and len(labels) == (6 if name == "W" else 10)
+    assert planes <= labels and len(labels) == (18 if name == "W" else 10)
     assert random_specimen(seed=1, crystal=own).dislocations
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from hyperspy_stereo.crystal.burgers import burgers_vectors, slip_systems
 from hyperspy_stereo.crystal.slip.assumed_vectors import warn_of_assumed_vectors
+from hyperspy_stereo.crystal.slip.structure_types import vectors_of_structure_type
 from hyperspy_stereo.crystal.structure import BurgersFamily, crystal
 from tests.crystal.cif_files import FILES, write_cif
 
@@ -100,3 +101,16 @@ def test_a_refusal_names_the_file(tmp_path):
     path.write_text(path.read_text() + "loop_\n_symmetry_equiv_pos_as_xyz\n'x,y,z+abs(1)'\n")
     with pytest.raises(ValueError, match=f"{path.name}.*no operation of symmetry"):
         crystal(path)
+
+
+@pytest.mark.parametrize("name", ["W", "Zr", "GaN", "TiAl", "SrTiO3", "CeO2", "Si"])
+def test_the_atoms_of_a_preset_give_the_slip_systems_of_its_name(name):
+    of_atoms = replace(crystal(name), burgers=vectors_of_structure_type(crystal(name)))
+    labels = [{system.label for system in slip_systems(each)} for each in (name, of_atoms)]
+    assert labels[0] == labels[1]
+
+
+@pytest.mark.parametrize(("cation", "anion", "plane"), [("Pb", "Te", "001"), ("Zr", "C", "111")])
+def test_less_ionic_rock_salts_have_a_further_plane(tmp_path, cation, anion, plane):
+    path = write_cif(tmp_path, "F m -3 m", 225, (5.5,) * 3, f"{cation} 0 0 0; {anion} .5 .5 .5")
+    assert f"1/2[1-10]({plane})" in [system.label for system in slip_systems(path)]

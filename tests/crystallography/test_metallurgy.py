@@ -1,5 +1,7 @@
 """Drawn textbook cases of planes, junctions and slip systems."""
 
+import re
+
 import numpy as np
 import pytest
 
@@ -7,6 +9,7 @@ from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.plotting.metallurgy.projection import choose_view
+from tests.crystal.cif_files import FILES, write_cif
 
 ORIGIN = (0, 0, 0)
 # The doubled vector and the direction of each arm, away from the node.
@@ -84,7 +87,7 @@ def test_areas_are_pooled_in_the_indices_of_their_grain():
     table = first.slip_table(other_grain, renamed.rescale(units="µm"), load=[(0, 0, 1), (1, 1, 1)])
     assert list(table.areas) == [(0, 2), (1,)] and set(table.burgers) == {"1/2[10-1]"}
     assert table.density[0] == pytest.approx(1.5 * first.density)
-    assert table.density_error[0] == pytest.approx(0.5 * first.density)
+    assert table.density_error[0] == pytest.approx(np.hypot(1, 2) / 2 * first.density)
     np.testing.assert_allclose(table.schmid, [6**-0.5, 0], atol=1e-5)
     with pytest.raises(ValueError, match="its own indices"):
         first.slip_table(other_grain, load=(0, 0, 1))
@@ -110,3 +113,56 @@ def test_nothing_is_cut_off_at_the_width_of_a_column(method):
     figure.canvas.draw()
     low, high = figure.get_tightbbox().get_points()
     assert low.min() >= 0 and (high <= figure.get_size_inches()).all()
+
+
+@pytest.mark.parametrize("name", ["Lomer", "glissile", "Hirth"])
+@pytest.mark.parametrize("shortest", range(3))
+def test_the_product_does_not_depend_on_the_lengths_of_the_arms(name, shortest):
+    arms = [
+        (vector, ORIGIN, np.multiply(end, 1 if number == shortest else 3))
+        for number, (vector, end) in enumerate(JUNCTIONS[name])
+    ]
+    (row,) = drawn(arms).junction_table().itertuples()
+    assert (row.kind, row.lines[-1]) == (name, 2)
+
+
+def test_each_vector_has_its_own_glide_planes_also_after_saving(tmp_path):
+    alloy = write_cif(tmp_path, *FILES["Cu3Au"])
+    on_101 = [((1, 0, -1), ORIGIN, (0, 3, 0)), ((0, 2, 0), (3, 0, 0), (5, 0, -2))]
+    network = DislocationNetwork.load(drawn(on_101, alloy).save(tmp_path / "lines.npz"))
+    assert list(network.dislocation_table().glide) == ["out of plane", "in plane"]
+    lock = drawn([(vector, ORIGIN, end) for vector, end in JUNCTIONS["Lomer"]], alloy)
+    assert list(lock.junction_table().kind) == ["Lomer"]
+
+
+def test_no_table_pairs_a_vector_with_a_plane_that_does_not_contain_it():
+    network = drawn([((1, 1, 0), ORIGIN, (4, -4, 0))])
+    bulge = np.outer(np.sin(np.linspace(0, np.pi, 40)), (100, 100, -200))
+    network.points += bulge @ network.crystal_frame.cell
+    assert list(network.line_table().plane) == list(network.dislocation_table().plane) == [""]
+    network.burgers *= (1, -1, 0)
+    assert list(network.line_table().plane) == list(network.dislocation_table().plane) == ["(111)"]
+
+
+def test_four_indices_must_add_up():
+    network = drawn([((2, 0, 0), ORIGIN, (1, 3, 0))], "Mg", (0, 0, 1), (1, 1, 0))
+    with pytest.raises(ValueError, match="add up to zero"):
+        network.plot_along((1, 0, 1, 1))
+    assert network.slip_table(load=(0.67, -0.33, -0.33, 1)).schmid[0] > 0.4
+
+
+def test_the_scatter_of_unlike_areas_exceeds_the_error_of_counting():
+    lines = [((1, 0, -1), (n / 2, 0, 0), (n / 2 + 1, -2, 1)) for n in range(9)]
+    sparse = drawn(lines[:1])
+    error = sparse.slip_table(drawn(lines)).density_error[0]
+    assert error == pytest.approx(4 * sparse.density)
+
+
+def test_a_file_of_ovito_has_the_planes_of_its_structure_or_warns(tmp_path):
+    path = drawn([((2, 0, 0), ORIGIN, (0, 2, 2))], "W").save(tmp_path / "dxa.ca")
+    text = re.sub("METADATA.*\n", "", path.read_text())
+    path.write_text(text.replace("NAME W", "NAME bcc"))
+    assert list(DislocationNetwork.load(path).dislocation_table().glide) == ["in plane"]
+    path.write_text(text.replace("NAME W", "NAME hcp"))
+    with pytest.warns(UserWarning, match="glide planes of this crystal are not known"):
+        DislocationNetwork.load(path).dislocation_table()

@@ -50,14 +50,14 @@ class StructureType(NamedTuple):
 
 _CUBE, _DODECAHEDRAL, _OCTAHEDRAL = (1, 0, 0), (1, 1, 0), (1, 1, 1)
 _BASAL, _PRISM, _PYRAMIDAL, _SECOND_PYRAMIDAL = (0, 0, 1), (1, 0, 0), (1, 0, 1), (1, 1, 2)
-_BCC = (
-    BurgersFamily("1/2<111>", (0.5, 0.5, 0.5), [_DODECAHEDRAL]),
-    BurgersFamily("<100>", (1, 0, 0), [_DODECAHEDRAL]),
-)
 _HEXAGONAL = (
     BurgersFamily("1/3<11-20>", (1, 1, 0), [_BASAL, _PRISM, _PYRAMIDAL]),
     BurgersFamily("<0001>", (0, 0, 1), [_PRISM]),
     BurgersFamily("1/3<11-23>", (1, 1, 1), [_PYRAMIDAL, _SECOND_PYRAMIDAL]),
+)
+_WURTZITE = tuple(
+    replace(family, planes=of_preset.planes)
+    for family, of_preset in zip(_HEXAGONAL, PRESETS["gan"].burgers, strict=False)
 )
 _L1_2 = (
     BurgersFamily("1/2<110>", (0.5, 0.5, 0), [_OCTAHEDRAL, _CUBE]),
@@ -80,10 +80,15 @@ _B2 = (*_PEROVSKITE, BurgersFamily("<111>", (1, 1, 1), [_DODECAHEDRAL, (1, 1, 2)
 SPLIT_B2_ALLOYS = ({"Cu", "Zn"}, {"Fe", "Al"}, {"Fe", "Co"}, {"Ag", "Mg"})
 _SPLIT_B2 = (BurgersFamily("1/2<111>", (0.5, 0.5, 0.5), [_DODECAHEDRAL, (1, 1, 2)]), *_B2)
 _ROCK_SALT = (BurgersFamily("perfect", (0.5, 0.5, 0), [_DODECAHEDRAL]),)
+# Less ionic crystals of that type glide on a further plane: their cations, anions, and that plane.
+ROCK_SALT_PLANES = (
+    ({"Pb", "Sn"}, {"S", "Se", "Te"}, _CUBE),
+    ({"Ti", "Zr", "Hf", "V", "Nb", "Ta", "U"}, {"C", "N"}, _OCTAHEDRAL),
+)
 
 STRUCTURE_TYPES = {
     "f.c.c.": StructureType(225, (4,), face_centred_families()),
-    "b.c.c.": StructureType(229, (2,), _BCC),
+    "b.c.c.": StructureType(229, (2,), PRESETS["fe"].burgers),
     "h.c.p.": StructureType(194, (2,), _HEXAGONAL),
     "L1_2": StructureType(221, (1, 3), _L1_2, min_packing_fraction=CLOSE_PACKED_FRACTION),
     "L1_0": StructureType(
@@ -95,7 +100,7 @@ STRUCTURE_TYPES = {
     "fluorite": StructureType(225, (4, 8), PRESETS["ceo2"].burgers),
     "diamond": StructureType(227, (8,), face_centred_families()),
     "zinc blende": StructureType(216, (4, 4), face_centred_families()),
-    "wurtzite": StructureType(186, (2, 2), _HEXAGONAL),
+    "wurtzite": StructureType(186, (2, 2), _WURTZITE),
     "perovskite": StructureType(221, (1, 1, 3), _PEROVSKITE),
 }
 
@@ -129,6 +134,9 @@ def vectors_of_structure_type(material: Crystal) -> tuple[BurgersFamily, ...]:
     main_elements = {max(mixture)[1] for mixture in _filled_positions(material).values()}
     if name == "B2" and main_elements in SPLIT_B2_ALLOYS:
         families = _SPLIT_B2
+    for cations, anions, plane in ROCK_SALT_PLANES:
+        if name == "rock salt" and main_elements & cations and main_elements & anions:
+            families = (replace(families[0], planes=(plane, _DODECAHEDRAL)),)
     to_usual = symmetry.transformation_matrix
     if name == "L1_0":
         to_usual = np.linalg.solve(L1_0_AXES, to_usual)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
+from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystallography.formats.lattice import (
     description_lines,
     enclosing_box,
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
 
 ANGSTROM_PER_NM = 10.0
 SIGN = -1  # OVITO's Burgers circuit runs the other way round
+# The presets that have the slip systems of the structures which OVITO names.
+STRUCTURE_PRESETS = {"fcc": "ni", "bcc": "fe", "diamond": "si"}
 FAMILY_COLOURS = ("0 0.45 0.7", "0 0.62 0.45", "0.9 0.62 0", "0.8 0.47 0.65")
 
 
@@ -82,6 +85,17 @@ def _structure(frame: CrystalFrame, vectors: np.ndarray) -> list[str]:
     return [*rows, "END_STRUCTURE_TYPE"]
 
 
+def _name_structure(header: list[str], cluster: int) -> str:
+    """Return the structure of the cluster with an index, such as "fcc"; "" if it is not stated."""
+
+    def values_of(key: str) -> list[str]:
+        return [row.split()[1].lower() for row in header if row.startswith(f"{key} ")]
+
+    names = dict(zip(values_of("STRUCTURE_TYPE"), values_of("NAME"), strict=False))
+    structures = values_of("CLUSTER_STRUCTURE")
+    return names.get(structures[cluster], "") if cluster < len(structures) else ""
+
+
 def read_ca(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     """Return the network of a file's first frame, with all vectors in the lattice of one grain."""
     rows = [row.strip() for row in text.splitlines() if row.strip()]
@@ -98,10 +112,10 @@ def read_ca(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     for _ in range(int(rows[start].split()[1])):
         next(body)  # its number
         uvw = SIGN * np.array(next(body).split(), float)
-        cell = cells[int(next(body)) - 1]
-        reference = cell if reference is None else reference
+        cluster = int(next(body)) - 1
+        reference = cluster if reference is None else reference
         points = np.array([next(body).split()[:3] for _ in range(int(next(body)))], float)
-        vector = np.linalg.solve(reference.T, uvw @ cell)
+        vector = np.linalg.solve(cells[reference].T, uvw @ cells[cluster])
         pieces.append(np.column_stack([points, np.tile(vector, (len(points), 1))]))
 
     lines: list[np.ndarray] = []
@@ -116,5 +130,7 @@ def read_ca(cls: type[DislocationNetwork], text: str) -> DislocationNetwork:
     for line in lines:
         line[:, :3] *= METRES["nm"] / ANGSTROM_PER_NM / METRES[units]
     if not description and reference is not None:
-        frame = CrystalFrame("crystal", reference)
+        frame = CrystalFrame("crystal", cells[reference])
+        if preset := STRUCTURE_PRESETS.get(_name_structure(rows[:start], reference)):
+            frame = frame.with_slip_of(PRESETS[preset])
     return network_of(cls, lines, frame, units=units, pixel_size=description.get("pixel_size", 0.1))

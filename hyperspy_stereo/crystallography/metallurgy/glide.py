@@ -6,7 +6,8 @@ unknown angle, which is known the better, the further a line extends across b.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+import warnings
+from dataclasses import dataclass
 from itertools import product
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,9 +16,11 @@ from scipy.linalg import null_space
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import is_positive
+from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystallography.metallurgy.dislocations import Dislocation
 from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
+from hyperspy_stereo.warning_classes import CalibrationWarning
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -34,8 +37,9 @@ CORRELATION_PX = 20.0  # of line that share one error
 ORIENTATION_SIGMA_DEG = 1.0  # of the crystal, which also turns b against the line
 N_SAMPLES = 48
 SIMPLE_PLANES = tuple(hkl for hkl in product((-1, 0, 1), repeat=3) if any(hkl) and is_positive(hkl))
-# The glide planes of cubic crystals, by the sorted direction of their usual vector.
-CUBIC_PLANES = {(0, 1, 1): [(1, 1, 1)], (1, 1, 1): [(0, 1, 1), (1, 1, 2)]}
+# The preset whose slip a cubic crystal is taken to have, by the sorted direction of most vectors.
+CUBIC_PRESETS = {(0, 1, 1): "ni", (0.5, 0.5, 1): "ni", (1, 1, 1): "fe"}
+MAX_CUBIC_STRAIN = 0.03  # of the cell of a simulation
 
 
 @dataclass(frozen=True, eq=False)
@@ -45,6 +49,7 @@ class Course:
     burgers: np.ndarray
     moments: np.ndarray
     error_moments: np.ndarray
+    direction: np.ndarray  # unit vector along the line, of either sense
 
     @classmethod
     def of(
@@ -68,7 +73,8 @@ class Course:
         variances = (LATERAL_SIGMA_PX * pixel_size) ** 2 + np.array([0, 0, depth_sigma**2])
         variances /= max(length / (CORRELATION_PX * pixel_size), 1.0)
         variances += np.radians(ORIENTATION_SIGMA_DEG) ** 2 * np.trace(moments)
-        return cls(burgers, across @ moments @ across, np.diag(variances))
+        direction = np.linalg.eigh(moments)[1][:, -1]
+        return cls(burgers, across @ moments @ across, np.diag(variances), direction)
 
     @property
     def normal(self) -> np.ndarray:
@@ -110,7 +116,7 @@ def judge_glide(
     error = course.error_from(course.normal)
     if error > MAX_ERROR_DEG:
         return Glide()
-    gliding = _angles_from(course, frame, frame.slip_planes)
+    gliding = _angles_from(course, frame, frame.glide_planes(dislocation.uvw))
     off_plane = min(gliding.values(), default=np.nan)
     if off_plane + INSIDE_SIGMAS * error < MAX_GLIDE_DEG:
         return Glide(IN_PLANE, _name_plane(gliding, error), error, off_plane)
@@ -128,10 +134,7 @@ def plane_normal(frame: CrystalFrame, hkl: tuple[int, ...] | np.ndarray) -> np.n
 
 
 def frame_with_planes(network: DislocationNetwork, method: str) -> CrystalFrame:
-    """Return the crystal of lines with vectors, or say that a `method` needs them.
-
-    The files of dislocation dynamics name no crystal: it is f.c.c. or b.c.c. by their vectors.
-    """
+    """Return the crystal of lines with vectors, or say that a `method` needs them."""
     frame = network.crystal_frame
     if frame is None and network.series is not None:
         raise ValueError(
@@ -143,16 +146,33 @@ def frame_with_planes(network: DislocationNetwork, method: str) -> CrystalFrame:
             f"{method}() needs Burgers vectors, and these lines have none. They come from "
             "reconstruct_series(), s.refine() or combine_reflections()."
         )
-    sizes = np.sort(np.abs(network.burgers), axis=1)
-    sizes = sizes[sizes[:, 2] > 0]
-    if frame.slip_planes or len(sizes) == 0 or not np.allclose(frame.cell, np.eye(3)):
+    return assume_planes(frame, network.burgers)
+
+
+def assume_planes(frame: CrystalFrame, burgers: np.ndarray) -> CrystalFrame:
+    """Take a cubic crystal without slip planes as f.c.c. or b.c.c., by its vectors (N, 3)."""
+    if frame.slip_planes:
         return frame
-    usual = tuple(np.median(sizes / sizes[:, 2:], axis=0).round(3).tolist())
-    families = CUBIC_PLANES.get(usual, [])
-    planes = [
-        hkl for hkl in product(range(-2, 3), repeat=3) if tuple(sorted(map(abs, hkl))) in families
-    ]
-    return replace(frame, slip_planes=tuple(filter(is_positive, planes)))
+    sizes = np.sort(np.abs(burgers), axis=1)
+    sizes = sizes[sizes[:, 2] > 0]
+    is_cubic = np.linalg.cond(frame.cell) < 1 + 2 * MAX_CUBIC_STRAIN
+    if len(sizes) == 0 or not is_cubic:
+        return frame
+    directions, counts = np.unique((sizes / sizes[:, 2:]).round(3), axis=0, return_counts=True)
+    preset = CUBIC_PRESETS.get(tuple(directions[counts.argmax()]))
+    return frame if preset is None else frame.with_slip_of(PRESETS[preset])
+
+
+def warn_of_unknown_planes(frame: CrystalFrame) -> None:
+    """Warn the caller of a table if its crystal has no slip planes."""
+    if not frame.slip_planes:
+        warnings.warn(
+            "The glide planes of this crystal are not known, so that no line is judged to glide, "
+            "and no junction is named by its planes. Files of simulations have glide planes only "
+            "if they are f.c.c. or b.c.c.; for a crystal of your own, give them to BurgersFamily.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
 
 
 def _angles_from(

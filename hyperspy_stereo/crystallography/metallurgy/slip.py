@@ -18,6 +18,7 @@ from hyperspy_stereo.crystallography.metallurgy.glide import (
     frame_with_planes,
     judge_glide,
     plane_normal,
+    warn_of_unknown_planes,
 )
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.crystallography.structure.table_display import as_table
@@ -48,7 +49,7 @@ def slip_table(networks: Sequence[DislocationNetwork], load: ArrayLike | None) -
                 f"A {type(network).__name__} cannot be pooled: give each network by itself, as in "
                 "first.slip_table(second, third), and a direction as load=(0, 0, 1)."
             )
-        frame_with_planes(network, "slip_table")
+        warn_of_unknown_planes(frame_with_planes(network, "slip_table"))
     if len(set(map(id, networks))) < len(networks):
         raise ValueError("A network is given twice: call first.slip_table() with the others only.")
     units = networks[0].units
@@ -123,19 +124,13 @@ def _table_of_grain(areas: Sequence[Area], load: ArrayLike | None) -> pd.DataFra
         by_line = [systems.get(system, np.zeros(0)) for systems in by_area]
         lengths = np.array([each.sum() for each in by_line])
         density = lengths.sum() / volumes.sum()
-        if len(areas) == 1:
-            of_lines, error = network_density(first, by_line[0] > 0)
-            error *= density / of_lines
-        else:  # the standard error of a ratio of sums
-            residuals = lengths - density * volumes
-            error = np.sqrt(len(areas)) * residuals.std(ddof=1) / volumes.sum()
         row = {
             "burgers": frame.vector_label(np.array(uvw)) if uvw else UNKNOWN,
             "plane": plane_label([round(index) for index in hkl], frame.hexagonal) if hkl else "",
             "lines": sum(map(np.count_nonzero, by_line)),
             "length": lengths.sum(),
             "density": density,
-            "density_error": error,
+            "density_error": _estimate_error(areas, by_line, volumes),
         }
         if direction is not None and uvw and hkl:
             along_normal = direction @ plane_normal(frame, np.array(hkl))
@@ -147,6 +142,22 @@ def _table_of_grain(areas: Sequence[Area], load: ArrayLike | None) -> pd.DataFra
     table = pd.DataFrame(rows, columns=COLUMNS if load is None else [*COLUMNS, "schmid"])
     table["fraction"] = table.length / table.length.sum()
     return table
+
+
+def _estimate_error(areas: Sequence[Area], by_line: list[np.ndarray], volumes: np.ndarray) -> float:
+    """Return one sigma of a pooled density, from the length of each line in each area.
+
+    It is the error of counting and thickness, or the scatter between the areas if that is larger.
+    """
+    lengths = np.array([each.sum() for each in by_line])
+    variance = 0.0
+    for index in np.flatnonzero(lengths):
+        density, error = network_density(areas[index].network, by_line[index] > 0)
+        variance += (lengths[index] * error / density) ** 2
+    if len(areas) > 1:
+        residuals = lengths - lengths.sum() * volumes / volumes.sum()
+        variance = max(variance, len(areas) * residuals.var(ddof=1))
+    return float(np.sqrt(variance) / volumes.sum())
 
 
 def _lengths_by_system(area: Area) -> dict[System, np.ndarray]:

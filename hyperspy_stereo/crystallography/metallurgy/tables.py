@@ -16,25 +16,34 @@ from hyperspy_stereo.crystallography.metallurgy.dislocations import (
     End,
     Pieces,
 )
-from hyperspy_stereo.crystallography.metallurgy.glide import Course, frame_with_planes, judge_glide
+from hyperspy_stereo.crystallography.metallurgy.glide import (
+    Course,
+    frame_with_planes,
+    judge_glide,
+    warn_of_unknown_planes,
+)
 from hyperspy_stereo.crystallography.metallurgy.junction_names import (
     CROSSING,
-    UNNAMED,
+    GLISSILE,
+    Reaction,
     name_junction,
+    runs_along_both_planes,
 )
-from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton, list_crossings
 from hyperspy_stereo.crystallography.structure.shapes import path_label, path_vector
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.geometry.polyline import arc_length, point_lengths
 from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.nodes import can_add_up
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
-from hyperspy_stereo.lines.series.record import fitted_pixel_size
+from hyperspy_stereo.lines.series.record import Choice, choices_of, fitted_pixel_size
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 ARM_NM = 80.0  # of each arm, by which a junction is named; further out it may have cross-slipped
+MIN_ARM_PROBABILITY = 0.8  # of the ±b of each arm of a junction that is named
 DISLOCATION_COLUMNS = (
     *("lines", "burgers", "length", "plane", "plane_error"),
     *("off_plane", "glide", "screw", "edge"),
@@ -45,6 +54,7 @@ JUNCTION_COLUMNS = ("x", "y", "z", "lines", "reaction", "balanced", "probability
 def dislocation_table(network: DislocationNetwork) -> pd.DataFrame:
     """See `DislocationNetwork.dislocation_table`."""
     frame, labels = frame_with_planes(network, "dislocation_table"), np.array(labels_of(network))
+    warn_of_unknown_planes(frame)
     pixel_size, rows = fitted_pixel_size(network), []
     for each in Pieces(network, find_skeleton(network)).dislocations():
         points, glide = network.points[each.points], judge_glide(network, each, frame)
@@ -81,16 +91,24 @@ def _vector_label(
 def junction_table(network: DislocationNetwork) -> pd.DataFrame:
     """See `DislocationNetwork.junction_table`."""
     frame, skeleton = frame_with_planes(network, "junction_table"), find_skeleton(network)
+    warn_of_unknown_planes(frame)
     pieces, labels, rows = Pieces(network, skeleton), labels_of(network), []
+    crossings = list_crossings(network, skeleton)
     for node, probability in sorted(skeleton.probability.items()):
         ends = _product_last(network, pieces, pieces.at_node[node], frame)
+        kind, product_arm = _name_node(network, pieces, ends, frame)
+        if product_arm is not None:
+            ends.append(ends.pop(product_arm))
         paths = [pieces.path_from(end) for end in ends]
         outwards = np.array([path_vector(network, path) for path in paths])
         is_balanced = None if np.isnan(outwards).any() else _adds_up(outwards)
-        kind = _kind_of(network, pieces, ends, frame)
-        if kind == CROSSING:
+        do_all_pass = all(end in pieces.partners for end in ends)
+        if node in crossings or (do_all_pass and network.series is None):
+            kind = CROSSING
+        if do_all_pass:
+            verb = " crosses " if kind == CROSSING else " meets "
             passing = [pieces.path_from(end) for end in ends if end < pieces.partners[end]]
-            reaction = " crosses ".join(path_label(network, path, frame) or "?" for path in passing)
+            reaction = verb.join(path_label(network, path, frame) or "?" for path in passing)
         else:
             terms = [path_label(network, path, frame, sense=-1) or "?" for path in paths[:-1]]
             reaction = f"{' + '.join(terms)} → {path_label(network, paths[-1], frame) or '?'}"
@@ -115,22 +133,36 @@ def _adds_up(vectors: np.ndarray) -> bool:
     return np.allclose(vectors.sum(axis=0), 0, atol=INDEX_TOLERANCE)
 
 
-def _kind_of(
+def _is_sure(network: DislocationNetwork, path: np.ndarray, uvw: np.ndarray) -> bool:
+    """Return whether the vector of an arm is known well enough to name a junction."""
+    series = network.series
+    if np.isnan(uvw).any() or not uvw.any():
+        return False
+    if series is None or choices_of(series)[path[1]] == Choice.HAND:
+        return True
+    is_either = np.isclose(series.candidates[:, None], [uvw, -uvw]).all(axis=2).any(axis=1)
+    return bool(series.probability[path[1]] @ is_either >= MIN_ARM_PROBABILITY)
+
+
+def _name_node(
     network: DislocationNetwork, pieces: Pieces, ends: list[End], frame: CrystalFrame
-) -> str:
-    if all(end in pieces.partners for end in ends):
-        return CROSSING
-    arms = [pieces.join(pieces.chain_from(end)) for end in ends]
-    vectors = np.array([arm.uvw for arm in arms])
-    unsure = np.flatnonzero(np.isnan(vectors[:, 0]))
-    if len(unsure) == 1:  # if the others add up to its likeliest vector, they confirm that
-        (number,) = unsure
-        vectors[number] = pieces.likeliest_from(ends[number])
-        arms[number] = Dislocation(arms[number].points, vectors[number])
-    if len(arms) != 3 or not _adds_up(vectors) or not vectors.any(axis=1).all():
-        return UNNAMED
+) -> Reaction:
+    paths = [pieces.path_from(end) for end in ends]
+    vectors = np.array([pieces.vector_from(end) for end in ends])
+    are_sure = all(_is_sure(network, path, uvw) for path, uvw in zip(paths, vectors, strict=True))
+    has_open_sign = np.isnan([path_vector(network, path)[0] for path in paths])
+    if len(ends) != 3 or not are_sure or not can_add_up(vectors, has_open_sign):
+        return Reaction()
+    arms = [
+        Dislocation(pieces.join(pieces.chain_from(end)).points, uvw)
+        for end, uvw in zip(ends, vectors, strict=True)
+    ]
     has_scale = network.units in METRES
     max_length = ARM_NM * METRES["nm"] / METRES[network.units] if has_scale else np.inf
-    return name_junction(
-        vectors, [Course.of(network, arm, frame, max_length) for arm in arms], frame
-    )
+    courses = [Course.of(network, arm, frame, max_length) for arm in arms]
+    reaction = name_junction(vectors, courses, frame)
+    if reaction.kind == GLISSILE and network.series is not None:
+        # One arm at a wrong depth makes a coplanar junction or a lock look glissile.
+        assert reaction.product is not None
+        return reaction if runs_along_both_planes(courses, reaction.product) else Reaction()
+    return reaction

@@ -8,8 +8,8 @@ import networkx as nx
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
-from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
-from hyperspy_stereo.crystallography.structure.shapes import describe_path
+from hyperspy_stereo.crystallography.structure.nodes import find_skeleton, list_crossings
+from hyperspy_stereo.crystallography.structure.shapes import describe_path, judge_points
 from hyperspy_stereo.geometry.affine import apply_affine
 from hyperspy_stereo.geometry.polyline import point_lengths
 from hyperspy_stereo.lines.network import DislocationNetwork
@@ -31,20 +31,25 @@ def network_graph(
     arms = skeleton.arms()
     numbers = {point: number for number, point in enumerate(sorted(arms))}
     faces = None if is_by_geometry(network) else _faces(network)
+    crossings = list_crossings(network, skeleton)
     for point, number in numbers.items():
         degree = len(arms[point])
-        kind = _kind_of_end(network, point, faces) if degree == 1 else "loop"
+        if degree > 2:
+            kind = "crossing" if point in crossings else "junction"
+        else:
+            kind = _kind_of_end(network, point, faces) if degree == 1 else "loop"
         graph.add_node(
             number,
-            kind="junction" if degree > 2 else kind,
+            kind=kind,
             position=network.points[point].copy(),
             sigma=float(network.sigma[point]),
         )
         if degree > 2:
             graph.nodes[number]["probability"] = skeleton.probability[point]
+    glides = None if network.series is None else judge_points(network, frame)
     for segment in skeleton.segments:
         start, end = numbers[segment.start], numbers[segment.end]
-        attributes = describe_path(network, segment.points, frame)
+        attributes = describe_path(network, segment.points, frame, glides)
         attributes["points"] = network.points[segment.points]
         attributes["lines"] = tuple(np.unique(network.line_index[segment.points]).tolist())
         graph.add_edge(start, end, start=start, **attributes)

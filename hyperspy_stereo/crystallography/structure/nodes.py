@@ -19,7 +19,7 @@ from hyperspy_stereo.geometry.polyline import arc_length, loop_diameter, runs, t
 from hyperspy_stereo.light_field.by_hand.junctions import attached_ends
 from hyperspy_stereo.lines.loops import MAX_DIAMETER_PX
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
-from hyperspy_stereo.lines.series.nodes import find_nodes
+from hyperspy_stereo.lines.series.nodes import find_crossings, find_nodes
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
 from hyperspy_stereo.provenance import is_from_light_field
 
@@ -127,6 +127,18 @@ def find_skeleton(
     return Skeleton(
         segments, {node: probability.get(node, min_probability) for node in junctions}, features
     )
+
+
+def list_crossings(network: DislocationNetwork, skeleton: Skeleton) -> set[int]:
+    """Return the nodes at which a series shows that its lines merely pass each other."""
+    if network.series is None or not skeleton.probability:
+        return set()
+    is_crossing = find_crossings(network)
+    return {
+        node
+        for node, arms in skeleton.arms().items()
+        if all(is_crossing[skeleton.segments[number].points[::sense][0]] for number, sense in arms)
+    }
 
 
 def _decided_skeleton(

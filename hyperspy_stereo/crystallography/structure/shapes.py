@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import plane_label
-from hyperspy_stereo.crystallography.metallurgy.dislocations import Pieces
-from hyperspy_stereo.crystallography.metallurgy.glide import judge_glide
+from hyperspy_stereo.crystallography.metallurgy.dislocations import INDEX_TOLERANCE, Pieces
+from hyperspy_stereo.crystallography.metallurgy.glide import Glide, assume_planes, judge_glide
 from hyperspy_stereo.crystallography.structure.nodes import find_skeleton
 from hyperspy_stereo.geometry.line_fit import fit_line, fit_plane
 from hyperspy_stereo.geometry.polyline import arc_length
@@ -49,9 +50,16 @@ MIN_PRISMATIC_DEG = 25.0  # between the Burgers vector of a loop and its plane; 
 
 
 def describe_path(
-    network: DislocationNetwork, path: np.ndarray, frame: CrystalFrame | None
+    network: DislocationNetwork,
+    path: np.ndarray,
+    frame: CrystalFrame | None,
+    glides: dict[int, Glide] | None,
 ) -> dict[str, Any]:
-    """Return what is known of the points with the indices `path`; angles are in degrees."""
+    """Return what is known of the points with the indices `path`; angles are in degrees.
+
+    With the `glides` of `judge_points`, a path that has a vector gets the plane of its dislocation.
+    Only a prismatic loop keeps its own plane, which does not contain its vector.
+    """
     points = network.points[path]
     chord = points[-1] - points[0]
     shape: dict[str, Any] = {
@@ -75,11 +83,17 @@ def describe_path(
     uvw = path_vector(network, path)
     shape.update(plane="", burgers="", burgers_uvw=uvw, character=np.nan)
     if frame is not None:
-        vector = path_vector_up_to_sign(network, path) @ frame.cell
+        up_to_sign = path_vector_up_to_sign(network, path)
+        vector = up_to_sign @ frame.cell
         cosine = abs(vector @ shape["direction"]) / np.linalg.norm(vector)
         shape["character"] = float(np.degrees(np.arccos(np.minimum(cosine, 1))))
         shape["burgers"] = path_label(network, path, frame)
         shape["plane"] = frame.nearest_plane(shape["normal"], shape["plane_error"])
+        if glides is not None and shape["burgers"] and not loop_type(points, vector):
+            ((glide, _),) = Counter(glides.get(point, Glide()) for point in path).most_common(1)
+            shape.update(plane="", plane_error=glide.plane_error)
+            if glide.plane is not None and abs(up_to_sign @ glide.plane) < INDEX_TOLERANCE:
+                shape["plane"] = plane_label(glide.plane, frame.hexagonal)
     return shape
 
 
@@ -128,11 +142,10 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
 
     rows, geometry = [], network.view_geometry
     diameters, diameter_errors = measure_diameters(network)
-    planes = _planes_with_vectors(network, frame)
+    glides = judge_points(network, frame)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
-        row, points = describe_path(network, path, frame), network.points[path]
-        if not row["plane"] and number in planes:
-            row["plane"], row["plane_error"] = planes[number]
+        row = describe_path(network, path, frame, glides)
+        points = network.points[path]
         x, y, z = row["direction"]
         row.update(diameter=diameters[number], diameter_error=diameter_errors[number])
         middle = (points if np.isnan(row["diameter"]) else points[1:]).mean(axis=0)
@@ -177,19 +190,16 @@ def line_table(network: DislocationNetwork, frame: CrystalFrame | None) -> pd.Da
     return table
 
 
-def _planes_with_vectors(
-    network: DislocationNetwork, frame: CrystalFrame | None
-) -> dict[int, tuple[str, float]]:
-    """Return by line the plane of its whole dislocation, with its error."""
-    if network.series is None or frame is None:
+def judge_points(network: DislocationNetwork, frame: CrystalFrame | None) -> dict[int, Glide]:
+    """Return for the index of each point the glide of its whole dislocation."""
+    if network.burgers is None or frame is None:
         return {}
-    planes = {}
+    frame = assume_planes(frame, network.burgers)
+    glides: dict[int, Glide] = {}
     for dislocation in Pieces(network, find_skeleton(network)).dislocations():
         glide = judge_glide(network, dislocation, frame)
-        if glide.plane is not None:
-            for line in np.unique(network.line_index[dislocation.points]).tolist():
-                planes[line] = plane_label(glide.plane, frame.hexagonal), glide.plane_error
-    return planes
+        glides |= dict.fromkeys(dislocation.points.tolist(), glide)
+    return glides
 
 
 def _open_choice(match: Match, point: int, frame: CrystalFrame | None) -> tuple[str, str]:

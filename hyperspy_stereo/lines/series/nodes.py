@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 from scipy.spatial import cKDTree
 
+from hyperspy_stereo.geometry.polyline import arc_length
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX
+from hyperspy_stereo.lines.series.record import fitted_pixel_size, is_by_geometry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
+
+INDEX_TOLERANCE = 1e-3
+HEADING_PX = 3.0, 12.0  # from a node, between which an arm has its direction; nearer, it was bent
+AXIS_WEIGHTS = np.array([1, 1, 0.3])  # of x, y and z in a direction, as depths are less certain
+MAX_CROSSING_TURN_DEG = 20.0  # nine in ten stretches of fitted lines turn by less
 
 
 class Node(NamedTuple):
@@ -32,10 +40,16 @@ class Node(NamedTuple):
         """Return the sum of the vectors (N, 3) that lead away, which is 0 if b is conserved."""
         return self.senses @ burgers[self.points]
 
-    def is_crossing(self, burgers: np.ndarray) -> bool:
+    def keeps_vectors(self, burgers: np.ndarray) -> bool:
         """Return whether every line that comes in goes on with its own vector (N, 3)."""
         outwards = (self.senses[:, None] * burgers[self.points]).round(3)
         return np.array_equal(outwards[np.lexsort(outwards.T)], -outwards[np.lexsort(-outwards.T)])
+
+
+def can_add_up(vectors: np.ndarray, has_open_sign: np.ndarray) -> bool:
+    """Return whether vectors (n, 3) add up to zero, with either sign for some of them (n,)."""
+    signs = np.array(list(product(*[(1, -1) if is_open else (1,) for is_open in has_open_sign])))
+    return bool((np.abs(signs @ vectors) < INDEX_TOLERANCE).all(axis=1).any())
 
 
 def find_nodes(network: DislocationNetwork) -> list[Node]:
@@ -46,6 +60,39 @@ def find_nodes(network: DislocationNetwork) -> list[Node]:
     groups = cKDTree(network.points).query_ball_point(network.points[senses != 0], tolerance)
     distinct = sorted({tuple(sorted(group)) for group in groups})
     return [Node(points, senses[points]) for points in map(np.array, distinct)]
+
+
+def find_crossings(network: DislocationNetwork) -> np.ndarray:
+    """Return which points (N,) of a series are in nodes at which lines merely pass each other.
+
+    Each line keeps its vector there, and its direction. A kink shows that lines have reacted,
+    also if their product is too short to be seen.
+    """
+    is_crossing = np.zeros(len(network.points), bool)
+    if is_by_geometry(network):  # it gives no node to lines that pass each other
+        return is_crossing
+    vectors = np.nan_to_num(likeliest_vectors(network))
+    lines = network.lines
+    for node in find_nodes(network):
+        if node.n_branches > 3 and node.keeps_vectors(vectors):
+            ends = zip(network.line_index[node.points], node.senses, strict=True)
+            arms = [lines[line][::sense] for line, sense in ends if sense]
+            turn = _measure_turn(arms, fitted_pixel_size(network))
+            is_crossing[node.points] = turn < MAX_CROSSING_TURN_DEG
+    return is_crossing
+
+
+def _measure_turn(arms: list[np.ndarray], pixel_size: float) -> float:
+    """Return the largest angle by which an arm turns into its straightest continuation, degrees."""
+    chords = []
+    for arm in arms:
+        along = arc_length(arm) / pixel_size
+        limits = np.minimum(HEADING_PX, (along[-1] / 4, along[-1]))
+        inner, outer = np.transpose([np.interp(limits, along, axis) for axis in arm.T])
+        chords.append(AXIS_WEIGHTS * (outer - inner))
+    headings = chords / (np.linalg.norm(chords, axis=1, keepdims=True) + 1e-300)
+    cosine = np.max(-headings @ headings.T, axis=1).min()
+    return float(np.degrees(np.arccos(np.clip(cosine, -1, 1))))
 
 
 def find_open_nodes(network: DislocationNetwork) -> list[Node]:
