@@ -117,6 +117,7 @@ def network_of_geometry(
     images: Sequence[RecordedImage],
     record: dict[str, Any],
     prediction: Prediction | None = None,
+    junctions: np.ndarray | None = None,
 ) -> DislocationNetwork:
     """Return the named lines, the longest first, in nm from the first pixel of the first image.
 
@@ -134,6 +135,8 @@ def network_of_geometry(
         Entries of ``metadata.Stereo.Series``, with "min_probability" among them.
     prediction : Prediction, optional
         The check, with positions from the first pixel of each image as it was given.
+    junctions : (M, 2) ndarray, optional
+        Probability of a junction at both ends of each named stretch.
 
     Raises
     ------
@@ -174,6 +177,11 @@ def network_of_geometry(
         corners = np.array([image.corner for image in posed.images])
         prediction = regrid_prediction(prediction, corners, steps)
     segments = list_named_segments(geometry, named, steps[0], record["min_probability"])
+    if junctions is not None:
+        segments = [
+            replace(segment, junctions=at_ends)
+            for segment, at_ends in zip(segments, junctions, strict=True)
+        ]
     segments.sort(key=lambda segment: -arc_length(segment.points)[-1])
     return assemble_on_images(template, segments, named.candidates, posed, prediction)
 

@@ -8,7 +8,9 @@ import numpy as np
 
 from hyperspy_stereo.image.sampling import nearest_values
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
+from hyperspy_stereo.lines.series.nodes import can_add_up, find_nodes, likeliest_vectors
+from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.record import is_by_geometry
 
 FADING_NM = 15.0  # from a face, within which a line may just have faded
 UNSEEN_NM = 20.0  # from a face, beyond which a line that ends on it must show
@@ -35,6 +37,10 @@ def find_open_ends(
     is_open = np.zeros(len(network.points), bool)
     for node in find_nodes(network):
         lacks_arm = node.n_branches == 1 or is_unbalanced(node.excess(likeliest))
+        if node.n_branches > 2 and is_by_geometry(network):  # no fit has balanced its unsure arms
+            outwards = node.senses[:, None] * vectors_up_to_sign(network, node.points)
+            has_open_sign = np.isnan(network.burgers[node.points, 0])
+            lacks_arm = not (np.isnan(outwards).any() or can_add_up(outwards, has_open_sign))
         is_contradiction = node.n_branches > 2 and is_unbalanced(node.excess(network.burgers))
         ends = node.points[node.senses != 0]
         is_open[ends] = is_contradiction or (lacks_arm and is_interior[ends[0]])
