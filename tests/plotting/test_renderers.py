@@ -54,8 +54,9 @@ def test_the_label_of_the_colour_bar_stays_in_the_figure(network, size):
     small = DislocationNetwork(1e-3 * network.points, network.line_index, units="µm")
     figure = small.plot(backend="matplotlib", size=size)
     figure.canvas.draw()
-    label = figure.axes[-1].yaxis.label.get_window_extent()
-    numbers = [text.get_window_extent().x1 for text in figure.axes[-1].get_yticklabels()]
+    (bar,) = figure.axes[0].child_axes
+    label = bar.yaxis.label.get_window_extent()
+    numbers = [text.get_window_extent().x1 for text in bar.get_yticklabels()]
     assert max(numbers) <= label.x0
     assert label.x1 <= figure.bbox.x1
 

@@ -82,18 +82,22 @@ def choose_typical(column: Sequence[int], verdicts: np.ndarray, by_hand: np.ndar
 def choose_examples(network: DislocationNetwork, max_count: int) -> list[int]:
     """Return long, free lines that most recordings can judge, with different vectors if possible.
 
-    Lines without a vector are taken only if there are no others. Whether the verdicts agree with a
-    vector plays no part.
+    Lines without a vector come last, and need an extinction unless there are no other lines.
+    Whether the verdicts agree with a vector plays no part.
     """
-    judged_fraction = np.isin(line_verdicts(network), SHOWN + EXTINCT).mean(axis=1)
+    verdicts = line_verdicts(network)
+    judged_fraction = np.isin(verdicts, SHOWN + EXTINCT).mean(axis=1)
     lengths = network.line_lengths
     long_enough = np.quantile(lengths, 0.75)
     merits = judged_fraction * _measure_free_fraction(network) * np.minimum(lengths, long_enough)
     first_points = np.searchsorted(network.line_index, range(network.n_lines))
     vectors = np.nan_to_num(vectors_up_to_sign(network, first_points))
     ranked = np.argsort(-merits, kind="stable")
-    if vectors.any():
-        ranked = ranked[vectors[ranked].any(axis=1)]
+    has_vector = vectors.any(axis=1)
+    vanishes = np.isin(verdicts, EXTINCT).any(axis=1) & np.isin(verdicts, SHOWN).any(axis=1)
+    is_telling = has_vector | vanishes
+    if is_telling.any():
+        ranked = ranked[is_telling[ranked]]
 
     n_with_vector: Counter[tuple] = Counter()
     n_better_alike = []
@@ -101,7 +105,8 @@ def choose_examples(network: DislocationNetwork, max_count: int) -> list[int]:
         unsigned = tuple(uvw if is_positive(uvw) else -uvw)
         n_better_alike.append(n_with_vector[unsigned])
         n_with_vector[unsigned] += 1
-    return sorted(ranked[np.argsort(n_better_alike, kind="stable")[:max_count]].tolist())
+    order = np.lexsort([n_better_alike, ~has_vector[ranked]])
+    return sorted(ranked[order[:max_count]].tolist())
 
 
 def _measure_free_fraction(network: DislocationNetwork) -> np.ndarray:

@@ -17,7 +17,7 @@ from matplotlib.font_manager import FontProperties
 from matplotlib.lines import Line2D
 from matplotlib.transforms import Affine2D, ScaledTranslation
 
-from hyperspy_stereo.plotting.annotated.labels import LineLabels, place_axis_names
+from hyperspy_stereo.plotting.annotated.labels import LETTER_SIZE, LineLabels, place_axis_names
 from hyperspy_stereo.plotting.renderers.matplotlib_view import near_faces, warped_picture
 from hyperspy_stereo.plotting.report.miller import vector_text
 from hyperspy_stereo.plotting.scene import Scene
@@ -138,11 +138,13 @@ def _draw_axes(scene: Scene, ax: Axes, project: Projection, width: float, size: 
     tips = (project(np.array([axis.end for axis in axes]))[:, :2] - (x, y)) / length
     centres = place_axis_names(tips, names)
 
-    # Larger axes grow to the left, away from the foil.
-    right = max(centres[:, 0].max(), 0)
+    # Whatever their size, the axes and their names end to the left of the foil.
+    half_name = LETTER_SIZE[0] * (max(map(len, names)) + 2) / 2
+    right = max(centres[:, 0].max(), 0) + half_name
+    left_of_foil = project(scene.foil.vertices)[:, 0].min()
     inches = AXIS_EM * size / 72
     transform = Affine2D().translate(-right, 0).scale(inches, -inches) + ax.figure.dpi_scale_trans
-    transform += ScaledTranslation(x + right * length, y, ax.transData)  # type: ignore[arg-type]
+    transform += ScaledTranslation(left_of_foil, y, ax.transData)  # type: ignore[arg-type]
     for axis, tip, centre, name in zip(axes, tips, centres, names, strict=True):
         style: dict[str, Any] = {"color": axis.colour, "transform": transform, "clip_on": False}
         ax.add_artist(Line2D([0, tip[0]], [0, tip[1]], lw=width, ls="-", marker="", **style))

@@ -188,6 +188,11 @@ def describe_image_vectors(network: DislocationNetwork) -> list[str]:
             "neighbours. A perceptron, trained on simulated images, estimated g·b and its sign "
             "from the profiles across the line, assuming positive excitation errors."
         )
+    if network.series is not None and network.series._verdicts is not None:
+        sentences.append(
+            "The visibility of each line in each image was judged along its length, relative to "
+            "the lines around it, and without using its vector."
+        )
     if n_foreign := np.count_nonzero(fits_no_candidate(network)):
         sentences.append(
             f"For {n_foreign} of the lines the contrast contradicted all candidates, and no vector "
