@@ -15,6 +15,7 @@ from skimage.measure import label
 from tifffile import imwrite
 
 import hyperspy_stereo
+from benchmarks.fields.patterns import write_example_patterns
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair, datasets
 from hyperspy_stereo.command.__main__ import main as run_command
 from hyperspy_stereo.crystal import FoilOrientation
@@ -35,6 +36,7 @@ FIRST_PAGES = (
     "series.md",
     "metallurgy.md",
     "images.md",
+    "patterns.md",
     "inspector.md",
     "evidence.md",
 )
@@ -263,6 +265,8 @@ def test_python_blocks_run(page, files, names, small, request, monkeypatch):
 
     if page.name == "images.md":
         provide_images(monkeypatch)
+    elif page.name == "patterns.md":
+        write_example_patterns(Path())
     elif page.name == "README.md":
         datasets.write_example("scan")
     elif page.name in ("getting_started.md", *AFTER_GETTING_STARTED):

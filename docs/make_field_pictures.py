@@ -1,0 +1,30 @@
+"""Draw the check by prediction and the evidence for some vectors of a simulated field.
+
+PYTHONPATH=. python docs/make_field_pictures.py
+"""
+
+from pathlib import Path
+
+from benchmarks.fields.ground import field_paths, load_field
+from hyperspy_stereo import DislocationNetwork, reconstruct_series
+from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples
+
+PICTURES = Path(__file__).parent / "pictures"
+FIELD = 1
+N_LINES = 3
+
+
+def reconstruct_field() -> DislocationNetwork:
+    path = field_paths("development", FIELD + 1)[FIELD]
+    images, arguments, _ = load_field(path)
+    return reconstruct_series(images, **arguments)
+
+
+def draw_pictures(network: DislocationNetwork) -> None:
+    network.plot_agreement().figure.savefig(PICTURES / "prediction.png", dpi=90)
+    lines = choose_examples(network, N_LINES)
+    network.plot_evidence(lines).savefig(PICTURES / "evidence.png", dpi=110)
+
+
+if __name__ == "__main__":
+    draw_pictures(reconstruct_field())
