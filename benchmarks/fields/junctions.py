@@ -23,7 +23,7 @@ from scipy.spatial.distance import cdist
 from scipy.special import expit
 from sklearn.linear_model import LogisticRegression
 
-from benchmarks.fields.calibration import RECORDS, trace_field
+from benchmarks.fields.calibration import N_FIELDS, RECORDS, trace_field
 from benchmarks.fields.ground import field_paths
 from benchmarks.fields.scores import N_SHARING, score_points
 from benchmarks.scans.line_scores import JUNCTION_RADIUS_NM, WHOLE_TOLERANCE
@@ -37,7 +37,6 @@ from hyperspy_stereo.multiview.junctions.sites import Site, find_sites, resolve_
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.visibility.naming import name_vectors
 
-N_FIELDS = 15
 COUNTS = ("junctions", "junctions_found", "junctions_given", "junctions_false")
 PRIOR_VARIANCE = 0.5  # of the weight of a cue that has a variance of 1
 

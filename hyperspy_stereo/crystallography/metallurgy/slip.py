@@ -151,7 +151,7 @@ def _estimate_error(areas: Sequence[Area], by_line: list[np.ndarray], volumes: n
     """
     lengths = np.array([each.sum() for each in by_line])
     variance = 0.0
-    for index in np.flatnonzero(lengths):
+    for index in np.flatnonzero(lengths).tolist():
         density, error = network_density(areas[index].network, by_line[index] > 0)
         variance += (lengths[index] * error / density) ** 2
     if len(areas) > 1:

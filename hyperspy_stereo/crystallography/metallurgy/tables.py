@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 import pandas as pd
+from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.indices import plane_label
@@ -140,7 +141,7 @@ def _is_sure(network: DislocationNetwork, path: np.ndarray, uvw: np.ndarray) -> 
         return False
     if series is None or choices_of(series)[path[1]] == Choice.HAND:
         return True
-    is_either = np.isclose(series.candidates[:, None], [uvw, -uvw]).all(axis=2).any(axis=1)
+    is_either = cdist(series.candidates, [uvw, -uvw]).min(axis=1) < INDEX_TOLERANCE
     return bool(series.probability[path[1]] @ is_either >= MIN_ARM_PROBABILITY)
 
 

@@ -22,7 +22,7 @@ from hyperspy_stereo.multiview.junctions.sites import Site, find_sites, resolve_
 from hyperspy_stereo.multiview.polylines import MIN_POINTS
 from hyperspy_stereo.multiview.visibility.naming import NamedLines
 
-MIN_JUNCTION_PROBABILITY = 0.55  # about three in four of such sites are junctions
+MIN_JUNCTION_PROBABILITY = 0.55  # with eight images, four in five of such sites are junctions
 
 
 class JoinedLines(NamedTuple):

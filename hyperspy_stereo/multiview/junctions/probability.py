@@ -22,12 +22,12 @@ from hyperspy_stereo.multiview.polylines import MIN_POINTS, normalise
 from hyperspy_stereo.multiview.visibility.naming import NamedLines
 
 WEIGHTS = {
-    "constant": 0.52,
-    "deflection": 1.57,  # of the straightest way through the site
-    "balance": 3.28,  # probability that three of the vectors can add up
-    "sameness": -3.51,  # probability that the two most different arms have one vector
-    "steepness": -1.85,  # of the arms: the tracing bends ends along the beam
-    "clearance": 1.9,  # from the faces, at which lines may end by themselves
+    "constant": 0.57,
+    "deflection": 1.62,  # of the straightest way through the site
+    "balance": 3.56,  # probability that three of the vectors can add up
+    "sameness": -2.99,  # probability that the two most different arms have one vector
+    "steepness": -1.83,  # of the arms: the tracing bends ends along the beam
+    "clearance": 2.02,  # from the faces, at which lines may end by themselves
     "gap": -0.28,
 }
 DEFLECTION_ERROR_RAD = 0.1
