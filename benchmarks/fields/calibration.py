@@ -2,19 +2,25 @@
 
 The development fields are traced from eight images and from four. Their geometries are kept in
 `benchmark_data/field-geometry`; delete that folder after a change to the tracing.
+
+Each reader of profiles learns from two thirds of the fields. The weights of all evidence are fitted
+to what it reads in the other third, and the printed scores are those of that third too.
 """
 
 from __future__ import annotations
 
 import json
 import pickle
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
 from scipy.optimize import minimize
+from scipy.special import log_softmax, softmax
 
 from benchmarks.fields.ground import FOLDER, field_paths, load_field
+from benchmarks.fields.reader_training import draw_examples, train_reader
 from benchmarks.fields.scores import (
     MAX_INDEX_ERROR,
     N_SHARING,
@@ -27,8 +33,10 @@ from benchmarks.scans.line_scores import MIN_COVERED
 from benchmarks.scans.series_scores import describe_verdicts, is_shared
 from hyperspy_stereo.crystal.structure import crystal
 from hyperspy_stereo.crystal.symmetry import nearest_setting
+from hyperspy_stereo.lines.series.open_signs import MIN_SIGNED_PROBABILITY
 from hyperspy_stereo.multiview.cameras import beam_directions, project
 from hyperspy_stereo.multiview.geometry import Geometry
+from hyperspy_stereo.multiview.junctions.joining import join_lines
 from hyperspy_stereo.multiview.notes.orienting import Orientations, orient_images
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.reconstruction import PlacementError, reconstruct_geometry
@@ -38,28 +46,33 @@ from hyperspy_stereo.multiview.visibility.contrast_law import TERMS, ContrastLaw
 from hyperspy_stereo.multiview.visibility.evidence import (
     CALIBRATION_FILE,
     CUES,
+    FEATURES,
     SOURCES,
     Calibration,
     Evidence,
     MeasuredField,
+    weigh_cues,
 )
-from hyperspy_stereo.multiview.visibility.measuring import FEATURES
-from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY
+from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
+from hyperspy_stereo.multiview.visibility.reader import READER_FILE, Reader
 from hyperspy_stereo.multiview.visibility.twins import choose_twin
 from hyperspy_stereo.signals.series.images.reading import read_images
 
 RECORDS = tuple(range(8)), (0, 1, 2, 6)
-N_FIELDS = 10  # two of each mode
+N_FIELDS = 15  # three of each mode
+N_FOLDS = 3  # each has one field of each mode
 N_ROUNDS = 3
+N_LAW_STEPS = 9
+CUE_DAMPING = 0.1  # against the Brier score
 START_SIGMA = 0.15  # of each feature
 MAX_MISORIENTATION_DEG = 10.0  # beyond it the notes have led to another indexing
-MIN_RIGHT_POINTS = 0.6  # fraction; a field with fewer was misplaced, and teaches nothing
+MIN_RIGHT_POINTS = 0.5  # fraction; a field with fewer was misplaced, and teaches nothing
 
 
 class Case(NamedTuple):
     """A traced field with its `points` and candidates `uvw` as the truth has them.
 
-    `is_true` (K, N) marks the true candidate of each point.
+    `is_true` (K, N) marks the true candidate of each point. The `readers` have not seen it.
     """
 
     field: MeasuredField
@@ -68,6 +81,7 @@ class Case(NamedTuple):
     points: np.ndarray
     uvw: np.ndarray
     is_true: np.ndarray
+    readers: tuple[Reader, ...] = ()
 
     def label(self, segments: Polylines) -> np.ndarray:
         """Return which candidate (M, K) is right for each segment, if any is."""
@@ -103,6 +117,12 @@ def trace_field(path: Path, chosen: tuple[int, ...]) -> tuple:
     return pickle.loads(stored.read_bytes())
 
 
+def join_field(geometry: Geometry, foils: list, modes: list[str], to_foil: np.ndarray) -> tuple:
+    """Return a traced field with its lines joined at junctions, under the present calibration."""
+    name = partial(name_vectors, foils=foils, modes=modes, crystal_to_foil=to_foil)
+    return join_lines(geometry, name).geometry, foils, modes, to_foil
+
+
 def prepare_case(traced: tuple, truths: list[dict]) -> Case:
     """Measure a traced field, and compare it with its truth."""
     geometry, foils, _, crystal_to_foil = traced
@@ -133,7 +153,7 @@ def fit_law(cases: list[Case], segments: list[Polylines], law_index: int) -> Con
         for case, each in zip(cases, segments, strict=True)
         if case.field.law_index[0] == law_index
     ]
-    for _ in range(3 * N_ROUNDS):
+    for _ in range(N_LAW_STEPS):
         laws = [law.adapt(each, is_true, law.weigh(each)[1]) for each, is_true in labelled]
         law = ContrastLaw(*(np.vstack(part).mean(0)[None] for part in zip(*laws, strict=True)))
     return law
@@ -142,20 +162,30 @@ def fit_law(cases: list[Case], segments: list[Polylines], law_index: int) -> Con
 def fit_weights(labelled: list[tuple[Evidence, np.ndarray]], start: Calibration) -> Calibration:
     """Return the weights under which the right candidates are likeliest."""
 
-    def with_weights(weights: np.ndarray) -> Calibration:
-        source_weights, cue_weights = np.split(weights, [len(SOURCES)])
-        return start._replace(source_weights=source_weights, cue_weights=cue_weights)
+    def cost_and_gradient(weights: np.ndarray) -> tuple[float, np.ndarray]:
+        cost = weights @ weights / 2
+        gradient = weights.copy()
+        for (sources, _), is_right in labelled:
+            log_probability = log_softmax(sources @ weights, axis=1)
+            cost -= log_probability[is_right].sum()
+            excess = np.exp(log_probability) * is_right.any(axis=1, keepdims=True) - is_right
+            gradient += np.tensordot(excess, sources)
+        return cost, gradient
 
-    def cost(weights: np.ndarray) -> float:
-        total = 0.1 * weights @ weights
-        for evidence, is_right in labelled:
-            probability = evidence.combine(with_weights(weights))
-            of_none = 1 - probability[~is_right.any(axis=1)].sum(axis=1)
-            total -= np.log(np.append(probability[is_right], of_none) + 1e-4).sum()
-        return total
+    source_weights = minimize(cost_and_gradient, start.source_weights, jac=True).x
+    cues = np.vstack([evidence.cues for evidence, _ in labelled])
+    stated, outcomes = [], []
+    for (sources, _), is_right in labelled:
+        either = np.add(*np.split(softmax(sources @ source_weights, axis=1), 2, axis=1))
+        stated.append(either.max(axis=1))
+        outcomes.append((is_right | reverse_sense(is_right))[range(len(either)), either.argmax(1)])
 
-    weights = np.append(start.source_weights, start.cue_weights)
-    return with_weights(minimize(cost, weights, method="L-BFGS-B", tol=1e-5).x)
+    def cost_of_cues(weights: np.ndarray) -> float:
+        probability = np.concatenate(stated) * weigh_cues(cues, weights)
+        return CUE_DAMPING * weights @ weights + np.sum((probability - np.hstack(outcomes)) ** 2)
+
+    cue_weights = minimize(cost_of_cues, start.cue_weights).x
+    return start._replace(source_weights=source_weights, cue_weights=cue_weights)
 
 
 def calibrate(cases: list[Case]) -> Calibration:
@@ -170,7 +200,7 @@ def calibrate(cases: list[Case]) -> Calibration:
         segments = [case.field.cut(calibration) for case in cases]
         labelled = []
         for case, each in zip(cases, segments, strict=True):
-            sources, cues = case.field.weigh(each, calibration)
+            sources, cues = case.field.weigh(each, calibration, case.readers)
             kept = case.is_counted(each)
             labelled.append((Evidence(sources[kept], cues[kept]), case.label(each)[kept]))
         calibration = fit_weights(labelled, calibration)
@@ -181,12 +211,13 @@ def calibrate(cases: list[Case]) -> Calibration:
 def score_case(case: Case, calibration: Calibration) -> dict:
     """Return the scores of a field, with the stated probability and the outcome of each ±b."""
     segments = case.field.cut(calibration)
-    signed = case.field.weigh(segments, calibration).combine(calibration)
+    signed = case.field.weigh(segments, calibration, case.readers).combine(calibration)
     either = signed + reverse_sense(signed)
     scores = dict(case.scores)
-    for kind, probability in (("either", either), ("signed", signed)):
+    kinds = ("either", either, MIN_PROBABILITY), ("signed", signed, MIN_SIGNED_PROBABILITY)
+    for kind, probability, threshold in kinds:
         uvw = case.uvw[probability.argmax(axis=1)]
-        uvw[probability.max(axis=1) < MIN_PROBABILITY] = np.nan
+        uvw[probability.max(axis=1) < threshold] = np.nan
         scores |= count_vectors(case.points, segments.line, uvw[segments.line], case.truths, kind)
     labels = case.label(segments)
     is_right = (labels | reverse_sense(labels))[np.arange(len(either)), either.argmax(axis=1)]
@@ -200,16 +231,43 @@ def save_calibration(calibration: Calibration) -> None:
     CALIBRATION_FILE.write_text("{\n" + ",\n".join(rows) + "\n}\n", encoding="utf-8")
 
 
-def main() -> None:
-    cases: dict[tuple, list[Case]] = {chosen: [] for chosen in RECORDS}
-    for path in field_paths("development", N_FIELDS):
+def save_readers(readers: list[Reader]) -> None:
+    """Write the file of the package."""
+    rows = [
+        json.dumps([layer.astype(float).round(3).tolist() for layer in each]) for each in readers
+    ]
+    READER_FILE.write_text("[\n" + ",\n".join(rows) + "\n]\n", encoding="utf-8")
+
+
+def prepare_cases() -> tuple[dict[tuple, list[Case]], list[Reader]]:
+    """Return the cases of each record, and the readers that were trained on them."""
+    prepared, examples = [], []
+    for number, path in enumerate(field_paths("development", N_FIELDS)):
         truths = json.loads(path.read_text(encoding="utf-8"))["truths"]
+        fold = number * N_FOLDS // N_FIELDS
         for chosen in RECORDS:
             try:
-                cases[chosen].append(prepare_case(trace_field(path, chosen), truths))
+                traced = trace_field(path, chosen)
             except PlacementError:
                 print(f"{path.stem} is left out: its {len(chosen)} images cannot be placed.")
+                continue
+            case = prepare_case(traced, truths)
+            prepared.append((fold, chosen, prepare_case(join_field(*traced), truths)))
+            examples += [(fold, each) for each in draw_examples(traced, case.field, case.is_true)]
+    readers = [
+        train_reader([each for fold, each in examples if fold != left_out])
+        for left_out in range(N_FOLDS)
+    ]
+    cases: dict[tuple, list[Case]] = {chosen: [] for chosen in RECORDS}
+    for fold, chosen, case in prepared:
+        cases[chosen].append(case._replace(readers=(readers[fold],)))
+    return cases, readers
+
+
+def main() -> None:
+    cases, readers = prepare_cases()
     calibration = calibrate([case for of_record in cases.values() for case in of_record])
+    save_readers(readers)
     save_calibration(calibration)
     for chosen, of_record in cases.items():
         rows = [score_case(case, calibration) for case in of_record]

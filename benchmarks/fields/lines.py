@@ -19,7 +19,7 @@ import numpy as np
 from sklearn.linear_model import GammaRegressor, LogisticRegression
 from sklearn.preprocessing import StandardScaler
 
-from benchmarks.fields.calibration import N_FIELDS, reconstruct_field
+from benchmarks.fields.calibration import reconstruct_field
 from benchmarks.fields.ground import FOLDER, field_paths, load_field
 from benchmarks.fields.scores import N_SHARING, TruePoints, depth_differences, score_points
 from benchmarks.scans.line_scores import RADIUS_PX
@@ -32,6 +32,7 @@ from hyperspy_stereo.multiview.sightings import sight_lines
 from hyperspy_stereo.multiview.tracing.pruning import MIN_PROBABILITY
 
 RECORDS = (0, 3), (0, 1, 2), (0, 1, 2, 6), tuple(range(8))
+N_FIELDS = 10  # two of each mode
 MAX_ERROR_PX = 16.0  # in depth, of a point that counts as on its line
 ONE_SIGMA = 0.68
 REGULARISATION = 0.01

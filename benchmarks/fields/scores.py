@@ -20,14 +20,28 @@ from benchmarks.scans.line_scores import (
     RADIUS_PX,
     WHOLE_TOLERANCE,
 )
-from benchmarks.scans.series_scores import MIN_STRETCH_POINTS, in_true_indices, is_shared
+from benchmarks.scans.series_scores import (
+    MIN_STRETCH_POINTS,
+    describe_verdicts,
+    in_true_indices,
+    is_shared,
+)
 from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo.crystallography.structure.doubtful import find_doubtful_lines
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
+from hyperspy_stereo.lines.series.verdicts import (
+    EXTINCT,
+    MIN_VISIBLE_G_DOT_B,
+    SHOWN,
+    Verdict,
+    fits_no_candidate,
+    line_verdicts,
+)
 
 N_SHARING = 3  # images whose common volume counts
 SIGNS = {"either": (1, -1), "signed": (1,)}
 MAX_INDEX_ERROR = 0.01
-NOTHING = {"depth": 0.0, "right": np.nan, "dz": np.nan, "2sig": np.nan, "offset": 0.0}
+NOTHING = {"depth": 0.0, "offset": 0.0} | dict.fromkeys(("right", "dz", "1sig", "2sig"), np.nan)
 
 
 class TruePoints(NamedTuple):
@@ -94,6 +108,7 @@ def score_points(
         "right": (errors[is_counted] < tolerance).mean(),
         "dz": np.median(errors[is_near]),
         "2sig": np.nan if sigma_nm is None else (errors < 2 * sigma_nm)[is_near].mean(),
+        "1sig": np.nan if sigma_nm is None else (errors < sigma_nm)[is_near].mean(),
         "offset": offset,
     }
 
@@ -127,8 +142,8 @@ def count_vectors(
     }
 
 
-def score_field(network: DislocationNetwork | None, truths: list[dict]) -> dict[str, float]:
-    """Return `score_points` and `count_vectors` of both kinds; None stands for a refusal."""
+def score_field(network: DislocationNetwork | None, truths: list[dict]) -> dict:
+    """Return `score_points`, `count_vectors` and the `claims`; None stands for a refusal."""
     scores = NOTHING | {"lines": int(np.sum(TruePoints.of(truths).lengths >= MIN_LINE_NM))}
     scores |= {f"{kind}_{count}": 0 for kind in SIGNS for count in ("found", "right", "given")}
     if network is None or not network.n_lines:
@@ -141,7 +156,64 @@ def score_field(network: DislocationNetwork | None, truths: list[dict]) -> dict[
     for kind, vectors in (("either", vectors_up_to_sign(network)), ("signed", network.burgers)):
         uvw = in_true_indices(vectors, network, truths[0])
         scores |= count_vectors(points, network.line_index, uvw, truths, kind)
-    return scores
+    return scores | {"claims": compare_claims(network, points, truths)}
+
+
+def compare_claims(network: DislocationNetwork, points: np.ndarray, truths: list[dict]) -> dict:
+    """Return the claims of a network beside the truth; `points` are as in `count_vectors`.
+
+    `either` and `signed` are pairs of a stated probability and its outcome. `verdicts` are pairs of
+    a verdict and whether g·b is 0, for the lines that have one true vector.
+    """
+    series = network.series
+    starts = np.searchsorted(network.line_index, range(network.n_lines))
+    is_counted = is_shared(points, truths[:N_SHARING])
+    n_counted = np.bincount(network.line_index, is_counted)
+    lines = np.flatnonzero(n_counted >= MIN_STRETCH_POINTS)
+    true_uvw = TruePoints.of(truths).vectors_at(points, network.line_index)
+    errors = in_true_indices(series.candidates, network, truths[0]) - true_uvw[:, None]
+    is_true = is_counted[:, None] & (np.abs(errors).max(axis=2) < MAX_INDEX_ERROR)
+    fractions = np.add.reduceat(is_true, starts, dtype=int)[lines] / n_counted[lines, None]
+    is_opposite = np.isclose(series.candidates[:, None], -series.candidates).all(axis=2)
+    same = np.eye(len(is_opposite))
+
+    claims = {}
+    for kind, pooling in (("signed", same), ("either", same + is_opposite)):
+        stated = series.probability[starts[lines]] @ pooling
+        likeliest = np.arange(len(lines)), stated.argmax(axis=1)
+        is_right = fractions @ pooling >= MIN_COVERED
+        claims[kind] = np.column_stack([stated[likeliest], is_right[likeliest]])
+    has_vector = is_right.any(axis=1)
+    g_dot_b = series.candidates[is_right[has_vector].argmax(axis=1)] @ series.reflections.T
+    verdicts = line_verdicts(network)[lines[has_vector]]
+    return claims | {
+        "verdicts": np.column_stack([verdicts.ravel(), abs(g_dot_b.ravel()) < MIN_VISIBLE_G_DOT_B]),
+        "doubtful": np.isin(range(network.n_lines), list(find_doubtful_lines(network))),
+        "foreign": fits_no_candidate(network),
+    }
+
+
+def describe_claims(rows: list[dict]) -> str:
+    """Return how well the probabilities, verdicts and sigmas hold, for rows of `score_field`."""
+    by_field = [row["claims"] for row in rows if "claims" in row]
+    if not by_field:
+        return "no field has vectors"
+    claims = {key: np.concatenate([each[key] for each in by_field]) for key in by_field[0]}
+    verdicts, is_zero = claims["verdicts"].T
+    is_judged = np.isin(verdicts, SHOWN + EXTINCT)
+    of_zeros = np.isin(verdicts[is_judged & (is_zero == 1)], EXTINCT)
+    of_others = np.isin(verdicts[is_judged & (is_zero == 0)], EXTINCT)
+    texts = [
+        describe_verdicts("±b", claims["either"]),
+        describe_verdicts("signed", claims["signed"]),
+        f"invisible or residual: {of_zeros.mean():.2f} of {len(of_zeros)} with g·b = 0, "
+        f"{of_others.mean():.3f} of {len(of_others)} others",
+        f"judged: {is_judged[verdicts != Verdict.OUTSIDE].mean():.2f} of the entries in view",
+        f"lines: doubtful {claims['doubtful'].mean():.2f}, "
+        f"without a fitting candidate {claims['foreign'].mean():.3f}",
+        f"one sigma of depth covers {np.nanmean([row['1sig'] for row in rows]):.2f}",
+    ]
+    return "\n".join(texts)
 
 
 def format_row(name: str, rows: list[dict[str, float]]) -> str:

@@ -216,7 +216,7 @@ def _parser() -> argparse.ArgumentParser:
     series.add_argument(
         "--min-probability",
         type=float,
-        help="from which a line gets its Burgers vector, from 0 to 1 (scans: 0.75, images: 0.62, "
+        help="from which a line gets its Burgers vector, from 0 to 1 (scans: 0.75, images: 0.58, "
         "or 0.5 if refined)",
     )
     series.add_argument(

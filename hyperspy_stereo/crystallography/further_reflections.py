@@ -25,23 +25,28 @@ def low_index_reflections(crystal: Crystal) -> list[tuple[int, int, int]]:
     return [hkl for hkl in triples if is_positive(hkl) and is_allowed(crystal, hkl)]
 
 
+def list_reachable(foils: list[FoilOrientation]) -> list[tuple[int, int, int]]:
+    """Return the unused low-index or strong reflections in reach, the most convenient first."""
+    foil, crystal = foils[0], foils[0].crystal
+    used = {each.g for each in foils} | {tuple(-np.array(each.g)) for each in foils}
+    shortest = min(np.linalg.norm(each.g_vector()) for each in foils)
+    costs = {}
+    for hkl in [*low_index_reflections(crystal), *strong_reflections(crystal)]:
+        if hkl not in used:
+            tilt = np.degrees(np.arcsin(abs(foil.plane_normal(hkl)[2])))
+            # Reflections shorter than all that were used are those of a superlattice, and weak.
+            length = np.linalg.norm(foil.g_vector(hkl)) / shortest
+            if tilt <= MAX_FURTHER_TILT_DEG:
+                costs[hkl] = tilt / TILT_PER_LENGTH_DEG + length + (length < 0.8) * 2
+    return sorted(costs, key=costs.__getitem__)
+
+
 class FurtherReflections:
-    """The low-index or strong reflections that a holder can reach, the most convenient first."""
+    """The reflections of `list_reachable`, and the candidates that each of them shows."""
 
     def __init__(self, foils: list[FoilOrientation], candidates: list[Candidate]) -> None:
-        foil, crystal = foils[0], foils[0].crystal
-        used = {each.g for each in foils} | {tuple(-np.array(each.g)) for each in foils}
-        shortest = min(np.linalg.norm(each.g_vector()) for each in foils)
-        costs = {}
-        for hkl in [*low_index_reflections(crystal), *strong_reflections(crystal)]:
-            if hkl not in used:
-                tilt = np.degrees(np.arcsin(abs(foil.plane_normal(hkl)[2])))
-                # Reflections shorter than all that were used are those of a superlattice, and weak.
-                length = np.linalg.norm(foil.g_vector(hkl)) / shortest
-                if tilt <= MAX_FURTHER_TILT_DEG:
-                    costs[hkl] = tilt / TILT_PER_LENGTH_DEG + length + (length < 0.8) * 2
-        reflections = sorted(costs, key=costs.__getitem__)
-        self._reflections, self._is_hexagonal = reflections, crystal.hexagonal
+        reflections = list_reachable(foils)
+        self._reflections, self._is_hexagonal = reflections, foils[0].crystal.hexagonal
         uvw = np.array([candidate.uvw for candidate in candidates])
         self._shows = np.abs(np.reshape(reflections, (-1, 3)) @ uvw.T) > 0.34
 

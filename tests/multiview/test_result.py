@@ -68,14 +68,15 @@ def test_stored_images_are_binned_and_keep_their_polarity(drawn):
 def test_vectors_are_signed_open_or_absent(drawn):
     table = drawn.network.contrast_table()
     assert [label[:1] for label in table.burgers] == ["1", "±", "", "1"]
-    assert table["g·b (?) image 4"].isna().all() and (table["(?) image 4"] == "visible").all()
+    assert table["g·b (?) image 4"].isna().all()
+    assert table["(?) image 4"].isin(["strong", "visible"]).all()
     assert not drawn.network.with_min_probability(0.95).contrast_table().burgers.any()
 
 
-def test_a_line_that_is_detected_in_spite_of_its_vector_is_residual(drawn):
+def test_a_line_that_shows_in_spite_of_its_vector_is_visible_and_doubted(drawn):
     row = drawn.network.contrast_table().iloc[0]
     hiding = [g for g in ("(200)", "(11-1)", "(1-11)") if row[f"g·b {g}"] == 0]
-    assert hiding and (row[hiding] == "residual").all() and "visible" not in row.doubt
+    assert hiding and row[hiding].isin(["strong", "visible"]).all() and "visibility" in row.doubt
 
 
 def test_only_the_end_within_the_inclined_foil_is_free(drawn):

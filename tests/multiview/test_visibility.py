@@ -30,7 +30,7 @@ TRUE = np.r_[0:6, 9:15]  # all gliding vectors, with both signs
 SHAPE = 240, 320
 
 
-def draw_geometry(lines, uvw):
+def draw_geometry(lines, uvw, side_px=0.7):
     tilts = [(alpha, beta) for alpha in (-8, 8) for beta in (-9, -3, 3, 9)]
     rotations = Rotation.from_euler("xy", tilts, degrees=True).as_matrix()
     cameras = unshifted_cameras(rotations)
@@ -40,7 +40,7 @@ def draw_geometry(lines, uvw):
     rng, views = np.random.default_rng(0), []
     for camera, products in zip(cameras, g_dot_b[:, dense.line], strict=True):
         normals = (dense.tangents @ camera[:, :3].T)[:, ::-1] * (-1, 1)
-        crests = project(camera, dense.points) - 0.7 * products[:, None] * normals
+        crests = project(camera, dense.points) - side_px * products[:, None] * normals
         distance, _ = cKDTree(crests[products != 0]).query(pixels, distance_upper_bound=8)
         strokes = np.exp(-(distance**2) / 6).astype(np.float32)
         image = strokes + rng.normal(0, 0.3, SHAPE)
@@ -94,6 +94,15 @@ def test_two_arms_of_a_node_decide_the_third():
         assert np.allclose(UVW[0] + UVW[10] + sense * UVW[evidence[2].argmax()], 0)
 
 
+def test_a_vector_is_carried_across_a_gap_but_not_around_a_corner():
+    starts = np.outer([0, 60], normalise(TO_FOIL @ UVW[0]))
+    lines = [screw(starts[0], UVW[0]), screw(starts[1], UVW[0])[::-1], screw(starts[0], UVW[1])]
+    probability = np.vstack([np.eye(18)[3], np.full((2, 18), 1 / 18)])
+    evidence = arrangement.weigh_sequels(Polylines(lines), probability)
+    assert np.allclose(UVW[evidence[1].argmax()], -UVW[3])
+    assert np.ptp(evidence[2]) < 0.2 * np.ptp(evidence[1])
+
+
 def test_a_pile_up_lends_its_vector_to_a_line_of_the_opposite_sense():
     lines = [screw(np.array([0, 0, z]), UVW[0]) for z in (0, 10, 20)]
     probability = np.vstack([np.eye(18)[[3, 3]], np.full(18, 1 / 18)])
@@ -110,6 +119,21 @@ def test_every_vector_is_named_and_opposite_sides_give_its_sign():
     has_both_sides = np.ptp(UVW[TRUE] @ np.transpose(REFLECTIONS), axis=1) == 2
     assert has_both_sides.sum() >= 4
     assert (named.probability.argmax(axis=1) == TRUE)[has_both_sides].all()
+
+
+@pytest.mark.slow
+def test_lines_without_sides_get_no_signs():
+    named = name(draw_geometry(twelve_screws().lines, UVW[TRUE], side_px=0))
+    assert (of_true_vectors(named) > MIN_PROBABILITY).all()
+    assert named.probability.max() < MIN_PROBABILITY
+
+
+@pytest.mark.slow
+def test_the_opposite_sense_of_a_line_gives_the_opposite_vector():
+    geometry = twelve_screws()
+    backwards = name(replace(geometry, lines=[line[::-1] for line in geometry.lines]))
+    expected = arrangement.reverse_sense(name(geometry).probability)
+    np.testing.assert_allclose(backwards.probability, expected, atol=0.01)
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ from hyperspy_stereo.files.sheets.notes_table import read_notes_table
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.series.open_signs import vectors_up_to_sign
 from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
 from hyperspy_stereo.series.images import fitting
 from hyperspy_stereo.warning_classes import warnings_of
 from tests.series.noted_routes import route
@@ -94,6 +95,12 @@ class DrawnFoil:
         true = self.burgers[self.compare(network)[2]]
         assert is_given.mean() > 0.4
         assert np.isclose(np.cross(vectors, true)[is_given], 0).all(axis=1).mean() > 0.8
+        assert np.isnan(network.burgers).all()  # strokes have no sides, which would give the signs
+        is_extinct = np.isin(line_verdicts(network), EXTINCT)[network.line_index]
+        has_g = network.series.reflections.any(axis=1)
+        is_zero = true @ network.series.reflections.T == 0
+        assert is_extinct[is_zero & has_g].mean() > 0.8
+        assert is_extinct[~is_zero].mean() < 0.05
 
 
 def tilt_series(tilts):

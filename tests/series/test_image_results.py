@@ -17,6 +17,7 @@ from hyperspy_stereo.lines.summary import summary_figures
 from hyperspy_stereo.plotting.annotated.colouring import UNSURE, colouring_of
 from hyperspy_stereo.plotting.network_scene import network_scene
 from hyperspy_stereo.plotting.report.methods import methods_of
+from hyperspy_stereo.series.result.second_opinion import pool_opinions
 from hyperspy_stereo.warning_classes import RecordedWarning
 from tests.series.modelled_images import (
     CORNER,
@@ -245,3 +246,11 @@ def test_the_report_begins_with_the_results(network, tmp_path):
     assert "Check by prediction" in folded and "Match with each image" in folded
     assert OPEN_LABEL in text and "area1_6.dm4" in text and "round detector" in text
     assert not re.search("scan|U-Net|tilting", text)
+
+
+def test_the_visibility_confirms_or_doubts_a_fitted_vector_and_never_replaces_it():
+    by_contrast = np.tile([0.4, 0.38, 0.05], (2, 1))
+    confirmed, doubted = pool_opinions(by_contrast, np.array([(0.9, 0, 0), (0, 0.9, 0)]))
+    assert doubted[0] < 0.4 < 0.8 < confirmed[0]
+    assert doubted.argmax() == 0
+    assert max(confirmed.sum(), doubted.sum()) < 1

@@ -12,6 +12,7 @@ from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, reconstruct
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.datasets import simulate_image_trial
 from hyperspy_stereo.warning_classes import warnings_of
+from tests.command.test_series_demo import fraction_with_true_vector
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -55,9 +56,13 @@ def test_the_command_makes_a_network_with_vectors_of_six_finer_images(trial, tmp
     network = DislocationNetwork.load(saved)
     assert list(network.metadata.Stereo.Series.binning) == [2] * 6
     assert network.foil_thickness == pytest.approx(THICKNESS, rel=0.2)
-    score = replace(truth, step=STEP / 2, scan_shape=(2 * SIDE, 2 * SIDE)).score(network)
+    truth = replace(truth, step=STEP / 2, scan_shape=(2 * SIDE, 2 * SIDE))
+    score = truth.score(network)
     assert score.found > 0.6 and score.right > 0.5
     assert (network.contrast_table().burgers != "").sum() >= 3
+    assert fraction_with_true_vector(network, network.burgers, truth) > 0.6
+    for wrong in (-network.burgers, np.roll(network.burgers, 1, axis=1)):
+        assert fraction_with_true_vector(network, wrong, truth) < 0.4
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import compress
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -16,7 +17,6 @@ from hyperspy_stereo.crystallography.structure.shapes import (
 )
 from hyperspy_stereo.crystallography.structure.table_display import as_table
 from hyperspy_stereo.lines.record.labels import add_label_column, labels_of
-from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_open_nodes
 from hyperspy_stereo.lines.series.open_signs import (
     open_sign_vectors,
@@ -25,19 +25,18 @@ from hyperspy_stereo.lines.series.open_signs import (
 from hyperspy_stereo.lines.series.record import (
     Choice,
     choices_of,
-    is_by_geometry,
-    is_in_fields,
     scan_names,
     series_of,
+)
+from hyperspy_stereo.lines.series.verdicts import (
+    Verdict,
+    fits_no_candidate,
+    line_verdicts,
+    overruled,
 )
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
-
-VISIBLE, FAINT = 0.5, 0.2  # mean probabilities of a core along a line
-MIN_JUDGED_FRACTION = 0.25  # of a line that a scan contains, clear of other lines
-MIN_INSIDE_FRACTION = 0.5  # of a line that is overlapped, and not out of view
-NOT_IN_VIEW, OVERLAPPED = "not in view", "overlapped"
 
 
 def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
@@ -46,25 +45,22 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
     frame = network.crystal_frame
     lengths = network.line_lengths
     labels = scan_names(network)
+    verdicts = line_verdicts(network)
+    by_hand = overruled(network)
+    is_foreign = fits_no_candidate(network)
     rows, choices = [], choices_of(series)
     for number, path in enumerate(network.split_by_line(np.arange(len(network.points)))):
         uvw, probability = path_vector(network, path), series.probability[path[0]]
         up_to_sign = path_vector_up_to_sign(network, path)
         is_sign_open = np.isnan(uvw[0]) and np.isfinite(up_to_sign[0])
         choice = Choice(choices[path[0]])
-        # The detector marks residual contrast too, whose weakness has then named the vector.
-        is_by_visibility = is_by_geometry(network) and choice == Choice.FIT
         row: dict[str, Any] = {"line": number, "length": lengths[number]}
         for scan, (label, hkl) in enumerate(zip(labels, series.reflections, strict=True)):
             measured = _prevailing(series.g_dot_b[path, scan])
             g_dot_b = round(up_to_sign @ hkl, 3) + 0.0 if hkl.any() else np.nan
-            order = g_dot_b if is_by_visibility else measured
-            row[label] = _appearance(series.visibility[path, scan], order)
-            if row[label] == OVERLAPPED:
-                is_inside = is_in_fields(series.positions[path, scan, None], series.shapes[[scan]])
-                if is_inside.mean() < MIN_INSIDE_FRACTION or not kind_of(network).has_views:
-                    row[label], measured = NOT_IN_VIEW, np.nan
-            row[f"measured {label}"] = measured
+            verdict = Verdict(verdicts[number, scan])
+            row[label] = verdict.label
+            row[f"measured {label}"] = np.nan if verdict == Verdict.OUTSIDE else measured
             row[f"g·b {label}"] = np.nan if is_sign_open and g_dot_b != 0 else g_dot_b
         row["burgers"] = path_label(network, path, frame)
         row["probability"] = float(probability.max(initial=0))
@@ -81,14 +77,19 @@ def contrast_table(network: DislocationNetwork) -> pd.DataFrame:
             if is_sure or frame is None
             else candidate_labels(series.candidates, probability, frame)
         )
+        if is_foreign[number]:
+            row["candidates"] = "none fits"
+        row["overruled"] = ", ".join(compress(labels, by_hand[number]))
         rows.append(row)
     by_scan = [*labels, *(f"{kind} {label}" for label in labels for kind in ("measured", "g·b"))]
     columns = ["line", "length", *by_scan, "burgers", "probability", "candidates"]
     if choices.any():
         columns.insert(-2, "chosen_by")
+    if by_hand.any():
+        columns.append("overruled")
     table = pd.DataFrame(rows, columns=columns)
     add_label_column(table, network)
-    doubts = find_doubtful_lines(network, table)
+    doubts = find_doubtful_lines(network)
     table["doubt"] = [doubts.get(line, "") for line in table.line]
     return as_table(table, network.units)
 
@@ -99,16 +100,6 @@ def _prevailing(values: np.ndarray) -> float:
         return np.nan
     distinct, counts = np.unique(values, return_counts=True)
     return float(distinct[counts.argmax()]) if 2 * counts.max() > len(values) else np.nan
-
-
-def _appearance(visibility: np.ndarray, g_dot_b: float) -> str:
-    judged = visibility[np.isfinite(visibility)]
-    if len(judged) < MIN_JUDGED_FRACTION * len(visibility):
-        return OVERLAPPED
-    mean = judged.mean()
-    if mean < FAINT:
-        return "invisible"
-    return "residual" if g_dot_b == 0 else "visible" if mean >= VISIBLE else "faint"
 
 
 def open_places(network: DislocationNetwork) -> pd.DataFrame:

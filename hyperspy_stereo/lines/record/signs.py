@@ -52,12 +52,18 @@ def describe_handedness(network: DislocationNetwork) -> str:
     prediction = None if network.series is None else network.series.prediction
     if prediction is not None and prediction.passed is False:
         return "are not known: the check by prediction failed"
+    record = series_record(network)
+    if record.get("open"):
+        return "are not settled: the sense of the holder or that of g is open"
     if network.crystal_frame is None:
         return "rest on the holder's sense (which the notes could not check)"
-    is_checked = series_record(network).get("is_holder_checked")
+    is_by_patterns = record.get("indexed_by") == "patterns"
+    of_g = "the rotation of the patterns" if is_by_patterns else "the noted arrow of g"
+    if record.get("is_holder_checked"):
+        return f"rest on {of_g} and on the holder's sense (which together agree with the indices)"
     return (
-        "rest on the noted arrow of g (which cannot be checked) and on the holder's sense (which "
-        f"the notes {'confirm' if is_checked else 'could not check'})"
+        f"rest on {of_g} (which cannot be checked) and on the holder's sense (which the notes "
+        "could not check)"
     )
 
 

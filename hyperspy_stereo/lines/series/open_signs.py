@@ -9,20 +9,37 @@ from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.record import is_by_geometry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.crystal.frame import CrystalFrame
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 MAX_INDEX_ERROR = 1e-4  # of two candidates that are opposite
+MIN_SIGNED_PROBABILITY = 0.75  # without a fit of the contrast; nine in ten are then right
 ALL = slice(None)
+
+
+def min_signed_probability(
+    network: DislocationNetwork, min_probability: float | None = None
+) -> float:
+    """Return the probability from which a vector is given with its sign.
+
+    It is infinite while the mirror image or the sign of g is open. `min_probability` is that of
+    ±b, by default as it is recorded.
+    """
+    if len(series_entry(network, "open", ())):
+        return np.inf
+    if min_probability is None:
+        min_probability = series_entry(network, "min_probability", 0.0)
+    return max(min_probability, MIN_SIGNED_PROBABILITY if is_by_geometry(network) else 0.0)
 
 
 def open_sign_vectors(network: DislocationNetwork, points: np.ndarray | slice = ALL) -> np.ndarray:
     """Return the vector (N, 3) with its likelier sign where it is given as ±b; elsewhere NaN.
 
-    A vector is given as ±b if it has no signed one, but b and -b together are as probable as a
-    signed vector has to be. Only networks of images have such vectors. `points` selects the rows.
+    A vector is given as ±b if it has no signed one, but b and -b together reach the recorded
+    ``min_probability``. Only networks of images have such vectors. `points` selects the rows.
     """
     vectors = np.full(network.points[points].shape, np.nan)
     series = network.series

@@ -44,7 +44,6 @@ LATER = (
 )
 PREFIX = "series_"
 UNKNOWN_G = "(?)"
-MIN_VISIBILITY = 0.35  # mean probability of a core along a line that a scan shows
 
 
 class Choice(IntEnum):
@@ -296,18 +295,11 @@ def scan_names(network: DislocationNetwork) -> list[str]:
     """Return the reflection of each scan, with the number of the scan if another has it too."""
     labels = reflection_labels(network)
     noun = recording_noun(network)
+    indices = series_entry(network, "image_indices", range(len(labels)))
     return [
-        g if labels.count(g) == 1 and g != UNKNOWN_G else f"{g} {noun} {n}"
-        for n, g in enumerate(labels, 1)
+        g if labels.count(g) == 1 and g != UNKNOWN_G else f"{g} {noun} {index + 1}"
+        for index, g in zip(indices, labels, strict=True)
     ]
-
-
-def find_unseen_lines(network: DislocationNetwork, scan: int) -> np.ndarray:
-    """Return which lines a scan of their series contains but does not show; of other lines none."""
-    if network.series is None:
-        return np.zeros(network.n_lines, bool)
-    excess = np.nan_to_num(network.series.visibility[:, scan] - MIN_VISIBILITY)
-    return np.bincount(network.line_index, excess, network.n_lines) < 0
 
 
 def find_scan(network: DislocationNetwork, fingerprint: str) -> int | None:

@@ -9,13 +9,13 @@ import numpy as np
 
 from hyperspy_stereo.crystal.indices import is_positive
 from hyperspy_stereo.lines.series.kinds import kind_of
-from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, is_in_fields, series_of
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Series, series_of
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 MIN_VISIBLE_G_DOT_B = 0.4
-# Mean probabilities of a line, for results whose contrast was not measured.
+# Mean probabilities of a line, by which scans and the results of version 0.6 are judged.
 MIN_DETECTED_VISIBLE = 0.5
 MIN_DETECTED_RESIDUAL = 0.2
 MIN_JUDGED_FRACTION = 0.25  # of such a line that a recording contains, clear of other lines
@@ -68,15 +68,14 @@ def measured_verdicts(network: DislocationNetwork) -> np.ndarray:
     """Return the verdicts (n_lines, S) before any was overruled."""
     series = series_of(network, "contrast_table")
     verdicts = _prevailing(network, series._verdicts)
-    paths = network.split_by_line(np.arange(len(network.points)))
-    can_overlap = kind_of(network).has_views
-    for line, scan in np.argwhere(verdicts == NO_VERDICT):
-        verdicts[line, scan] = _judge_by_detector(series, paths[line], scan, can_overlap)
+    is_missing = verdicts == NO_VERDICT
+    if is_missing.any():
+        verdicts[is_missing] = _judge_by_detector(network)[is_missing]
     return verdicts
 
 
 def remaining_vectors(network: DislocationNetwork, line: int) -> np.ndarray:
-    """Return one sign (n, 3) of the candidates that a line's verdicts allow, the likeliest first."""
+    """Return one sign (n, 3) of the vectors that a line's verdicts allow, the likeliest first."""
     series = series_of(network, "contrast_table")
     is_allowed = count_contradictions(series, line_verdicts(network), overruled(network))[line] == 0
     probability = series.probability[np.searchsorted(network.line_index, line)]
@@ -88,10 +87,11 @@ def remaining_vectors(network: DislocationNetwork, line: int) -> np.ndarray:
 
 def fits_no_candidate(network: DislocationNetwork) -> np.ndarray:
     """Return which lines (n_lines,) have no vector because their contrast contradicts them all."""
-    is_foreign = series_of(network, "contrast_table")._is_foreign
-    if is_foreign is None:
-        return np.zeros(network.n_lines, bool)
-    return is_foreign[np.searchsorted(network.line_index, range(network.n_lines))] > 0
+    series = series_of(network, "contrast_table")
+    firsts = np.searchsorted(network.line_index, range(network.n_lines))
+    by_hand = overruled(network) & series.reflections.any(axis=1)
+    as_measured = False if series._is_foreign is None else series._is_foreign[firsts] > 0
+    return np.where(by_hand.any(axis=1), ~series.probability[firsts].any(axis=1), as_measured)
 
 
 def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarray) -> np.ndarray:
@@ -101,7 +101,9 @@ def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarr
     """
     counts = np.zeros((len(verdicts), len(series.candidates)), int)
     is_judged = np.isin(verdicts, SHOWN + EXTINCT)
-    for shows, is_member in zip(*group_reflections(series.reflections, series.candidates), strict=True):
+    for shows, is_member in zip(
+        *group_reflections(series.reflections, series.candidates), strict=True
+    ):
         is_decisive = is_member & is_judged & by_hand
         is_heard = np.where(is_decisive.any(axis=1, keepdims=True), is_decisive, is_member)
         is_shown = (is_heard & np.isin(verdicts, SHOWN)).any(axis=1, keepdims=True)
@@ -124,20 +126,35 @@ def _prevailing(network: DislocationNetwork, of_points: np.ndarray | None) -> np
         n_scans = len(series_of(network, "contrast_table").steps)
         return np.full((network.n_lines, n_scans), NO_VERDICT)
     starts = np.searchsorted(network.line_index, range(network.n_lines))
-    votes = np.add.reduceat(of_points[..., None] == list(Verdict), starts, dtype=int)
-    return np.where(votes.any(axis=2), votes.argmax(axis=2), NO_VERDICT)
+    verdicts = np.minimum.reduceat(of_points, starts).astype(int)
+    is_mixed = (np.maximum.reduceat(of_points, starts) != verdicts) & (verdicts != NO_VERDICT)
+    for line, scan in np.argwhere(is_mixed):  # it was joined or extended by hand
+        votes = np.bincount(of_points[network.line_index == line, scan])
+        verdicts[line, scan] = votes[: len(Verdict)].argmax()
+    return verdicts
 
 
-def _judge_by_detector(series: Series, path: np.ndarray, scan: int, can_overlap: bool) -> Verdict:
-    """Return the verdict on the points of a line from their ``visibility`` alone."""
-    visibility = series.visibility[path, scan]
-    if np.isfinite(visibility).mean() < MIN_JUDGED_FRACTION:
-        is_inside = is_in_fields(series.positions[path, scan, None], series.shapes[[scan]])
-        is_hidden = can_overlap and is_inside.mean() >= MIN_INSIDE_FRACTION
-        return Verdict.OVERLAPPED if is_hidden else Verdict.OUTSIDE
-    detected = np.nanmean(visibility)
-    if detected < MIN_DETECTED_RESIDUAL:
-        return Verdict.INVISIBLE
-    is_measured_zero = np.mean(series.g_dot_b[path, scan] == 0) > 0.5
-    is_residual = is_measured_zero or detected < MIN_DETECTED_VISIBLE
-    return Verdict.RESIDUAL if is_residual else Verdict.VISIBLE
+def _judge_by_detector(network: DislocationNetwork) -> np.ndarray:
+    """Return verdicts (n_lines, S) from the ``visibility`` and ``g_dot_b`` of each recording."""
+    series = series_of(network, "contrast_table")
+    starts = np.searchsorted(network.line_index, range(network.n_lines))
+    sizes = np.bincount(network.line_index)[:, None]
+
+    def average(values: np.ndarray) -> np.ndarray:
+        return np.add.reduceat(values, starts, dtype=np.float32) / sizes
+
+    is_within = (series.positions >= -0.5) & (series.positions <= series.shapes[:, ::-1] - 0.5)
+    is_in_view = average(is_within[..., 0] & is_within[..., 1]) >= MIN_INSIDE_FRACTION
+    judged = average(np.isfinite(series.visibility))
+    detected = average(np.fmax(series.visibility, 0)) / judged.clip(MIN_JUDGED_FRACTION)
+    is_extinct = average(series.g_dot_b == 0) > 0.5
+    is_shown = (average(np.abs(series.g_dot_b) > 0) > 0.5) | (detected >= MIN_DETECTED_VISIBLE)
+    conditions = {
+        Verdict.OVERLAPPED: (judged < MIN_JUDGED_FRACTION)
+        & is_in_view
+        & kind_of(network).has_views,
+        Verdict.OUTSIDE: judged < MIN_JUDGED_FRACTION,
+        Verdict.INVISIBLE: detected < MIN_DETECTED_RESIDUAL,
+        Verdict.VISIBLE: is_shown & ~is_extinct,
+    }
+    return np.select(list(conditions.values()), list(conditions), Verdict.RESIDUAL)

@@ -3,14 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
+from scipy import ndimage
+from scipy.spatial import cKDTree
 
+from hyperspy_stereo.crystal.orientation import FoilOrientation
+from hyperspy_stereo.crystallography.further_reflections import list_reachable
+from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.light_field.by_hand.change import from_scan
 from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
+from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.poses import inverse_pose, moved_points
 from hyperspy_stereo.lines.series.record import Series, series_record
+from hyperspy_stereo.multiview.polylines import Polylines, resample
+from hyperspy_stereo.multiview.visibility.appearance import Appearance, measure_appearance
+from hyperspy_stereo.multiview.visibility.foreign import find_foreign_lines, measure_misfits
+from hyperspy_stereo.multiview.visibility.judging import Judgement, judge_lines
+from hyperspy_stereo.threads import in_threads
+
+FITTED_WORKING_PIXEL_NM = 2.3  # suits the lines of bright-field STEM, whose contrast is fitted
+MAX_REACHABLE = 16  # further reflections on record
 
 
 @dataclass(frozen=True, eq=False)
@@ -56,6 +71,8 @@ class Recordings:
         Size of a pixel of the first recording as it was given.
     reflections, azimuths, steps, shapes, shared_fraction, images
         As in `Series`.
+    foils : list of FoilOrientation
+        Orientations of the recordings whose g is known.
     """
 
     poses: np.ndarray
@@ -67,6 +84,7 @@ class Recordings:
     shapes: np.ndarray
     shared_fraction: float
     images: tuple[np.ndarray, ...]
+    foils: list[FoilOrientation]
 
 
 def assemble_segments(
@@ -79,7 +97,8 @@ def assemble_segments(
     """Return one or more segments with the frame, the unit and the record of a `template`.
 
     Their probabilities are those of the `candidates` (K, 3). The `visibility` (N, S) is that of
-    their points in each recording.
+    their points in each recording. In images the lines also get their verdicts, and lose the
+    vectors that these contradict.
     """
     points = np.vstack([segment.points for segment in segments])
     sizes = np.array([len(segment.points) for segment in segments])
@@ -114,8 +133,61 @@ def assemble_segments(
     )
     from_pixels = inverse_pose(recordings.to_first / recordings.pixel_size)
     poses = recordings.poses @ np.vstack([from_pixels, [0, 0, 0, 1]])
-    network.note(Series=series_record(network) | {"poses": poses.ravel()})
+    record = series_record(network) | {"poses": poses.ravel()}
+    if recordings.foils:
+        record["reachable_g"] = np.ravel(list_reachable(recordings.foils)[:MAX_REACHABLE])
+    network.note(Series=record)
+    if not kind_of(network).has_views:
+        lines = [segment.points for segment in segments]
+        _add_judgement(network, judge_on_images(network, lines, recordings, visibility))
     return network
+
+
+def judge_on_images(
+    network: DislocationNetwork,
+    lines: Sequence[np.ndarray],
+    recordings: Recordings,
+    visibility: np.ndarray,
+) -> Judgement:
+    """Judge lines of the common frame, with a `visibility` (N, S), on the images of a network."""
+    working_pixel = series_entry(network, "working_pixel_nm", FITTED_WORKING_PIXEL_NM)
+    modes = series_entry(network, "mode", ["BF-STEM"] * len(recordings.images))
+    resampled = Polylines([resample(line / working_pixel) for line in lines])
+    points = working_pixel * resampled.points
+    positions = project_points(recordings.poses, points)
+    detection = visibility[cKDTree(np.vstack(lines)).query(points)[1]]
+
+    def measure_image(index: int) -> Appearance:
+        zoom = recordings.steps[index] / working_pixel
+        given = recordings.images[index].astype(np.float32)
+        image = ndimage.zoom(
+            -given if has_dark_lines(modes[index]) else given, zoom, order=1, mode="nearest"
+        )
+        zooms = np.subtract(image.shape, 1) / np.subtract(given.shape, 1)
+        return measure_appearance(
+            image, resampled, zooms[::-1] * positions[:, index], detection[:, index]
+        )
+
+    appearance = Appearance.stack(in_threads(measure_image, range(len(recordings.images))))
+    return judge_lines(appearance, resampled, modes, recordings.reflections)
+
+
+def _add_judgement(network: DislocationNetwork, judgement: Judgement) -> None:
+    """Store the verdicts, and withhold the vectors and the signs that are in doubt."""
+    series, line_index = network.series, network.line_index
+    assert series is not None and network.burgers is not None
+    misfits = measure_misfits(network, judgement.margins)
+    foreign = find_foreign_lines(misfits, network.line_lengths)
+    probability = series.probability * foreign.credit[line_index, None].astype(np.float32)
+    is_signed = probability.max(axis=1, initial=0) >= min_signed_probability(network)
+    network.burgers = np.where(is_signed[:, None], network.burgers, np.nan)
+    network.series = replace(
+        series,
+        probability=probability,
+        _verdicts=judgement.verdicts[line_index],
+        _is_foreign=foreign.is_foreign[line_index].astype(np.uint8),
+    )
+    network.note(Series=series_record(network) | {"foreign_fraction": foreign.fraction})
 
 
 def project_points(poses: np.ndarray, points: np.ndarray) -> np.ndarray:

@@ -238,6 +238,7 @@ class PosedImages:
             shapes=shapes,
             shared_fraction=float(shared * searched_area / whole_area),
             images=tuple(image.intensity for image in self.images),
+            foils=list(filter(None, foils)),
         )
 
     def find_open_ends(self, network: DislocationNetwork) -> np.ndarray:

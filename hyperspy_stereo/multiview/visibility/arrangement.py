@@ -29,6 +29,12 @@ COMPANION_DISTANCE_PX = 70.0
 COMPANION_ANGLE_RAD = 0.25
 COMPANION_PROBABILITY = 0.85  # that close and parallel segments of one length share their vector
 POPULATION_PRIOR_SEGMENTS = 2.0  # for each candidate
+N_SEQUELS = 6  # nearest ends, at which a segment may go on
+# Standard deviations across a gap in one dislocation:
+GAP_PX = 20.0
+GAP_OFFSET_PX = 5.0
+GAP_ANGLE_RAD = 0.4
+SEQUEL_ODDS = 3.0  # that two segments which meet head on have one vector
 
 
 def weigh_glide(segments: Polylines, candidates: Sequence[Candidate]) -> np.ndarray:
@@ -107,6 +113,24 @@ def weigh_companions(segments: Polylines, probability: np.ndarray) -> np.ndarray
     theirs = np.where(cosines[..., None] > 0, theirs, reverse_sense(theirs))
     evidence = np.log(1 - kinship + kinship * theirs * probability.shape[1]).sum(axis=1)
     return evidence / np.sqrt(np.maximum(kinship.sum(axis=1), 1))  # companions err alike
+
+
+def weigh_sequels(segments: Polylines, probability: np.ndarray) -> np.ndarray:
+    """Return the log likelihood (M, K) from the segments that go on where a segment ends."""
+    ends = np.vstack(_find_ends(segments)) * DEPTH_WEIGHTS
+    tangents = normalise(segments.tangents * DEPTH_WEIGHTS)
+    headings = np.vstack(
+        [-tangents[segments.starts], tangents[segments.starts + segments.sizes - 1]]
+    )
+    distances, nearest = cKDTree(ends).query(ends, min(N_SEQUELS, len(ends)))
+    offsets = np.cross(ends[nearest] - ends[:, None], headings[:, None]) / GAP_OFFSET_PX
+    bends = (headings[nearest] + headings[:, None]) / GAP_ANGLE_RAD
+    misfit = (distances / GAP_PX) ** 2 + (offsets**2 + bends**2).sum(axis=2)
+    is_other = (nearest - np.arange(len(ends))[:, None]) % len(probability) != 0
+    odds = SEQUEL_ODDS * is_other * np.exp(-misfit / 2)
+    inwards = np.vstack([reverse_sense(probability), probability]) * probability.shape[1]
+    at_start, at_end = np.split(np.log1p(np.einsum("en,enk->ek", odds, inwards[nearest])), 2)
+    return at_start + reverse_sense(at_end)
 
 
 def weigh_population(probability: np.ndarray) -> np.ndarray:

@@ -10,13 +10,13 @@ from typing import NamedTuple
 import numpy as np
 from scipy.special import logsumexp
 
+from hyperspy_stereo.lines.series.verdicts import MIN_VISIBLE_G_DOT_B
 from hyperspy_stereo.multiview.polylines import Polylines
 
 TERMS = (
     *("invisible", "visible", "g.b above 1", "edge part", "inclination"),
     *("g.bxu if visible", "g.bxu if invisible", "edge part if invisible"),
 )
-MIN_VISIBLE_G_DOT_B = 0.4
 MAX_EDGE_TERM = 2.0  # of g·(b × u) and of the edge part of g·b, beyond which contrast saturates
 DEGREES_OF_FREEDOM = 6.0
 GAINS = np.array([0.6, 0.72, 0.84, 0.92, 1.0, 1.1, 1.22])  # of a line in all images at once

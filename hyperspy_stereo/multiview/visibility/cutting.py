@@ -9,7 +9,7 @@ from hyperspy_stereo.multiview.polylines import MIN_POINTS, Polylines
 from hyperspy_stereo.multiview.visibility.arrangement import DEPTH_WEIGHTS, NODE_RADIUS_PX
 
 # In the log likelihood of single points, which are far from independent:
-CUT_COST = 40.0
+CUT_COST = 70.0
 NODE_CUT_COST = 10.0  # at a kink, or beside another line
 KINK_RAD = 0.15, 0.5  # from a smooth line to a kink
 KINK_POINTS = 2  # before and after a point, between which the line turns

@@ -9,27 +9,41 @@ from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
-from scipy.special import expit, logit, softmax
+from scipy.special import softmax
 
 from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.image.modes import is_scanned
+from hyperspy_stereo.multiview.cameras import project
 from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.polylines import Polylines
+from hyperspy_stereo.multiview.views.line_view import LineView
 from hyperspy_stereo.multiview.visibility import arrangement
+from hyperspy_stereo.multiview.visibility.appearance import Appearance, measure_appearance
 from hyperspy_stereo.multiview.visibility.candidates import list_candidates, tabulate_indices
 from hyperspy_stereo.multiview.visibility.contrast_law import ContrastLaw, Contrasts, compute_terms
 from hyperspy_stereo.multiview.visibility.cutting import cut_lines
-from hyperspy_stereo.multiview.visibility.measuring import measure_visibility
-from hyperspy_stereo.multiview.visibility.sides import measure_sides
+from hyperspy_stereo.multiview.visibility.reader import (
+    N_ODD_TERMS,
+    Reader,
+    expand_terms,
+    list_inputs,
+    read_segments,
+)
+from hyperspy_stereo.multiview.visibility.sides import weigh_sides
+from hyperspy_stereo.threads import in_threads
 
 CALIBRATION_FILE = Path(__file__).with_name("calibration.json")
-OWN_SOURCES = ("contrast", "glide", "energy", "side")
-SOURCES = (*OWN_SOURCES, "nodes", "companions", "population")
-CUES = ("constant", "length", "confidence", "fit", "trust", "decidedness", "sigma")
+FEATURES = ("narrow ridge", "wide ridge", "amplitude", "detection")  # of the law of contrast
+UNSIGNED_SOURCES = ("contrast", "profile", "glide", "energy")
+OWN_SOURCES = (*UNSIGNED_SOURCES, "side")
+SOURCES = (*OWN_SOURCES, "nodes", "companions", "sequels", "population")
+CUES = ("constant", "decidedness", "planarity", "changes", "sigma")
+BESIDE_PX = np.mgrid[-1:2, -1:2].reshape(2, -1)  # the image of a line is a little beside its core
 N_ROUNDS = 4  # of weighing the vectors and correcting the law
 MAX_COUNTED_TILTS = 2  # of one reflection; further ones make its evidence no stronger
 CONFIDENCE_LIMITS = 0.02, 0.98
-MAX_CUE_POINTS = 40  # beyond this length a segment is no likelier to be one dislocation
+MAX_PROBABILITY = 0.98  # a thousand examples cannot support more
+CHANGE_SIGMA_POINTS = 3.0  # of a stretch that may prefer another vector than its segment
 
 
 class Calibration(NamedTuple):
@@ -61,7 +75,12 @@ class Evidence(NamedTuple):
     def combine(self, calibration: Calibration) -> np.ndarray:
         """Return probabilities (M, K); the remainder is that of a false or a mixed segment."""
         among_candidates = softmax(self.sources @ calibration.source_weights, axis=1)
-        return among_candidates * expit(self.cues @ calibration.cue_weights)[:, None]
+        return among_candidates * weigh_cues(self.cues, calibration.cue_weights)[:, None]
+
+
+def weigh_cues(cues: np.ndarray, weights: np.ndarray) -> np.ndarray:
+    """Return the probability (M,) of one true line; a logistic link promises too much near 60 %."""
+    return -MAX_PROBABILITY * np.expm1(-np.exp(cues @ weights))
 
 
 class MeasuredField:
@@ -80,74 +99,114 @@ class MeasuredField:
         self.candidates = list_candidates(first, crystal_to_foil)
         self._confidence = geometry.confidence[self.lines.line]
         self._sigmas = np.concatenate(geometry.sigmas)
-        self._vectors = np.array([candidate.vector for candidate in self.candidates])
-        self._visibility = measure_visibility(geometry, self.lines, list(indexed))
-        # An annular detector adds up beams whose images are on opposite sides of the core.
-        self._visibility.offset_weights[[modes[view] == "ADF-STEM" for view in indexed]] = 0
+
+        def measure_view(index: int) -> Appearance:
+            view = geometry.views[index]
+            positions = project(geometry.cameras[index], self.lines.points)
+            return measure_appearance(
+                view.image, self.lines, positions, read_detection(view, positions)
+            )
+
+        appearance = Appearance.stack(in_threads(measure_view, list(indexed)))
+        self.inputs = list_inputs(appearance, self.lines, [modes[view] for view in indexed])
 
         # The tilts of one reflection err alike, so that only their mean counts.
         conditions = np.array(
             [(*foil.g, is_scanned(modes[view])) for view, foil in indexed.items()]
         )
         distinct = np.unique(conditions, axis=0)
-        self._members = (distinct[:, None] == conditions).all(axis=2)
-        self._g = conditions[:, :3] @ first.crystal.reciprocal @ crystal_to_foil.T
+        #: (R, S): which views have each reflection.
+        self.members = (distinct[:, None] == conditions).all(axis=2)
         #: (R,): 0 for a reflection in TEM, and 1 in STEM.
         self.law_index = distinct[:, 3].astype(int)
-        by_reflection = [self._average_views(is_member) for is_member in self._members]
-        features, weights, terms = zip(*by_reflection, strict=True)
-        self.contrasts = Contrasts(np.array(features), np.array(weights), np.stack(terms, axis=1))
+        g = distinct[:, :3] @ first.crystal.reciprocal @ crystal_to_foil.T
+        vectors = np.array([candidate.vector for candidate in self.candidates])
+        self.g_dot_b = vectors @ g.T
+        self.contrasts = self._average_views(appearance, vectors, g)
 
     def cut(self, calibration: Calibration) -> Polylines:
         """Return the points of the lines as segments of one vector each."""
-        density = self._general_law(calibration).log_density(self.contrasts)
-        return cut_lines(self.lines, (self.contrasts.weights * density).sum(axis=1).T)
+        return cut_lines(self.lines, self._weigh_points(calibration).T)
 
-    def weigh(self, segments: Polylines, calibration: Calibration) -> Evidence:
+    def weigh(
+        self, segments: Polylines, calibration: Calibration, readers: Sequence[Reader]
+    ) -> Evidence:
         """Return the evidence for the vectors of segments that consist of the lines' points."""
         contrasts = self.contrasts.average(segments)
-        signed = np.vstack([self._vectors, -self._vectors])
-        sides = measure_sides(self._visibility, segments, signed, self._g, self._members)
+        profile, sides = self._read(segments, contrasts, readers)
         glide = arrangement.weigh_glide(segments, self.candidates)
         energy = arrangement.weigh_energy(segments, self.candidates)
         confidence = self._confidence[segments.starts].clip(*CONFIDENCE_LIMITS)
         uvw = tabulate_indices(self.candidates)
 
         law = general_law = self._general_law(calibration)
-        probability = np.zeros((len(glide), len(uvw)))
         for _ in range(N_ROUNDS):
             contrast, gain = law.weigh(contrasts)
-            unsigned = np.tile(np.dstack([contrast.T, glide, energy]), (1, 2, 1))
-            own = np.dstack([unsigned, sides.weigh(probability)])
+            unsigned = np.dstack([contrast.T, profile, glide, energy])
+            likeliest = np.argmax(unsigned @ calibration.source_weights[: len(UNSIGNED_SOURCES)], 1)
+            own = np.dstack([np.tile(unsigned, (1, 2, 1)), weigh_sides(sides, likeliest)])
             alone = softmax(own @ calibration.source_weights[: len(OWN_SOURCES)], axis=1)
-            nodes = arrangement.weigh_nodes(segments, alone, uvw)
-            companions = arrangement.weigh_companions(segments, alone)
-            sources = np.dstack([own, nodes, companions, arrangement.weigh_population(alone)])
+            of_others = (
+                arrangement.weigh_nodes(segments, alone, uvw),
+                arrangement.weigh_companions(segments, alone),
+                arrangement.weigh_sequels(segments, alone),
+                arrangement.weigh_population(alone),
+            )
+            sources = np.dstack([own, *of_others])
             probability = softmax(sources @ calibration.source_weights, axis=1)
             of_either_sign = np.add(*np.split(probability.T, 2))
             law = general_law.adapt(contrasts, confidence * of_either_sign, gain)
 
-        fit = (of_either_sign * contrast).sum(axis=0) / (contrasts.trust.sum(axis=0) + 1e-6)
-        cues = (
-            np.ones(len(glide)),
-            np.log(segments.sizes.clip(max=MAX_CUE_POINTS)),
-            logit(confidence),
-            np.arcsinh(fit - np.median(fit)),
-            contrasts.trust.mean(axis=0),
+        of_stretches = segments.smooth(self._weigh_points(calibration), CHANGE_SIGMA_POINTS)
+        regrets = segments.mean(of_stretches.max(axis=0) - of_stretches)
+        cues = np.broadcast_arrays(
+            1.0,
             of_either_sign.max(axis=0),
+            (of_either_sign * glide.T).sum(axis=0),
+            (of_either_sign * np.sqrt(regrets)).sum(axis=0),
             np.log(segments.mean(self._sigmas)),
         )
         return Evidence(sources, np.column_stack(cues))
+
+    def _weigh_points(self, calibration: Calibration) -> np.ndarray:
+        """Return the log likelihood (C, N) of each ±b at each point by itself."""
+        density = self._general_law(calibration).log_density(self.contrasts)
+        return (self.contrasts.weights * density).sum(axis=1)
 
     def _general_law(self, calibration: Calibration) -> ContrastLaw:
         index = self.law_index
         return ContrastLaw(calibration.coefficients[index], calibration.covariances[index])
 
-    def _average_views(self, is_member: np.ndarray) -> tuple[np.ndarray, ...]:
-        """Return the features (N, F), weights (N,) and terms (C, N, T) of one reflection."""
-        weights = self._visibility.weights[is_member] + 1e-9
-        fractions = weights / weights.sum(axis=0)
-        features = np.einsum("sn,sfn->nf", fractions, self._visibility.features[is_member])
-        lengths = (fractions * self._visibility.lengths[is_member]).sum(axis=0)
-        terms = compute_terms(self._vectors, self._g[is_member][0], self.lines.tangents, lengths)
-        return features, np.sort(weights, axis=0)[-MAX_COUNTED_TILTS:].sum(axis=0), terms
+    def _read(
+        self, segments: Polylines, contrasts: Contrasts, readers: Sequence[Reader]
+    ) -> tuple[np.ndarray, np.ndarray]:
+        """Return the log likelihood (M, C) of ±b by the profiles, and (C, R, M) of +b by sides."""
+        factors = read_segments(readers, self.inputs, segments).factors
+        n_tilts = self.members @ (segments.sum(self.inputs.is_inside) > 0).astype(int)
+        weights = np.sqrt(n_tilts.clip(max=MAX_COUNTED_TILTS)) / n_tilts.clip(1)
+        factors = weights[..., None] * np.tensordot(self.members, factors, 1)
+        products = factors * expand_terms(contrasts.terms, self.g_dot_b)
+        even, odd = np.split(products, [-N_ODD_TERMS], axis=3)
+        return even.sum(axis=(1, 3)).T, odd.sum(axis=3)
+
+    def _average_views(
+        self, appearance: Appearance, vectors: np.ndarray, g: np.ndarray
+    ) -> Contrasts:
+        """Return the contrasts of all points under each `g` (R, 3), for `vectors` (C, 3)."""
+        of_views = np.hstack([appearance.strengths, appearance.detection[:, None]])
+        view_weights = appearance.weights + 1e-9
+        features, weights, terms = [], [], []
+        for is_member, own_g in zip(self.members, g, strict=True):
+            fractions = view_weights[is_member] / view_weights[is_member].sum(axis=0)
+            features.append(np.einsum("sn,sfn->nf", fractions, of_views[is_member]))
+            weights.append(np.sort(view_weights[is_member], 0)[-MAX_COUNTED_TILTS:].sum(axis=0))
+            lengths = (fractions * appearance.lengths[is_member]).sum(axis=0)
+            terms.append(compute_terms(vectors, own_g, self.lines.tangents, lengths))
+        return Contrasts(np.array(features), np.array(weights), np.stack(terms, axis=1))
+
+
+def read_detection(view: LineView, positions: np.ndarray) -> np.ndarray:
+    """Return the probability (N,) of a line at or beside positions (N, 2); NaN off valid pixels."""
+    rows, columns = np.rint(positions[:, ::-1].T[:, None] + BESIDE_PX[..., None]).astype(int)
+    pixels = np.ravel_multi_index((rows, columns), view.probability.shape, mode="clip")
+    return np.where(view.contains(positions), view.probability.take(pixels).max(axis=0), np.nan)

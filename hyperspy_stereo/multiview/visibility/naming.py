@@ -12,9 +12,10 @@ from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.visibility.candidates import list_candidates, tabulate_indices
 from hyperspy_stereo.multiview.visibility.evidence import MeasuredField, load_calibration
+from hyperspy_stereo.multiview.visibility.reader import load_readers
 from hyperspy_stereo.threads import one_blas_thread
 
-MIN_PROBABILITY = 0.62  # of a vector that is given, by default
+MIN_PROBABILITY = 0.58  # of a vector that is given as ±b, by default
 
 
 class NamedLines(NamedTuple):
@@ -72,7 +73,7 @@ def name_vectors(
         field = MeasuredField(geometry, foils, modes, crystal_to_foil)
         if may_cut:
             segments = field.cut(calibration)
-        probability = field.weigh(segments, calibration).combine(calibration)
+        probability = field.weigh(segments, calibration, load_readers()).combine(calibration)
 
     line = lines.line[segments.starts]
     starts = segments.starts - lines.starts[line]

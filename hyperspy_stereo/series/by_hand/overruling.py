@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 import numpy as np
+from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.kinds import series_entry
-from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, Series, choices_of, series_of
+from hyperspy_stereo.lines.series.kinds import kind_of
+from hyperspy_stereo.lines.series.open_signs import min_signed_probability
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import (
     Verdict,
     count_contradictions,
@@ -18,7 +20,8 @@ from hyperspy_stereo.lines.series.verdicts import (
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
 
 MISJUDGED_ODDS = 0.03  # that the measured verdicts under one reflection are wrong
-UNRANKED_PROBABILITY = 1e-3  # below it, only the verdicts rank the candidates
+UNRANKED_PROBABILITY = 0.02  # below it, only the verdicts and Frank's rule rank the candidates
+ENERGY_EXPONENT = 3  # a vector of twice the energy is eight times rarer
 INSPECTED_PROBABILITY = 0.9  # at least, that a line which the user has judged is a dislocation
 
 
@@ -46,10 +49,10 @@ def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> Dislocati
     burgers = network.burgers.copy()
     for line in np.flatnonzero((by_hand != verdicts_by_hand(network)).any(axis=1)):
         points = np.flatnonzero(network.line_index == line)
-        revised = _revise(original[points[0]], series, measured[[line]], by_hand[[line]])
+        revised = _revise(original[points[0]], network, measured[[line]], by_hand[[line]])
         probability[points] = revised
         if choices_of(series)[points[0]] != Choice.HAND:
-            is_given = revised.any() and revised.max() >= series_entry(network, "min_probability")
+            is_given = revised.any() and revised.max() >= min_signed_probability(network)
             burgers[points] = series.candidates[revised.argmax()] if is_given else np.nan
 
     has_any = (by_hand != NO_VERDICT).any()
@@ -66,9 +69,10 @@ def with_verdicts(network: DislocationNetwork, by_hand: np.ndarray) -> Dislocati
 
 
 def _revise(
-    probability: np.ndarray, series: Series, measured: np.ndarray, by_hand: np.ndarray
+    probability: np.ndarray, network: DislocationNetwork, measured: np.ndarray, by_hand: np.ndarray
 ) -> np.ndarray:
     """Return the `probability` (K,) of a line's vectors, after verdicts (1, S) by hand."""
+    series = series_of(network, "overrule")
     is_overruled = (by_hand != NO_VERDICT) & series.reflections.any(axis=1)
     if not is_overruled.any():
         return probability
@@ -78,6 +82,13 @@ def _revise(
     (by_user,) = count_contradictions(series, by_hand, is_overruled)
     if after.all():
         return np.zeros_like(probability)
-    without_verdicts = np.minimum(probability / MISJUDGED_ODDS**before, probability.max())
-    weights = (without_verdicts + UNRANKED_PROBABILITY) * MISJUDGED_ODDS**after * (by_user == 0)
-    return max(probability.sum(), INSPECTED_PROBABILITY) * weights / weights.sum()
+    assert network.crystal_frame is not None
+    energies = np.sum((series.candidates @ network.crystal_frame.cell) ** 2, axis=1)
+    unranked = UNRANKED_PROBABILITY * (energies.min() / energies) ** ENERGY_EXPONENT
+    weights = (probability + unranked * MISJUDGED_ODDS**before) * MISJUDGED_ODDS ** (after - before)
+    weights[by_user > 0] = 0
+    if kind_of(network).has_open_signs and weights.argmax() != probability.argmax():
+        opposite = cdist(series.candidates, -series.candidates).argmin(axis=1)
+        weights += weights[opposite]  # a verdict says nothing of the sign of the new vector
+    total = max(probability.sum(), INSPECTED_PROBABILITY if by_user.any() else 0)
+    return total * weights / weights.sum()

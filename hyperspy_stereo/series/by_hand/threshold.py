@@ -8,6 +8,7 @@ import numpy as np
 
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.nodes import find_nodes, likeliest_vectors
+from hyperspy_stereo.lines.series.open_signs import min_signed_probability
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of, series_record
 from hyperspy_stereo.multiview.result.open_ends import is_unbalanced
 from hyperspy_stereo.series.by_hand.vectors import apply_conservation
@@ -27,7 +28,7 @@ def with_min_probability(network: DislocationNetwork, min_probability: float) ->
     check_probability(min_probability)
     certainty = series.probability.max(axis=1, initial=0)
     is_by_hand = choices_of(series) == Choice.HAND
-    is_given = is_by_hand | (certainty >= min_probability)
+    is_given = is_by_hand | (certainty >= min_signed_probability(network, min_probability))
     burgers = np.where(is_given[:, None], likeliest_vectors(network), np.nan)
 
     # As in the fit, the least certain line of an unbalanced junction gets no vector.

@@ -49,6 +49,7 @@ def assemble_network(
         shapes=np.array([scan.model.views.shape for scan in state.scans]),
         shared_fraction=_shared_fraction(state, stored, template),
         images=tuple(images),
+        foils=[scan.vectors.orientation for scan in state.scans],
     )
     network = assemble_segments(template, segments, state.vectors.uvw, recordings, visibility)
     assert network.series is not None

@@ -24,6 +24,7 @@ from hyperspy_stereo.series.result.probabilities import (
     sigma_terms,
     vector_features,
 )
+from hyperspy_stereo.series.result.second_opinion import pool_opinions, weigh_by_visibility
 from hyperspy_stereo.series.topology.touching import find_contacts, join_at
 
 MIN_VECTOR_PROBABILITY = 0.75  # from which a vector is given; nearly nine in ten are then right
@@ -112,17 +113,24 @@ def list_segments(
     evidence: Sequence[Evidence],
     calibration: SeriesCalibration,
     min_probability: float,
+    images: Sequence[np.ndarray] = (),
 ) -> list[Segment]:
-    """Return the segments of a fitted state, the longest first."""
+    """Return the segments of a state, the longest first; fitted `images` add their visibility."""
     parts = list_parts(state, evidence, calibration)
-    certainty = predict_certainty([part.features for part in parts], calibration)
     arms = [part.arm for part in parts]
-    is_given = find_given(arms, state.vectors.uvw, certainty, min_probability)
-    segments = []
-    for number, part in enumerate(parts):
+    wholes = []
+    for part in parts:
         fitted, table = state.arms[part.origin], evidence[part.origin]
         probability = share_probability(state, fitted, table, part.features, calibration)
-        whole = Segment.of_arm(state, fitted, table, probability, calibration)
+        wholes.append(Segment.of_arm(state, fitted, table, probability, calibration))
+    probabilities = np.reshape([whole.probability for whole in wholes], (-1, len(state.vectors)))
+    if images and parts:
+        by_visibility = weigh_by_visibility(state, images, [arm.points for arm in arms])
+        probabilities = pool_opinions(probabilities, by_visibility)
+    is_given = find_given(arms, state.vectors.uvw, probabilities.max(axis=1), min_probability)
+    segments = []
+    for number, part in enumerate(parts):
+        whole = replace(wholes[number], probability=probabilities[number])
         segments.append(whole.along(state, part.arm, is_given[number], part.junctions))
     return segments
 

@@ -183,7 +183,8 @@ def reconstruct_series(
         starts from it, the fit of the contrast sets its faces to it, and the density uses it.
     min_probability : float, optional
         Probability from which a line is given its Burgers vector, from 0 to 1. The default is 0.75
-        for scans, 0.5 for images whose contrast is fitted, and 0.62 for other images.
+        for scans, 0.5 for images whose contrast is fitted, and 0.58 for other images, whose
+        signs need at least 0.75.
     show_progressbar : bool, optional
     device, weights : optional
         As in ``reconstruct()``; the weights are those for scans.

@@ -14,6 +14,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.multiview.notes.orienting import Orientations
 from hyperspy_stereo.multiview.reconstruction import PLACEMENT_ADVICE
 from hyperspy_stereo.multiview.result.of_geometry import NOMINAL_INCIDENCE_MRAD
+from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.refinement.image_model import ImageModel
 from hyperspy_stereo.series.images.area import Area
 from hyperspy_stereo.series.images.fitting import ImageFit, mean_explained
@@ -121,6 +122,7 @@ def finish_fit(
     record = {"min_probability": MIN_PROBABILITY} | record
     network = as_network(fit, record, image_calibration(), zero_depth)
     _warn_of_doubts(fit, network.provenance["Stereo"]["Series"])
+    warn_of_foreign_lines(network)
     warn_of_one_zone([scan.vectors.orientation for scan in fit.state.scans])
     if fit.area.orientations.open_rivals:
         warnings.warn(TWIN_WARNING, CalibrationWarning, stacklevel=2)
@@ -136,7 +138,8 @@ def as_network(
     record = select_images(record, area.indices, area.notes_of) | _describe_fit(fit)
     steps = [image.step for image in area.images]
     record["binning"] = np.rint(np.divide(steps, record["pixel_size_nm"])).astype(int)
-    segments = list_segments(state, fit.evidence, calibration, record["min_probability"])
+    parts = [image.intensity[part.box] for image, part in zip(area.images, fit.parts, strict=True)]
+    segments = list_segments(state, fit.evidence, calibration, record["min_probability"], parts)
     for points, sigma, confidence, _ in fit.unexplained:
         segments.append(Segment.without_vector(state, points, sigma, np.array(confidence)))
 
@@ -156,7 +159,6 @@ def as_network(
     note_microscope(template)
     corner = area.corners[0] + first.step * fit.parts[0].corner
     stored = StoredFit.of_state(state, [zero_depth] * len(state.scans)).in_image(corner, pixel_size)
-    parts = [image.intensity[part.box] for image, part in zip(area.images, fit.parts, strict=True)]
     return assemble_network(template, state, stored, segments, parts, None, fit.prediction)
 
 

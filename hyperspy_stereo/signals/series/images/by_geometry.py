@@ -19,6 +19,7 @@ from hyperspy_stereo.multiview.notes.orienting import Orientations
 from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.multiview.result.of_geometry import network_of_geometry, pose_images
 from hyperspy_stereo.multiview.validation import check_by_prediction
+from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
 from hyperspy_stereo.multiview.visibility.twins import choose_twin
 from hyperspy_stereo.series.one_zone import warn_of_one_zone
@@ -84,6 +85,7 @@ def finish_geometry(
         joined.geometry, joined.named, posed, images, record, prediction, joined.junctions
     )
     note_microscope(network)
+    warn_of_foreign_lines(network)
     _warn_of_doubts(geometry, placed)
     return network
 

@@ -1,0 +1,67 @@
+"""Verdicts on the visibility of L lines in S images, which know nothing of Burgers vectors."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from hyperspy_stereo.lines.series.verdicts import MIN_JUDGED_FRACTION, Verdict
+from hyperspy_stereo.multiview.polylines import Polylines
+from hyperspy_stereo.multiview.visibility.appearance import Appearance
+from hyperspy_stereo.multiview.visibility.reader import list_inputs, load_readers, read_segments
+
+MIN_SHOWN_LOG_ODDS = 0.3
+CLEAR_LOG_ODDS = 1.5  # from that threshold, beyond which a line is judged in spite of obstacles
+REFLECTION_WEIGHT = 0.5  # of the mean of all tilts of a reflection, in the verdict on one
+MIN_INSIDE_POINTS = 2
+MIN_CLEARANCE = 0.7  # mean along a line that is not overlapped
+# Relative to the amplitude of the visible lines nearby:
+MIN_STRONG_AMPLITUDE = 1.15
+MIN_RESIDUAL_AMPLITUDE = 0.35
+MIN_CONTOUR_BACKGROUND = 0.8
+MIN_RESIDUAL_DETECTION = 0.3
+
+
+class Judgement(NamedTuple):
+    """The `verdicts` (L, S), and `margins` (L, S): log odds of being shown, or 0 if unjudged."""
+
+    verdicts: np.ndarray
+    margins: np.ndarray
+
+
+def judge_lines(
+    appearance: Appearance, lines: Polylines, modes: Sequence[str], reflections: np.ndarray
+) -> Judgement:
+    """Judge each line as a whole; of the `reflections` (S, 3), it only matters which are equal."""
+    inputs = list_inputs(appearance, lines, modes)
+    n_inside = lines.sum(inputs.is_inside)
+    is_in_view = n_inside >= np.maximum(MIN_JUDGED_FRACTION * lines.sizes, MIN_INSIDE_POINTS)
+
+    def average(values: np.ndarray, weights: np.ndarray) -> np.ndarray:
+        return lines.sum(values * weights) / (lines.sum(weights) + 1e-9)
+
+    own = read_segments(load_readers(), inputs, lines).log_odds - MIN_SHOWN_LOG_ODDS
+    is_same = (reflections[:, None] == reflections).all(axis=2) & reflections.any(axis=1)
+    tilts = np.maximum(is_same, np.eye(len(reflections)))
+    of_reflection = tilts @ (own * is_in_view) / np.maximum(tilts @ is_in_view, 1)
+    margins = own + REFLECTION_WEIGHT * (of_reflection - own)
+
+    is_unclear = np.abs(margins) < CLEAR_LOG_ODDS
+    is_crowded = average(appearance.clearance, inputs.is_inside) < MIN_CLEARANCE
+    is_shaded = average(appearance.background, appearance.clearance) > MIN_CONTOUR_BACKGROUND
+    amplitude = average(appearance.strengths[:, 2], appearance.clearance) ** 2
+    detection = average(appearance.detection, appearance.clearance)
+    conditions = {
+        Verdict.OUTSIDE: ~is_in_view,
+        Verdict.OVERLAPPED: is_unclear & is_crowded,
+        Verdict.BEND_CONTOUR: is_unclear & is_shaded,
+        Verdict.STRONG: (margins > 0) & (amplitude > MIN_STRONG_AMPLITUDE),
+        Verdict.VISIBLE: margins > 0,
+        Verdict.RESIDUAL: (amplitude > MIN_RESIDUAL_AMPLITUDE)
+        | (detection > MIN_RESIDUAL_DETECTION),
+    }
+    verdicts = np.select(list(conditions.values()), list(conditions), Verdict.INVISIBLE)
+    is_judged = np.isin(verdicts, [verdict for verdict in Verdict if verdict.is_judged])
+    return Judgement(verdicts.T.astype(np.uint8), (is_judged * margins).T)
