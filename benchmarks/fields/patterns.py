@@ -34,13 +34,17 @@ from hyperspy_stereo.multiview.patterns.indexing import PatternIndexing, index_p
 from hyperspy_stereo.multiview.patterns.recorded import PatternSet, RecordedPattern
 from hyperspy_stereo.multiview.patterns.search import largest_angles
 from hyperspy_stereo.multiview.patterns.spots import find_spots
+from hyperspy_stereo.simulation.files import write_dm4
 from hyperspy_stereo.simulation.imaging.spot_pattern import Exposure, simulate_spot_pattern
+from hyperspy_stereo.simulation.specimens.double_tilt import Condition, mount_crystal
 
 FIRST_SEEDS = {"development": 116_000, "frozen": 116_500}
 N_SETS = 60
 VOLTAGE_KV = 200.0
 HOLDER_SIGMA_DEG = 1.0
 MAX_FROM_IMAGE_DEG = 3.0
+MAX_GRAINS = 10  # after which the operator makes do with fewer patterns
+MAX_WEAK_BEAM_ORDER = 6  # n of g(ng)
 MAX_ERROR_DEG = 6.0
 MAX_STRAY_INTENSITY = 0.3  # relative, of a reflection beside the row, or the operator tilts on
 MODES = ["BF-TEM", "WB-TEM", "BF-STEM", "DF-TEM", "BF-TEM"]
@@ -81,6 +85,26 @@ def field_patterns(
     g = np.array([truth["g_hkl"] for truth in truths])
     rng = np.random.default_rng(round(1e3 * truths[0]["thickness_nm"]))
     return record_patterns(rng, reflectors, matrices, g, settings["mode"])[0]
+
+
+def write_example_patterns(folder: Path) -> list[Path]:
+    """Write the four patterns of nickel that the manual shows, with their tilts and calibration."""
+    conditions = [
+        Condition((0, 1, 1), (2, 0, 0), 7, 1.5),
+        Condition((0, 1, 1), (1, 1, -1), -6, 1.5),
+        Condition((1, 1, 2), (2, -2, 0), 5, 1.5),
+        Condition((0, 1, 1), (1, -1, 1), 8, 1.5),
+    ]
+    reflectors = reflectors_of(crystal("Ni"), VOLTAGE_KV)
+    _, settings = mount_crystal(reflectors.crystal, conditions, VOLTAGE_KV, 35, 10)
+    exposure = Exposure((256, 256), 0.13, electrons=1e8, overexposure=8)
+    rng = np.random.default_rng(0)
+    paths = []
+    for number, (foil, _, angles) in enumerate(settings, 1):
+        pattern = simulate_spot_pattern(reflectors, foil.matrix, exposure, rng)
+        path = folder / f"diffraction_{number}.dm4"
+        paths.append(write_dm4(path, pattern, exposure.pixel_size, "1/nm", tilt=tuple(angles)))
+    return paths
 
 
 def record_patterns(
@@ -134,8 +158,10 @@ def simulate_set(seed: int) -> SimulatedSet:
     has_beta = seed % 3 > 0
     count = rng.integers(3, 9)
     route: list[tuple] = []
-    while len(route) < count:
-        route = _draw_route(rng, reflectors, families, mode, has_beta)
+    n_grains = 0
+    while len(route) < (count if n_grains < MAX_GRAINS else 3):
+        route = max(route, _draw_route(rng, reflectors, families, mode, has_beta), key=len)
+        n_grains += 1
     g, angles, matrices = map(np.array, zip(*route[:count], strict=True))
     patterns, exposures = record_patterns(rng, reflectors, matrices, g, mode)
     noted = angles + rng.normal(0, HOLDER_SIGMA_DEG, angles.shape)
@@ -162,17 +188,21 @@ def _draw_route(
         hkl = hkl * rng.choice([-1, 1])
         vector = grain @ (hkl @ material.reciprocal)
         excitation_error = rng.uniform(0, 1) * abs(reflectors.elastic_table[tuple(hkl)])
+        sphere_height = reflectors.wavelength * (vector @ vector) / 2
         if mode == "WB-TEM":
-            excitation_error = rng.uniform(0.07, 0.2)
-        height = -excitation_error - reflectors.wavelength * (vector @ vector) / 2
+            excitation_error = min(
+                rng.uniform(0.07, 0.2), (MAX_WEAK_BEAM_ORDER - 1) * sphere_height
+            )
+        height = -excitation_error - sphere_height
         conditions = []
         for beta in rng.uniform(-25, 25, 6) if has_beta else [0.0]:
             _, y, z = Rotation.from_euler("y", beta, degrees=True).apply(vector)
             sine = np.clip(np.sign(y) * height / np.hypot(y, z), -1, 1)
             alpha = np.degrees(np.arcsin(sine) - np.arctan(z / y))
+            if abs(sine) == 1 or abs(alpha) > (30 if has_beta else 45):
+                continue
             cradle = Rotation.from_euler("ZXY", [axis, alpha, beta], degrees=True).as_matrix()
-            is_clean = _stray_intensity(reflectors, cradle @ grain, hkl) < MAX_STRAY_INTENSITY
-            if is_clean and abs(sine) < 1 and abs(alpha) < (30 if has_beta else 45):
+            if _stray_intensity(reflectors, cradle @ grain, hkl) < MAX_STRAY_INTENSITY:
                 conditions.append((hkl, (alpha, beta), cradle @ grain))
         route += conditions[:tilts_per_g]
     return route

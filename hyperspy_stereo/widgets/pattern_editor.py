@@ -18,7 +18,7 @@ from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
 from hyperspy_stereo.widgets.canvas import live_canvas
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red, running_cell
 
-MAX_WIDTH_PX = 820
+MAX_WIDTH_PX = 900
 MARKS = {"g": "g", "Direct beam": "direct_beam"}
 INVITATION = "Each arrow should lead from the direct beam to g. If one does not, click the spot."
 

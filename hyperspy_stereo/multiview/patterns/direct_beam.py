@@ -71,15 +71,16 @@ def find_direct_beams(patterns: Sequence[Spots], modes: Sequence[str | None]) ->
 def is_in_shadow(spots: Spots, positions: np.ndarray) -> np.ndarray:
     """Return whether each of some positions (n,) is much darker than most of its surroundings."""
     at_position = sample(spots.intensity, positions[:, None] + 1.5 * CIRCLE[::4]).mean(axis=1)
-    around = _measure_rings(spots, positions).max(axis=1)
+    around = _measure_rings(spots.diffuse, positions).max(axis=1)
     is_lit = around > 2 * (np.median(spots.intensity) + spots.noise_floor)
     return is_lit & (at_position < MAX_SHADOW * around)
 
 
-def _measure_rings(spots: Spots, positions: np.ndarray) -> np.ndarray:
+def _measure_rings(intensity: np.ndarray, positions: np.ndarray) -> np.ndarray:
     """Return the intensity (n, radii) that most of each ring around n positions exceeds."""
-    rings = positions[:, None, None] + spots.side * np.outer(STOP_RADII, CIRCLE)
-    return np.sort(sample(spots.intensity, rings), axis=2)[..., 8:16].mean(axis=2)
+    rings = positions[:, None, None] + min(intensity.shape) * np.outer(STOP_RADII, CIRCLE)
+    second_quarter = slice(len(CIRCLE) // 4, len(CIRCLE) // 2)
+    return np.sort(sample(intensity, rings), axis=2)[..., second_quarter].mean(axis=2)
 
 
 def _choose_together(patterns: list[Spots], mode: str | None) -> list[DirectBeam]:
@@ -163,7 +164,7 @@ def _find_glow(spots: Spots, halo: complex) -> complex | None:
     dark = dark[is_in_shadow(spots, dark)]
     if len(dark) == 0:
         return None
-    light = _measure_rings(spots, dark).sum(axis=1)
+    light = _measure_rings(spots.intensity, dark).sum(axis=1)
     return complex(dark[light > 0.95 * light.max()].mean())
 
 

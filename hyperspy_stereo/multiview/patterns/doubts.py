@@ -17,14 +17,16 @@ from hyperspy_stereo.multiview.patterns.rows import Row
 from hyperspy_stereo.multiview.patterns.search import MIN_BETA_RANGE_DEG
 
 MAX_TILT_SIGMA_DEG = 3.0
+MAX_MEAN_COST = 3.5  # of an observation; 1.5 is usual
 MAX_CALIBRATION_ERROR = 0.1  # relative
 MAX_HIGHER_ORDER_RATIO = 5.0  # of its flux to that of g, under a strong beam
 MIN_INDEXED_FRACTION = 0.33  # of the spots beside the rows, weighted by their amplitudes
 MIN_SIDE_SPOTS = 6  # for that fraction to mean anything
 MAX_ADVISED_TILT_DEG = 35
 MAX_ADVISED_EXTINCTION_RATIO = 2.5
+MAX_DECIDED_RIVALS = 2  # more of them leave the holder so free that one may adapt
 ON_BAND_DEG = 0.6
-DISTINCT_SPOT = 0.1  # distance between two reflections, as a fraction of their length
+DISTINCT_SPOT = 0.2  # distance between two reflections, as a fraction of their length
 HOW_TO_CORRECT = "Check the direct beam and g in index_patterns(...).inspect()"
 
 
@@ -93,6 +95,11 @@ def _doubt_fit(recorded: PatternSet, rows: dict[int, Row], best: NamedSolution) 
             f"The patterns fit {crystal.name} with pixels of {fit.scale:.3g} times the size that "
             "they state. Check their calibration, and the crystal."
         )
+    if fit.has_common_length.all() and fit.cost > MAX_MEAN_COST * len(fit.fits):
+        yield (
+            f"The patterns fit {crystal.name} poorly, or only with unusual reflections. Check the "
+            "crystal, the holder's angles and the order of the patterns."
+        )
 
     weights, is_indexed = [], []
     for (index, row), step in zip(rows.items(), fit.readings.steps, strict=False):
@@ -158,7 +165,8 @@ def _advise_pattern(recorded: PatternSet, solutions: list[NamedSolution]) -> str
     alpha, beta = angles[chosen]
     tilt = f"α = {alpha:.0f}°" + (f", β = {beta:.0f}°" if has_beta else "")
     g = plane_label(reflectors.hkl[leaders[chosen]], reflectors.crystal.hexagonal)
-    effect = "decides" if n_excluded[chosen] == len(solutions) - 1 else "narrows the choice"
+    is_decisive = n_excluded[chosen] == len(solutions) - 1 <= MAX_DECIDED_RIVALS
+    effect = "should decide" if is_decisive else "narrows the choice"
     return (
         f"A further pattern {effect}: excite the strong band nearest to {tilt}, which is {g} if "
         "the chosen indexing is right, and expose until weak spots show."

@@ -17,7 +17,7 @@ from hyperspy_stereo.multiview.patterns.rows import Row
 from hyperspy_stereo.multiview.patterns.search import Solution
 
 MAX_OFF_BAND_DEG = 6.0  # of an image, for the g of its pattern to be its own
-MAX_OFF_ZONE_DEG = 10.0  # of the simplest direction that names a beam
+MAX_OFF_ZONE_DEG = 13.0  # of the simplest direction that names a beam
 MAX_ZONE_INDEX = 8
 MIN_SUPERLATTICE_RATIO = 3.0  # of the flux of an inner spot to the leader's, for it to be g
 

@@ -27,7 +27,7 @@ UNTYPED_COST = 5.0  # of another family than the typed one
 
 N_ROLLS = 240  # beams along a band; divisible by the order of every axis of symmetry
 MAX_SIDE_SPOTS = 14
-POSITION_SIGMA_PX = 0.8
+ORIGIN_SIGMA_PX = 0.6
 DISTORTION_SIGMA = 0.01  # of the distance from the direct beam
 TILT_TOLERANCE_RAD = 0.012
 MAX_OFF_SPHERE_RAD = 0.2
@@ -133,7 +133,8 @@ def _measure_spots(row: Row, step: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
     """Return the complex positions of the spots in 1/nm with the row along x, and their errors."""
     pixel = np.linalg.norm(step) / row.step
     measured = (row.spots.positions - row.origin) * pixel
-    return measured, np.hypot(POSITION_SIGMA_PX * abs(pixel), DISTORTION_SIGMA * np.abs(measured))
+    sigmas_px = np.hypot(ORIGIN_SIGMA_PX, row.spots.sigmas)
+    return measured, np.hypot(sigmas_px * abs(pixel), DISTORTION_SIGMA * np.abs(measured))
 
 
 def _weigh_beams(

@@ -21,7 +21,7 @@ MAX_ORDER = 8
 # Far from the Bragg condition, a row has many weak spots, and a stray spot may outshine each.
 FLUX_EXPONENTS = {"WB-TEM": 0.5, "DF-TEM": 0.75, None: 0.75}
 LENGTH_EXPONENT = 1.2  # people choose short reflections
-MIN_ROW_RATIO = 1.3  # of the scores of two rows, for the better to be sure
+MIN_ROW_RATIO = 1.5  # of the scores of two rows, for the better to be sure
 MAX_ROW_RATIO = 5.0  # of the scores, up to which another row may stand in for the best
 MAX_ROWS = 3
 NEAR_MIDDLE = 0.13  # of the side; a direct beam farther out was tilted to centre g
@@ -103,6 +103,9 @@ def find_rows(
         if MIN_ROW_RATIO * scores.max() > top_score:
             doubt = "two rows are about equally bright"
         rows.append(_make_row(spots, beam, in_row, 0, doubt))
+        halved = np.where(in_row % 2, 0, in_row // 2)
+        if halved.any() and np.count_nonzero(in_row % 2) == 1:
+            rows.append(_make_row(spots, beam, halved, 0, "a spot within the row fits nothing"))
     return rows
 
 

@@ -35,7 +35,7 @@ LENGTH_WIDENING = 1.5  # while the camera length rests on one pattern
 MAX_SIGMA_RAD = 0.5  # of what the patterns leave free
 MIN_BETA_RANGE_DEG = 1.0
 SAME_ORIENTATION_DEG = 8.0
-MAX_SOLUTIONS = 6
+MAX_SOLUTIONS = 12
 
 
 class Observation(NamedTuple):

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 
 import numpy as np
 from scipy import fft, ndimage, special
 from scipy.stats import trim_mean
+from skimage.draw import disk
 
 from hyperspy_stereo.image.peaks import find_peaks
 from hyperspy_stereo.multiview.preparing import binned
@@ -33,7 +35,7 @@ MIN_RIM_FRACTION = 0.5  # of the clearest disc, along which its edge shows
 RIM_WIDTH_PX = 2.5
 MIN_RIM_CONTRAST = 1.15  # of the clearest disc, inside over outside
 RELATIVE_SIGMA = 0.1  # of a position, as a fraction of the radius
-SIGMA_LIMITS_PX = (0.4, 1.0)
+SIGMA_LIMITS_PX = (0.4, 1.4)
 MAX_SPOTS = 80
 CIRCLE = np.exp(2j * np.pi * np.arange(32) / 32)
 
@@ -56,8 +58,16 @@ class Spots:
 
     @property
     def sigmas(self) -> np.ndarray:
-        """The errors (n,) of the positions: a wide spot is shifted by the glow of its neighbours."""
+        """The errors (n,) of the positions: the glow of its neighbours shifts a wide spot."""
         return np.clip(RELATIVE_SIGMA * self.radii, *SIGMA_LIMITS_PX)
+
+    @cached_property
+    def diffuse(self) -> np.ndarray:
+        """The intensity, with zeros on the spots."""
+        diffuse = self.intensity.copy()
+        for position, radius in zip(self.positions, self.radii + RIM_WIDTH_PX, strict=True):
+            diffuse[disk((position.imag, position.real), radius, shape=diffuse.shape)] = 0
+        return diffuse
 
     @property
     def middle(self) -> complex:
@@ -138,8 +148,10 @@ def _restore_peaks(intensity: np.ndarray) -> np.ndarray:
 def _noise_floor(intensity: np.ndarray) -> float:
     """Return the intensity below which the camera's noise and its grey steps matter."""
     steps = np.abs(np.diff(intensity[::4]))
-    steps = steps[steps > 0]
-    return float(np.median(steps) if steps.size else 0) + 1 / DYNAMIC_RANGE
+    typical = np.median(steps[steps > 0]) if steps.any() else 0
+    # In a picture that is black but for its spots, all steps are those of the spots.
+    limit = max(np.quantile(steps, 0.9), 1 / 255)
+    return float(min(typical, limit)) + 1 / DYNAMIC_RANGE
 
 
 def _robust_std(values: np.ndarray) -> float:
@@ -174,11 +186,11 @@ def _find_blobs(intensity: np.ndarray, floor: float) -> list[tuple[complex, floa
             centres = _find_centres(response, MIN_SIGNAL_TO_NOISE * _robust_std(response), 1)
             centres = centres[_is_spot(blurred[0], centres, radius, floor)]
             centres = centres[_exceeds_local_noise(response, centres, radius)]
-            clarity = sample(response, centres) / np.sqrt(octave * sigma)
+            clarity = sample(response, centres) / np.cbrt(octave * sigma)  # a spot before its halo
 
             centres = octave * centres + (octave - 1) * (0.5 + 0.5j)
             radius *= octave
-            is_clear = ~_touches_stop(intensity, centres, radius, floor)
+            is_clear = ~_touches_stop(intensity, centres, 1.2 * radius, floor)
             centres = centres[is_clear]
             responses += clarity[is_clear].tolist()
             inside = sample(intensity, centres[:, None] + PEAK_RADIUS_PX * CIRCLE[::4]).mean(axis=1)
@@ -212,8 +224,8 @@ def _exceeds_local_noise(response: np.ndarray, centres: np.ndarray, radius: floa
 def _touches_stop(
     intensity: np.ndarray, centres: np.ndarray, radius: float, floor: float
 ) -> np.ndarray:
-    """Return whether a part of each circle is far darker than the light around that circle."""
-    circles = centres[:, None, None] + radius * np.outer([0.4, 0.7, 1.0, 1.2], CIRCLE)
+    """Return whether a part of each circle is far darker than the light on its rim."""
+    circles = centres[:, None, None] + radius * np.outer([0.35, 0.6, 0.8, 1.0], CIRCLE)
     rings = sample(intensity, circles)
     darkest = ndimage.uniform_filter1d(rings, 3, mode="wrap").min(axis=(1, 2))
     return darkest + floor < MAX_SHADOW * np.median(rings[:, -1], axis=1)
@@ -235,12 +247,17 @@ def _find_discs(intensity: np.ndarray, floor: float) -> list[tuple[complex, floa
     directions = edges / (np.abs(edges) + _robust_std(edges))
     (rim_fraction,) = _correlate_rims(directions, np.array([radius]))
     centres = _find_centres(rim_fraction, np.sqrt(CHANCE_RIM_PX / radius), round(radius / 4) + 3)
+    is_clear = sample(rim_fraction, centres) > MIN_RIM_FRACTION
+    # A radius that is slightly wrong makes a small ring of each peak.
+    for _ in range(3):
+        nearby = centres[:, None] + np.outer([1, 2], CIRCLE).ravel()
+        centres = np.average(nearby, 1, sample(rim_fraction, nearby).clip(1e-6) ** 2)
+
     intensity = _restore_peaks(intensity) if radius < MAX_SPOT_RADIUS_PX else intensity
     inside = sample(intensity, centres[:, None] + (radius - RIM_WIDTH_PX) * CIRCLE)
     outside = sample(intensity, centres[:, None] + (radius + RIM_WIDTH_PX) * CIRCLE)
-    is_clear = sample(rim_fraction, centres) > MIN_RIM_FRACTION
     is_clear &= np.median(inside / (outside + floor), axis=1) > MIN_RIM_CONTRAST
-    if not (is_clear & ~_touches_stop(intensity, centres, radius, floor)).any():
+    if not (is_clear & ~_touches_stop(intensity, centres, radius - RIM_WIDTH_PX, floor)).any():
         return []
     # The rims of other discs cross this one, and may be far brighter.
     fluxes = trim_mean(inside - outside, 0.125, axis=1)
