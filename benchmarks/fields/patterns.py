@@ -38,7 +38,7 @@ from hyperspy_stereo.simulation.files import write_dm4
 from hyperspy_stereo.simulation.imaging.spot_pattern import Exposure, simulate_spot_pattern
 from hyperspy_stereo.simulation.specimens.double_tilt import Condition, mount_crystal
 
-FIRST_SEEDS = {"development": 116_000, "frozen": 116_500}
+FIRST_SEEDS = {"development": 116_000, "frozen": 116_800}
 N_SETS = 60
 VOLTAGE_KV = 200.0
 HOLDER_SIGMA_DEG = 1.0

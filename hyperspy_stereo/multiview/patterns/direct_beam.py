@@ -19,17 +19,20 @@ TILTED_BEAM_MODES = ("DF-TEM", "WB-TEM")  # g may be on the optic axis
 N_BRIGHTEST = 8  # spots that may be the direct beam
 N_VOTERS = 14  # spots whose lattice may point to a hidden one
 COARSE_SIDE_PX = 64
+FAINTNESS_COST = 2.0  # times the logarithm of the flux
+CENTRED_COST = 3.0  # of the spot on the optic axis, in centred dark field
 HIDDEN_COST = -3.0  # a stop is there to hide the direct beam
-UNSEEN_STOP_COST = 2.5  # without any background, a stop casts no shadow
+UNSEEN_STOP_COST = 0.5  # without any background, a stop casts no shadow
 GLOW_VOTE = 0.03  # two of the brightest spots vote with 1
 SURE_MARGIN = 1.0
-SCATTER_MARGIN = 1.5  # the spots that give a scatter were chosen for being close
+SCATTER_MARGIN = 2.5  # the spots that give a scatter were chosen for being close
 # Fractions of the side of the pattern:
 STOP_RADII = (0.03, 0.045, 0.06, 0.08, 0.1)
 GLOW_SCATTER = 0.015
 HIDDEN_SIGMA = 0.005
 SAME_POSITION = 0.012
 MAX_FROM_HALO = 0.25
+HALO_SHIFT = 0.2  # within this, strong reflections draw the halo towards themselves
 HALO_SCATTER = 0.06
 MIDDLE_SCATTER = 0.1
 SHARED_SCATTER = 0.03
@@ -94,21 +97,25 @@ def _choose_together(patterns: list[Spots], mode: str | None) -> list[DirectBeam
         for each, distance in zip(candidates, distances, strict=True)
         if len(distance) > 1
     ]
-    min_excess = 0.0 if mode in TILTED_BEAM_MODES else np.inf if mode else 2 * SURE_MARGIN
+    min_excess = 0.0 if mode in TILTED_BEAM_MODES else np.inf if mode else CENTRED_COST
     is_centred = bool(excesses) and np.median(excesses) > min_excess
 
     beams = []
     for spots, (offsets, costs), distance in zip(patterns, candidates, distances, strict=True):
         positions = spots.middle + spots.side * offsets
         centred_spot = None
+        by_itself = costs.argmin()
         if not is_centred:
             costs = costs + 2 * np.log1p((distance / scatter) ** 2 / 2)
-        elif max(scatter, distance.min()) < SHARED_SCATTER and len(costs) > 1:
-            costs = costs + 3 * SURE_MARGIN * (distance == distance.min())
-            centred_spot = positions[distance.argmin()]
+        else:
+            costs = costs + CENTRED_COST * np.exp(-((distance / max(scatter, SHARED_SCATTER)) ** 2))
+            if max(scatter, distance.min()) < SHARED_SCATTER:
+                centred_spot = positions[distance.argmin()]
         best = costs.argmin()
         is_other = np.abs(offsets - offsets[best]) > SHARED_SCATTER
         is_sure = bool((costs[is_other] > costs[best] + SURE_MARGIN).all())
+        if is_other[by_itself] and scatter > SHARED_SCATTER:
+            is_sure = False
         beams.append(DirectBeam.at(spots, positions[best], is_sure, centred_spot))
     return beams
 
@@ -121,7 +128,7 @@ def _find_optic_axis(candidates: list[_Candidates]) -> tuple[complex, float]:
     totals = len(candidates) * np.abs(trials) / (2 * MIDDLE_SCATTER)
     nearest = []
     for offsets, costs in candidates:
-        misfits = np.abs(trials[:, None] - offsets) / SHARED_SCATTER + costs / 2
+        misfits = np.abs(trials[:, None] - offsets) / SHARED_SCATTER + costs / (2 * FAINTNESS_COST)
         totals += misfits.min(axis=1)
         nearest.append(offsets[misfits.argmin(axis=1)])
     shared = np.array(nearest)[:, totals.argmin()]
@@ -134,10 +141,10 @@ def _list_candidates(spots: Spots) -> _Candidates:
     halo = _find_halo(spots)
     hidden, hidden_costs = _find_hidden_spots(spots, halo)
     positions = np.append(spots.positions[:N_BRIGHTEST], hidden)
-    costs = np.append(-np.log(spots.fluxes[:N_BRIGHTEST]), hidden_costs)
+    costs = np.append(-FAINTNESS_COST * np.log(spots.fluxes[:N_BRIGHTEST]), hidden_costs)
     if len(positions) == 0:
         return _Candidates(np.zeros(1, complex), np.zeros(1))
-    costs += np.abs(positions - halo) / (HALO_SCATTER * spots.side)
+    costs += np.hypot(np.abs(positions - halo) / spots.side, HALO_SHIFT) / HALO_SCATTER
     return _Candidates((positions - spots.middle) / spots.side, costs - costs.min())
 
 
@@ -182,6 +189,9 @@ def _find_hidden_spots(spots: Spots, halo: complex) -> tuple[np.ndarray, np.ndar
         cost = UNSEEN_STOP_COST
         is_kept = sample(spots.intensity, votes) <= np.quantile(spots.intensity, 0.75)
         is_kept &= (np.abs(votes[:, None] - spots.positions) > spots.radii).all(axis=1)
+        # Only a gap within a row counts: it continues two spots, and lies between two.
+        for of_kind in np.split(votes, len(fractions))[:2]:
+            is_kept &= (np.abs(votes[:, None] - of_kind) < SAME_POSITION * spots.side).any(axis=1)
     else:
         cost = HIDDEN_COST
         votes, weights = np.append(votes, glow), np.append(weights, GLOW_VOTE)
@@ -191,7 +201,8 @@ def _find_hidden_spots(spots: Spots, halo: complex) -> tuple[np.ndarray, np.ndar
     votes, weights = votes[is_kept], weights[is_kept]
     is_same = np.abs(votes[:, None] - votes) < SAME_POSITION * spots.side
 
-    positions, costs = [], []
+    positions: list[complex] = []
+    costs = []
     while weights.any() and len(positions) < N_BRIGHTEST:
         best = (is_same @ weights).argmax()
         support = is_same[best] * weights

@@ -151,7 +151,7 @@ def _observe(
     lean = -recorded.reflectors.wavelength * row.brightest_order / 2
     step = row.step * pixel_size
 
-    of_row = readings.select(~readings.beams.any(axis=1))
+    of_row = readings.select(np.count_nonzero(readings.beams, axis=1) == 0)
     of_row = of_row._replace(costs=np.zeros(len(of_row.costs)))  # a pattern counts only once
     return [Observation(readings, angles[0], step, lean, sigmas)] + [
         Observation(of_row, each, step, lean, anywhere_on_band)

@@ -63,7 +63,8 @@ def _name_as_fitted(fit: Solution, recorded: PatternSet, rows: dict[int, Row]) -
     matrices = fit.matrices(recorded.holder_angles)
     g = np.zeros((len(matrices), 3), int)
     zone_axes = np.zeros(g.shape)
-    spot_indices, g_positions = {}, {}
+    spot_indices = {}
+    g_positions: dict[int, complex] = {}
     for (index, row), fits, step, leader, beam in zip(
         rows.items(), fit.fits, *fit.readings[:3], strict=False
     ):

@@ -140,6 +140,9 @@ def _restore_peaks(intensity: np.ndarray) -> np.ndarray:
     restored = intensity.copy()
     labels, _ = ndimage.label(intensity > SATURATION)
     for label, box in enumerate(ndimage.find_objects(labels), 1):
+        height, width = labels[box].shape
+        if intensity[box][height // 2, width // 2] < MAX_SHADOW:  # the glow around a beam stop
+            continue
         depth = ndimage.distance_transform_edt(np.pad(labels[box] == label, 1))[1:-1, 1:-1]
         restored[box] += np.maximum(depth - 1, 0)
     return restored
