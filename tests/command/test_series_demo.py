@@ -37,7 +37,9 @@ def test_the_notes_of_a_user_are_not_replaced(tmp_path, capsys):
 def fraction_with_true_vector(network, burgers, truth):
     """Of the points with a signed vector, those that have the vector of the nearest true line."""
     true_vectors = np.repeat(truth.burgers, list(map(len, truth.lines)), axis=0)
-    true_tangents = np.vstack([np.gradient(line, axis=0) for line in truth.lines])
+    true_tangents = np.vstack(
+        [np.gradient(line, axis=0) if len(line) > 1 else 0 * line for line in truth.lines]
+    )
     tangents = np.vstack([np.gradient(line, axis=0) for line in network.lines])
     points = truth.step * network.points_in_scan - (0, 0, truth.score(network).offset)
     _, nearest = KDTree(np.vstack(truth.lines)).query(points)

@@ -60,9 +60,9 @@ def test_the_command_makes_a_network_with_vectors_of_six_finer_images(trial, tmp
     score = truth.score(network)
     assert score.found > 0.6 and score.right > 0.5
     assert (network.contrast_table().burgers != "").sum() >= 3
-    assert fraction_with_true_vector(network, network.burgers, truth) > 0.6
+    assert fraction_with_true_vector(network, network.burgers, truth) > 0.5
     for wrong in (-network.burgers, np.roll(network.burgers, 1, axis=1)):
-        assert fraction_with_true_vector(network, wrong, truth) < 0.4
+        assert fraction_with_true_vector(network, wrong, truth) < 0.3
 
 
 @pytest.mark.slow

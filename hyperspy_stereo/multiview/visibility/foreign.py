@@ -75,12 +75,10 @@ def warn_of_foreign_lines(network: DislocationNetwork) -> None:
     fraction = series_entry(network, "foreign_fraction")
     if not fraction or series is None or frame is None:
         return
-    by_length = {
-        round(float(np.linalg.norm(uvw @ frame.cell)), 4): frame.vector_label(uvw)
-        for uvw in series.candidates[::-1]
-        if is_positive(uvw)
-    }
-    examples = " and ".join(by_length[length] for length in sorted(by_length))
+    uvw = np.array(list(filter(is_positive, series.candidates)))
+    lengths = np.linalg.norm(uvw @ frame.cell, axis=1)
+    of_each_kind = np.unique(np.isclose(lengths[:, None], lengths, rtol=1e-3).argmax(axis=1))
+    examples = " and ".join(map(frame.vector_label, uvw[of_each_kind]))
     warnings.warn(
         f"{fraction:.0%} of the length of the lines fits none of the candidate Burgers vectors of "
         f"{frame.name}, which are of the kinds {examples}. The other lines may fit by chance, so "
