@@ -25,7 +25,7 @@ import numpy as np
 from benchmarks.fields.ground import field_paths, load_field
 from benchmarks.fields.junctions import describe_junctions, score_junctions
 from benchmarks.fields.patterns import field_patterns
-from benchmarks.fields.scores import format_row, score_field
+from benchmarks.fields.scores import describe_claims, format_row, score_field
 from benchmarks.scans.images import GOOD_DEPTH, POOR_DEPTH, recorded_areas
 from hyperspy_stereo import DislocationNetwork, reconstruct_series
 from hyperspy_stereo.lines.series.agreement import VERDICTS
@@ -100,6 +100,7 @@ def print_accuracy(fields: Iterable[Field], has_axis: bool = True) -> None:
         print(format_row(f"{mode}, {len(rows)}", rows))
     rows = [row for of_mode in by_mode.values() for row in of_mode]
     print(format_row(f"all, {len(rows)}", rows))
+    print(describe_claims(rows))
     print(describe_junctions(junctions))
     print(f"the thickness errs by {np.median(np.abs(thickness_errors)):.0%} in the median")
     print(f"from {GOOD_DEPTH} at depth, {good.count('passed')} of {len(good)} pass")

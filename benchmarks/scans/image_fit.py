@@ -8,8 +8,13 @@ from dataclasses import replace
 from typing import NamedTuple
 from unittest import mock
 
+import numpy as np
+from scipy import optimize, special, stats
+
 from benchmarks.scans.series_fit import Examples, add_examples, fit_regressions, regression_of
+from benchmarks.scans.series_scores import true_candidates
 from hyperspy_stereo.series.images.fitting import ImageFit
+from hyperspy_stereo.series.result import segments
 from hyperspy_stereo.series.result.image_calibration import ImageCalibration, image_calibration
 from hyperspy_stereo.signals.series.images import by_contrast
 
@@ -34,6 +39,31 @@ def recording_arguments() -> Iterator[list[tuple]]:
 
     with mock.patch.object(by_contrast, "as_network", record):
         yield calls
+
+
+def fit_second_opinion(areas: list[FittedArea]) -> str:
+    """Return the likeliest ``OPINION_FIT`` of ``second_opinion``, and what it gains."""
+    examples = []
+    for fit, record, truths in areas:
+        with mock.patch.object(segments, "pool_opinions", wraps=segments.pool_opinions) as pool:
+            fitted = fit._replace(unexplained=[])
+            network = by_contrast.as_network(fitted, record, image_calibration())
+        true, is_counted = true_candidates(network, truths)
+        of_fit, of_visibility = pool.call_args.args
+        for line in np.flatnonzero(is_counted):
+            vector = of_fit[line].argmax()
+            examples.append(
+                (of_fit[line, vector], of_visibility[line, vector], vector == true[line])
+            )
+    certainty, opinion, is_right = np.transpose(examples)
+
+    def cost(weights: np.ndarray) -> float:
+        pooled = special.expit(special.logit(certainty) + weights[0] + weights[1] * opinion)
+        return -stats.bernoulli.logpmf(is_right, pooled).sum()
+
+    best = optimize.minimize(cost, np.zeros(2))
+    gain = cost(np.zeros(2)) - best.fun
+    return f"{best.x.round(1)} raise the log likelihood of {len(examples)} lines by {gain:.1f}"
 
 
 def fit_calibration(areas: list[FittedArea]) -> ImageCalibration:

@@ -1,7 +1,7 @@
 """The whole network from bright-field images: lines, Burgers vectors, the prediction, and the time.
 
     python -m benchmarks scans images [frozen development] [--areas N] [--images 0 1 2]
-    python -m benchmarks scans images [mistakes calibrate speed]
+    python -m benchmarks scans images [mistakes calibrate second-opinion speed]
     python -m benchmarks scans images --recorded FOLDER
 
 frozen     For each area of a half of `image_ground`, the figures of `series_scores` in the volume
@@ -9,6 +9,7 @@ frozen     For each area of a half of `image_ground`, the figures of `series_sco
            and what prediction and warnings say of good and poor results. A refusal finds nothing.
 mistakes   What becomes of a reversed holder, two exchanged files, and an image of another area.
 calibrate  Fits `series/result/image_calibration.json` on the development half.
+           second-opinion then prints the weights of `series/result/second_opinion.py`.
 speed      The processor time and the memory of six images of 72 x 72 px, and of ten times the area.
            With --against, also beside three scans of that size in an earlier checkout.
 
@@ -225,8 +226,8 @@ def speed(folder: Path, earlier: Path | None) -> None:
         print(f"the small area takes {seconds[0] / of_scans:.2f} of the time of three scans")
 
 
-def calibrate(areas: list[Area], fits: Path) -> None:
-    """Fit the regressions of images to some areas, and write them into the package."""
+def fit_areas(areas: list[Area], fits: Path) -> list[image_fit.FittedArea]:
+    """Return the areas whose contrast can be fitted."""
     fitted = []
     for name, _, load in areas:
         images, given, truths = load()
@@ -236,6 +237,11 @@ def calibrate(areas: list[Area], fits: Path) -> None:
             except ValueError:
                 continue
         fitted += [image_fit.FittedArea(*call[:2], truths[:3]) for call in calls]
+    return fitted
+
+
+def calibrate(fitted: list[image_fit.FittedArea]) -> None:
+    """Fit the regressions of images to some areas, and write them into the package."""
     calibration = vars(image_fit.fit_calibration(fitted))
     rows = [f" {json.dumps(name)}: {json.dumps(numbers)}" for name, numbers in calibration.items()]
     FILE.write_text("{\n" + ",\n".join(rows) + "\n}\n", encoding="utf-8")
@@ -264,9 +270,13 @@ def main() -> None:
             speed(options.folder, options.against)
         elif subject == "mistakes":
             mistakes(area_paths("frozen", options.folder, options.areas or 3), fits / subject)
-        elif subject == "calibrate":
+        elif subject in ("calibrate", "second-opinion"):
             areas = own_areas("development", chosen, options.areas, options.folder)
-            calibrate(areas, fits / "development")
+            fitted = fit_areas(areas, fits / "development")
+            if subject == "calibrate":
+                calibrate(fitted)
+            else:
+                print(image_fit.fit_second_opinion(fitted))
         else:
             accuracy(own_areas(subject, chosen, options.areas, options.folder), fits / subject)
 

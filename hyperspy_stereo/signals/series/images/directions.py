@@ -15,7 +15,7 @@ from hyperspy_stereo.multiview.notes import readings
 from hyperspy_stereo.multiview.notes.from_patterns import IndexedNotes, orient_by_patterns
 from hyperspy_stereo.multiview.notes.holder import Axis, axis_difference
 from hyperspy_stereo.multiview.notes.mistakes import MisfitError, holder_argument
-from hyperspy_stereo.multiview.notes.notes import Notes
+from hyperspy_stereo.multiview.notes.notes import TYPED_AXIS_SIGMA_DEG, Notes
 from hyperspy_stereo.multiview.notes.orienting import (
     Orientations,
     group_images,
@@ -28,7 +28,7 @@ from hyperspy_stereo.multiview.recorded import ImageSet
 from hyperspy_stereo.signals.series.remarks import Remarks
 from hyperspy_stereo.warning_classes import CalibrationWarning
 
-MAX_ROTATION_SIGMAS = 3.0  # of the axis in the patterns, by which a typed rotation may differ
+MAX_ROTATION_SIGMAS = 2.5  # of the two axes, within which a typed rotation is kept
 SAME_FIT_CHI2 = 4.0  # within which the more common mistake is assumed
 MANUAL_PAGE = "see 'The mirror image and the sign of g' in the manual"
 OPEN_MIRROR = (
@@ -256,7 +256,7 @@ class DirectionFinder:
         error = np.inf if typed is None else abs(rotation - typed)
         remarks = ["The patterns are mirrored against the images, and were flipped."] * is_flipped
         if typed is not None:
-            if error < readings.SAME_AXIS_DEG + MAX_ROTATION_SIGMAS * patterns.axis_sigma:
+            if error < MAX_ROTATION_SIGMAS * np.hypot(patterns.axis_sigma, TYPED_AXIS_SIGMA_DEG):
                 rotation = typed
             else:
                 remarks.append(
