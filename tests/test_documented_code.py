@@ -17,7 +17,6 @@ from tifffile import imwrite
 import hyperspy_stereo
 from benchmarks.fields.patterns import write_example_patterns
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair, datasets
-from hyperspy_stereo.command.__main__ import main as run_command
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.datasets import demo_images, example_atoms
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan, uncalibrated_scan
@@ -42,6 +41,7 @@ FIRST_PAGES = (
 )
 AFTER_GETTING_STARTED = ("series.md", "metallurgy.md", "inspector.md", "evidence.md")
 README_ROW = re.compile(r'^\|[^|]*`"(\w+)"` \|([^|]*)\|', re.MULTILINE)
+NETWORKS_OF_IMAGES = {}  # the README and a page make the same call
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
 PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -98,7 +98,7 @@ def provide_images(monkeypatch):
     notes["convergence_angle"] = demo_images.CONVERGENCE_ANGLE_MRAD
     trial = None, notes, demo_images.load_demo_truth()
     monkeypatch.setattr(datasets, "simulate_image_trial", lambda *_, **__: trial)
-    remember_calls({}, monkeypatch)
+    remember_calls(NETWORKS_OF_IMAGES, monkeypatch)
 
 
 def provide_series(folder, networks, monkeypatch):
@@ -297,13 +297,12 @@ def test_each_row_of_the_readme_leads_to_its_result(kind, tmp_path, request, mon
     monkeypatch.chdir(tmp_path)
     if kind == "series":
         remember_calls(request.getfixturevalue("series")[1], monkeypatch)
+    elif kind == "images":
+        remember_calls(NETWORKS_OF_IMAGES, monkeypatch)
     readme, names = ROOT / "README.md", {}
     exec(blocks(readme, "python")[1].replace('"scan"', repr(kind)), names)
     cell = dict(README_ROW.findall(readme.read_text("utf-8")))[kind]
-    *commands, call = re.findall("`(.+?)`", cell)
-    for command in commands:
-        assert run_command(command.split()[1:]) == 0
-    result = eval(call, names)
+    result = eval(cell.strip("` "), names)
     assert len(result.points) > 30
     assert result.units == "nm"
     result.plot()
