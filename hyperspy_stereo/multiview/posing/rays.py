@@ -140,9 +140,13 @@ class FlatViews:
         gradient = np.zeros(transfer.shape)
         rays = self.sources, self.starts, self.directions, self.weights / len(guess.placed)
         views = self.excess, visibility, transfer, self.parallax / self.cell
-        rates = np.zeros((len(visibility), len(depths), 2), np.float32)
-        chosen = np.flatnonzero(is_placed[self.sources])
-        _weigh_rays(views, rays, chosen, depths, rates, likelihood, gradient)
+
+        def weigh_rays_of(source: int) -> None:
+            rates = np.zeros((len(visibility), len(depths), 2), np.float32)
+            chosen = np.flatnonzero(self.sources == source)
+            _weigh_rays(views, rays, chosen, depths, rates, likelihood, gradient)
+
+        in_threads(weigh_rays_of, guess.placed)
         return likelihood, gradient
 
     def score(self, guess: Guess) -> float:

@@ -49,10 +49,8 @@ def pose_images(
     centre = start[0] + geometry.faces.crossings(start, beams[0]).mean() * beams[0]
     to_depths = np.column_stack([beams, -geometry.pixel_size * beams @ centre])
     poses = np.concatenate([geometry.cameras_nm, to_depths[:, None]], axis=1)
-    posed = [
-        _pose_image(image, view, geometry.pixel_size, pose, foil)
-        for image, view, pose, foil in zip(images, geometry.views, poses, foils, strict=True)
-    ]
+    jobs = zip(images, geometry.views, poses, foils, strict=True)
+    posed = in_threads(lambda job: _pose_image(*job, geometry.pixel_size), jobs)
 
     first = posed[0]
     is_searched = first.is_valid
@@ -75,9 +73,9 @@ def pose_images(
 def _pose_image(
     image: RecordedImage,
     view: LineView,
-    working_pixel: float,
     pose: np.ndarray,
     foil: FoilOrientation | None,
+    working_pixel: float,
 ) -> PosedImage:
     origin = whole_box(image)[0]
     factor = max(int(MAX_STEP_PX * working_pixel / image.step), 1)
@@ -116,7 +114,6 @@ def network_of_geometry(
     posed: PosedImages,
     images: Sequence[RecordedImage],
     record: dict[str, Any],
-    prediction: Prediction | None = None,
     junctions: np.ndarray | None = None,
 ) -> DislocationNetwork:
     """Return the named lines, the longest first, in nm from the first pixel of the first image.
@@ -133,8 +130,6 @@ def network_of_geometry(
         The image of each view.
     record : dict
         Entries of ``metadata.Stereo.Series``, with "min_probability" among them.
-    prediction : Prediction, optional
-        The check, with positions from the first pixel of each image as it was given.
     junctions : (M, 2) ndarray, optional
         Probability of a junction at both ends of each named stretch.
 
@@ -173,9 +168,6 @@ def network_of_geometry(
     }
     sources = [name for image in images for name in image.sources]
     template.note(version=__version__, sources=sources, Series=record | of_geometry)
-    if prediction is not None:
-        corners = np.array([image.corner for image in posed.images])
-        prediction = regrid_prediction(prediction, corners, steps)
     segments = list_named_segments(geometry, named, steps[0], record["min_probability"])
     if junctions is not None:
         segments = [
@@ -183,7 +175,15 @@ def network_of_geometry(
             for segment, at_ends in zip(segments, junctions, strict=True)
         ]
     segments.sort(key=lambda segment: -arc_length(segment.points)[-1])
-    return assemble_on_images(template, segments, named.candidates, posed, prediction)
+    return assemble_on_images(template, segments, named.candidates, posed, None)
+
+
+def add_prediction(network: DislocationNetwork, posed: PosedImages, prediction: Prediction) -> None:
+    """Give a network its check, whose positions count from the first pixel of each given image."""
+    assert network.series is not None
+    corners = np.array([image.corner for image in posed.images])
+    prediction = regrid_prediction(prediction, corners, network.series.steps)
+    network.series = replace(network.series, prediction=prediction)
 
 
 def list_named_segments(

@@ -17,7 +17,11 @@ from hyperspy_stereo.multiview.geometry import Geometry
 from hyperspy_stereo.multiview.junctions.joining import join_lines
 from hyperspy_stereo.multiview.notes.orienting import Orientations
 from hyperspy_stereo.multiview.recorded import ImageSet
-from hyperspy_stereo.multiview.result.of_geometry import network_of_geometry, pose_images
+from hyperspy_stereo.multiview.result.of_geometry import (
+    add_prediction,
+    network_of_geometry,
+    pose_images,
+)
 from hyperspy_stereo.multiview.validation import check_by_prediction
 from hyperspy_stereo.multiview.visibility.foreign import warn_of_foreign_lines
 from hyperspy_stereo.multiview.visibility.naming import MIN_PROBABILITY, name_vectors
@@ -64,12 +68,7 @@ def finish_geometry(
     region = None if recorded.region.all() else recorded.region
     modes = [image.mode for image in images]
     name = partial(name_vectors, foils=placed.foils, modes=modes, crystal_to_foil=to_foil)
-    steps: list[Callable[[], Any]] = [
-        partial(check_by_prediction, geometry, placed.contradicts_holder, has_known_poses),
-        partial(join_lines, geometry, name),
-        partial(pose_images, geometry, images, placed.foils, crystal, to_foil, region),
-    ]
-    prediction, joined, posed = in_threads(operator.call, steps)
+    posed = pose_images(geometry, images, placed.foils, crystal, to_foil, region)
 
     of_few_lines = THICKNESS_ERROR_OF_ONE_LINE / np.sqrt(len(geometry.lines))
     record = {
@@ -81,9 +80,15 @@ def finish_geometry(
         * posed.measure_thickness(),
         "length_error": LENGTH_ERROR,
     }
-    network = network_of_geometry(
-        joined.geometry, joined.named, posed, images, record, prediction, joined.junctions
-    )
+
+    def build_network() -> DislocationNetwork:
+        joined, named, junctions = join_lines(geometry, name)
+        return network_of_geometry(joined, named, posed, images, record, junctions)
+
+    check = partial(check_by_prediction, geometry, placed.contradicts_holder, has_known_poses)
+    steps: list[Callable[[], Any]] = [build_network, check]
+    network, prediction = in_threads(operator.call, steps)
+    add_prediction(network, posed, prediction)
     note_microscope(network)
     warn_of_foreign_lines(network)
     _warn_of_doubts(geometry, placed)
