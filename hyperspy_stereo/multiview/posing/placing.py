@@ -13,7 +13,7 @@ from typing import NamedTuple
 import numpy as np
 
 from hyperspy_stereo.multiview.adjustment import adjust_lines
-from hyperspy_stereo.multiview.cameras import stereo_angles
+from hyperspy_stereo.multiview.cameras import back_project, beam_directions, project, stereo_angles
 from hyperspy_stereo.multiview.coverage import measure_coverage
 from hyperspy_stereo.multiview.polylines import Polylines
 from hyperspy_stereo.multiview.posing.bundle import (
@@ -39,6 +39,7 @@ MIN_WITNESS_MATCH = 0.3
 WITNESS_SIGMA_POINTS = 4.0
 SUSPECT_FRACTION = 0.6  # of the coverage of the better views
 MIN_PROVING_LINES = 25
+SAME_SHIFT_FRACTION = 0.15  # of the field; two views alone fix the shift along the parallax poorly
 MIN_EXCHANGE_FACTOR = 1.3  # by which exchanged notes must raise the support of two views
 
 
@@ -78,7 +79,10 @@ def place_views(
     if len(suspects) == 1 and len(bundle.lines) < MIN_PROVING_LINES:
         # So few lines may fit nowhere clearly, while the nearest view shares further curves.
         nearest = trusted[stereo_angles(rotations)[suspects[0], trusted].argmin()]
-        if distinguish(np.append(nearest, suspects)) > CLEAR_DISTINCTION:
+        pair = np.append(nearest, suspects)
+        in_bundle = bundle._replace(cameras=bundle.cameras[np.searchsorted(core, pair)])
+        is_clear = distinguish(pair) > CLEAR_DISTINCTION
+        if is_clear and _is_same_shift(pose(pair), in_bundle, views[nearest].size):
             trusted = core
     if len(trusted) < len(core) and has_parallax(rotations[trusted]):
         core = trusted
@@ -107,6 +111,16 @@ def place_views(
     cameras |= {index: fit.camera for index, fit in resections.items() if fit.is_unique}
     placed = np.array(sorted(cameras))
     return Placement(placed, notes_of[placed], np.array([cameras[n] for n in placed]), bundle.faces)
+
+
+def _is_same_shift(one: Bundle, other: Bundle, size: np.ndarray) -> bool:
+    """Return whether two bundles lay a first view of some size on the same part of a second."""
+    positions = []
+    for (first, second), faces, _ in (one, other):
+        middle = back_project(first, size[None] / 2)
+        beam = beam_directions(first)
+        positions.append(project(second, middle + faces.crossings(middle, beam).mean() * beam))
+    return bool(np.linalg.norm(positions[0] - positions[1]) < SAME_SHIFT_FRACTION * size.max())
 
 
 def has_parallax(rotations: np.ndarray) -> bool:
