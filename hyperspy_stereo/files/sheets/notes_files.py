@@ -11,7 +11,7 @@ from typing import Any
 from hyperspy_stereo.files.sheets.notes_columns import COLUMNS
 from hyperspy_stereo.files.sheets.notes_table import NotesRow
 from hyperspy_stereo.files.sheets.workbook import WORKBOOK_SUFFIXES
-from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.files.writing import replacing, write_file
 
 TABLE_NAMES = ("notes.csv", "notes.xlsx")
 # The columns that a new table has even if they are empty.
@@ -64,11 +64,11 @@ def write_notes_table(rows: Sequence[NotesRow], path: Path) -> None:
         if name in USUAL_COLUMNS or any(value is not None for value in values):
             unit = {"pixel size": " (nm)", "energy": " (keV)", "convergence angle": " (mrad)"}
             table[name + unit.get(name, "")] = [_as_cell(value, path.parent) for value in values]
-    with replacing(path) as temporary:
-        if path.suffix.lower() in WORKBOOK_SUFFIXES:
+    if path.suffix.lower() in WORKBOOK_SUFFIXES:
+        with replacing(path) as temporary:
             table.to_excel(temporary, index=False)
-        else:
-            table.to_csv(temporary, index=False, lineterminator="\n", encoding="utf-8-sig")
+    else:
+        write_file(path, table.to_csv(index=False, lineterminator="\n").encode("utf-8-sig"))
 
 
 def check_files(rows: Sequence[NotesRow]) -> None:

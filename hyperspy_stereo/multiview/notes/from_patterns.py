@@ -57,11 +57,13 @@ class IndexedNotes(NamedTuple):
 def orient_by_patterns(indexings: Sequence[IndexedNotes], crystal: Crystal) -> Orientations:
     """Return the orientations of the first indexing of the images; the others are its rivals."""
     best, *rivals = indexings
+    # The lines can choose only among indexings that give the same images a g.
+    comparable = [each for each in rivals if (each.notes.has_g == best.notes.has_g).all()]
     return Orientations(
         foils=best.list_foils(crystal),
         rotations=best.notes.cradles(),
         groups=group_images(best.notes.g @ crystal.reciprocal),
         crystal_to_foil=best.crystal_to_cradle,
         is_indexing_unique=not rivals,
-        rivals=[rival.list_foils(crystal) for rival in rivals],
+        rivals=[rival.list_foils(crystal) for rival in comparable],
     )

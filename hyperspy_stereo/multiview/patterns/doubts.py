@@ -118,6 +118,12 @@ def _doubt_fit(recorded: PatternSet, rows: dict[int, Row], best: NamedSolution) 
 
 def _doubt_images(recorded: PatternSet, best: NamedSolution) -> Iterator[str]:
     crystal = recorded.reflectors.crystal
+    for image, name in enumerate(recorded.names):
+        if recorded.typed_g[image].any() and recorded.pattern_of(image) is None:
+            yield (
+                f"{name} has no pattern, so its typed g is not used. Give it the pattern of "
+                "another image under that reflection."
+            )
     for index in best.spot_indices:
         pattern = recorded.patterns[index]
         for image in pattern.images:

@@ -68,12 +68,9 @@ class PatternIndexing:
         patterns, fit = self.recorded.patterns, self.solutions[0].fit
         names = {image: each.name for each in patterns for image in each.images}
         return {
-            "names": [names.get(image, "") for image in range(len(self.notes))],
-            "holder_axis": round(fit.holder_axis, 1),
-            "holder_axis_sigma": round(fit.axis_sigma, 1),
-            "largest_misfit": round(float(fit.misfits[fit.fits].max(initial=0)), 1),
-            "n_rivals": len(self.rivals),
-            "n_corrected": sum(bool(each.clicks) for each in patterns),
+            "pattern_names": [names.get(image, "") for image in range(len(self.notes))],
+            "pattern_axis_sigma": round(fit.axis_sigma, 1),
+            "n_corrected_patterns": sum(bool(each.clicks) for each in patterns),
         }
 
 

@@ -148,7 +148,8 @@ def reconstruct_series(
         ``index_patterns``.
     g, zone_axis : sequence of indices, optional
         The excited reflection and the nearest zone axis of each recording; signs do not matter.
-        Those of the first choose the indices of the result. For images, one set of indices may
+        Those of the first choose the indices of the result, unless all other images agree against
+        them; a result warns of every g that it changes. For images, one set of indices may
         stand for all, and an image whose g is None serves only the geometry. For a scan they are
         the hints of ``calibrate_crystal``, or None. Images do not need the zone axis.
     g_azimuth : float or sequence of float, optional

@@ -21,7 +21,7 @@ OF_IMAGES = (
     *("image_indices", "names", "fingerprints", "mode", "mode_source", "convergence_angle"),
     *("pixel_size_nm", "binning", "masked_fraction", "is_summed_scan", "image_rotation"),
 )
-OF_NOTES = ("notes_of", "holder_angles", "holder_angles_source", "g_azimuth")
+OF_NOTES = ("notes_of", "holder_angles", "holder_angles_source", "g_azimuth", "pattern_names")
 
 
 def describe_images(recorded: ImageSet, crystal: Crystal) -> dict[str, Any]:
@@ -30,6 +30,8 @@ def describe_images(recorded: ImageSet, crystal: Crystal) -> dict[str, Any]:
     record = {name: value for name, value in recorded.record.items() if value is not None}
     if recorded.convergence_angle is not None:
         record["convergence_angle"] = [recorded.convergence_angle] * len(notes)
+    if recorded.patterns is not None:
+        record |= recorded.patterns.record
     return record | {
         "kind": "images",
         "image_indices": list(range(len(notes))),
