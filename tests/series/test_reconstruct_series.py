@@ -335,7 +335,9 @@ def test_bad_input_is_refused_before_any_scan_is_read():
         reconstruct_series(a, "Ni")
     with pytest.raises(ValueError, match="two or more"):
         reconstruct_series([a], "Ni")
-    with pytest.raises(TypeError, match=r"scans\[1\] is a str"):
+    with pytest.raises(TypeError, match=r"scans\[1\] is a ndarray"):
+        reconstruct_series([a, np.zeros(3)], "Ni", 45)
+    with pytest.raises(FileNotFoundError, match=r"b\.mib"):
         reconstruct_series([a, "b.mib"], "Ni", 45)
     with pytest.raises(ValueError, match=r"scans\[0\]: It lacks the convergence"):
         reconstruct_series([a, b], "Ni")
