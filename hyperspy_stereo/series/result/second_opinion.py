@@ -22,7 +22,7 @@ from hyperspy_stereo.series.joint.state import JointState
 from hyperspy_stereo.series.result.probabilities import MAX_OPPOSITE_FRACTION, MAX_PROBABILITY
 
 # Added to the log odds of a fitted vector: a constant, and a factor of its probability by the
-# visibility. ``python -m benchmarks scans images second-opinion`` prints both.
+# visibility. Both are rough; ``python -m benchmarks scans images second-opinion`` fits them anew.
 OPINION_FIT = (-0.2, 3.1)
 
 
