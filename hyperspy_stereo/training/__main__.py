@@ -22,6 +22,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         given = vars(options)
         command, function = given.pop("command"), given.pop("function")
         if command == "evaluate":  # reads its own options, so that only it knows them
+            from hyperspy_stereo.training.evaluation.command import run as evaluate
+
             evaluate(rest)
             return 0
         if rest:
@@ -35,18 +37,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stderr.write(f"{error}\n")
         return 2
     return 0
-
-
-def evaluate(arguments: Sequence[str]) -> None:
-    """Score weights on held-out scenes; the code is in the repository, not the package."""
-    benchmarks = Path(__file__).parents[2] / "benchmarks"
-    if not (benchmarks / "evaluation").is_dir():
-        raise ValueError(
-            "weights are scored in a checkout of the sources of "
-            "hyperspy_stereo, by benchmarks/evaluation: run this command there."
-        )
-    sys.path.insert(0, str(benchmarks.parent))
-    importlib.import_module("benchmarks.evaluation.command").run(arguments)
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -15,7 +15,7 @@ from hyperspy_stereo.lines.detection.second_look import parallel_density
 
 @dataclass(frozen=True)
 class TrustLimits:
-    """Beyond these, scores fall in ``benchmarks/evaluation/robustness.py``."""
+    """Beyond these, scores fall in ``training/evaluation/robustness.py``."""
 
     least_certainty: float = 0.5  # expected F1 of the called pixels, whose edges are never sure
     # contrast over noise, averaged over a line's width and 10 px of its length

@@ -1,1 +1,1 @@
-"""Scores, and the test scenes: frozen ones, and crude ones that monitor a training."""
+"""Test scenes and scores, and the tables of ``python -m hyperspy_stereo.training evaluate``."""

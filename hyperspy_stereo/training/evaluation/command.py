@@ -10,8 +10,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from benchmarks.evaluation.systems import Weights
+from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.training.evaluation.frozen import FOLDER, FROZEN_PAIRS
+from hyperspy_stereo.training.evaluation.systems import Weights
 
 _LOG = logging.getLogger(__name__)
 #: The frozen specimens with point detectors, which show the strain fringes that others average out.
@@ -38,7 +39,7 @@ def run(arguments: Sequence[str] | None = None) -> None:
         sys.stdout.write(text + "\n")
         sys.stdout.flush()
         options.out.mkdir(parents=True, exist_ok=True)
-        (options.out / f"networks_{name}.txt").write_text(text, encoding="utf-8")
+        write_file(options.out / f"networks_{name}.txt", text)
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -54,7 +55,10 @@ def _parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("--pictures", type=Path, help="another folder for the diagrams")
     parser.add_argument(
-        "--data", type=Path, default=Path("../shared/data"), help="with real_pair_annotated"
+        "--data",
+        type=Path,
+        default=Path("training_data"),
+        help="folder with real_pair_annotated/left.png and left_mask.png, which are scored too",
     )
     parser.add_argument("--folder", type=Path, default=FOLDER, help="for simulated test pairs")
     parser.add_argument("--detector", help="weights of the detector: a name or a file")
@@ -72,13 +76,13 @@ def _weights(options: argparse.Namespace) -> Weights:
 
 
 def _crude_seeds(options: argparse.Namespace) -> Sequence[int]:
-    from benchmarks.evaluation.detection import CRUDE_SEEDS
+    from hyperspy_stereo.training.evaluation.detection import CRUDE_SEEDS
 
     return CRUDE_SEEDS[: 3 * options.pairs]
 
 
 def _detection(options: argparse.Namespace) -> str:
-    from benchmarks.evaluation.detection import detection_tables
+    from hyperspy_stereo.training.evaluation.detection import detection_tables
 
     return detection_tables(
         FROZEN_PAIRS[: options.pairs],
@@ -92,7 +96,7 @@ def _detection(options: argparse.Namespace) -> str:
 
 
 def _matching(options: argparse.Namespace) -> str:
-    from benchmarks.evaluation.matching import matching_tables
+    from hyperspy_stereo.training.evaluation.matching import matching_tables
 
     return matching_tables(
         FROZEN_PAIRS[: options.pairs], _weights(options), options.folder, options.workers
@@ -100,7 +104,7 @@ def _matching(options: argparse.Namespace) -> str:
 
 
 def _reliability(options: argparse.Namespace) -> str:
-    from benchmarks.evaluation.reliability import reliability
+    from hyperspy_stereo.training.evaluation.reliability import reliability
 
     return reliability(
         FROZEN_PAIRS[: options.pairs],
@@ -113,7 +117,7 @@ def _reliability(options: argparse.Namespace) -> str:
 
 
 def _robustness(options: argparse.Namespace) -> str:
-    from benchmarks.evaluation.robustness import robustness
+    from hyperspy_stereo.training.evaluation.robustness import robustness
 
     return robustness(
         _weights(options),

@@ -10,8 +10,11 @@ from typing import Any
 
 import numpy as np
 
-from benchmarks.evaluation.report import in_processes, mean_scores, table
-from benchmarks.evaluation.systems import (
+from hyperspy_stereo.lines.matches import MatchedLines
+from hyperspy_stereo.training.evaluation.frozen import FOLDER, FrozenPair, PairRecipe, make_pairs
+from hyperspy_stereo.training.evaluation.report import in_processes, mean_scores, table
+from hyperspy_stereo.training.evaluation.scores import error_scores, matching_scores, point_errors
+from hyperspy_stereo.training.evaluation.systems import (
     SEMIGLOBAL,
     Matcher,
     Weights,
@@ -19,9 +22,6 @@ from benchmarks.evaluation.systems import (
     detect,
     matchers,
 )
-from hyperspy_stereo.lines.matches import MatchedLines
-from hyperspy_stereo.training.evaluation.frozen import FOLDER, FrozenPair, PairRecipe, make_pairs
-from hyperspy_stereo.training.evaluation.scores import error_scores, matching_scores, point_errors
 
 COVERAGE = 0.7  # after rejection
 ERASED = 0.2  # of each mask, in the table of incomplete masks

@@ -106,7 +106,7 @@ def matchers(weights: Weights) -> dict[str, Matcher]:
 
 
 def _semiglobal(images, probability, scene, levels) -> Answer:
-    from benchmarks.evaluation.semiglobal import semiglobal_disparity
+    from hyperspy_stereo.training.evaluation.semiglobal import semiglobal_disparity
 
     low, high = np.nanmin(scene.disparity), np.nanmax(scene.disparity)
     disparity = semiglobal_disparity(images, float(low), float(high))

@@ -10,12 +10,12 @@ from typing import Any
 
 import numpy as np
 
-from benchmarks.evaluation.report import in_processes, mean_scores, table
-from benchmarks.evaluation.systems import Weights, detect, detectors, thresholds_of
 from hyperspy_stereo.training.config import CRUDE
 from hyperspy_stereo.training.evaluation.crude import crude_pair
 from hyperspy_stereo.training.evaluation.frozen import FOLDER, FrozenPair, PairRecipe, make_pairs
+from hyperspy_stereo.training.evaluation.report import in_processes, mean_scores, table
 from hyperspy_stereo.training.evaluation.scores import line_scores, mask_scores
+from hyperspy_stereo.training.evaluation.systems import Weights, detect, detectors, thresholds_of
 
 #: Crude scenes of the table; training watches the first ones of the range, these are others.
 CRUDE_SEEDS = CRUDE[-72:]

@@ -10,8 +10,14 @@ from pathlib import Path
 import numpy as np
 from scipy import ndimage as ndi
 
-from benchmarks.evaluation.report import in_processes, mean_scores, table
-from benchmarks.evaluation.systems import (
+from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.lines.detection.trust import line_statistics, warnings_for
+from hyperspy_stereo.registration.misplaced import pair_warnings
+from hyperspy_stereo.training.config import FROZEN
+from hyperspy_stereo.training.evaluation.frozen import FOLDER, FrozenPair, PairRecipe, make_pairs
+from hyperspy_stereo.training.evaluation.report import in_processes, mean_scores, table
+from hyperspy_stereo.training.evaluation.scores import line_scores, matching_scores
+from hyperspy_stereo.training.evaluation.systems import (
     Weights,
     best_detector,
     best_matcher,
@@ -19,11 +25,6 @@ from benchmarks.evaluation.systems import (
     matchers,
     thresholds_of,
 )
-from hyperspy_stereo.lines.detection.trust import line_statistics, warnings_for
-from hyperspy_stereo.registration.misplaced import pair_warnings
-from hyperspy_stereo.training.config import FROZEN
-from hyperspy_stereo.training.evaluation.frozen import FOLDER, FrozenPair, PairRecipe, make_pairs
-from hyperspy_stereo.training.evaluation.scores import line_scores, matching_scores
 from hyperspy_stereo.training.recipe.noise import acquire
 from hyperspy_stereo.training.recipe.scene import Scene
 
@@ -247,4 +248,5 @@ def draw_robustness(curves: dict, sweeps: Sequence[Sweep], picture: Path) -> Non
             for ax in axes[:, column]:
                 ax.invert_xaxis()
     picture.parent.mkdir(parents=True, exist_ok=True)
-    figure.savefig(picture, dpi=110)
+    with replacing(picture) as temporary:
+        figure.savefig(temporary, dpi=110)

@@ -9,19 +9,20 @@ from pathlib import Path
 import numpy as np
 from scipy import ndimage as ndi
 
-from benchmarks.evaluation.detection import CRUDE_SEEDS, SIDE
-from benchmarks.evaluation.report import in_processes, table
-from benchmarks.evaluation.systems import (
+from hyperspy_stereo.files.writing import replacing
+from hyperspy_stereo.lines.matches import MatchedLines
+from hyperspy_stereo.training.evaluation.crude import crude_pair
+from hyperspy_stereo.training.evaluation.detection import CRUDE_SEEDS, SIDE
+from hyperspy_stereo.training.evaluation.frozen import FOLDER, PairRecipe, make_pairs
+from hyperspy_stereo.training.evaluation.report import in_processes, table
+from hyperspy_stereo.training.evaluation.scores import Reliability, point_errors, reliability_of
+from hyperspy_stereo.training.evaluation.systems import (
     Weights,
     best_detector,
     best_matcher,
     detect,
     matchers,
 )
-from hyperspy_stereo.lines.matches import MatchedLines
-from hyperspy_stereo.training.evaluation.crude import crude_pair
-from hyperspy_stereo.training.evaluation.frozen import FOLDER, PairRecipe, make_pairs
-from hyperspy_stereo.training.evaluation.scores import Reliability, point_errors, reliability_of
 from hyperspy_stereo.training.recipe.scene import AMBIGUOUS, BOUNDARY, IGNORE, LINE
 
 RIGHT = 3.0  # px, error up to which a match is right
@@ -145,4 +146,5 @@ def _draw(found: dict, picture: Path) -> None:
         ax.grid(alpha=0.3)
         ax.legend(fontsize=8)
     picture.parent.mkdir(parents=True, exist_ok=True)
-    figure.savefig(picture, dpi=110)
+    with replacing(picture) as temporary:
+        figure.savefig(temporary, dpi=110)

@@ -3,18 +3,18 @@
 import numpy as np
 import pytest
 
-from benchmarks.evaluation import command
-from benchmarks.evaluation.detection import detection_tables
-from benchmarks.evaluation.matching import erased, matching_tables, surest_scores
-from benchmarks.evaluation.reliability import reliability
-from benchmarks.evaluation.report import in_processes, mean_scores, table
-from benchmarks.evaluation.robustness import SWEEPS, Sweep, altered, robustness
-from benchmarks.evaluation.semiglobal import semiglobal_disparity
-from benchmarks.evaluation.systems import Weights, best_detector, detect, detectors
 from hyperspy_stereo.lines import CurveMatch
 from hyperspy_stereo.training.config import FROZEN
+from hyperspy_stereo.training.evaluation import command
+from hyperspy_stereo.training.evaluation.detection import detection_tables
 from hyperspy_stereo.training.evaluation.frozen import FROZEN_PAIRS, FrozenPair, PairRecipe
+from hyperspy_stereo.training.evaluation.matching import erased, matching_tables, surest_scores
+from hyperspy_stereo.training.evaluation.reliability import reliability
+from hyperspy_stereo.training.evaluation.report import in_processes, mean_scores, table
+from hyperspy_stereo.training.evaluation.robustness import SWEEPS, Sweep, altered, robustness
 from hyperspy_stereo.training.evaluation.scores import line_scores, matchable
+from hyperspy_stereo.training.evaluation.semiglobal import semiglobal_disparity
+from hyperspy_stereo.training.evaluation.systems import Weights, best_detector, detect, detectors
 from hyperspy_stereo.training.recipe.scene import LINE, Scene
 
 RECIPES = [PairRecipe(FROZEN.start + 700 + n, 6.0, n, 2.0, side=96) for n in range(2)]
@@ -42,8 +42,7 @@ def drawn_pair(noise=0, shift=4):
 @pytest.fixture
 def folder(tmp_path, monkeypatch):
     """Frozen pairs that are drawn instead of simulated."""
-    from benchmarks.evaluation import systems
-    from hyperspy_stereo.training.evaluation import frozen
+    from hyperspy_stereo.training.evaluation import frozen, systems
 
     monkeypatch.setattr(frozen, "make_pair", lambda recipe: drawn_pair(recipe.noise))
     # whatever weights there are: tests of tables do not depend on them
@@ -71,7 +70,7 @@ def test_processes_keep_the_order():
 
 
 def test_detection_table(folder, tmp_path, monkeypatch):
-    monkeypatch.setattr("benchmarks.evaluation.detection.SIDE", 96)
+    monkeypatch.setattr("hyperspy_stereo.training.evaluation.detection.SIDE", 96)
     text = detection_tables(RECIPES, NONE, tmp_path, folder, 1, crude_seeds=[4_000_001])
     assert "ridge filter" in text
     assert "2 frozen physical pairs" in text
