@@ -1,11 +1,12 @@
-"""One progress bar for a job of several stages, whatever runs inside them."""
+"""One progress bar for a job of several stages, and a clock for long steps that have no bar."""
 
 from __future__ import annotations
 
 import gc
 import sys
+import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar, copy_context
 from itertools import accumulate
 from threading import Event, Thread
@@ -21,9 +22,12 @@ MIN_ESTIMATING_FRACTION = 0.2  # of a job; before that, imports and compiling de
 REDRAW_SECONDS = 0.5
 COMPILING = "Compiling (first call only)"
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
+CLOCK_DELAY_SECONDS = 3.0  # before a step that has no bar shows a clock
 
 _running: ContextVar[Stages | None] = ContextVar("stages", default=None)
 _watcher: ContextVar[Callable[[str, float], None] | None] = ContextVar("watcher", default=None)
+_has_clock: ContextVar[bool] = ContextVar("has_clock", default=False)
+_dask_draws = Event()
 
 
 class Stages:
@@ -75,16 +79,13 @@ class Stages:
 
 
 @contextmanager
-def _running_clock(bar: tqdm) -> Iterator[None]:
-    """Redraw a bar regularly, also while one long step gives no news."""
-    if bar.disable:
-        yield
-        return
+def _redrawing(draw: Callable[[], object]) -> Iterator[None]:
+    """Call a function regularly, also while one long step gives no news."""
     has_ended = Event()
 
     def redraw() -> None:
         while not has_ended.wait(REDRAW_SECONDS):
-            bar.refresh()
+            draw()
 
     clock = Thread(target=copy_context().run, args=[redraw], daemon=True)
     clock.start()
@@ -93,6 +94,48 @@ def _running_clock(bar: tqdm) -> Iterator[None]:
     finally:
         has_ended.set()
         clock.join()
+
+
+@contextmanager
+def running_clock(activity: str, show: bool = True) -> Iterator[None]:
+    """Name a step that takes long, with its seconds so far, on a line that is erased at its end.
+
+    The clock gives way to any progress bar, and to the clock of an enclosing step.
+    """
+    if not show or _has_clock.get() or _running.get() is not None:
+        yield
+        return
+    # The output of a script may be its result, but notebooks show the standard error in red.
+    stream = sys.stdout if hasattr(sys.stdout, "parent_header") else sys.stderr
+    start = time.monotonic()
+    text = ""
+
+    def draw() -> None:
+        nonlocal text
+        seconds = time.monotonic() - start
+        if seconds < CLOCK_DELAY_SECONDS or _dask_draws.is_set():
+            return
+        if bars := _find_drawn_bars():
+            bars[0].refresh()
+        else:
+            text = f"{activity} ... {seconds:.0f} s"
+            print(text, end="\r", file=stream, flush=True)
+
+    token = _has_clock.set(True)
+    try:
+        with _redrawing(draw):
+            yield
+    finally:
+        _has_clock.reset(token)
+        if text:
+            print(" " * len(text), end="\r", file=stream, flush=True)
+
+
+def _find_drawn_bars() -> list[tqdm]:
+    """Return the open bars of tqdm, without those that have not appeared yet."""
+    with tqdm.get_lock():
+        bars = [bar for bar in getattr(tqdm, "_instances", ()) if hasattr(bar, "start_t")]
+    return [bar for bar in bars if bar.last_print_t >= bar.start_t + bar.delay]
 
 
 class _WhileCompiling(event.Listener):
@@ -129,8 +172,9 @@ def stages(
     """Show a bar for the stages of some names, which ends with the name of their `result`."""
     job = Stages(names, show, durations)
     token, listener = _running.set(job), _WhileCompiling(job)
+    redrawing = _redrawing(job._bar.refresh) if show else nullcontext()
     try:
-        with event.install_listener("numba:compile", listener), _running_clock(job._bar):
+        with event.install_listener("numba:compile", listener), redrawing:
             yield job
         job._bar.n = job._starts[-1]
         job._bar.bar_format = BAR_FORMAT
@@ -163,6 +207,19 @@ def counted(
     for item, end in zip(items, ends, strict=True):
         yield item
         job.advance(end / ends[-1])
+
+
+@contextmanager
+def dask_bar(delay: float) -> Iterator[None]:
+    """Show dask's own bar for each computation that takes longer than a `delay` in seconds."""
+    from dask.callbacks import Callback
+    from dask.diagnostics import ProgressBar
+
+    pausing_clock = Callback(
+        start=lambda _: _dask_draws.set(), finish=lambda *_: _dask_draws.clear()
+    )
+    with ProgressBar(minimum=delay), pausing_clock:
+        yield
 
 
 def following_dask() -> AbstractContextManager | None:

@@ -74,9 +74,13 @@ class WithProvenance:
 
     def report(self, path: str | Path) -> Path:
         """Write one ``.html`` page with figures, tables, warnings, methods and what to cite."""
-        from hyperspy_stereo.plotting.report.page import write_report
+        from hyperspy.api import preferences
 
-        return write_report(self, path)
+        from hyperspy_stereo.plotting.report.page import write_report
+        from hyperspy_stereo.progress import running_clock
+
+        with running_clock("Writing the report", preferences.General.show_progressbar):
+            return write_report(self, path)
 
     @property
     def provenance(self) -> dict[str, Any]:
@@ -102,6 +106,16 @@ class WithProvenance:
     def __getstate__(self) -> dict[str, Any]:
         """Copies and pickles get a record of their own."""
         return {**vars(self), "_provenance": self.provenance}
+
+
+def stereo_entry(result: WithProvenance, *keys: str, default: Any = None) -> Any:
+    """Return one entry below ``metadata.Stereo``, without the cost of copying the record."""
+    node = result._provenance
+    for key in ("Stereo", *keys):
+        if node is None or key not in node:
+            return default
+        node = node[key]
+    return node
 
 
 def record_from_text(text: str | None) -> dict[str, Any]:

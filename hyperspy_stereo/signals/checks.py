@@ -10,7 +10,7 @@ from numbers import Real
 import numpy as np
 
 from hyperspy_stereo.geometry.views import check_stereo_angle
-from hyperspy_stereo.progress import following_dask
+from hyperspy_stereo.progress import dask_bar, following_dask, running_clock
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     ImageQualityWarning,
@@ -149,11 +149,14 @@ def wanted(show: bool | None) -> bool:
 
 def progress(show: bool | None, minimum: float = 1.0) -> AbstractContextManager:
     """Show a bar while dask computes inside the context, once that took `minimum` seconds."""
-    from dask.diagnostics import ProgressBar
-
     if (of_job := following_dask()) is not None:
         return of_job
-    return ProgressBar(minimum=minimum) if wanted(show) else nullcontext()
+    return dask_bar(minimum) if wanted(show) else nullcontext()
+
+
+def clock(activity: str, show: bool | None = None) -> AbstractContextManager:
+    """Show a running clock if the context takes long, as when it compiles."""
+    return running_clock(activity, wanted(show))
 
 
 def line_limits(

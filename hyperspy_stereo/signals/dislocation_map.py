@@ -284,9 +284,10 @@ class DislocationMap(ViewStack):
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
         disparity_range = checked_settings(disparity_range, refine)
         log = WarningLog()
-        network, settings = self._specialised()._trace_lines(
-            confidence, min_length, disparity_range, refine, show_progressbar
-        )
+        with _checks.clock("Matching the lines", show_progressbar):
+            network, settings = self._specialised()._trace_lines(
+                confidence, min_length, disparity_range, refine, show_progressbar
+            )
         describe_scan(self, network)
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
         network.provenance = record_of(self.metadata, settings, log.messages)

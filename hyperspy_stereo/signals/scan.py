@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.stereo_explorer import StereoExplorer
 
 
-with warnings.catch_warnings():
+with warnings.catch_warnings(), checks.clock("Importing pyxem"):  # it compiles the first time
     # pyxem 0.21 asks HyperSpy 2.5 for a function by its old path; a user can do nothing about it.
     warnings.filterwarnings("ignore", "`_get_block_pattern` has moved")
     from pyxem.signals import ElectronDiffraction2D
@@ -153,7 +153,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         dead = scan_state.dead_pixels(self)
         clean = scan_state.cleaning(self).enabled if clean is None else bool(clean)
         step_nm = scan_state.stated_step_nm(self)
-        with checks.progress(show_progressbar):
+        with checks.clock("Finding the disc", show_progressbar), checks.progress(show_progressbar):
             scan = clean_scan(self.data, frames, dead, descan, clean, step_nm)
 
         vacuum_files = sources_of(vacuum) if isinstance(vacuum, BaseSignal) else []
@@ -214,7 +214,8 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
                 raise ValueError(f"g must be two numbers (gx, gy) in detector axes, got {g!r}.")
             azimuth = float(np.rad2deg(np.arctan2(vector[1], vector[0]))) + 90
         if azimuth is None:
-            azimuth, band = calibrating.find_kikuchi(self, show_progressbar)
+            with checks.clock("Finding the Kikuchi line", show_progressbar):
+                azimuth, band = calibrating.find_kikuchi(self, show_progressbar)
         else:
             azimuth, band = checks.real_number(azimuth, "azimuth", "degrees"), {"w0": 0.0}
             if (stretch := self.metadata.get_item("Stereo.Disc.stretch")) is not None:
@@ -304,9 +305,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             angle, sigma = checks.real_number(rotation, "rotation", "degrees"), None
             defocus, shown_flip = calibrating.check_rotation(self, angle, flip, show_progressbar)
         else:
-            fit, shown_flip = calibrating.measure_rotation(
-                self, flip, defocus_sign, show_progressbar
-            )
+            with checks.clock("Finding the rotation", show_progressbar):
+                fit, shown_flip = calibrating.measure_rotation(
+                    self, flip, defocus_sign, show_progressbar
+                )
             if shown_flip is not None and shown_flip != flip:
                 if source == "given":
                     warnings.warn(

@@ -397,7 +397,8 @@ class StereoPair(ViewStack):
             series: Any = MapSeries(self, each)
             return series
         self._check_images(1)
-        maps: Any = self._specialised()._detect_lines(method, settings, show_progressbar)
+        with checks.clock("Detecting the lines", show_progressbar):
+            maps: Any = self._specialised()._detect_lines(method, settings, show_progressbar)
         return log.recorded_in(maps, "detect_dislocations")
 
     def _detect_lines(

@@ -241,7 +241,7 @@ def reconstruct_series(
     show, remarks = checks.wanted(show_progressbar), Remarks()
 
     def from_images() -> DislocationNetwork:
-        with remarks.of():
+        with remarks.of(), checks.clock("Reading the images", show):
             if microscope is not None:
                 settings.update(reuse_calibration(microscope, signals[0], settings))
             return reconstruct_images(
@@ -274,7 +274,7 @@ def reconstruct_series(
         return network
 
     try:
-        with remarks.of():
+        with remarks.of(), checks.clock("Opening the files", show):
             signals, settings = open_series(scans, notes, settings)
         of_opening = Remarks()
         of_opening.extend(remarks)

@@ -1,0 +1,63 @@
+"""A long step without a progress bar shows a clock."""
+
+import io
+import time
+
+import dask
+import pytest
+from tqdm import tqdm
+
+from hyperspy_stereo import progress
+from hyperspy_stereo.progress import dask_bar, running_clock
+
+TICK_SECONDS = 0.005
+
+
+@pytest.fixture(autouse=True)
+def quick_clock(monkeypatch):
+    monkeypatch.setattr(progress, "CLOCK_DELAY_SECONDS", 0)
+    monkeypatch.setattr(progress, "REDRAW_SECONDS", TICK_SECONDS)
+    monkeypatch.setattr(tqdm, "_instances", set())  # without the open bars of other tests
+
+
+def wait_for(condition):
+    deadline = time.monotonic() + 10
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(TICK_SECONDS)
+
+
+def test_only_the_outer_step_is_named_and_its_line_is_erased(monkeypatch):
+    monkeypatch.setattr("sys.stderr", shown := io.StringIO())
+    with running_clock("Outer"), running_clock("Inner"):
+        wait_for(lambda: shown.getvalue().count("\r") > 3)
+    *ticks, last = shown.getvalue().splitlines()
+    assert all(tick.startswith("Outer ... ") for tick in ticks)
+    assert last == " " * len(ticks[-1])
+
+
+@pytest.mark.parametrize(("delay", "show"), [(60, True), (0, False)])
+def test_a_short_or_quiet_step_prints_nothing(delay, show, monkeypatch, capsys):
+    monkeypatch.setattr(progress, "CLOCK_DELAY_SECONDS", delay)
+    with running_clock("Step", show):
+        time.sleep(10 * TICK_SECONDS)
+    assert capsys.readouterr() == ("", "")
+
+
+def test_an_open_bar_is_redrawn_instead(capsys):
+    shown = io.StringIO()
+    with tqdm(total=1, file=shown), running_clock("Step"):
+        wait_for(lambda: shown.getvalue().count("\r") > 3)
+    assert capsys.readouterr().err == ""
+
+
+def test_it_pauses_while_dask_draws_its_bar(capsys):
+    def step():
+        with running_clock("Step"):
+            time.sleep(10 * TICK_SECONDS)
+
+    with dask_bar(0):
+        dask.delayed(step)().compute(scheduler="synchronous")
+    printed = capsys.readouterr()
+    assert "Completed" in printed.out
+    assert printed.err == ""
