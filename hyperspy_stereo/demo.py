@@ -7,12 +7,15 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import numpy as np
+
 from hyperspy_stereo.command.console import print_row, print_warning
 from hyperspy_stereo.command.job import FOR_REFINING, PAIR_ONLY, SCAN_ONLY, Job, reconstruct
 from hyperspy_stereo.command.noted_series import NotedSeries
 from hyperspy_stereo.command.outputs import (
     DEMO_FILES,
     JOB_FILES,
+    PATTERNS_FIGURE,
     SERIES_FILES,
     Result,
     check_folder,
@@ -22,9 +25,13 @@ from hyperspy_stereo.command.outputs import (
     write_files,
 )
 from hyperspy_stereo.command.series import reconstruct_jobs, series_jobs
+from hyperspy_stereo.progress import running_clock
 
 if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
     from hyperspy_stereo.lines.network import DislocationNetwork
+    from hyperspy_stereo.signals.series.indexed_patterns import IndexedPatterns
     from hyperspy_stereo.signals.stereo_pair import StereoPair
     from hyperspy_stereo.simulation.scoring import Score, TrueFoil
     from hyperspy_stereo.simulation.truth import ScanTruth
@@ -57,13 +64,44 @@ def run_demo(options: Mapping[str, str], out: Path) -> None:
     sys.stdout.write(f"\nOpen {out / 'network.html'} and {out / 'report.html'} in a browser.\n")
 
 
+def run_field_demo(options: Mapping[str, str], out: Path) -> None:
+    """Save the micrographs and patterns of a field, trace it, and compare it with the truth."""
+    _refuse_other_images(options, "--field")
+    from hyperspy_stereo.datasets import demo_images
+
+    check_folder(out, [], (*SERIES_DEMO_FILES, PATTERNS_FIGURE))
+    *_, table = demo_images.copy_demo_field(out)
+    print_row("tracing", f"the eight simulated images and patterns of {table} ...")
+    notes = {
+        "notes": table,
+        "holder_axis": str(demo_images.FIELD_HOLDER_AXIS_DEG),
+        "pattern_rotation": str(demo_images.FIELD_PATTERN_ROTATION_DEG),
+    }
+    noted = NotedSeries.of_options(notes, [])
+    assert noted is not None
+    indexed: list[IndexedPatterns] = []
+    with running_clock("Reconstructing"):
+        jobs = series_jobs(noted.files, {"crystal": demo_images.CRYSTAL, **options}, {})
+        network = reconstruct_jobs(jobs, noted, on_indexed=indexed.append)
+
+    with running_clock("Drawing"):
+        from hyperspy_stereo.plotting.report.field_comparison import field_comparison_figure
+        from hyperspy_stereo.signals.loading import load
+
+        truth = demo_images.load_field_truth()
+        offset = np.array([0, 0, truth.score(network).offset])  # images leave the zero of z open
+        true_lines = [line + offset for line in truth.lines]
+        pattern = load(table.with_name(demo_images.FIELD_PATTERNS[0])).data
+        figures = {
+            "comparison.png": field_comparison_figure(network, pattern, true_lines),
+            PATTERNS_FIGURE: indexed[0].plot(),
+        }
+    _write_beside_truth(network, truth, figures, out)
+
+
 def run_image_demo(options: Mapping[str, str], out: Path) -> None:
-    """Save the six images of the package, fit their network, and compare it with the truth."""
-    if given := sorted(set(options) - {"device"}):
-        raise ValueError(
-            f"demo --images has its own images, and takes no --{given[0].replace('_', '-')}. "
-            "For your files, call: hyperspy-stereo series --notes notes.csv --crystal Ni"
-        )
+    """Save six images of a small area, fit their contrast, and compare with the truth."""
+    _refuse_other_images(options, "--images")
     from hyperspy_stereo.datasets import demo_images
 
     check_folder(out, [], SERIES_DEMO_FILES)
@@ -76,7 +114,7 @@ def run_image_demo(options: Mapping[str, str], out: Path) -> None:
     assert noted is not None
     settings = {"crystal": demo_images.CRYSTAL, "alpha": str(demo_images.CONVERGENCE_ANGLE_MRAD)}
     jobs = series_jobs(noted.files, {**settings, **options}, {})
-    _write_beside_truth(reconstruct_jobs(jobs, noted), demo_images.load_demo_truth(), out)
+    _fit_contrast(jobs, noted, demo_images.load_demo_truth(), out)
 
 
 def run_series_demo(options: Mapping[str, str], out: Path) -> None:
@@ -90,26 +128,48 @@ def run_series_demo(options: Mapping[str, str], out: Path) -> None:
 
     check_folder(out, [], SERIES_DEMO_FILES)
     print_row("simulating", "a nickel foil under three reflections ...")
-    files = [str(file) for file in write_example("series", out)]
+    with running_clock("Simulating"):
+        files = [str(file) for file in write_example("series", out)]
     _, truth = example_series()
 
     print_row("fitting", f"one network to {', '.join(files)} ...")
     settings = {"crystal": "Ni", "defocus_sign": "1", **options}
-    _write_beside_truth(reconstruct_jobs(series_jobs(files, settings, {})), truth, out)
+    _fit_contrast(series_jobs(files, settings, {}), None, truth, out)
+
+
+def _refuse_other_images(options: Mapping[str, str], demo: str) -> None:
+    if given := sorted(set(options) - {"device"}):
+        raise ValueError(
+            f"demo {demo} has its own images, and takes no --{given[0].replace('_', '-')}. "
+            "For your files, call: hyperspy-stereo series --notes notes.csv --crystal Ni"
+        )
+
+
+def _fit_contrast(
+    jobs: Sequence[Job], noted: NotedSeries | None, truth: TrueFoil | ScanTruth, out: Path
+) -> None:
+    """Fit one network to the images or scans of a small area, and write it beside the truth."""
+    from hyperspy_stereo.plotting.report.comparison import series_comparison_figure
+
+    with running_clock("Reconstructing"):
+        network = reconstruct_jobs(jobs, noted)
+        figure = series_comparison_figure(network, truth.lines)
+    _write_beside_truth(network, truth, {"comparison.png": figure}, out)
 
 
 def _write_beside_truth(
-    network: DislocationNetwork, truth: TrueFoil | ScanTruth, out: Path
+    network: DislocationNetwork,
+    truth: TrueFoil | ScanTruth,
+    figures: Mapping[str, Figure],
+    out: Path,
 ) -> None:
-    """Print and write the result of a simulated series, and how it compares with the truth."""
-    from hyperspy_stereo.plotting.report.comparison import series_comparison_figure
-
+    """Print the result of a simulated series and its score; write it, and figures by file name."""
     print_result(Result(network))
     _print_score(truth.score(network), "all length")
-    figure = series_comparison_figure(network, truth.lines)
-    with replacing_results(out) as staging:
+    with running_clock("Writing the report"), replacing_results(out) as staging:
         write_files(Result(network), staging, interactive_page=True)
-        save_figure(figure, staging / "comparison.png")
+        for name, figure in figures.items():
+            save_figure(figure, staging / name)
     sys.stdout.write(
         f"\nLook at {out / 'comparison.png'}, and open {out / 'report.html'} in a browser.\n"
     )
@@ -139,7 +199,8 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
     job = Job.of_texts({"scan": str(demo_scan.FILE), "defocus_sign": "1", **options}, Path())
     check_folder(out, job.inputs, JOB_FILES + DEMO_FILES)
     scan, truth = demo_scan.load_demo_scan()
-    result = reconstruct(job, scan)
+    with running_clock("Reconstructing"):
+        result = reconstruct(job, scan)
     print_result(result)
     print_row(
         "truth",
@@ -159,7 +220,7 @@ def _run_simulated(options: Mapping[str, str], out: Path) -> None:
         sys.stdout.write(
             "To prove the lines by their contrast and get Burgers vectors:\n"
             f"hyperspy-stereo demo --crystal {demo_scan.ORIENTATION.crystal.name}\n"
-            "For a whole network from six plain images: hyperspy-stereo demo --images\n"
+            "For a whole network from tilted micrographs: hyperspy-stereo demo --field\n"
         )
 
 

@@ -14,6 +14,7 @@ import pandas as pd
 from hyperspy_stereo.datasets import simulate_image_trial
 from hyperspy_stereo.datasets.demo_images import IMAGES, NOTES, TRUTH
 from hyperspy_stereo.simulation.files import write_dm4
+from hyperspy_stereo.simulation.scoring import TrueFoil
 
 SEED = 4  # of a foil with clear lines and a junction; it is an easy one
 
@@ -36,6 +37,12 @@ def write_demo_images(folder: Path) -> None:
         "beta": betas,
     }
     pd.DataFrame(table).to_csv(folder / NOTES, index=False, lineterminator="\n")
+    save_truth(folder, truth)
+    print(f"--alpha {notes['convergence_angle']:g} --holder-axis {notes['holder_axis']}")
+
+
+def save_truth(folder: Path, truth: TrueFoil) -> None:
+    """Write the true lines beside the images of a demo."""
     np.savez_compressed(
         folder / TRUTH,
         points=np.concatenate(truth.lines).astype(np.float32),
@@ -46,7 +53,6 @@ def write_demo_images(folder: Path) -> None:
         step=truth.step,
         shape=truth.scan_shape,
     )
-    print(f"--alpha {notes['convergence_angle']:g} --holder-axis {notes['holder_axis']}")
 
 
 if __name__ == "__main__":

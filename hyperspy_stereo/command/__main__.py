@@ -29,8 +29,9 @@ from hyperspy_stereo.warning_classes import WarningLog
 FAILED, BAD_INPUT, INTERRUPTED = 1, 2, 130
 OBJECTS_PER_COLLECTION = 200_000  # new objects between two searches for garbage
 DEMO_HELP = """\
-With --images it saves six simulated bright-field images and their notes, and does what "series"
-does: that gives a network with Burgers vectors, its check and its report.
+With --field it saves eight simulated micrographs with their diffraction patterns, and does what
+"series" does: that gives a network with Burgers vectors, their evidence, a check and a report.
+With --images it takes six images of a small area instead, and also fits their contrast.
 Without options it takes a simulated scan and compares the lines with the true ones. With --scan, or
 with --left, --right and --angle, it does what "scan" or "pair" does, and adds pictures.
 With --series it simulates three scans of one area, saves them, and does what "series" does."""
@@ -111,9 +112,14 @@ def _single(options: argparse.Namespace) -> int:
     texts = {name: text for name, text in given.items() if text}
     with _seldom_collecting_garbage():
         if options.command == "demo":
-            from hyperspy_stereo.demo import run_demo, run_image_demo, run_series_demo
+            import hyperspy_stereo.demo as demo
 
-            demos = {"images": run_image_demo, "series": run_series_demo, None: run_demo}
+            demos = {
+                "field": demo.run_field_demo,
+                "images": demo.run_image_demo,
+                "series": demo.run_series_demo,
+                None: demo.run_demo,
+            }
             demos[options.example](texts, options.out)
             return 0
         job = Job.of_texts(texts, Path())
@@ -189,7 +195,8 @@ def _parser() -> argparse.ArgumentParser:
 
     examples = demo.add_mutually_exclusive_group()
     for name, recordings in (
-        ("images", "six simulated images"),
+        ("field", "eight simulated micrographs and their patterns"),
+        ("images", "six simulated images of a small area"),
         ("series", "three simulated scans"),
     ):
         examples.add_argument(

@@ -146,10 +146,11 @@ def _find_earlier_extras(folder: Path) -> list[str]:
 
 
 def _has_inputs_of_series_demo(folder: Path) -> bool:
-    from hyperspy_stereo.datasets.demo_images import FOLDER, IMAGES
+    from hyperspy_stereo.datasets.demo_images import FIELD_FOLDER, FOLDER, IMAGES
 
     same_images, _, _ = filecmp.cmpfiles(FOLDER, folder, IMAGES)
-    return bool(same_images) or (folder / "nickel_a.hspy").exists()
+    other_inputs = folder / FIELD_FOLDER.name, folder / "nickel_a.hspy"
+    return bool(same_images) or any(map(Path.exists, other_inputs))
 
 
 def _is_result(path: Path) -> bool:

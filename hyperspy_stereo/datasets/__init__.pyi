@@ -6,6 +6,7 @@ from .examples import example_specimen as example_specimen
 from .examples import example_stereo_pair as example_stereo_pair
 from .examples import example_tilt_series as example_tilt_series
 from .image_trial import simulate_image_trial as simulate_image_trial
+from .measured_series import fetch_measured_series as fetch_measured_series
 from .pair import stereo_pair as stereo_pair
 from .simulated import simulate_4dstem as simulate_4dstem
 from .simulated import simulate_segments as simulate_segments

@@ -10,31 +10,29 @@ import h5py
 import numpy as np
 from hyperspy.signals import Signal2D
 
-from hyperspy_stereo.datasets.atoms import example_atoms
-from hyperspy_stereo.datasets.demo_images import copy_demo_images
-from hyperspy_stereo.datasets.examples import (
-    SERIES_SCANS,
-    example_4dstem,
-    example_series,
-    example_tilt_series,
-)
+from hyperspy_stereo import datasets  # lazy, so that stored examples need no simulator or pyxem
+from hyperspy_stereo.datasets.demo_images import copy_demo_field, copy_demo_images
+from hyperspy_stereo.datasets.demo_scan import load_demo_scan
 from hyperspy_stereo.files.kinds import FileKind
 from hyperspy_stereo.files.writing import replacing
 from hyperspy_stereo.simulation.checks import require
-from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
 
 
 def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
     """Write simulated files of one kind of recording, on which to try the package.
 
-    The first call for a kind may simulate for about a minute.
+    "field", "demo_scan" and "images" are stored in the package. The first call for another kind
+    may simulate for a few minutes.
 
     Parameters
     ----------
-    kind : {"pair", "images", "scan", "series", "particles", "atoms"}
+    kind : {"field", "demo_scan", "pair", "images", "scan", "series", "particles", "atoms"}
+        - "field": the subfolder ``nickel_field`` with eight bright-field STEM images of 1.15 µm,
+          their patterns and ``notes.csv``; `holder_axis` is 123, and `pattern_rotation` is 25.
+        - "demo_scan": ``nickel.hspy``, a 4D-STEM scan under 60 mrad, focused above the foil.
         - "pair": ``left.hspy`` and ``right.hspy``, two images that are tilted 8 degrees apart.
-        - "images": ``nickel_1.dm4`` to ``nickel_6.dm4`` and ``notes.csv``, as in the demo.
-        - "scan": ``scan.hspy``, a 4D-STEM scan of nickel under 60 mrad, focused above the foil.
+        - "images": ``nickel_1.dm4`` to ``nickel_6.dm4`` and ``notes.csv``, of a small area.
+        - "scan": ``scan.hspy``, a smaller scan of nickel under 60 mrad, focused above the foil.
         - "series": ``nickel_a.hspy`` to ``nickel_c.hspy``, the scans of :func:`example_series`.
         - "particles": ``segment_1.hspy`` to ``segment_4.hspy``, the images of detector segments
           at 45, 135, 225 and 315 degrees, of which opposite ones look 3 degrees apart.
@@ -53,14 +51,14 @@ def write_example(kind: str, folder: str | os.PathLike = ".") -> list[Path]:
 
     Examples
     --------
-    >>> write_example("scan")  # doctest: +SKIP
-    >>> load("scan.hspy").reconstruct(defocus_sign=1)  # doctest: +SKIP
+    >>> write_example("demo_scan")  # doctest: +SKIP
+    >>> load("nickel.hspy").reconstruct(defocus_sign=1)  # doctest: +SKIP
     """
-    kinds = ["images", *_SIMULATED]
+    kinds = [*_COPIED, *_SIMULATED]
     require(kind in kinds, "kind", f"one of {', '.join(map(repr, kinds))}", kind)
     folder = Path(folder).expanduser()
-    if kind == "images":
-        return copy_demo_images(folder)
+    if kind in _COPIED:
+        return _COPIED[kind](folder)
     names, simulate = _SIMULATED[kind]
     paths = [folder / f"{name}.hspy" for name in names]
     for path in paths:
@@ -80,11 +78,13 @@ def _is_example(path: Path) -> bool:
 
 
 def _simulate_pair() -> list[Signal2D]:
-    views, _ = example_tilt_series()  # they are 4 degrees apart
+    views, _ = datasets.example_tilt_series()  # they are 4 degrees apart
     return _as_images(views.data[[1, 3]], views.axes_manager.signal_axes[0].scale)
 
 
 def _simulate_segments() -> list[Signal2D]:
+    from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
+
     radius_nm, pixel_nm = 2.4, 0.4
     centres = np.random.default_rng(0).uniform((5, 5, -60), (97, 97, 60), (40, 3))
     views = particle_views(
@@ -100,10 +100,12 @@ def _as_images(stack: np.ndarray, pixel_nm: float) -> list[Signal2D]:
     return images
 
 
+_COPIED = {"field": copy_demo_field, "images": copy_demo_images}
 _SIMULATED: dict[str, tuple[list[str], Callable[[], Sequence[Signal2D]]]] = {
     "pair": (["left", "right"], _simulate_pair),
-    "scan": (["scan"], lambda: [example_4dstem("many")[0]]),
-    "series": (list(SERIES_SCANS), lambda: example_series()[0]),
+    "demo_scan": (["nickel"], lambda: [load_demo_scan()[0]]),
+    "scan": (["scan"], lambda: [datasets.example_4dstem("many")[0]]),
+    "series": (["nickel_a", "nickel_b", "nickel_c"], lambda: datasets.example_series()[0]),
     "particles": ([f"segment_{number}" for number in range(1, 5)], _simulate_segments),
-    "atoms": (["platinum"], lambda: [example_atoms()[0]]),
+    "atoms": (["platinum"], lambda: [datasets.example_atoms()[0]]),
 }

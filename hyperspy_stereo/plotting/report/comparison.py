@@ -9,12 +9,13 @@ import numpy as np
 from matplotlib import rc_context
 from matplotlib.axes import Axes
 from matplotlib.collections import LineCollection
+from matplotlib.colors import same_color
 from matplotlib.figure import Figure
 from scipy.spatial import cKDTree
 
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.lines.series.record import fitted_pixel_size
-from hyperspy_stereo.plotting.annotated.colouring import colouring_of
+from hyperspy_stereo.plotting.annotated.colouring import UNSURE_COLOUR, colouring_of
 from hyperspy_stereo.plotting.annotated.scans import draw_scan
 from hyperspy_stereo.plotting.overlay import scale_bar, show_image
 from hyperspy_stereo.plotting.renderers.meshes import segments
@@ -29,6 +30,7 @@ DEPTH_COLOURS = "viridis"
 IMAGE_DEMO_CAMERA = Camera(azimuth=38, elevation=58)  # by default, its lines hide each other
 MAX_LARGE_PANELS = 4
 SMALL_FONT_PT = 7.5  # above six images in a row
+TRUE_WIDTH_FACTOR = 3.3  # of a true line over a found one
 
 
 @plain_style
@@ -93,7 +95,6 @@ def series_comparison_figure(
     rows = figure.add_gridspec(2, 1, height_ratios=heights, hspace=0.04)
     upper = figure.add_subfigure(rows[0])
     lower = figure.add_subfigure(rows[1])
-    colours = network.split_by_line(colouring_of(network, "burgers").colours)
     for number, ax in enumerate(upper.subplots(1, len(network.series.images))):
         with rc_context({"font.size": SMALL_FONT_PT} if is_crowded else {}):
             draw_scan(ax, network, number, range(network.n_lines))
@@ -103,6 +104,20 @@ def series_comparison_figure(
     network.plot("burgers", backend="matplotlib", ax=in_3d, numbers=True, camera=camera)
     in_3d.set_title("one network, with Burgers vectors")
 
+    draw_side_view(from_side, network, true_lines, line_width=1.8)
+    from_side.set(title="from the side; the truth is grey", box_aspect=1 / 1.1)
+
+    plot_agreement(network, check)
+    if network.series.agreement is not None:
+        check.set_title("the check by tilting")
+    return figure
+
+
+def draw_side_view(
+    ax: Axes, network: DislocationNetwork, true_lines: Sequence[np.ndarray], line_width: float
+) -> None:
+    """Draw x and the depth of the lines of a series, on top of the true lines in grey."""
+    assert network.series is not None
     height, width = fitted_pixel_size(network) * network.series.shapes[0]
 
     def side_view(line: np.ndarray) -> np.ndarray:
@@ -110,20 +125,17 @@ def series_comparison_figure(
         is_inside = ((line[:, :2] >= 0) & (line[:, :2] <= (width, height))).all(axis=1)
         return np.where(is_inside, line[:, ::2].T, np.nan)
 
+    true_width = TRUE_WIDTH_FACTOR * line_width
     for line in true_lines:
-        from_side.plot(*side_view(evenly(line, 1.0)), color="0.82", lw=6, solid_capstyle="round")
+        ax.plot(*side_view(evenly(line, 1.0)), color="0.82", lw=true_width, solid_capstyle="round")
+    colours = network.split_by_line(colouring_of(network, "burgers").colours)
     found_lines = network.split_by_line(network.points_in_scan * network.pixel_size)
-    for line, colour in zip(found_lines, colours, strict=True):
-        from_side.plot(*side_view(line), color=colour[0], lw=1.8)
-    from_side.set(xlim=(0, width), xlabel="x (nm)", ylabel="depth (nm)")
-    from_side.set(title="from the side; the truth is grey", box_aspect=1 / 1.1)
-    from_side.invert_yaxis()
-    from_side.spines[["top", "right"]].set_visible(False)
-
-    plot_agreement(network, check)
-    if network.series.agreement is not None:
-        check.set_title("the check by tilting")
-    return figure
+    for line, (colour, *_) in zip(found_lines, colours, strict=True):
+        is_grey = same_color(colour, UNSURE_COLOUR)  # it would vanish on the true line
+        ax.plot(*side_view(line), color="0.4" if is_grey else colour, lw=line_width)
+    ax.set(xlim=(0, width), xlabel="x (nm)", ylabel="depth (nm)")
+    ax.invert_yaxis()
+    ax.spines[["top", "right"]].set_visible(False)
 
 
 def _draw_lines(ax: Axes, pieces: np.ndarray, limits: tuple[float, float]) -> LineCollection:
