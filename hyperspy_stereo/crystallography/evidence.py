@@ -218,6 +218,9 @@ def burgers_evidence(
 ) -> BurgersEvidence:
     """Compare the bright-field images of one line with two-beam simulations.
 
+    Superseded by ``Diffraction4DStereo.refine`` and :func:`~hyperspy_stereo.reconstruct_series`.
+    This comparison ignores dissociation, surface relaxation and bending.
+
     Images may have any level and scale: both are fitted, so that g.b shows by the shape of the
     contrast, not by its absolute strength. Position (about a pixel), sign of b and the absolute
     depth are fitted as well; candidates of one ``|g.b|`` count as one, with the best of them.
@@ -327,6 +330,8 @@ def line_evidence(
     voltage: float = 200.0,
 ) -> BurgersEvidence:
     """Compare the images of an isolated line with two-beam simulations of its Burgers vectors.
+
+    Superseded by ``Diffraction4DStereo.refine`` and :func:`~hyperspy_stereo.reconstruct_series`.
 
     Parameters
     ----------

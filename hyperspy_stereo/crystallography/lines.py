@@ -261,7 +261,10 @@ class CrystalLines:
     def burgers_evidence(
         self, line: int, views: ArrayLike, s: float, **options: Any
     ) -> BurgersEvidence:
-        """Which ``|g.b|`` explains an isolated line's images: `evidence.line_evidence`."""
+        """Which ``|g.b|`` explains an isolated line's images: `evidence.line_evidence`.
+
+        Superseded by ``Diffraction4DStereo.refine`` and ``reconstruct_series``.
+        """
         from hyperspy_stereo.crystallography.evidence import line_evidence
 
         return line_evidence(self, line, views, s, **options)

@@ -104,6 +104,8 @@ def fit_curves(
 ) -> FittedCurves:
     """Fit lines to all views jointly: :func:`refine_lines` with lines in the frame of a view.
 
+    Superseded by :func:`refine_lines`, and by ``DislocationNetwork.refine`` for a network.
+
     Parameters
     ----------
     views, incidence, geometry, centre, parallax_azimuth
@@ -227,6 +229,8 @@ def fit_curves(
 def predicted_views(fitted: FittedCurves, incidence: ArrayLike | None = None) -> np.ndarray:
     """Views (V, H, W) of the fitted lines as a transmittance: 1 where there is no line.
 
+    Superseded by :func:`residual_maps`, which compares a fit with any views.
+
     `incidence` is (V, 2) in mrad; by default that of the views that were fitted.
 
     Raises
@@ -268,6 +272,8 @@ def residual_views(
     background_sigma: float = 5.0,
 ) -> np.ndarray:
     """Residuals in sigma, also of views that were not used: noise where the lines are right.
+
+    Superseded by :func:`residual_maps`.
 
     Parameters
     ----------

@@ -23,6 +23,8 @@ REACH = 3.0  # px; the published limit
 def refine_disparity(disparity: ArrayLike, other_mask: ArrayLike, reach: float = REACH) -> NDArray:
     """Move each point's counterpart to the nearest detected pixel of its row.
 
+    Superseded by :func:`match_views`, and kept for comparison.
+
     A point at x of the left view is expected at x + d of the right one. If that falls on a
     detected pixel, d stays. If not, but one lies within the reach in the same row, d is changed
     so that the counterpart is that pixel; of two equally near ones the left is taken. Else d
@@ -86,6 +88,8 @@ def scm_disparity(
 ) -> tuple[NDArray, NDArray]:
     """Disparity on the lines of the left view, as the published method finds it.
 
+    Superseded by :func:`match_views`, and kept for comparison.
+
     The network gives every pixel of the left mask a distribution of disparities; its mean is
     then refined to the nearest detected pixel of the right view.
 
@@ -146,6 +150,8 @@ def raw_disparity(
     images: ArrayLike, mask: ArrayLike, weights: str | Path | SCMNet | None = None
 ) -> tuple[NDArray, NDArray]:
     """As `scm_disparity`, but before refinement, on a `mask` (H, W) of the left view.
+
+    Superseded by :func:`match_views`, and kept for comparison.
 
     Raises
     ------

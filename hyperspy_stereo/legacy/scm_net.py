@@ -184,6 +184,8 @@ def disparities(max_disparity: int, scale: int) -> Tensor:
 class SCMNet(nn.Module):
     """Stereo network with a two-sided feature volume; as published with its defaults.
 
+    Superseded by :func:`match_views`, and kept for comparison.
+
     Parameters
     ----------
     channels : int, default 16

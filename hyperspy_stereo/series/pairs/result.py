@@ -162,10 +162,17 @@ def combine_reflections(
 ) -> CombinedReflections:
     """Find the Burgers vectors of the lines of one area from two or more reflections.
 
+    Superseded by :func:`~hyperspy_stereo.reconstruct_series`, which takes the images or scans
+    themselves, needs no orientations, and determines far more vectors.
+
     The networks are registered in 3D, and each line is looked for in the images of every
-    reflection. Its contrast there, its glide plane and its junctions give a probability for each
-    Burgers vector of the crystal. Networks from ``s.refine()`` add their fitted contrast. For
-    scans, :func:`~hyperspy_stereo.reconstruct_series` needs no orientations, and tells more.
+    reflection. Its contrast there, its glide plane, its energy and its junctions give a probability
+    for each Burgers vector of the crystal. Networks from ``s.refine()`` add their fitted contrast;
+    without them, the signs are arbitrary.
+
+    A vector is determined at 95 %. Most lines stay undetermined, and a few vectors are wrong,
+    mostly of short lines. A line can have another vector on each side of a junction: look those
+    up in ``network.graph()``.
 
     Parameters
     ----------
