@@ -40,7 +40,7 @@ def spot_pattern(angle, rng):
     return np.exp(-(np.abs((x + 1j * y)[..., None] - centres) ** 2) / 2) @ heights + 0.02
 
 
-def patterns():
+def denoised_patterns():
     rng = np.random.default_rng(0)
     grains = np.array([spot_pattern(angle, rng) for angle in (0.2, 0.7, 1.1)])
     truth = np.tile(grains[np.arange(24) // 8], (24, 1, 1, 1))
@@ -78,5 +78,5 @@ def masked_training():
 
 
 if __name__ == "__main__":
-    for draw in (patterns, interstitials, shapes, masked_training):
+    for draw in (denoised_patterns, interstitials, shapes, masked_training):
         draw().savefig(FOLDER / f"{draw.__name__}.png", dpi=90)

@@ -1,6 +1,6 @@
 """The manual quotes what was measured, and loads nothing from other hosts.
 
-Each row of docs/accuracy.md names the source of its figures in a comment in its first cell:
+Each row of results names the source of its figures in a comment in its first cell:
 
     | 40 own <!-- series of @ depth; * scans @ range(depth) --> | 0.90 (0.46 to 1.00) | `command` |
 
@@ -13,6 +13,7 @@ LINES   series of       the lines that begin with these words; * stands for any 
 FIELDS  depth, depth+1  the first figure after the word "depth", and the next figure
         3, -1           the third figure of the whole line, and the last
         range(depth)    the minimum and the maximum over the lines; also min() and max()
+        minutes(3)      a figure in seconds, as minutes with one decimal
         (no @)          all figures of the line
 """
 
@@ -33,50 +34,39 @@ from benchmarks.public_data import DATA_SETS
 DOCS = Path(__file__).resolve().parents[1] / "docs"
 BUILT = DOCS / "_build" / "html"
 README = DOCS.parent / "README.md"
+PAGES_WITH_RESULTS = (DOCS / "accuracy.md", DOCS / "microscope_images.md")
+TABLES_WITHOUT_RESULTS = ("| you record |", "| term |", "| mode |", "| image |")
 NOTEBOOKS = sorted((DOCS.parent / "notebooks").glob("*.ipynb"))
+STORED_WITHOUT_OUTPUT = "11_measured_images"  # its images may not enter the repository
 MAX_NOTEBOOK_BYTES = 3_000_000
 ELSEWHERE = re.compile(r"^\s*(https?:)?//", re.IGNORECASE)
 # Links that a reader may follow are not loaded.
 LOADED = re.compile(r"<(?:script|link|img|iframe|source)\b[^>]*?\b(?:src|href)=\"([^\"]+)\"")
 IN_STYLE = re.compile(r"(?:@import\s+|url\(\s*)[\"']?((?:https?:)?//[^\"')\s]+)", re.IGNORECASE)
-# Digits in names (F1, 2sig, foil_1-11, 0.5.0) are no figures. NaN keeps its column in a table.
+# Digits in names (F1, 2sig, 1-11, 0.5.0) are no figures. NaN keeps its column in a table.
 FIGURE = re.compile(r"(?<![\w.])(?<!\d-)(?:\d+(?:\.\d+)?|NaN)(?!\w|\.\d)")
 
 # The cells of the accuracy page that the README repeats, as (beginning of the row, column).
 DEPTH = "at depth"
-VECTORS = "lines with their signed b"
 UNSIGNED = "lines with ±b"
 VECTORS_OF_A_SCAN = "lines with signed b"
 CORRECT = "given vectors that are correct"
 README_ROWS = {
-    "series, own": [("40 own", column) for column in (DEPTH, VECTORS, CORRECT)],
-    "series, independent": [("4 independent", column) for column in (DEPTH, VECTORS, CORRECT)],
-    "whole fields, own": [("16 own fields", column) for column in (DEPTH, UNSIGNED, CORRECT)],
-    "whole fields, independent": [
+    "four micrographs, **measured**; six model-labelled lines, not blind": [
+        ("with a fourth", "length at its depth")
+    ],
+    "eight micrographs, independent simulations": [
         ("4 independent fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
     ],
-    "six images, independent": [("8 independent", column) for column in (DEPTH, VECTORS, CORRECT)],
-    "one scan, independent": [
+    "eight micrographs, own simulations": [
+        ("16 own fields", column) for column in (DEPTH, UNSIGNED, CORRECT)
+    ],
+    "one scan with all its views, independent simulations": [
         ("10 independent", DEPTH),
         ("ordinary", VECTORS_OF_A_SCAN),
         ("ordinary", CORRECT),
     ],
-    "one scan, three atomistic simulations": [
-        ("among them, the three atomistic", column)
-        for column in (DEPTH, VECTORS_OF_A_SCAN, CORRECT)
-    ],
 }
-# The text around the README's table quotes the first figure of these cells, in this order.
-README_TEXT = [
-    ("among them, the scan without a corrector", DEPTH),
-    ("one scan, 10 independent", "plain"),
-    ("one scan, 10 independent", "overlapping"),
-    ("one scan, 10 independent", "steep"),
-    ("**Measured:** seven micrographs", "result"),
-    ("**Measured:** 24 TEM and SEM images", "result"),
-    ("a faint pile-up", "length over labelled"),
-    ("a network in HT-9", "F1"),
-]
 
 
 def from_elsewhere(folder: Path) -> set[str]:
@@ -138,9 +128,15 @@ def test_links_of_the_readme_lead_to_files():
     assert [link for link in links if not (DOCS.parent / link).exists()] == []
 
 
+def test_every_picture_is_shown():
+    text = "".join(page.read_text("utf-8") for page in [README, *DOCS.glob("*.md")])
+    stored = {path.relative_to(DOCS).as_posix() for path in (DOCS / "pictures").rglob("*.*")}
+    assert stored == set(re.findall(r"pictures/[\w/]+\.\w+", text))
+
+
 @dataclass(frozen=True)
 class Row:
-    """A row of results on the accuracy page."""
+    """A row of results in the manual."""
 
     label: str
     sources: str
@@ -165,13 +161,14 @@ def split_cells(line: str) -> list[str]:
 
 @cache
 def read_rows() -> list[Row]:
-    """Return the rows of the accuracy page; a table may have one command, in the text above it."""
+    """Return the rows of results; a table may have one command, in the text above it."""
     rows = []
     command_of_table = ""
-    for block in (DOCS / "accuracy.md").read_text("utf-8").split("\n\n"):
+    text = "\n".join(page.read_text("utf-8") for page in PAGES_WITH_RESULTS)
+    for block in text.split("\n\n"):
         if named := re.search(r"Command: (`[^`]+`( †)?)", block):
             command_of_table = named[1]
-        if not block.startswith("|") or block.startswith("| term |"):
+        if not block.startswith("|") or block.startswith(TABLES_WITHOUT_RESULTS):
             continue
         header, _, *lines = block.splitlines()
         columns = split_cells(header)
@@ -221,6 +218,8 @@ def read_figure(line: str, field: str) -> str:
 
 def read_field(lines: list[str], field: str) -> list[str]:
     """Return the extremes of a field over some lines, or the figure on which the lines agree."""
+    if in_seconds := re.fullmatch(r"minutes\((.+)\)", field):
+        return [f"{float(seconds) / 60:.1f}" for seconds in read_field(lines, in_seconds[1])]
     if extremes := re.fullmatch(r"(range|min|max)\((.+)\)", field):
         figures = [read_figure(line, extremes[2]) for line in lines]
         minimum = min(figures, key=float)
@@ -275,11 +274,11 @@ def check_readme(section: str) -> None:
     table = [split_cells(line) for line in lines if line.startswith("|")][2:]
     assert [cells[0] for cells in table] == list(README_ROWS)
     for label, *cells in table:
-        for cell, source in zip(cells, README_ROWS[label], strict=True):
+        cells_with_figures = filter(FIGURE.search, cells)
+        for cell, source in zip(cells_with_figures, README_ROWS[label], strict=True):
             assert FIGURE.findall(cell) == read_cell(*source), f"{label!r} repeats {source}"
     text = " ".join(line for line in lines if not line.startswith("|"))
-    expected = [read_cell(*source)[0] for source in README_TEXT]
-    assert FIGURE.findall(text) == expected, "The text repeats the cells of README_TEXT"
+    assert FIGURE.findall(text) == [], "Only the table repeats figures"
 
 
 def change_last_digits(text: str):
@@ -318,17 +317,17 @@ def test_any_figure_with_a_wrong_last_digit_is_rejected():
 
 
 def test_exchanged_columns_are_rejected():
-    row = find_row("40 own", DEPTH)
+    row = find_row("10 independent", DEPTH)
     assert_rejected(row, {DEPTH: row.cells["correct"], "correct": row.cells[DEPTH]})
 
 
 def test_the_figure_of_another_row_is_rejected():
-    other_row = find_row("no corrector", DEPTH)
-    assert_rejected(find_row("usual settings", DEPTH), {DEPTH: other_row.cells[DEPTH]})
+    other_row = find_row("24 mrad", DEPTH)
+    assert_rejected(find_row("the usual settings", DEPTH), {DEPTH: other_row.cells[DEPTH]})
 
 
 def test_figures_without_a_source_are_rejected():
-    assert_rejected(replace(find_row("40 own", DEPTH), sources=""), {})
+    assert_rejected(replace(find_row("10 independent", DEPTH), sources=""), {})
 
 
 def test_a_range_that_omits_an_area_is_rejected():
@@ -352,8 +351,7 @@ def test_any_figure_of_the_readme_with_a_wrong_last_digit_is_rejected():
 def needs_outside_data(row: Row) -> bool:
     if row.command.startswith("columns shapes") and row.label.startswith("Simulated"):
         return False  # the file only adds a measured particle
-    command = row.command.replace("--against FOLDER", "")  # a checkout of this repository
-    return bool(re.search(r"FOLDER|FILE|\.npz", command))
+    return bool(re.search(r"FOLDER|FILE|\.npz", row.command))
 
 
 def is_served_by_fetch(row: Row) -> bool:
@@ -388,5 +386,6 @@ def test_a_notebook_keeps_pictures_but_no_pages_or_widgets(path):
     html = "".join(line for data in shown for line in data.get("text/html", []))
     assert "widgets" not in notebook["metadata"]
     assert kinds <= {"text/plain", "text/html", "image/png", "image/jpeg"}
-    assert kinds & {"image/png", "image/jpeg"}
+    has_pictures = bool(kinds & {"image/png", "image/jpeg"})
+    assert has_pictures == (path.stem != STORED_WITHOUT_OUTPUT)
     assert not re.search("<iframe|<script|base64", html)

@@ -1,6 +1,5 @@
-"""Foils under three reflections, simulated or from files, with their true lines."""
+"""Simulated foils under three reflections, with their true lines."""
 
-import json
 import pickle
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,7 +8,6 @@ import numpy as np
 from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
-from hyperspy_stereo import Diffraction4DStereo
 from hyperspy_stereo.crystal import FoilOrientation
 from hyperspy_stereo.crystal.orientation import rotated_foil
 from hyperspy_stereo.geometry.polyline import evenly
@@ -103,22 +101,6 @@ def simulated(seed, as_scans):
     lines = [[evenly(line.points, 1.0) for line in each.dislocations] for each in specimens]
     vectors = [line.burgers @ to_lattice for line in specimen.dislocations]
     return Scene(networks, [nominal(foil, rng) for foil in foils], lines[0], vectors, lines)
-
-
-def recorded(folder):
-    """Return the steel foil of the files foil_200, foil_11-1 and foil_1-11 (.npz and .json)."""
-    rng, networks, foils, truths = np.random.default_rng(0), [], [], []
-    for name in ("foil_200", "foil_11-1", "foil_1-11"):
-        truth = json.loads((folder / f"{name}.json").read_text())
-        scan = Diffraction4DStereo(np.load(folder / f"{name}.npz")["counts"])
-        for axis in scan.axes_manager.navigation_axes:
-            axis.scale, axis.units = truth["step_nm"], "nm"
-        networks.append(scan.reconstruct(truth["alpha_mrad"], truth["defocus_sign"]))
-        foil = FoilOrientation("CrMnFeCoNi", (0, -1, -1), [int(i) for i in truth["g_hkl"]])
-        foils.append(nominal(rotated_foil(foil, truth["crystal_to_scan"] @ foil.matrix.T), rng))
-        truths.append(truth)
-    lines = [np.array(line["points_nm"]) for line in truths[0]["lines"]]
-    return Scene(networks, foils, lines, [np.array(n["burgers_uvw"]) for n in truths[0]["lines"]])
 
 
 def kept(folder, name, make):

@@ -1,6 +1,6 @@
 """Burgers vectors that two and three reflections name, and the junctions between the lines.
 
-    python -m benchmarks lines reflections [--foils 10] [--first 2000] [--recorded FOLDER]
+    python -m benchmarks lines reflections [--foils 10] [--first 2000]
 
 Foils of three crystals with twelve lines, each recorded as pairs with two beams and as scans with
 many; orientations are given with an error of 2 degrees. Lines that follow no true one, and faulted
@@ -18,7 +18,7 @@ import hyperspy.api as hs
 import numpy as np
 from scipy.spatial import cKDTree
 
-from benchmarks.lines.reflection_scenes import kept, recorded, simulated
+from benchmarks.lines.reflection_scenes import kept, simulated
 from hyperspy_stereo.crystal import combine_reflections
 
 JUNCTION_NM = 16.0
@@ -94,7 +94,6 @@ def main():
     parser.add_argument("--foils", type=int, default=10, help="of each kind of recording")
     parser.add_argument("--only-pairs", action="store_true", help="scans take five times as long")
     parser.add_argument("--first", type=int, default=2000, help="seed")
-    parser.add_argument("--recorded", type=Path, help="folder with foil_200.npz and the others")
     parser.add_argument("--folder", type=Path, help="where simulated scenes are kept")
     options = parser.parse_args()
     warnings.simplefilter("ignore")
@@ -109,8 +108,6 @@ def main():
         print_rows(
             name, [kept(options.folder, f"{name}_{seed}", make) for seed, make in makers.items()]
         )
-    if options.recorded:
-        print_rows("steel", [kept(options.folder, "steel", partial(recorded, options.recorded))])
 
 
 if __name__ == "__main__":
