@@ -22,6 +22,7 @@ FLAGS = (
     "--ignore-gpu-blocklist",
     "--disable-gpu-compositing",  # only WebGL goes through the emulated graphics card
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    "--disable-renderer-backgrounding",  # a busy machine would starve such pages
     "--disable-dev-shm-usage",
     "--disable-extensions",
     "--disable-background-networking",
@@ -74,12 +75,17 @@ class Page:
     def __init__(self, url: str, window: tuple[int, int]) -> None:
         import websocket
 
-        self.socket = websocket.create_connection(url, timeout=90, suppress_origin=True)
+        # The validation would go through each screenshot byte by byte, in Python.
+        self.socket = websocket.create_connection(
+            url, timeout=90, suppress_origin=True, skip_utf8_validation=True
+        )
         self.number = 0
         self.errors: list[str] = []
         self.requests: list[str] = []
         for domain in ("Page", "Runtime", "Log", "Network"):
             self.send(f"{domain}.enable")
+        # A tab behind another one draws no frames, for which JupyterLab waits.
+        self.send("Emulation.setFocusEmulationEnabled", enabled=True)
         self.send(
             "Emulation.setDeviceMetricsOverride",
             width=window[0], height=window[1], deviceScaleFactor=1, mobile=False,

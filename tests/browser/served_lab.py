@@ -13,6 +13,7 @@ from urllib.error import URLError
 from urllib.request import urlopen
 
 import nbformat
+from headless_chromium import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 FIND = "[...jupyterapp.shell.widgets('main')].find(w => w.content?.widgets)"
@@ -94,7 +95,8 @@ class Lab:
     def reopen(self, page, name: str) -> None:
         """Open a notebook of the served folder as it was saved, and wait for its kernel."""
         page.open(f"{self.address}/doc/tree/{name}")
-        page.until(f"window.jupyterapp && (window.book = {FIND})", 60)
+        page.until(f"window.jupyterapp && (window.book = {FIND})", 120)
+        wait_for(lambda: _is_on_screen(page), 60, f"{name} is shown")
         page.until("book.sessionContext?.session?.kernel?.status === 'idle'", 60)
 
     def close(self) -> None:
@@ -134,6 +136,14 @@ def run_all(page, seconds: float) -> None:
     done = f"{code}.every(m => m.executionState === 'idle' && m.executionCount > 0)"
     page.until(f"{failed} || {done}", seconds)
     assert page.ask(f"{failed}?.ename + ': ' + {failed}?.evalue") == "undefined: undefined"
+
+
+def _is_on_screen(page) -> bool:
+    """Return whether clicks reach the notebook, whose cells also run behind the splash screen."""
+    if page.ask("book.isVisible && !document.querySelector('#jupyterlab-splash')"):
+        return True
+    page.picture()  # makes a new page draw its first frame
+    return False
 
 
 def _environment(home: Path) -> dict[str, str]:
