@@ -129,12 +129,16 @@ class ScanCores:
 
     def faces(self, xy: np.ndarray) -> np.ndarray:
         """Return the depths (2, n) of the entrance and the exit face at positions (n, 2)."""
+        return self.depth_of(np.array([self._read(face, xy) for face in self._face_bins]))
+
+    @cached_property
+    def _face_bins(self) -> np.ndarray:
+        """The bins (2, H, W) of both faces, continued beyond the searched area."""
         cores = self.cores
         nearest = ndimage.distance_transform_edt(
             ~cores.searched, return_distances=False, return_indices=True
         )
-        bins = (cores.faces[:, *nearest] - cores.first_depth) / cores.bin_depth
-        return self.depth_of(np.array([self._read(face, xy) for face in bins]))
+        return (cores.faces[:, *nearest] - cores.first_depth) / cores.bin_depth
 
     def is_slab(self, xy: np.ndarray) -> np.ndarray:
         """Return which positions (n, 2) show one crystal between two faces, and no wedge."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Sequence
+from itertools import pairwise
 from numbers import Integral
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -1253,7 +1254,9 @@ class DislocationNetwork(Calibrated, WithProvenance):
         """Split an array with a row for each point into one array for each line."""
         if len(values) == 0:
             return []
-        return np.split(values, np.flatnonzero(np.diff(self.line_index)) + 1)
+        values = np.asanyarray(values)
+        starts = np.flatnonzero(np.diff(self.line_index)) + 1
+        return [values[start:stop] for start, stop in pairwise([0, *starts.tolist(), len(values)])]
 
 
 def drawn_along(

@@ -7,6 +7,7 @@ import io
 import json
 import math
 import zipfile
+import zlib
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -46,6 +47,8 @@ VERSION = 15
 COLUMNS = ("line", "x", "y", "z", "sigma", "confidence")
 ROW_ARRAYS = ("points", "sigma", "confidence", "line")
 SAVED = "saved_"  # before the name of such an array as a .csv had it, before any editing
+SAMPLE_BYTES = 4096  # of an array, which tell whether it is worth compressing in a hurry
+MAX_COMPRESSED_FRACTION = 0.4
 
 
 def save_network(network: DislocationNetwork, path: str | Path, overwrite: bool = True) -> Path:
@@ -71,10 +74,13 @@ def load_network(cls: type[DislocationNetwork], path: str | Path) -> Dislocation
         return network_from_bytes(cls, path.read_bytes())
 
 
-def network_to_bytes(network: DislocationNetwork, with_images: bool = False) -> bytes:
-    """Return a network as an ``.npz``, which may also be kept within another file."""
+def network_to_bytes(
+    network: DislocationNetwork, with_images: bool = False, fast: bool = False
+) -> bytes:
+    """Return a network as an ``.npz``; `fast` saves most of the time, and takes some more room."""
     arrays, meta = network_state(network, with_images)
-    return _compress({"metadata": np.array(json.dumps(meta)), **arrays})
+    compress = _compress_fast if fast else _compress
+    return compress({"metadata": np.array(json.dumps(meta)), **arrays})
 
 
 def network_from_bytes(cls: type[DislocationNetwork], raw: bytes) -> DislocationNetwork:
@@ -139,6 +145,21 @@ def _from_state(
 def _compress(arrays: dict[str, Any]) -> bytes:
     buffer = io.BytesIO()
     np.savez_compressed(buffer, **arrays)
+    return buffer.getvalue()
+
+
+def _compress_fast(arrays: dict[str, Any]) -> bytes:
+    """Like `_compress`, but store coordinates as they are: they take longest, and hardly shrink."""
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w") as archive:
+        for name, array in arrays.items():
+            stream = io.BytesIO()
+            np.save(stream, array)
+            sample = stream.getvalue()[-SAMPLE_BYTES:]
+            shrinks = len(zlib.compress(sample, 1)) < MAX_COMPRESSED_FRACTION * len(sample)
+            method = zipfile.ZIP_DEFLATED if shrinks else zipfile.ZIP_STORED
+            member = zipfile.ZipInfo(f"{name}.npy")  # without the time of day
+            archive.writestr(member, stream.getvalue(), method, compresslevel=1)
     return buffer.getvalue()
 
 

@@ -64,6 +64,21 @@ def selected_part(
         number[part] = k
     kept = number >= 0
 
+    part_of_network = network.replaced(
+        points=network.points[kept],
+        line_index=number[kept],
+        sigma=network.sigma[kept],
+        confidence=network.confidence[kept],
+        rejected=tally_rejected(network, kept, reason),
+    )
+    hand_on_point_values(network, part_of_network, np.flatnonzero(kept))
+    return part_of_network
+
+
+def tally_rejected(
+    network: DislocationNetwork, kept: np.ndarray, reason: str = "taken out"
+) -> dict[str, tuple[int, float]]:
+    """Return the points and the length for each reason, if only some points (N,) are `kept`."""
     # Points and length along the image move from "kept" to the row of the reason.
     steps = np.hypot(*np.diff(network.points[:, :2], axis=0).T) * (np.diff(network.line_index) == 0)
     count, length = int((~kept).sum()), float(steps[~(kept[:-1] & kept[1:])].sum())
@@ -75,15 +90,7 @@ def selected_part(
         remaining = max(tally[row][1] - fraction * length, 0.0)
         tally[row] = tally[row][0] - round(fraction * count), remaining
     tally[reason] = tally[reason][0] + count, tally[reason][1] + length
-    part_of_network = network.replaced(
-        points=network.points[kept],
-        line_index=number[kept],
-        sigma=network.sigma[kept],
-        confidence=network.confidence[kept],
-        rejected=tally,
-    )
-    hand_on_point_values(network, part_of_network, np.flatnonzero(kept))
-    return part_of_network
+    return tally
 
 
 __getattr__ = elsewhere(__name__, selected_particles="hyperspy_stereo.particles.selection")

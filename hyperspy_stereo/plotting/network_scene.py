@@ -273,14 +273,12 @@ def network_scene(
         radius = 0.0042 * foil.size * min(1.0, (50 / max(network.n_lines, 1)) ** 0.35)
     if not radius > 0:
         raise ValueError(f"The radius of the tubes must be positive; {radius!r} was given.")
-    depth, depth_name = depths_to_show(network)
     sigma, units = network.sigma, network.units
-    depth_limits = colour_limits(depth) if depth_limits is None else depth_limits
     # A few hopeless points would make all others look alike.
     worst = float(np.quantile(sigma, 0.98)) if len(sigma) and sigma.max() > 0 else 1.0
     line = network.line_index.astype(np.float64)
     scalars = {
-        "depth": Scalar(depth, f"{depth_name} ({units})", "viridis", depth_limits),
+        "depth": depth_scalar(network, depth_limits),
         "sigma": Scalar(sigma, f"σ of the depth ({units})", "plasma", (0.0, worst)),
         "confidence": Scalar(network.confidence, "confidence", "cividis", (0.0, 1.0)),
         "line": Scalar(line, "line", "lines", (0.0, float(len(network)))),
@@ -312,7 +310,7 @@ def network_scene(
             "lines.plot('burgers', crystal=FoilOrientation(name, zone_axis, g, azimuth))."
         )
     # A centre line is known to half a pixel in the image.
-    lateral = np.full(len(depth), 0.5 * fitted_pixel_size(network))
+    lateral = np.full(len(sigma), 0.5 * fitted_pixel_size(network))
     errors = np.column_stack([lateral, lateral, sigma])
     bars, labels = axes_and_scale_bar(foil, units, axes, axis_vectors)
     if images is None:
@@ -341,6 +339,13 @@ def network_scene(
     )
     scene = with_tomogram(scene, volume, threshold)
     return (with_planes(scene, network.planes()) if planes else scene).coloured_by(colour)
+
+
+def depth_scalar(network: DislocationNetwork, limits: tuple[float, float] | None = None) -> Scalar:
+    """Return the depths as colours show them, by default over their whole range."""
+    depths, name = depths_to_show(network)
+    limits = colour_limits(depths) if limits is None else limits
+    return Scalar(depths, f"{name} ({network.units})", "viridis", limits)
 
 
 def _burgers(crystal: CrystalLines, network: DislocationNetwork) -> Scalar:

@@ -102,10 +102,9 @@ class EditFile:
         self.source = source
         self.path = path_to_write(path, (".json",))[0].absolute()
         self._image = ""  # the fingerprint of the source
-        self._texts: list[
-            tuple[DislocationNetwork, str]
-        ] = []  # of the lines that were written last
-        self._content = self._read()  # as this editor has last seen it
+        self._texts: list[tuple[DislocationNetwork, bytes]] = []  # that were written last
+        self._last_seen = self._read()
+        self._content = self._parse(self._last_seen)  # as this editor has opened it
         if self._content is None:
             check_writable(self.path)
             return
@@ -177,7 +176,9 @@ class EditFile:
 
     def check_unchanged(self) -> None:
         """Refuse to go on if that would discard what someone else has written to the file."""
-        if self.path.exists() and self._read() != self._content:
+        if not self.path.exists() or (present := self._read()) == self._last_seen:
+            return
+        if self._parse(present) != self._parse(self._last_seen):
             raise ValueError(
                 f"{self.path.name} has changed since this editor opened it, probably by another "
                 "editor, whose corrections would be lost. Run the cell again to go on with them."
@@ -198,26 +199,29 @@ class EditFile:
             "edits": [vars(step) for step in steps],
             "n_made": len(corrections.edits),
             "image": self._image,
-            "start": start,
-            "corrected": corrected,
-            "fits": dict(zip(corrections.fits, fits, strict=True)),
         }
-        text = json.dumps(content) + "\n"
-        write_file(self.path, text)
-        self._content = json.loads(text) if steps else None
+        entries = {name: json.dumps(value).encode() for name, value in content.items()}
+        by_step = _join_as_json(dict(zip(corrections.fits, fits, strict=True)))
+        raw = _join_as_json(entries | {"start": start, "corrected": corrected, "fits": by_step})
+        write_file(self.path, raw)
+        self._last_seen = raw
 
-    def _encode(self, networks: Sequence[DislocationNetwork]) -> list[str]:
-        """Return networks as texts. Compression is slow, so those of the last call are reused."""
+    def _encode(self, networks: Sequence[DislocationNetwork]) -> list[bytes]:
+        """Return networks as JSON. Compression is slow, so those of the last call are reused."""
         known = {id(lines): text for lines, text in self._texts}
         self._texts = [(lines, known.get(id(lines)) or _text_of(lines)) for lines in networks]
         return [text for _, text in self._texts]
 
-    def _read(self) -> dict[str, Any] | None:
-        """Return what the file contains; None if there are no corrections to lose."""
+    def _read(self) -> bytes:
         if not self.path.exists():
-            return None
+            return b""
         with whole_file(self.path, "file of edits"):
-            text = decoded(self.path.read_bytes())
+            return self.path.read_bytes()
+
+    def _parse(self, raw: bytes) -> dict[str, Any] | None:
+        """Return what a file contains; None if there are no corrections to lose."""
+        with whole_file(self.path, "file of edits"):
+            text = decoded(raw)
             if not text.strip():  # as a file browser makes it
                 return None
             content = json.loads(text)
@@ -258,8 +262,16 @@ def _edit_of(entry: dict[str, Any], source: str, default_scan: int) -> Edit:
     )
 
 
-def _text_of(lines: DislocationNetwork) -> str:
-    return base64.b64encode(network_to_bytes(lines)).decode("ascii")
+def _join_as_json(entries: Mapping[Any, bytes]) -> bytes:
+    """Return an object of values that are JSON already; `json` is slow on megabytes of base64."""
+    parts = []
+    for key, value in entries.items():
+        parts += [b", ", f'"{key}": '.encode(), value]
+    return b"".join([b"{", *parts[1:], b"}\n"])
+
+
+def _text_of(lines: DislocationNetwork) -> bytes:
+    return b'"%b"' % base64.b64encode(network_to_bytes(lines, fast=True))
 
 
 def _lines_of(text: str) -> DislocationNetwork:

@@ -15,8 +15,7 @@ from IPython.display import DisplayHandle, display
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.lines.network import DislocationNetwork
-from hyperspy_stereo.lines.series.names import image_number
-from hyperspy_stereo.lines.series.record import recording_noun
+from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.warning_classes import (
     AlignmentWarning,
     CalibrationWarning,
@@ -188,9 +187,7 @@ class Editor(LastingPanel):
         plain_positions = tuple(tuple(np.asarray(each, float).tolist()) for each in positions)
         edit = Edit(tool, plain_positions, self._scan_index, **details)
         if positions:  # a step without any is not made by hand, and has a record of its own
-            where = (
-                f" on {recording_noun(lines)} {image_number(lines, edit.scan)}" if edit.scan else ""
-            )
+            where = f" on {name_recording(lines, edit.scan)}" if edit.scan else ""
             lines.note_edit(edit.code + where)
         elif edit in self._unused:
             self._unused.remove(edit)

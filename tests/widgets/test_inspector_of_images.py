@@ -15,7 +15,12 @@ from hyperspy_stereo import DislocationNetwork, ImageQualityWarning
 from hyperspy_stereo.geometry.polyline import evenly
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.lines.series.record import series_record
-from hyperspy_stereo.lines.series.verdicts import overruled
+from hyperspy_stereo.lines.series.verdicts import (
+    Verdict,
+    fits_no_candidate,
+    overruled,
+    verdicts_by_hand,
+)
 from hyperspy_stereo.signals.scan import Diffraction4DStereo
 from hyperspy_stereo.signals.series.images.pixels import fingerprint_of
 from tests.series.fitted_images import fitted_images
@@ -301,6 +306,42 @@ def test_a_verdict_by_hand_outlasts_a_fit_the_file_and_the_code(network, images,
         assert np.argwhere(overruled(lines)).tolist() == [[1, 0], [1, 2], [1, 4]]
         assert lines.contrast_table().burgers[1].endswith(("1/2[011]", "1/2[0-1-1]"))
     assert reopened.undo().undo().undo().lines is network
+
+
+def test_both_parts_of_a_cut_line_keep_its_verdicts_and_their_vector(editor):
+    at = middle_of(editor, 1)
+    editor.overrule(at, 0, "invisible").overrule(at, 2, "residual").overrule(at, 4, "strong")
+    before = verdicts_by_hand(editor.lines)
+    np.testing.assert_array_equal(verdicts_by_hand(editor.cut(at).lines), before[[0, 1, 2, 1]])
+    assert editor.lines.contrast_table().burgers[[1, 3]].tolist() == 2 * ["±1/2[011]"]
+    editor.delete(middle_of(editor, 1))
+    np.testing.assert_array_equal(verdicts_by_hand(editor.lines), before)
+
+
+def test_a_joined_line_keeps_the_verdicts_that_agree_also_in_its_file(network, images, tmp_path):
+    editor = network.inspect(images, tmp_path / "edits.json")
+    at = middle_of(editor, 0)
+    editor.overrule(at, 0, "visible").overrule(at, 1, "overlapped").cut(at)
+    on_shorter = middle_of(editor, 3)
+    editor.overrule(on_shorter, 0, "invisible").overrule(on_shorter, 1, "strong")
+    with pytest.warns(ImageQualityWarning, match="Line 0 loses your verdict in image 1: one of"):
+        editor.join(at, at)
+    reopened = network.inspect(images, tmp_path / "edits.json")
+    for lines in (editor.lines, reopened.lines):
+        assert np.argwhere(overruled(lines)).tolist() == [[0, 1]]
+        assert verdicts_by_hand(lines)[0, 1] == Verdict.STRONG
+    assert overruled(reopened.undo().lines).sum() == 4
+
+
+def test_a_dragged_line_loses_only_the_verdicts_of_images_in_which_it_moves(editor):
+    at = middle_of(editor, 0)
+    editor.overrule(at, 0, "overlapped").overrule(at, 4, "overlapped")
+    editor.drag(at, np.add(at, (0, 0, 5)))
+    assert overruled(editor.lines).sum() == 2
+    assert not fits_no_candidate(editor.lines).any()
+    with pytest.warns(ImageQualityWarning, match="verdict in image 5: the line is now at another"):
+        editor.undo().drag(at, np.add(at, (0, 0, 100)))
+    assert np.argwhere(overruled(editor.lines)).tolist() == [[0, 0]]
 
 
 def test_an_unknown_verdict_or_image_is_refused(editor):

@@ -14,7 +14,7 @@ from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of, set_labels, with_new_labels
 from hyperspy_stereo.lines.record.parts import hand_on_point_values
 from hyperspy_stereo.lines.record.point_values import COINCIDENT_PX, UNKNOWN
-from hyperspy_stereo.lines.selection import selected_part
+from hyperspy_stereo.lines.selection import tally_rejected
 from hyperspy_stereo.lines.series.poses import moved_points
 
 # Entries below metadata.Stereo, with x and y in pixels of the scan, and how near they mean a line.
@@ -128,7 +128,7 @@ def _tally_after(network: DislocationNetwork, change: Change) -> dict[str, tuple
     """Count a deleted line as taken out; one that has become part of another is not."""
     if any(change.traces.values()):
         return network._rejected
-    return selected_part(network, ~np.isin(network.line_index, list(change.traces)))._rejected
+    return tally_rejected(network, ~np.isin(network.line_index, list(change.traces)))
 
 
 def _note_positions(network: DislocationNetwork, change: Change) -> None:

@@ -19,6 +19,7 @@ from hyperspy_stereo.light_field.by_hand.picking import (
     End,
     clicked_end,
     end_near,
+    is_in_bounding_box,
     is_in_node,
     nothing_near,
     passed_junction,
@@ -305,9 +306,14 @@ def _warn_if_doubtful(
         sigma = f"{np.median(new.sigma):.0f} {network.units}"
         _warn(network, number, f"The depth is unsure there: sigma is {sigma}.")
     scale = np.array([1, 1, DEPTH_WEIGHT]) / (MEETING_PX * cores.voxel_size)
-    for label, trace in zip(labels_of(network), traces_of(network), strict=True):
-        distances, _ = cKDTree(trace.points * scale).query(new.points * scale)
+    points = network.view_geometry.upright(network.points)
+    is_near = is_in_bounding_box(points, new.points, MEETING_PX * cores.voxel_size)
+    for other in np.unique(network.line_index[is_near]):
+        distances, _ = cKDTree(points[network.line_index == other] * scale).query(
+            new.points * scale
+        )
         if (distances < 1).mean() > 0.5 and len(new) > 2 * RADIUS_PX:
+            label = labels_of(network)[other]
             _warn(network, number, f"That runs along line {label}, whose length then counts twice.")
 
 

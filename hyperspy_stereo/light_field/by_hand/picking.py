@@ -87,8 +87,18 @@ def passed_junction(network: DislocationNetwork, at: np.ndarray) -> tuple[int, i
 def shared_points(network: DislocationNetwork, number: int) -> np.ndarray:
     """Return the points of a line, counted along it, at which it meets another line exactly."""
     is_own = network.line_index == number
-    distances, _ = cKDTree(network.points[~is_own]).query(network.points[is_own])
+    points = network.points[is_own]
+    is_near = is_in_bounding_box(network.points, points, network.pixel_size)
+    distances, _ = cKDTree(network.points[is_near & ~is_own]).query(points)
     return np.flatnonzero(distances < COINCIDENT_PX * network.pixel_size)
+
+
+def is_in_bounding_box(points: np.ndarray, line: np.ndarray, margin: float) -> np.ndarray:
+    """Return which points (N,) are within a margin of the range that a line has in x and y."""
+    left, top = line[:, :2].min(axis=0) - margin
+    right, bottom = line[:, :2].max(axis=0) + margin
+    x, y = points[:, :2].T
+    return (left <= x) & (x <= right) & (top <= y) & (y <= bottom)
 
 
 def is_in_node(network: DislocationNetwork, end: End) -> bool:

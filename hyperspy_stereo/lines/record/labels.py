@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from hyperspy_stereo.provenance import stereo_entry
+
 if TYPE_CHECKING:
     import pandas as pd
 
@@ -18,7 +20,7 @@ ENTRY = "line_labels"  # below metadata.Stereo
 
 def labels_of(network: DislocationNetwork) -> list[int]:
     """Return the label of each line."""
-    labels = list(network.provenance.get("Stereo", {}).get(ENTRY, []))
+    labels = list(stereo_entry(network, ENTRY, default=[]))
     return labels if len(labels) == network.n_lines else list(range(network.n_lines))
 
 

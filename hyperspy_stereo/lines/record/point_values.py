@@ -106,13 +106,17 @@ def _find_unmoved(change: PointChange) -> np.ndarray:
     """Return for each point the earlier one at its position: at a junction, that of its line."""
     before, after, sources = change
     is_at_source = (_take_rows(before.points, sources, np.nan) == after.points).all(axis=1)
-    distances, nearest = cKDTree(before.points).query(after.points)
-    coincident = np.where(distances < COINCIDENT_PX * after.pixel_size, nearest, UNKNOWN)
-    return np.where(is_at_source, sources, coincident)
+    unmoved = sources.copy()
+    if not is_at_source.all():
+        distances, nearest = cKDTree(before.points).query(after.points[~is_at_source])
+        is_coincident = distances < COINCIDENT_PX * after.pixel_size
+        unmoved[~is_at_source] = np.where(is_coincident, nearest, UNKNOWN)
+    return unmoved
 
 
 def _take_rows(values: np.ndarray, sources: np.ndarray, fill_value: float) -> np.ndarray:
-    rows = np.full((len(sources), *values.shape[1:]), fill_value, values.dtype)
-    is_known = sources != UNKNOWN
-    rows[is_known] = values[sources[is_known]]
+    if len(values) == 0:
+        return np.full((len(sources), *values.shape[1:]), fill_value, values.dtype)
+    rows = values.take(sources, axis=0)
+    rows[sources == UNKNOWN] = fill_value
     return rows

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
+from hyperspy_stereo.provenance import stereo_entry
+
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
@@ -69,12 +71,7 @@ KINDS = {
 
 def series_entry(network: DislocationNetwork, name: str, default: Any = None) -> Any:
     """Return one entry of ``metadata.Stereo.Series``, without the cost of copying the record."""
-    node = network._provenance
-    for key in ("Stereo", "Series", name):
-        if node is None or key not in node:
-            return default
-        node = node[key]
-    return node
+    return stereo_entry(network, "Series", name, default=default)
 
 
 def kind_of(network: DislocationNetwork) -> RecordingKind:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import compress
 from typing import TYPE_CHECKING
 
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.kinds import kind_of, series_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -25,5 +26,19 @@ def list_images(names: Sequence[str], is_meant: Iterable[bool]) -> str:
 
 def image_number(network: DislocationNetwork, index: int) -> int:
     """Return the number in the name of a result's image; it stays if other images are left out."""
-    given_indices = series_record(network).get("image_indices")
+    given_indices = series_entry(network, "image_indices")
     return int(index if given_indices is None else given_indices[index]) + 1
+
+
+def name_recording(network: DislocationNetwork, index: int) -> str:
+    """Return a name such as "image 3" or "scan 2" for a recording of a result."""
+    return f"{kind_of(network).noun} {image_number(network, index)}"
+
+
+@contextmanager
+def prefix_refusals(name: str) -> Iterator[None]:
+    """Begin each ValueError with the name of the image or the pattern that it is about."""
+    try:
+        yield
+    except ValueError as refusal:
+        raise ValueError(f"{name}: {refusal}") from None

@@ -34,7 +34,7 @@ class Node(NamedTuple):
     @property
     def n_branches(self) -> int:
         """In how many directions lines lead away."""
-        return int(np.sum(2 - np.abs(self.senses)))
+        return 2 * len(self.senses) - int(np.count_nonzero(self.senses))
 
     def excess(self, burgers: np.ndarray) -> np.ndarray:
         """Return the sum of the vectors (N, 3) that lead away, which is 0 if b is conserved."""
@@ -57,9 +57,14 @@ def find_nodes(network: DislocationNetwork) -> list[Node]:
     is_first = np.diff(network.line_index, prepend=-1) != 0
     senses = is_first.astype(int) - np.roll(is_first, -1)
     tolerance = COINCIDENT_PX * network.pixel_size
-    groups = cKDTree(network.points).query_ball_point(network.points[senses != 0], tolerance)
-    distinct = sorted({tuple(sorted(group)) for group in groups})
-    return [Node(points, senses[points]) for points in map(np.array, distinct)]
+    ends = network.points[senses != 0]
+    # Few points have the x of an end, and a tree of all points would delay each correction.
+    x = network.points[:, 0]
+    x_of_ends = np.append(np.sort(ends[:, 0]), np.inf)
+    nearby = np.flatnonzero(x_of_ends[np.searchsorted(x_of_ends, x - tolerance)] <= x + tolerance)
+    groups = cKDTree(network.points[nearby]).query_ball_point(ends, tolerance, return_sorted=True)
+    distinct = [nearby.take(group) for group in sorted(set(map(tuple, groups)))]
+    return [Node(points, senses[points]) for points in distinct]
 
 
 def find_crossings(network: DislocationNetwork) -> np.ndarray:
@@ -99,7 +104,8 @@ def find_open_nodes(network: DislocationNetwork) -> list[Node]:
     """Return the nodes that a series has marked as open."""
     if network.series is None or network.series.is_open is None:
         return []
-    return [node for node in find_nodes(network) if network.series.is_open[node.points].any()]
+    open_points = set(np.flatnonzero(network.series.is_open).tolist())
+    return [node for node in find_nodes(network) if open_points.intersection(node.points.tolist())]
 
 
 def find_incomplete_nodes(network: DislocationNetwork) -> list[Node]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from hyperspy_stereo.geometry.affine import invert_affine
-from hyperspy_stereo.lines.series.record import series_record
+from hyperspy_stereo.lines.series.kinds import series_entry
 
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
@@ -23,13 +23,12 @@ def scan_poses(network: DislocationNetwork) -> np.ndarray | None:
 
     None if they are not known, or no longer hold, as after the angle has been rescaled.
     """
-    recorded = network.provenance.get("Stereo", {}).get("Series", {}).get("poses")
+    recorded = series_entry(network, "poses")
     if recorded is None or network.series is None:
         return None
     poses = np.reshape(recorded, (-1, 3, 4))
-    points = network.points_in_scan
-    positions = np.stack([moved_points(pose, points) for pose in poses], axis=1)
-    errors = np.abs(positions[..., :2] - network.series.positions)
+    positions = moved_points(poses[:, :2].reshape(-1, 4), network.points_in_scan)
+    errors = np.abs(positions - network.series.positions.reshape(positions.shape))
     return poses if errors.max(initial=0) < MAX_ERROR_PX else None
 
 
@@ -38,7 +37,7 @@ def stored_part(network: DislocationNetwork) -> tuple[tuple[int, int], np.ndarra
 
     None unless a series has binned or cropped that recording, so that its pixels are others.
     """
-    if "binning" not in series_record(network) or (poses := scan_poses(network)) is None:
+    if series_entry(network, "binning") is None or (poses := scan_poses(network)) is None:
         return None
     assert network.series is not None
     rows, columns = network.series.shapes[0]

@@ -91,7 +91,8 @@ def fits_no_candidate(network: DislocationNetwork) -> np.ndarray:
     firsts = np.searchsorted(network.line_index, range(network.n_lines))
     by_hand = overruled(network) & series.reflections.any(axis=1)
     as_measured = False if series._is_foreign is None else series._is_foreign[firsts] > 0
-    return np.where(by_hand.any(axis=1), ~series.probability[firsts].any(axis=1), as_measured)
+    is_contradicted = count_contradictions(series, line_verdicts(network), by_hand).all(axis=1)
+    return np.where(by_hand.any(axis=1), is_contradicted, as_measured)
 
 
 def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarray) -> np.ndarray:
@@ -100,14 +101,15 @@ def count_contradictions(series: Series, verdicts: np.ndarray, by_hand: np.ndarr
     A reflection speaks if all its judged images agree. Those marked `by_hand` silence the others.
     """
     counts = np.zeros((len(verdicts), len(series.candidates)), int)
-    is_judged = np.isin(verdicts, SHOWN + EXTINCT)
+    reads_shown = np.isin(verdicts, SHOWN)
+    reads_extinct = np.isin(verdicts, EXTINCT)
     for shows, is_member in zip(
         *group_reflections(series.reflections, series.candidates), strict=True
     ):
-        is_decisive = is_member & is_judged & by_hand
+        is_decisive = is_member & (reads_shown | reads_extinct) & by_hand
         is_heard = np.where(is_decisive.any(axis=1, keepdims=True), is_decisive, is_member)
-        is_shown = (is_heard & np.isin(verdicts, SHOWN)).any(axis=1, keepdims=True)
-        is_extinct = (is_heard & np.isin(verdicts, EXTINCT)).any(axis=1, keepdims=True)
+        is_shown = (is_heard & reads_shown).any(axis=1, keepdims=True)
+        is_extinct = (is_heard & reads_extinct).any(axis=1, keepdims=True)
         counts += (is_shown != is_extinct) & (is_shown != shows)
     return counts
 
@@ -126,9 +128,10 @@ def _prevailing(network: DislocationNetwork, of_points: np.ndarray | None) -> np
         n_scans = len(series_of(network, "contrast_table").steps)
         return np.full((network.n_lines, n_scans), NO_VERDICT)
     starts = np.searchsorted(network.line_index, range(network.n_lines))
-    verdicts = np.minimum.reduceat(of_points, starts).astype(int)
-    is_mixed = (np.maximum.reduceat(of_points, starts) != verdicts) & (verdicts != NO_VERDICT)
-    for line, scan in np.argwhere(is_mixed):  # it was joined or extended by hand
+    verdicts = of_points[starts].astype(int)
+    differs = of_points != of_points[starts].take(network.line_index, axis=0)
+    points, scans = np.unravel_index(np.flatnonzero(differs), differs.shape)
+    for line, scan in set(zip(network.line_index[points], scans, strict=True)):
         votes = np.bincount(of_points[network.line_index == line, scan])
         verdicts[line, scan] = votes[: len(Verdict)].argmax()
     return verdicts
@@ -149,11 +152,10 @@ def _judge_by_detector(network: DislocationNetwork) -> np.ndarray:
     detected = average(np.fmax(series.visibility, 0)) / judged.clip(MIN_JUDGED_FRACTION)
     is_extinct = average(series.g_dot_b == 0) > 0.5
     is_shown = (average(np.abs(series.g_dot_b) > 0) > 0.5) | (detected >= MIN_DETECTED_VISIBLE)
+    is_hidden = judged < MIN_JUDGED_FRACTION
     conditions = {
-        Verdict.OVERLAPPED: (judged < MIN_JUDGED_FRACTION)
-        & is_in_view
-        & kind_of(network).has_views,
-        Verdict.OUTSIDE: judged < MIN_JUDGED_FRACTION,
+        Verdict.OVERLAPPED: is_hidden & is_in_view & kind_of(network).has_views,
+        Verdict.OUTSIDE: is_hidden,
         Verdict.INVISIBLE: detected < MIN_DETECTED_RESIDUAL,
         Verdict.VISIBLE: is_shown & ~is_extinct,
     }

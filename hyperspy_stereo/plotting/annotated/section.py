@@ -14,6 +14,7 @@ from scipy.spatial import cKDTree
 from hyperspy_stereo.geometry.polyline import arc_length, evenly
 from hyperspy_stereo.light_field.by_hand.corrections import traces_of
 from hyperspy_stereo.light_field.by_hand.drawing import Trace
+from hyperspy_stereo.light_field.by_hand.picking import is_in_bounding_box
 from hyperspy_stereo.light_field.scan_cores import ScanCores
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
@@ -106,8 +107,9 @@ def _mark_crossings(
     own = cKDTree(traces[number].points[:, :2])
     points = np.vstack([trace.points[:, :2] for trace in traces])
     owners = np.repeat(np.arange(len(traces)), [len(trace) for trace in traces])
-    distances, _ = own.query(points, distance_upper_bound=radius)
-    for other in np.setdiff1d(owners[distances < radius], number):
+    is_near = is_in_bounding_box(points, traces[number].points, radius)
+    distances, _ = own.query(points[is_near], distance_upper_bound=radius)
+    for other in np.setdiff1d(owners[is_near][distances < radius], number):
         trace = traces[other]
         distances, nearest = own.query(trace.points[:, :2])
         near = np.flatnonzero(distances < radius)

@@ -72,9 +72,16 @@ def series_with_images(network: DislocationNetwork, method: str) -> Series:
 
 
 def crop_line(
-    network: DislocationNetwork, line: int, image: int, source: Source = "recorded"
+    network: DislocationNetwork,
+    line: int,
+    image: int,
+    source: Source = "recorded",
+    contrast_range: np.ndarray | None = None,
 ) -> Crop:
-    """Return the surroundings of a line in one recording; both are given by their index."""
+    """Return the surroundings of a line in one recording; both are given by their index.
+
+    A caller that keeps the `contrast_range` of the recording saves most of the time.
+    """
     series = series_with_images(network, "plot_evidence")
     positions = series.positions[network.line_index == line].astype(float)
     paths = _choose_stretch(positions, series.shapes) * series.steps[:, None]
@@ -98,7 +105,9 @@ def crop_line(
     right, bottom = step * (stop - 0.5) - centre
 
     background = np.nanmedian(measured[box]) if np.isfinite(measured[box]).any() else 0.0
-    black, white = background + measure_contrast_range(measured)
+    if contrast_range is None:
+        contrast_range = measure_contrast_range(measured)
+    black, white = background + contrast_range
     return Crop(shown[box], (left, right, bottom, top), (black, white), path - centre, side, step)
 
 

@@ -22,6 +22,7 @@ from hyperspy_stereo.crystallography.evidence_table.rows import (
     collect_rows,
     list_footnotes,
 )
+from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.lines.series.verdicts import remaining_vectors
 from hyperspy_stereo.plotting.evidence.crops import Source, crop_line, series_with_images
@@ -30,7 +31,6 @@ from hyperspy_stereo.plotting.evidence.row import (
     draw_crop,
     draw_heads,
     draw_scale_bar,
-    name_recording,
     text_size,
     write_verdict,
 )

@@ -15,8 +15,8 @@ from scipy.spatial.distance import cdist
 
 from hyperspy_stereo.crystallography.evidence_table.rows import Entry
 from hyperspy_stereo.geometry.polyline import evenly
-from hyperspy_stereo.lines.series.names import image_number
-from hyperspy_stereo.lines.series.record import recording_noun, reflection_labels, series_of
+from hyperspy_stereo.lines.series.names import name_recording
+from hyperspy_stereo.lines.series.record import reflection_labels, series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT
 from hyperspy_stereo.plotting.annotated.lines import arrow_area, g_text
 from hyperspy_stereo.plotting.evidence.crops import Crop
@@ -64,11 +64,6 @@ def draw_heads(axes: Sequence[Axes], network: DislocationNetwork, images: Sequen
             bbox_transform=ax.transAxes,
         )
         ax.add_artist(head).set_clip_on(False)
-
-
-def name_recording(network: DislocationNetwork, index: int) -> str:
-    """Return a name such as "image 3"."""
-    return f"{recording_noun(network)} {image_number(network, index)}"
 
 
 def draw_crop(ax: Axes, crop: Crop) -> None:

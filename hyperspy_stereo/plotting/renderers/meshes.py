@@ -29,18 +29,21 @@ def frames(points: np.ndarray, line_index: np.ndarray) -> tuple[np.ndarray, np.n
     before = before - np.append(False, connected)[: len(points)]
     after = after + np.append(connected, False)[: len(points)]
     tangent = points[after] - points[before]
-    normal = np.zeros_like(tangent)
-    for i, along in enumerate(tangent):
-        continues = before[i] < i
-        length = np.linalg.norm(along)
-        if length > 0:
-            along /= length
-        else:  # a repeated point keeps the previous direction
-            along[:] = tangent[i - 1] if continues else (1.0, 0.0, 0.0)
-        across = normal[i - 1] - (normal[i - 1] @ along) * along if continues else normal[i]
-        if np.linalg.norm(across) < 1e-9:  # at the start of a line any normal will do
-            across = np.cross(along, np.eye(3)[np.argmin(np.abs(along))])
-        normal[i] = across / np.linalg.norm(across)
+    continues = before < np.arange(len(points))
+    for i in np.flatnonzero(np.linalg.norm(tangent, axis=1) == 0):
+        # A repeated point keeps the previous direction.
+        tangent[i] = tangent[i - 1] if continues[i] else (1.0, 0.0, 0.0)
+    tangent = tangent / np.linalg.norm(tangent, axis=1, keepdims=True)
+
+    # At the start of a line any normal will do. It is carried along all lines side by side.
+    normal = np.cross(tangent, np.eye(3)[np.abs(tangent).argmin(axis=1)])
+    normal /= np.linalg.norm(normal, axis=1, keepdims=True)
+    front = np.flatnonzero(~continues)
+    while len(front := front[after[front] > front] + 1):
+        previous = normal[front - 1]
+        across = previous - (previous * tangent[front]).sum(axis=1, keepdims=True) * tangent[front]
+        length = np.linalg.norm(across, axis=1, keepdims=True)
+        normal[front] = np.divide(across, length, out=normal[front], where=length > 1e-9)
     return tangent, normal
 
 

@@ -26,8 +26,9 @@ def judge_new_lines(network: DislocationNetwork) -> None:
     assert network.image_shape is not None
     posed = posed_images_of(series)
     points = posed.points_of(network)
-    distances, _ = cKDTree(points[is_new]).query(points)
-    nearby = np.unique(network.line_index[distances < NEIGHBOURHOOD_SIGMA_PX * posed.working_pixel])
+    radius = NEIGHBOURHOOD_SIGMA_PX * posed.working_pixel
+    distances, _ = cKDTree(points[is_new]).query(points, distance_upper_bound=radius)
+    nearby = np.unique(network.line_index[distances < radius])
     lines = [points[network.line_index == line] for line in nearby]
     visibility = np.column_stack(
         [each.measure_visibility(np.vstack(lines)) for each in posed.images]

@@ -12,13 +12,13 @@ from typing import Any
 
 import ipywidgets as widgets
 import numpy as np
-from matplotlib.image import imsave
+from PIL import Image
 
 from hyperspy_stereo.crystallography.evidence_table.rows import Entry, Row
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.series.record import series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, Verdict
-from hyperspy_stereo.plotting.evidence.crops import Crop, crop_line
+from hyperspy_stereo.plotting.evidence.crops import Crop, crop_line, measure_contrast_range
 from hyperspy_stereo.plotting.evidence.row import POINTER_COLOURS, place_pointers
 from hyperspy_stereo.plotting.style import SELECTED
 from hyperspy_stereo.widgets.view3d import rigid
@@ -44,6 +44,7 @@ class CropRow:
 
     def __init__(self, n_columns: int, column_px: int, on_click: Callable[[int], Any]) -> None:
         self._images: list[int] = []
+        self._contrast_ranges: dict[int, np.ndarray] = {}
         self.pictures = [widgets.HTML() for _ in range(n_columns)]
         self.buttons = [widgets.Button(tooltip=HINT) for _ in range(n_columns)]
         columns = []
@@ -62,8 +63,14 @@ class CropRow:
         series = series_of(network, "inspect")
         measured = series.g_dot_b[np.searchsorted(network.line_index, row.line)]
         for picture, entry in zip(self.pictures, row.entries, strict=True):
-            svg = _draw_svg(crop_line(network, row.line, entry.image)) if series.images else ""
+            svg = _draw_svg(self._crop(network, row.line, entry.image)) if series.images else ""
             picture.value = svg + _write_caption(entry, measured[entry.image])
+
+    def _crop(self, network: DislocationNetwork, line: int, image: int) -> Crop:
+        if image not in self._contrast_ranges:
+            pixels = series_of(network, "inspect").images[image]
+            self._contrast_ranges[image] = measure_contrast_range(pixels)
+        return crop_line(network, line, image, contrast_range=self._contrast_ranges[image])
 
 
 def next_verdict(measured: Verdict, present: Verdict) -> Verdict | None:
@@ -82,7 +89,10 @@ def _draw_svg(crop: Crop) -> str:
     parts = []
     if not crop.is_empty:
         png = io.BytesIO()
-        imsave(png, crop.pixels, *crop.limits, cmap="gray", format="png", origin="upper")
+        grey = np.interp(np.nan_to_num(crop.pixels), crop.limits, (0, 255))
+        opacity = 255 * np.isfinite(crop.pixels)
+        picture = Image.fromarray(np.dstack([grey, opacity]).astype(np.uint8))
+        picture.save(png, "png", compress_level=1)
         left, right, bottom, top = crop.extent
         parts.append(
             f'<image x="{left:g}" y="{top:g}" width="{right - left:g}" height="{bottom - top:g}" '

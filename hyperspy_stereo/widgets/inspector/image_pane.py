@@ -69,10 +69,13 @@ class ImagePane(EditorCanvas):
         self._lines.set_linestyle([DOTTED if each else "-" for each in is_dotted] or "-")
         self._is_dotted = is_dotted
         self._rings.set_data(*lines.points_in_scan[ringed, :2].T)
-        if not np.array_equal(lines.points, self._network.points):
-            self._notes.forget()
+        has_same_points = np.array_equal(lines.points, self._network.points)
         self._network = lines
-        self.show(lines.split_by_line(lines.points_in_scan[:, :2]), [], [])
+        if has_same_points and len(self._paths) == lines.n_lines:
+            self._redraw()
+        else:
+            self._notes.forget()
+            self.show(lines.split_by_line(lines.points_in_scan[:, :2]), [], [])
 
     def _annotate(self) -> list[Artist]:
         """Return g, and numbers for the longest lines in view; a few lines also get arrows."""

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
+from matplotlib.collections import LineCollection
 from numpy.typing import ArrayLike
 
 from hyperspy_stereo.light_field.by_hand import corrections
@@ -18,11 +19,14 @@ from hyperspy_stereo.lines.series.kinds import kind_of
 from hyperspy_stereo.lines.series.nodes import find_incomplete_nodes
 from hyperspy_stereo.lines.series.record import recording_noun, series_of
 from hyperspy_stereo.lines.series.verdicts import Verdict
+from hyperspy_stereo.plotting.annotated.colouring import line_scale
+from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.lines import plot_overlay
 from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand import overruling, vectors
+from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts
 from hyperspy_stereo.series.result.new_lines import judge_new_lines
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
@@ -244,7 +248,8 @@ class Inspector(Editor):
     def overrule(self, at: ArrayLike, index: int, verdict: str | None) -> Inspector:
         """Say how one scan or image of a series shows a line; its Burgers vector follows at once.
 
-        ``refine()`` keeps the verdict, and tables and figures mark it.
+        Tables and figures mark the verdict. It outlasts ``refine()`` and other corrections, which
+        warn if it no longer applies.
 
         Parameters
         ----------
@@ -306,10 +311,12 @@ class Inspector(Editor):
         change = correct(*checked)
         if self._other_scan is not None:
             change = self._other_scan.in_first_scan(change)
-        lines = log.added_to(changed_network(self.lines, change), "edit")
-        if lines.series is not None and lines.burgers is not None:
+        lines = changed_network(self.lines, change)
+        by_hand = None if lines.series is None else carry_verdicts(self.lines, lines, change)
+        log.added_to(lines, "edit")
+        if by_hand is not None and lines.burgers is not None:
             judge_new_lines(lines)
-            vectors.apply_conservation(lines)
+            lines = overruling.with_verdicts(lines, by_hand)
         self.selected = min(find_new_lines(self.lines, lines), default=None)
         return self._changed(tool, lines, *checked)
 
@@ -336,7 +343,13 @@ class Inspector(Editor):
         figure = new_figure(9.0, 4.2, dpi=90, layout="constrained")
         image, section = figure.subplots(1, 2)
         lines, traces = self._seen, corrections.traces_of(self._seen)
-        plot_overlay(lines, image, OKABE_ITO["orange"], True, self._evidence.image(None, None))
+        colour = OKABE_ITO["orange"]
+        is_crowded = lines.n_lines > MAX_NUMBERED_LINES
+        annotated = lines.keep(np.zeros(len(lines.points), bool)) if is_crowded else lines
+        plot_overlay(annotated, image, colour, True, self._evidence.image(None, None))
+        if is_crowded:  # hundreds of labels and arrows would delay the next click by seconds
+            paths = lines.split_by_line(lines.points_in_scan[:, :2])
+            image.add_collection(LineCollection(paths, color=colour, lw=line_scale(lines.n_lines)))
         move_image(image, self._evidence.corner)
         if self.selected is None:
             section.set_axis_off()

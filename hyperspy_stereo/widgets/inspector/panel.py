@@ -19,8 +19,7 @@ from hyperspy_stereo.lines.series.verdicts import EXTINCT, Verdict, line_verdict
 from hyperspy_stereo.plotting.annotated.labels import MAX_NUMBERED_LINES
 from hyperspy_stereo.plotting.annotated.section import depth_jumps
 from hyperspy_stereo.plotting.annotated.strips import draw_proof
-from hyperspy_stereo.plotting.network_scene import network_scene
-from hyperspy_stereo.plotting.renderers.upright import upright
+from hyperspy_stereo.plotting.network_scene import depth_scalar
 from hyperspy_stereo.plotting.style import SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.progress import watched_by
 from hyperspy_stereo.series.by_hand.difference import difference_image
@@ -141,7 +140,10 @@ class Panel:
         """Show the inspector's lines and its selection in all panes."""
         lines, number = self._inspector._seen, self._inspector.selected
         previous = self._panes
+        keeps_section = False
         if lines is not self._shown:
+            if self._shown is not None and number == self._marked:  # as after a new verdict
+                keeps_section = np.array_equal(lines.points, self._shown.points)
             self._show_scan(lines)
             self._show_lines(lines)
             self._show_difference()
@@ -153,7 +155,8 @@ class Panel:
         self._clicks = []
         self.table.mark(number)
         self.image.mark(number, [])
-        self.section.show(lines, number, number is not None and self._has_jump[number])
+        if not keeps_section or previous is not self._panes:
+            self.section.show(lines, number, number is not None and self._has_jump[number])
         self._show_tubes(number)
         self._marked = number
         if self.series_bar is None:
@@ -214,18 +217,23 @@ class Panel:
         is_reshaped = earlier is None or not np.array_equal(earlier.points, network.points)
         if not is_reshaped and number == self._marked:
             return
-        if is_reshaped:
-            radius = self.view.scene.lines.radius
-            scene = network_scene(network, radius=radius, numbers=self._has_numbers)
-            self._tubes = upright(scene, network.view_geometry).lines
-        assert self._tubes is not None  # the scene of a network has them
-        depth = self._tubes.scalars["depth"]
-        values = np.where(self._tubes.line_index == number, np.nan, depth.values)
+        depth = depth_scalar(network)
         marked = replace(
-            depth, values=values, cmap=colormaps[depth.cmap].with_extremes(bad=SELECTED)
+            depth,
+            values=np.where(network.line_index == number, np.nan, depth.values),
+            cmap=colormaps[depth.cmap].with_extremes(bad=SELECTED),
+        )
+        geometry = network.view_geometry
+        tubes = replace(
+            self.view.scene.lines,
+            points=geometry.upright(network.points) if geometry.is_rotated_scan else network.points,
+            line_index=network.line_index,
+            scalars={"depth": marked},
+            sigma=None,
+            line_labels=tuple(labels_of(network)),
         )
         show = self.view._show_lines if is_reshaped else self.view._recolour_lines
-        show(replace(self._tubes, scalars={"depth": marked}))
+        show(tubes)
 
     @plain_style
     def _show_proof(self, lines: DislocationNetwork, number: int | None) -> None:

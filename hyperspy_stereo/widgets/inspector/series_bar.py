@@ -30,7 +30,8 @@ from hyperspy_stereo.widgets.view3d import rigid
 if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.inspector import Inspector
 
-N_CANDIDATES, MIN_PROBABILITY = 3, 0.005  # of the vectors that get a button
+N_CANDIDATES = 3
+MIN_PROBABILITY = 0.005  # of a candidate that gets a button
 MAX_COLUMNS = 8  # of crops; with more recordings, a menu takes the place of the last column
 MAX_ROOMY_COLUMNS = 6  # whose heads have room for the word "Image"
 ROW_PX = 832

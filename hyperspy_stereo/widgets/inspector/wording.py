@@ -9,10 +9,10 @@ from hyperspy_stereo.light_field.by_hand.change import find_new_lines
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.kinds import series_entry
+from hyperspy_stereo.lines.series.names import name_recording
 from hyperspy_stereo.lines.series.open_signs import unsigned_label
 from hyperspy_stereo.lines.series.record import Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import remaining_vectors
-from hyperspy_stereo.plotting.evidence.row import name_recording
 from hyperspy_stereo.summaries import describe_explained, format_explained
 from hyperspy_stereo.widgets.edit_file import Edit
 

@@ -1,0 +1,66 @@
+"""Which verdicts by hand still hold after a line was cut, joined or dragged."""
+
+from __future__ import annotations
+
+import warnings
+
+import numpy as np
+from scipy.spatial import cKDTree
+
+from hyperspy_stereo.light_field.by_hand.change import Change
+from hyperspy_stereo.lines.network import DislocationNetwork
+from hyperspy_stereo.lines.record.labels import labels_of
+from hyperspy_stereo.lines.series.names import name_recording
+from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
+from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, verdicts_by_hand
+from hyperspy_stereo.warning_classes import ImageQualityWarning
+
+MAX_SHIFT_PX = 3.0  # in a recording; about the width of the image of a line
+MAX_SHIFTED_FRACTION = 1 / 3  # of a line, beyond which the user has judged another position
+
+
+def carry_verdicts(
+    before: DislocationNetwork, after: DislocationNetwork, change: Change
+) -> np.ndarray:
+    """Return the verdicts by hand (n_lines, S) after a change; warn of those that are dropped.
+
+    Both parts of a cut line have its verdicts, and a joined line has those of both its parts.
+    """
+    by_hand = verdicts_by_hand(after)
+    old_lines = [line for line in change.traces if line < before.n_lines]
+    old_verdicts = verdicts_by_hand(before)[old_lines]
+    if change.is_extension or (old_verdicts == NO_VERDICT).all():
+        return by_hand
+
+    untouched_labels = np.delete(labels_of(before), old_lines)
+    for line in np.flatnonzero(~np.isin(labels_of(after), untouched_labels)).tolist():
+        # In the order of `Verdict`, those that say nothing of g·b yield to the others.
+        by_hand[line] = old_verdicts.min(axis=0)
+        if change.joined_at is None:
+            is_dropped = _is_shifted(before, old_lines[0], after, line)
+            reason = "the line is now at another position there"
+        else:
+            is_shown = np.isin(old_verdicts, SHOWN).any(axis=0)
+            is_dropped = np.asarray(is_shown & np.isin(old_verdicts, EXTINCT).any(axis=0))
+            reason = "one of the joined lines was marked as visible there, and the other as extinct"
+        if dropped := np.flatnonzero(is_dropped & (by_hand[line] != NO_VERDICT)).tolist():
+            by_hand[line, dropped] = NO_VERDICT
+            names = ", ".join(name_recording(after, index) for index in dropped)
+            warnings.warn(
+                f"Line {labels_of(after)[line]} loses your verdict in {names}: {reason}. Judge it "
+                "again, or call undo().",
+                ImageQualityWarning,
+                stacklevel=4,
+            )
+    return by_hand
+
+
+def _is_shifted(
+    before: DislocationNetwork, old_line: int, after: DislocationNetwork, new_line: int
+) -> np.ndarray:
+    """Return in which recordings (S,) a new line has left the path of an old line."""
+    old_paths = series_of(before, "overrule").positions[before.line_index == old_line]
+    new_paths = series_of(after, "overrule").positions[after.line_index == new_line]
+    pairs = zip(old_paths.swapaxes(0, 1), new_paths.swapaxes(0, 1), strict=True)
+    distances = np.array([cKDTree(old).query(new)[0] for old, new in pairs])
+    return np.mean(distances > MAX_SHIFT_PX, axis=1) > MAX_SHIFTED_FRACTION
