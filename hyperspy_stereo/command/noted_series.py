@@ -73,6 +73,11 @@ class NotedSeries:
             chosen = zip(find_rows(paths, rows), paths, strict=True)
             rows = [replace(row, file=path.absolute()) for row, path in chosen]
         check_files(rows)
+        if "pattern_corrections" in given and not any(row.pattern for row in rows):
+            raise ValueError(
+                f"--pattern-corrections was given, but {table.name} names no patterns: fill its "
+                "column 'pattern', or leave the option out."
+            )
         return cls(table, rows, options, rectangle, given.get("pattern_corrections"))
 
     @property

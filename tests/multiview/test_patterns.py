@@ -196,6 +196,27 @@ def test_a_series_uses_the_tilts_of_the_files_and_a_typed_g():
 
 
 @pytest.mark.slow
+def test_indexed_patterns_are_searched_again_only_under_other_conditions():
+    nickel = mount("Ni")
+    indexed = index_patterns([*nickel.rows[:4], None], "Ni", [*nickel.angles[:4], None])
+    known = crystal("Ni"), list("abcde"), nickel.angles, 5 * ["BF-TEM"], np.zeros((5, 3), int)
+    kept = index_for_images(indexed, *known, 200).indexing
+    searched = index_for_images(indexed, *known, 201).indexing
+    assert kept.solutions[0].fit is indexed.indexing.solutions[0].fit
+    assert searched.solutions[0].fit is not kept.solutions[0].fit
+    assert kept.notes.names == searched.notes.names
+    np.testing.assert_array_equal(kept.notes.holder_angles, nickel.angles)
+    np.testing.assert_allclose(kept.notes.g_azimuth, searched.notes.g_azimuth, atol=0.1)
+
+
+def test_a_beta_that_the_file_lacks_is_not_assumed_in_silence():
+    signal = Signal2D(PLANE.real)
+    signal.metadata.set_item("Acquisition_instrument.TEM.Stage.tilt_alpha", 5)
+    with pytest.raises(CalibrationWarning, match="no β for pattern 1"):
+        index_patterns([signal], "Ni")
+
+
+@pytest.mark.slow
 def test_a_correction_is_kept_and_finds_its_pattern_in_another_order(tmp_path):
     nickel, file = mount("Ni"), tmp_path / "clicks.json"
     patterns = [add_noise(draw_row(nickel.steps[0], {-1: 0.33, 0: 1, 1: 0.3})), *nickel.rows[1:]]

@@ -126,6 +126,44 @@ def test_a_workbook_may_have_merged_cells_but_no_dates_or_open_formulas(tmp_path
             read_notes_table(path)
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "file,alpha\na.tif,1\nb.tif,2\nTotal,300",
+        "file,alpha\na.tif,1\nSubtotal:,1\nb.tif,2",
+        "file,alpha\na.tif,1\nb.tif,2\nErgebnis,3\nÉcart type,0.5",
+        "image,file,alpha\n1,a.tif,1\n2,b.tif,2\nMean,,1.5",
+        "image,alpha\n1,1\n2,2\nTotal,3",
+    ],
+)
+def test_rows_that_sum_up_a_table_are_skipped(tmp_path, text):
+    (tmp_path / "b.tif").touch()
+    (tmp_path / "notes.csv").write_text(text, "utf-8")
+    with pytest.warns(CalibrationWarning, match="is skipped"):
+        assert [row.alpha for row in read_notes_table(tmp_path / "notes.csv")] == [1, 2]
+
+
+@pytest.mark.parametrize("last", ["b", "total.tif", "c2"])
+def test_no_image_is_taken_for_a_row_of_units_or_totals(tmp_path, last):
+    for name in ("a.tif", "b.tif"):
+        (tmp_path / name).touch()
+    rows = read_notes_table(pd.DataFrame({"file": ["a.tif", last], "pattern": "-"}), tmp_path)
+    assert [row.file.name for row in rows] == ["a.tif", last]
+
+
+def test_a_mistyped_folder_is_named(read):
+    with pytest.raises(FileNotFoundError, match=r"no folder .*aera"):
+        read("aera")
+
+
+def test_arrows_beside_patterns_are_said_to_be_unused(read):
+    with (
+        pytest.warns(CalibrationWarning, match="g_azimuth of image 2 is not used"),
+        pytest.raises(ValueError, match="No diffracted spot"),
+    ):
+        read(pair(), g_azimuth=[None, 30], patterns=2 * [np.ones((64, 64))])
+
+
 def test_all_that_is_missing_is_named_at_once(read):
     images = [hs.signals.Signal2D(foil(seed)) for seed in (0, 1)]
     words = r"(?s)g_azimuth for image 2.*holder_angles for each.*pixel size of each.*energy"

@@ -15,7 +15,7 @@ from hyperspy_stereo.files.writing import replacing, write_file
 
 TABLE_NAMES = ("notes.csv", "notes.xlsx")
 # The columns that a new table has even if they are empty.
-USUAL_COLUMNS = (
+DEFAULT_COLUMNS = (
     "file",
     "pattern",
     "g",
@@ -26,6 +26,7 @@ USUAL_COLUMNS = (
     "energy",
     "mode",
 )
+WRITTEN_UNITS = {"pixel size": " (nm)", "energy": " (keV)", "convergence angle": " (mrad)"}
 DIGITS = 6
 
 
@@ -61,9 +62,9 @@ def write_notes_table(rows: Sequence[NotesRow], path: Path) -> None:
     table = pd.DataFrame()
     for name, column in COLUMNS.items():
         values = [getattr(row, column.field) for row in rows]
-        if name in USUAL_COLUMNS or any(value is not None for value in values):
-            unit = {"pixel size": " (nm)", "energy": " (keV)", "convergence angle": " (mrad)"}
-            table[name + unit.get(name, "")] = [_as_cell(value, path.parent) for value in values]
+        if name in DEFAULT_COLUMNS or any(value is not None for value in values):
+            heading = name + WRITTEN_UNITS.get(name, "")
+            table[heading] = [_as_cell(value, path.parent) for value in values]
     if path.suffix.lower() in WORKBOOK_SUFFIXES:
         with replacing(path) as temporary:
             table.to_excel(temporary, index=False)

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 FILE_SUFFIX = re.compile(r"\.[a-z]\w{1,4}$", re.IGNORECASE)
 CELL_UNIT = re.compile(r"(.*?[\d.,])\s*([^\d\s.,]*)")
 DATE = re.compile(r"\d+[./]\d+[./]\d*|\d{4}-\d\d-\d\d|\d+[-. ]+[a-z]{3}|[a-z]{3}[-. ]+\d+|\d{5}")
+SUMMARY = re.compile(r"((grand |sub)?totals?|sum|count|mean|average|median|m(in|ax)(imum)?)(:.*)?")
 EMPTY = ("", "-", "na", "n/a", "nan", "none", "null")
 
 
@@ -91,12 +92,13 @@ def read_notes_table(
     if rows and _are_units(rows[0][1]):
         units = [*rows.pop(0)[1], *[""] * len(headings)]
         names = [_with_unit(*each) for each in zip(headings, units, strict=False)]
-    columns = _find_columns(title, names, rows)
+    columns = _find_columns(title, names, [row for row in rows if not _is_summary(row[1])])
+    footer = _find_footer(rows, columns, folders)
     notes = []
     for number, cells in rows:
         place = f"{title}, row {number}"
         cells = [stripped(cell) for cell in cells]
-        if _is_remark(cells, columns, folders):
+        if number in footer or _is_summary(cells) or _is_remark(cells, columns, folders):
             _warn(f"{place} is skipped as a comment: {', '.join(filter(None, cells))}")
         elif cells != headings:  # two tables were joined
             notes.append(_read_row(place, cells, columns, len(headings), folders))
@@ -149,7 +151,8 @@ def _are_units(cells: list[str]) -> bool:
     """Return whether a row below the headings contains their units, and no number."""
     words = [plain_text(cell).casefold().strip("()[]") for cell in cells]
     has_unit = any(word == "-" or word in each.units for word in words for each in COLUMNS.values())
-    return has_unit and not re.search(r"\d", "".join(words))
+    names_a_file = any(map(FILE_SUFFIX.search, words))
+    return has_unit and not names_a_file and not re.search(r"\d", "".join(words))
 
 
 def _with_unit(heading: str, cell: str) -> str:
@@ -201,6 +204,29 @@ def _with_brackets_joined(cells: list[str]) -> list[str]:
         else:
             joined.append(cell)
     return joined
+
+
+def _is_summary(cells: list[str]) -> bool:
+    """Return whether a row begins with a word such as "Total", and names no file."""
+    words = [plain_text(cell).casefold() for cell in cells if stripped(cell)]
+    return bool(SUMMARY.fullmatch(words[0])) and not any(map(FILE_SUFFIX.search, words))
+
+
+def _find_footer(rows: NumberedRows, columns: dict[str, Position], folders: list[Path]) -> set[int]:
+    """Return the numbers of the rows below the last file, whose labels may be in any language."""
+    if "file" not in columns:
+        return set()
+    footer: set[int] = set()
+    position = columns["file"].number
+    for number, cells in reversed(rows):
+        label = stripped(cells[position]) if position < len(cells) else ""
+        if FILE_SUFFIX.search(label):
+            return footer if footer and _find_file(label, folders).exists() else set()
+        is_text = re.fullmatch(r"([^\W\d]| )+[.:]?", label) and label.casefold() not in EMPTY
+        if not is_text or any(any(each.glob(f"{label.rstrip(':')}*")) for each in folders):
+            break  # it may be an image whose name or ending was forgotten
+        footer.add(number)
+    return set()
 
 
 def _is_remark(cells: list[str], columns: dict[str, Position], folders: list[Path]) -> bool:

@@ -41,7 +41,7 @@ def with_senses(notes: Notes, alpha: int, beta: int) -> Notes:
     return replace(notes, holder_angles=notes.holder_angles * (alpha, beta))
 
 
-def holder_argument(notes: Notes, alpha: int, beta: int) -> str:
+def holder_argument(notes: Notes, alpha: int = 1, beta: int = 1) -> str:
     """Return the argument that describes the holder of `with_senses`."""
     alpha_axis = round(notes.holder_axis + 90 * (1 - alpha), 1) % 360
     beta_axis = round(notes.holder_axis + 90 * beta * notes.beta_sign, 1) % 360
@@ -52,11 +52,11 @@ def holder_argument(notes: Notes, alpha: int, beta: int) -> str:
 
 def explain_misfit(notes: Notes, crystal: Crystal, wavelength: float) -> MisfitError:
     """Return the refusal of notes that no indexing fits, with every cause that would explain it."""
-    rests = _fits_without_one(notes, crystal, wavelength)
-    max_chi2 = min((rest.chi2 for rest in rests.values()), default=np.inf) + IMAGE_CHI2
+    partial_fits = _fits_without_one(notes, crystal, wavelength)
+    max_chi2 = min((fit.chi2 for fit in partial_fits.values()), default=np.inf) + IMAGE_CHI2
     causes = _explain_by_senses(notes, crystal, wavelength, max_chi2)
     causes += _explain_by_rotation(notes, crystal, wavelength, max_chi2)
-    of_images = _explain_by_images(notes, crystal, wavelength, rests) if rests else ""
+    of_images = _explain_by_images(notes, crystal, wavelength, partial_fits) if partial_fits else ""
     if causes:
         causes += [of_images] if of_images else []
         listed = " ".join(f"({number}) {cause}" for number, cause in enumerate(causes, 1))
@@ -74,12 +74,18 @@ def explain_misfit(notes: Notes, crystal: Crystal, wavelength: float) -> MisfitE
 
 
 def _explain_by_images(
-    notes: Notes, crystal: Crystal, wavelength: float, rests: dict[int, Indexing]
+    notes: Notes, crystal: Crystal, wavelength: float, partial_fits: dict[int, Indexing]
 ) -> str:
-    best_rest = min(rest.chi2 for rest in rests.values())
-    suspects = [index for index in rests if rests[index].chi2 < best_rest + SUSPECT_MARGIN_CHI2]
-    suspects.sort(key=lambda index: rests[index].chi2)
-    expectations = [_expected(notes, crystal, wavelength, each, rests[each]) for each in suspects]
+    best_chi2 = min(fit.chi2 for fit in partial_fits.values())
+    suspects = [
+        index
+        for index in partial_fits
+        if partial_fits[index].chi2 < best_chi2 + SUSPECT_MARGIN_CHI2
+    ]
+    suspects.sort(key=lambda index: partial_fits[index].chi2)
+    expectations = [
+        _expected(notes, crystal, wavelength, each, partial_fits[each]) for each in suspects
+    ]
     names = " or of ".join(notes.names[index] for index in suspects)
     return (
         f"The notes of {names} do not fit those of the other images. {' '.join(expectations)} "
@@ -89,12 +95,12 @@ def _explain_by_images(
 
 def _fits_without_one(notes: Notes, crystal: Crystal, wavelength: float) -> dict[int, Indexing]:
     """Return the best indexing of the other images, for each image without which they fit."""
-    rests = {}
+    partial_fits = {}
     for index in range(len(notes)):
         indexings = find_indexings(notes.without(index), crystal, wavelength)
         if indexings:
-            rests[index] = indexings[0]
-    return rests
+            partial_fits[index] = indexings[0]
+    return partial_fits
 
 
 def _explain_by_senses(
@@ -132,11 +138,11 @@ def _explain_by_rotation(
     return [
         f"The arrows lack a rotation between pattern and image: add {-angle:.0f}° or "
         f"{180 - angle:.0f}° to each g_azimuth.",
-        f"The axis is {abs(angle):.0f}° off: {holder_argument(notes.rotated(angle), 1, 1)}.",
+        f"The axis is {abs(angle):.0f}° off: {holder_argument(notes.rotated(angle))}.",
     ]
 
 
-def _expected(notes: Notes, crystal: Crystal, wavelength: float, index: int, rest: Indexing) -> str:
+def _expected(notes: Notes, crystal: Crystal, wavelength: float, index: int, fit: Indexing) -> str:
     """Return where the other images put the reflection of one image."""
     name = notes.names[index]
     alpha, beta = notes.holder_angles[index]
@@ -144,14 +150,14 @@ def _expected(notes: Notes, crystal: Crystal, wavelength: float, index: int, res
         angles = notes.holder_angles.copy()
         angles[index] *= signs
         indexings = find_indexings(replace(notes, holder_angles=angles), crystal, wavelength)
-        if indexings and indexings[0].chi2 < rest.chi2 + IMAGE_CHI2:
+        if indexings and indexings[0].chi2 < fit.chi2 + IMAGE_CHI2:
             return (
                 f"{name} would fit with the other sign of {label}, at holder angles of "
                 f"({angles[index, 0]:.4g}°, {angles[index, 1]:.4g}°)."
             )
 
     band = bands_of(notes, crystal, wavelength)[index]
-    matrix = notes.cradles()[index] @ rest.cradles[0].T @ rest.matrices[0]
+    matrix = notes.cradles()[index] @ fit.cradles[0].T @ fit.matrices[0]
     azimuth = np.radians(notes.g_azimuth[index])
     g = band.g @ matrix.T
     mismatch = angle_between(g, np.array([np.cos(azimuth), np.sin(azimuth), 0]))

@@ -11,6 +11,7 @@ from scipy.spatial.transform import Rotation
 
 from hyperspy_stereo.crystal.extinction import extinction_parameters
 from hyperspy_stereo.crystal.structure import Crystal
+from hyperspy_stereo.lines.series.names import list_images, prefix_refusals
 from hyperspy_stereo.multiview.notes.holder import Axis, Holder
 
 MAX_HOLDER_ANGLE_DEG = 90.0
@@ -88,7 +89,7 @@ class Notes:
         arrows = np.zeros(len(names))
         angles = np.zeros((len(names), 2))
         for index, name in enumerate(names):
-            try:
+            with prefix_refusals(name):
                 angles[index] = checked_holder_angles(entries["holder_angles"][index])
                 if entries["g"][index] is None:
                     continue
@@ -97,8 +98,6 @@ class Notes:
                     zones[index] = crystal.direction_indices(entries["zone_axis"][index])
                 arrow = entries["g_azimuth"][index]
                 arrows[index] = np.nan if arrow is None else _checked_azimuth(arrow)
-            except ValueError as refusal:
-                raise ValueError(f"{name}: {refusal}") from None
         axis = holder.azimuth
         return cls(list(names), reflections, zones, arrows, angles, axis, holder.beta_sign)
 
@@ -234,10 +233,10 @@ def list_missing(
     }
     missing = []
     for key, (values, are_needed) in needs.items():
-        entries = zip(names, one_per_image(values, key, count), are_needed, strict=True)
-        if lacking := [name for name, entry, is_needed in entries if is_needed and entry is None]:
-            which = "each image" if len(lacking) == count else ", ".join(lacking)
-            missing.append(f"{key} for {which}: {MEANINGS[key]}")
+        is_empty = [entry is None for entry in one_per_image(values, key, count)]
+        is_missing = np.logical_and(are_needed, is_empty)
+        if is_missing.any():
+            missing.append(f"{key} for {list_images(names, is_missing)}: {MEANINGS[key]}")
     return missing
 
 

@@ -12,11 +12,13 @@ from typing import Any
 import numpy as np
 
 from hyperspy_stereo.files.kinds import FileKind
+from hyperspy_stereo.files.paths import check_format, whole_file
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.image.fingerprint import digest_of
 from hyperspy_stereo.multiview.patterns.recorded import PatternSet, RecordedPattern
 
 FORMAT = "hyperspy_stereo pattern corrections"
+VERSION = 1
 CORRECTIONS = FileKind(
     "corrections of patterns", lambda path: json.loads(path.read_bytes())["format"] == FORMAT
 )
@@ -43,7 +45,8 @@ def write_corrections(path: str | os.PathLike, recorded: PatternSet) -> None:
         for each in recorded.patterns
         if each.clicks
     ]
-    write_file(path, json.dumps({"format": FORMAT, "version": 1, "patterns": entries}, indent=1))
+    content = {"format": FORMAT, "version": VERSION, "patterns": entries}
+    write_file(path, json.dumps(content, indent=1))
 
 
 def read_corrections(path: str | os.PathLike, recorded: PatternSet) -> PatternSet:
@@ -51,8 +54,11 @@ def read_corrections(path: str | os.PathLike, recorded: PatternSet) -> PatternSe
     text = Path(path).read_bytes()
     if not CORRECTIONS.is_in(Path(path)):
         raise ValueError(f"{path} has no corrections of patterns. Give a file of inspect(file).")
+    with whole_file(Path(path), "file of corrections of patterns"):
+        content = json.loads(text)
+        check_format(content, FORMAT, VERSION)
     images = {_fingerprint(each): each.images[0] for each in recorded.patterns}
-    for entry in json.loads(text)["patterns"]:
+    for entry in content["patterns"]:
         if entry["fingerprint"] not in images:
             raise ValueError(
                 f"{path} corrects {entry['name']}, whose pixels none of these patterns has. Give "

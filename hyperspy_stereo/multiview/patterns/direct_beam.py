@@ -24,7 +24,7 @@ CENTRED_COST = 3.0  # of the spot on the optic axis, in centred dark field
 HIDDEN_COST = -3.0  # a stop is there to hide the direct beam
 UNSEEN_STOP_COST = 0.5  # without any background, a stop casts no shadow
 GLOW_VOTE = 0.03  # two of the brightest spots vote with 1
-SURE_MARGIN = 1.0
+MIN_COST_MARGIN = 1.0  # to any other spot, for the direct beam to be certain
 SCATTER_MARGIN = 2.5  # the spots that give a scatter were chosen for being close
 # Fractions of the side of the pattern:
 STOP_RADII = (0.03, 0.045, 0.06, 0.08, 0.1)
@@ -43,17 +43,21 @@ class DirectBeam(NamedTuple):
 
     position: complex
     sigma_px: float
-    is_sure: bool
+    is_certain: bool
     centred_spot: complex | None
 
     @classmethod
     def at(
-        cls, spots: Spots, position: complex, is_sure: bool = True, centred: complex | None = None
+        cls,
+        spots: Spots,
+        position: complex,
+        is_certain: bool = True,
+        centred: complex | None = None,
     ) -> DirectBeam:
         """Return the direct beam at a position, which is less precise if no spot is there."""
         is_there = np.isclose(spots.positions, position)
         sigma_px = spots.sigmas[is_there].min(initial=HIDDEN_SIGMA * spots.side)
-        return cls(position, sigma_px, is_sure, centred)
+        return cls(position, sigma_px, is_certain, centred)
 
 
 class _Candidates(NamedTuple):
@@ -113,10 +117,10 @@ def _choose_together(patterns: list[Spots], mode: str | None) -> list[DirectBeam
                 centred_spot = positions[distance.argmin()]
         best = costs.argmin()
         is_other = np.abs(offsets - offsets[best]) > SHARED_SCATTER
-        is_sure = bool((costs[is_other] > costs[best] + SURE_MARGIN).all())
+        is_certain = bool((costs[is_other] > costs[best] + MIN_COST_MARGIN).all())
         if is_other[by_itself] and scatter > SHARED_SCATTER:
-            is_sure = False
-        beams.append(DirectBeam.at(spots, positions[best], is_sure, centred_spot))
+            is_certain = False
+        beams.append(DirectBeam.at(spots, positions[best], is_certain, centred_spot))
     return beams
 
 

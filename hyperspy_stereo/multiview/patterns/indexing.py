@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
@@ -95,6 +95,37 @@ def index_pattern_set(recorded: PatternSet) -> PatternIndexing:
             fits = trial if len(mended) == len(others) else _solve(recorded, rows)
     solutions = [name_solution(fit, recorded, rows) for fit in fits]
     return PatternIndexing(recorded, rows, solutions, list_doubts(recorded, rows, solutions))
+
+
+def update_indexing(earlier: PatternIndexing, recorded: PatternSet) -> PatternIndexing:
+    """Return the indexing of the same spots with further notes; search only if they matter."""
+    if not _have_same_conditions(earlier.recorded, recorded):
+        return index_pattern_set(recorded)
+    rows = earlier.rows
+    pairs = zip(earlier.recorded.patterns, recorded.patterns, strict=True)
+    if any(old.mode != new.mode for old, new in pairs):
+        rows = {index: each[0] for index, each in _find_rows(recorded.patterns).items()}
+        if _list_choices(rows) != _list_choices(earlier.rows):
+            return index_pattern_set(recorded)
+    solutions = []
+    for solution in earlier.solutions:
+        notes = replace(solution.notes, names=recorded.names, holder_angles=recorded.holder_angles)
+        solutions.append(solution._replace(notes=notes))
+    return PatternIndexing(recorded, rows, solutions, list_doubts(recorded, rows, solutions))
+
+
+def _have_same_conditions(first: PatternSet, second: PatternSet) -> bool:
+    images = [image for pattern in first.patterns for image in pattern.images]
+    return (
+        first.reflectors.crystal == second.reflectors.crystal
+        and first.reflectors.wavelength == second.reflectors.wavelength
+        and np.array_equal(first.typed_g, second.typed_g)
+        and np.array_equal(first.holder_angles[images], second.holder_angles[images])
+    )
+
+
+def _list_choices(rows: dict[int, Row]) -> list[tuple[int, complex, complex, int]]:
+    return [(index, row.origin, row.step, row.g_order) for index, row in rows.items()]
 
 
 def _list_misfits(rows: dict[int, Row], fit: Solution) -> list[int]:

@@ -29,6 +29,7 @@ N_ROLLS = 240  # beams along a band; divisible by the order of every axis of sym
 MAX_SIDE_SPOTS = 14
 ORIGIN_SIGMA_PX = 0.6
 DISTORTION_SIGMA = 0.01  # of the distance from the direct beam
+MAX_SPOT_SIGMAS = 3.5  # between a spot and the reflection that indexes it
 TILT_TOLERANCE_RAD = 0.012
 MAX_OFF_SPHERE_RAD = 0.2
 VISIBLE_DEVIATION = 10.0  # excitation error times extinction distance at which a spot fades
@@ -92,7 +93,7 @@ def index_spots(row: Row, step: np.ndarray, beam: np.ndarray, reflectors: Reflec
     measured, sigmas = _measure_spots(row, step)
     distances = np.abs(measured[:, None] - (x + 1j * np.sign(y) * np.hypot(y, z)))
     off_sphere = z / reflectors.lengths / MAX_OFF_SPHERE_RAD
-    misfits = np.hypot(distances / (3.5 * sigmas[:, None]), off_sphere)
+    misfits = np.hypot(distances / (MAX_SPOT_SIGMAS * sigmas[:, None]), off_sphere)
     return reflectors.hkl[misfits.argmin(axis=1)] * (misfits.min(axis=1) < 1)[:, None]
 
 

@@ -17,6 +17,7 @@ MIN_STEP = 0.035  # of the side of the pattern
 CLICK_RADIUS = 0.03  # of the side, within which a click means a spot
 TOLERANCE_SIGMAS = 2.5
 RELATIVE_TOLERANCE = 0.015  # of the distance from the direct beam
+ROW_HALF_WIDTH = 0.2  # of the step between its spots
 MAX_ORDER = 8
 # Far from the Bragg condition, a row has many weak spots, and a stray spot may outshine each.
 FLUX_EXPONENTS = {"WB-TEM": 0.5, "DF-TEM": 0.75, None: 0.75}
@@ -44,7 +45,7 @@ class Row:
     @property
     def is_off_row(self) -> np.ndarray:
         """Whether each spot is beside the row."""
-        return np.abs(((self.spots.positions - self.origin) / self.step).imag) > 0.2
+        return np.abs(((self.spots.positions - self.origin) / self.step).imag) > ROW_HALF_WIDTH
 
     @property
     def brightest_order(self) -> int:
@@ -116,7 +117,7 @@ def _make_row(spots: Spots, beam: DirectBeam, orders: np.ndarray, g_order: int, 
     if not g_order:
         sign, doubt_of_side = _choose_side(spots, origin, step, orders)
         doubt = doubt or doubt_of_side
-    if not beam.is_sure:
+    if not beam.is_certain:
         doubt = "another spot may be the direct beam"
     return Row(spots, origin, sign * step, step_sigma, sign * orders, abs(g_order), doubt)
 

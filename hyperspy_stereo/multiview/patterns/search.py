@@ -27,9 +27,11 @@ WRONG_CALIBRATION_COST = 5.0
 LIKELY_COST = 2.0  # up to which a reading is tried at any camera length
 RIVAL_COST = 4.5  # above the best, within which a solution is not excluded
 CALIBRATION_SIGMA = 0.05  # relative
-N_AXES, N_ROLLS = 30, 60  # of the starts, around the full circle
-N_PIVOTS, N_PIVOT_READINGS = 3, 5
-N_REFINED = 400
+N_AXES = 30  # directions of the holder's axis among the starts, around the full circle
+N_ROLLS = 60  # rotations of the crystal about a row, likewise
+N_PIVOTS = 3  # patterns whose rows give the starts
+N_PIVOT_READINGS = 5  # of each of these patterns
+N_REFINED = 400  # starts
 WIDENINGS = (3.0, 2.0, 1.0, 1.0)  # of the sigmas of angles, in each step of the refinement
 LENGTH_WIDENING = 1.5  # while the camera length rests on one pattern
 MAX_SIGMA_RAD = 0.5  # of what the patterns leave free
@@ -66,7 +68,8 @@ class Solution(NamedTuple):
     def matrices(self, holder_angles: np.ndarray) -> np.ndarray:
         """Return the rotations (n, 3, 3) from the crystal to the pattern at some angles (n, 2)."""
         alpha, beta = holder_angles.T
-        euler = np.column_stack([0 * alpha + self.holder_axis, alpha, self.beta_sign * beta])
+        axis = np.full(len(alpha), self.holder_axis)
+        euler = np.column_stack([axis, alpha, self.beta_sign * beta])
         return Rotation.from_euler("ZXY", euler, degrees=True).as_matrix() @ self.crystal_to_cradle
 
 
@@ -135,9 +138,8 @@ def _find_starts(
         log_scales = np.log(np.linalg.norm(steps, axis=1) / abs(pivot.step))
         bounds = is_calibrated * _calibration_costs(log_scales)
         for each in observations:
-            bounds += (each.readings.costs + _length_costs(each, log_scales, LENGTH_WIDENING)).min(
-                axis=1
-            )
+            of_lengths = _length_costs(each, log_scales, LENGTH_WIDENING)
+            bounds += (each.readings.costs + of_lengths).min(axis=1)
         likely = np.argsort(bounds)[:N_PIVOT_READINGS]
         for index in likely[bounds[likely] < bounds.min() + 2 * RIVAL_COST]:
             to_row = orient_row(steps[index], beams_along_band(steps[index], rotations, N_ROLLS))
@@ -220,10 +222,10 @@ def _assign(
     stretch = trials.log_scale - np.log(lengths / abs(observation.step))
     residuals = np.column_stack([-roll, observation.lean * lengths - lean, azimuth, stretch])
 
-    counts = np.repeat(costs.min(axis=1, keepdims=True) < MISFIT_COST, 4, axis=1)
-    counts[:, 0] &= readings.beams.any(axis=1)
-    counts[:, 3] &= (stretch / (widening * observation.sigmas[3])) ** 2 / 2 < OTHER_LENGTH_COST
-    return readings, residuals, counts
+    is_used = np.repeat(costs.min(axis=1, keepdims=True) < MISFIT_COST, 4, axis=1)
+    is_used[:, 0] &= readings.beams.any(axis=1)
+    is_used[:, 3] &= (stretch / (widening * observation.sigmas[3])) ** 2 / 2 < OTHER_LENGTH_COST
+    return readings, residuals, is_used
 
 
 def _refine(
@@ -236,9 +238,9 @@ def _refine(
     jacobian = np.zeros((count, 4, 5))
     jacobian[:, 2, 3] = jacobian[:, 3, 4] = 1
     for observation in observations:
-        _, residuals, counts = _assign(observation, trials, widening)
+        _, residuals, is_used = _assign(observation, trials, widening)
         jacobian[:, :3, :3] = _cradle_to_row(observation, trials)
-        weighted = jacobian.transpose(0, 2, 1) * (counts / observation.sigmas**2)[:, None]
+        weighted = jacobian.transpose(0, 2, 1) * (is_used / observation.sigmas**2)[:, None]
         information += weighted @ jacobian
         gradient += weighted @ residuals[..., None]
     covariances = np.linalg.inv(information)
@@ -252,9 +254,9 @@ def _describe(
     trial: _Trials, observations: list[Observation], covariance: np.ndarray, cost: float
 ) -> Solution:
     assigned = [_assign(observation, trial, 1.0) for observation in observations]
-    readings, residuals, counts = zip(*assigned, strict=True)
+    readings, residuals, is_used = zip(*assigned, strict=True)
     _, lean, azimuth, _ = np.concatenate(residuals).T
-    _, fits, _, has_common_length = np.concatenate(counts).T
+    _, fits, _, has_common_length = np.concatenate(is_used).T
     across_beam = _cradle_to_row(observations[0], trial)[0, :2]
     tilt_variance = np.linalg.eigvalsh(across_beam @ covariance[:3, :3] @ across_beam.T).max()
     return Solution(

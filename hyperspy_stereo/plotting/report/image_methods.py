@@ -59,7 +59,7 @@ def describe_images(network: DislocationNetwork) -> list[str]:
     if n_unknown := record["g"].count(""):
         sentences.append(f"For {n_unknown} of the images, g was not known.")
     if left_out := record.get("left_out"):
-        sentences.append(f"In addition, {_listed(left_out)} could not be placed among them.")
+        sentences.append(f"In addition, {_listed(left_out)} had to be left out.")
     if n_summed := sum(record.get("is_summed_scan", [])):
         sentences.append(
             f"Of these images, {n_summed} came from 4D-STEM scans by a virtual detector."

@@ -210,13 +210,9 @@ def _numbered(items: list[str]) -> str:
 
 
 def _number(value: float) -> str:
-    return (
-        f"{value:.0f}"
-        if abs(value) >= 100
-        else f"{value:.3g}"
-        if abs(value) >= 10
-        else f"{value:.2g}"
-    )
+    if abs(value) >= 100:
+        return f"{value:.0f}"
+    return f"{value:.3g}" if abs(value) >= 10 else f"{value:.2g}"
 
 
 def _table(table: Any, units: str, note: str = "") -> str:

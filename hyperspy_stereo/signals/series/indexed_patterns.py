@@ -14,15 +14,20 @@ import pandas as pd
 from matplotlib.figure import Figure
 
 from hyperspy_stereo.crystal.indices import direction_label, plane_label
-from hyperspy_stereo.crystal.orientation import FoilOrientation, rotated_foil
+from hyperspy_stereo.crystal.orientation import FoilOrientation
 from hyperspy_stereo.crystal.reflectors import reflectors_of
 from hyperspy_stereo.crystal.strong_reflections import NOMINAL_ENERGY_KEV
 from hyperspy_stereo.crystal.structure import Crystal
 from hyperspy_stereo.crystal.structure import crystal as look_up
-from hyperspy_stereo.lines.series.names import name_image
+from hyperspy_stereo.lines.series.names import name_image, prefix_refusals
+from hyperspy_stereo.multiview.notes.from_patterns import IndexedNotes
 from hyperspy_stereo.multiview.notes.notes import checked_holder_angles, one_per_image
 from hyperspy_stereo.multiview.patterns.corrections import mark_spots, read_corrections
-from hyperspy_stereo.multiview.patterns.indexing import PatternIndexing, index_pattern_set
+from hyperspy_stereo.multiview.patterns.indexing import (
+    PatternIndexing,
+    index_pattern_set,
+    update_indexing,
+)
 from hyperspy_stereo.multiview.patterns.panels import list_panels
 from hyperspy_stereo.multiview.patterns.recorded import PatternSet
 from hyperspy_stereo.plotting.annotated.patterns import arrange_panels, draw_patterns
@@ -43,6 +48,8 @@ if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
     from hyperspy_stereo.widgets.pattern_editor import PatternEditor
+
+SAME_SPOT_TOLERANCE = 0.1  # relative to the distance from the direct beam
 
 
 class IndexedPatterns:
@@ -68,22 +75,10 @@ class IndexedPatterns:
         )
 
     @property
-    def holder_angles(self) -> np.ndarray:
-        """α and β (n, 2) of each entry in degrees; NaN for an entry without a pattern."""
-        recorded = self.indexing.recorded
-        lacks_pattern = [[recorded.pattern_of(image) is None] for image in range(len(self))]
-        return np.where(lacks_pattern, np.nan, recorded.holder_angles)
-
-    @property
     def orientations(self) -> list[FoilOrientation | None]:
         """The crystal at the tilt of each entry, with its g; None where g is unknown."""
-        notes, material = self.indexing.notes, self.indexing.recorded.reflectors.crystal
-        matrices = notes.cradles() @ self.indexing.crystal_to_cradle
-        foils: list[FoilOrientation | None] = [None] * len(self)
-        for image in np.flatnonzero(notes.has_g):
-            upright = FoilOrientation(material, notes.zone_axis[image], notes.g[image])
-            foils[image] = rotated_foil(upright, matrices[image] @ upright.matrix.T)
-        return foils
+        best = IndexedNotes(self.indexing.notes, self.indexing.crystal_to_cradle)
+        return best.list_foils(self.indexing.recorded.reflectors.crystal)
 
     def to_dataframe(self) -> pd.DataFrame:
         """Return a row for each image that has a pattern.
@@ -251,14 +246,17 @@ def index_for_images(
         distinct = read_patterns(patterns, modes, holder_angles, beam_energy)
 
     reflectors = reflectors_of(crystal, beam_energy)
-    indexing = index_pattern_set(PatternSet(distinct, reflectors, list(names), holder_angles, g))
+    recorded = PatternSet(distinct, reflectors, list(names), holder_angles, g)
+    if isinstance(patterns, IndexedPatterns):
+        indexing = update_indexing(patterns.indexing, recorded)
+        _warn_of_other_spots(patterns.indexing, indexing)
+    else:
+        indexing = index_pattern_set(recorded)
     n_fitting = sum(indexing.notes.has_g[pattern.images].any() for pattern in distinct)
     if 2 * n_fitting <= len(distinct):
         raise ValueError(
             f"Only {n_fitting} of {len(distinct)} patterns fit. {' '.join(indexing.doubts)}"
         )
-    if isinstance(patterns, IndexedPatterns):
-        _warn_of_other_spots(patterns.indexing, indexing)
     return _warn_of_doubts(indexing)
 
 
@@ -266,7 +264,7 @@ def _warn_of_other_spots(shown: PatternIndexing, used: PatternIndexing) -> None:
     moved = [
         used.recorded.patterns[index].name
         for index in sorted(shown.rows.keys() & used.rows.keys())
-        if not np.isclose(shown.rows[index].step, used.rows[index].step, rtol=0.1)
+        if not np.isclose(shown.rows[index].step, used.rows[index].step, rtol=SAME_SPOT_TOLERANCE)
     ]
     if moved:
         warnings.warn(
@@ -287,19 +285,27 @@ def _complete_angles(signals: list[Signal2D | None], typed: Any) -> np.ndarray:
     """Return α and β (S, 2), typed or from the files; an entry without a pattern needs none."""
     angles = read_stages(signals)
     missing = []
+    without_beta = []
     for index, entry in enumerate(one_per_image(typed, "holder_angles", len(signals))):
         name = name_pattern(index, signals[index])
         if entry is not None:
-            try:
+            with prefix_refusals(name):
                 angles[index, : np.size(entry)] = checked_holder_angles(entry)[: np.size(entry)]
-            except ValueError as refusal:
-                raise ValueError(f"{name}: {refusal}") from None
         elif signals[index] is not None and np.isnan(angles[index, 0]):
             missing.append(name)
+        elif signals[index] is not None and np.isnan(angles[index, 1]):
+            without_beta.append(name)
     if missing:
         raise ValueError(
             f"The tilt of {', '.join(missing)} is unknown. Give holder_angles: (α, β) in degrees "
             "for each pattern, or α alone for a single-tilt holder."
+        )
+    if without_beta:
+        warnings.warn(
+            f"The files state no β for {', '.join(without_beta)}, so it is taken as 0. Give "
+            "holder_angles: (α, β) for each pattern, or α alone for a single-tilt holder.",
+            CalibrationWarning,
+            stacklevel=3,
         )
     return np.nan_to_num(angles)
 

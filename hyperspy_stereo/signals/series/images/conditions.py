@@ -6,6 +6,7 @@ import warnings
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from hyperspy_stereo.lines.series.names import prefix_refusals
 from hyperspy_stereo.signals import checks, scan_state
 from hyperspy_stereo.signals.series.images.tags import read_convergence_angle
 from hyperspy_stereo.warning_classes import CalibrationWarning
@@ -97,10 +98,8 @@ def checked_collection_angle(typed: float | None, convergence_angle: float | Non
 
 
 def _energy(signal: Signal2D, name: str) -> float:
-    try:
+    with prefix_refusals(name):
         return scan_state.beam_energy(signal)
-    except ValueError as refusal:
-        raise ValueError(f"{name}: {refusal}") from None
 
 
 def _listed(values: dict[str, float], unit: str) -> str:

@@ -15,6 +15,7 @@ from hyperspy.signals import Signal2D
 from hyperspy_stereo.crystal.extinction import electron_wavelength
 from hyperspy_stereo.files.pictures import has_channels
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
+from hyperspy_stereo.lines.series.names import prefix_refusals
 from hyperspy_stereo.multiview.patterns.recorded import RecordedPattern
 from hyperspy_stereo.multiview.patterns.spots import find_spots
 from hyperspy_stereo.provenance import sources_of
@@ -69,10 +70,8 @@ def read_patterns(
     for signal, stage in zip(distinct, stages, strict=True):
         images = [index for index, each in enumerate(signals) if each is signal]
         name = name_pattern(images[0], signal)
-        try:
+        with prefix_refusals(name):
             spots = find_spots(image_of(signal))
-        except ValueError as refusal:
-            raise ValueError(f"{name}: {refusal}") from None
         pixel_size = read_pixel_size(signal, beam_energy)
         pattern = RecordedPattern(name, spots, images, modes[images[0]], None, pixel_size)
         if np.isfinite(stage[0]):

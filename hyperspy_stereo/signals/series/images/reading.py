@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
 from typing import TYPE_CHECKING, Any
@@ -14,9 +13,9 @@ import numpy as np
 from hyperspy_stereo.crystal.slip.usual_cell import warn_of_unusual_cell
 from hyperspy_stereo.image.fingerprint import image_fingerprint
 from hyperspy_stereo.image.modes import has_dark_lines
-from hyperspy_stereo.lines.series.names import list_images, name_image
+from hyperspy_stereo.lines.series.names import list_images, name_image, prefix_refusals
 from hyperspy_stereo.multiview import preparing
-from hyperspy_stereo.multiview.notes.notes import Notes, list_missing
+from hyperspy_stereo.multiview.notes.notes import Notes, list_missing, one_per_image
 from hyperspy_stereo.multiview.recorded import ImageSet, RecordedImage
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.signals import checks, scan_state
@@ -100,7 +99,7 @@ def read_images(
 
     pixel_sizes = []
     for signal, name in zip(signals, names, strict=True):
-        with _naming(name):
+        with prefix_refusals(name):
             pixel_sizes.append(pixel_size_of(signal))
             check_size(signal, pixel_sizes[-1], roi, is_first=name == names[0])
     size_hints = warn_of_unusual_sizes(signals, names, pixel_sizes)
@@ -111,6 +110,8 @@ def read_images(
     notes = Notes.checked(
         names, crystal, g, zone_axis, g_azimuth, holder.angles, holder_axis, has_patterns
     )
+    if has_patterns:
+        _warn_of_unused_arrows(names, g_azimuth)
 
     # Files are read one after the other, and scans have threads of their own.
     detector_radius = collection / convergence if collection and convergence else 1.0
@@ -216,13 +217,16 @@ def _checked_pattern_rotation(typed: float | None, has_patterns: bool) -> float 
     return checks.real_number(typed, "pattern_rotation", "degrees")
 
 
-@contextmanager
-def _naming(name: str) -> Iterator[None]:
-    """Begin the refusals of one image with its name."""
-    try:
-        yield
-    except ValueError as refusal:
-        raise ValueError(f"{name}: {refusal}") from None
+def _warn_of_unused_arrows(names: Sequence[str], g_azimuth: Any) -> None:
+    has_arrow = [each is not None for each in one_per_image(g_azimuth, "g_azimuth", len(names))]
+    if any(has_arrow):
+        warnings.warn(
+            f"The g_azimuth of {list_images(names, has_arrow)} is not used, as the patterns give "
+            "the directions of g, and pattern_rotation their sign. To use the noted directions, "
+            "leave the patterns out.",
+            CalibrationWarning,
+            stacklevel=4,
+        )
 
 
 def _with_contrast(image: np.ndarray) -> np.ndarray:
@@ -240,12 +244,12 @@ def _read_batch(
     originals: dict[int | None, np.ndarray] = {}
     for index in [*batch, *partners.values()]:
         if index is not None and index not in originals:
-            with _naming(names[index]):
+            with prefix_refusals(names[index]):
                 originals[index] = _with_contrast(image_of(signals[index], detector_radius))
 
     def prepare(index: int) -> RecordedImage:
         partner = originals.get(partners[index])
-        with _naming(names[index]):
+        with prefix_refusals(names[index]):
             return _recorded(signals[index], names[index], originals[index], partner)
 
     return in_threads(prepare, batch)

@@ -25,8 +25,8 @@ MAX_FIELD_NM = 6000.0  # along either side of what is reconstructed
 MAX_SIDE_PX = 8192
 MIN_FIELD_NM = 10.0  # above the largest field, if its µm are taken for nm
 # Beyond these, Å and nm may have been confused.
-MIN_USUAL_FIELD_NM = 60.0
-MAX_USUAL_PIXEL_NM = 12.0
+MIN_PLAUSIBLE_FIELD_NM = 60.0
+MAX_PLAUSIBLE_PIXEL_NM = 12.0
 MAX_FIELD_RATIO = 5.0  # between an image and the median of its series
 CHECK_UNIT = "Check the unit of the pixel size; the column 'pixel size' of the notes replaces it."
 N_EXTENT_SAMPLES = 256  # along each side of an image
@@ -70,8 +70,8 @@ def warn_of_unusual_sizes(
     sizes = np.array(pixel_sizes)
     fields = sizes * [max(axis.size for axis in image_axes(signal)) for signal in signals]
     doubts = {
-        "is too coarse to show dislocations": sizes > MAX_USUAL_PIXEL_NM,
-        "makes the field narrower than a foil is thick": fields < MIN_USUAL_FIELD_NM,
+        "is too coarse to show dislocations": sizes > MAX_PLAUSIBLE_PIXEL_NM,
+        "makes the field narrower than a foil is thick": fields < MIN_PLAUSIBLE_FIELD_NM,
         "gives another field than the other images have": (
             np.abs(np.log(fields / np.median(fields))) > np.log(MAX_FIELD_RATIO)
         ),

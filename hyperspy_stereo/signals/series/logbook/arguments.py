@@ -113,6 +113,11 @@ def _pair_with_rows(sources: Any, notes: Any) -> tuple[list[Any], list[NotesRow]
     if is_folder(sources) or (sources is None and notes is not None):
         rows = _read_rows(None if sources is None else Path(sources), notes)
         return [row.file for row in rows], rows
+    if isinstance(sources, str | os.PathLike) and not Path(sources).suffix:
+        raise FileNotFoundError(
+            f"There is no folder {Path(sources).absolute()}. Give the folder of the images, their "
+            "table of notes, or a list of their files."
+        )
     if notes is not None and is_stack(sources):
         sources = [sources.inav[index] for index in range(sources.axes_manager.navigation_size)]
     if sources is None or isinstance(sources, str | os.PathLike | BaseSignal):

@@ -37,6 +37,13 @@ def reuse_calibration(earlier: Any, first: Signal2D, given: Mapping[str, Any]) -
     reused = {name: value for name, value in settled.items() if given[name] is None}
     if reused:
         _check_scan_rotation(record, read_scan_rotation(first), list(reused))
+    if "pattern_rotation" in reused and record.get("are_patterns_flipped"):
+        warnings.warn(
+            "The patterns of the earlier series were mirrored against its images. Only tilts about "
+            "two axes show that again. With one axis, reverse the rows of each pattern first.",
+            CalibrationWarning,
+            stacklevel=2,
+        )
     return reused
 
 
