@@ -10,6 +10,7 @@ import numpy as np
 import pytest
 
 from hyperspy_stereo import geometry as g
+from hyperspy_stereo import progress
 from hyperspy_stereo.lines import DislocationNetwork
 
 os.environ.setdefault("MPLBACKEND", "agg")
@@ -18,8 +19,9 @@ SHARED_DATA = Path(__file__).resolve().parents[2] / "shared" / "data"
 # First what has most to compile, then what is long, so that no process waits at the end.
 ORDER = (
     *("tests/simulation", "tests/lines", "tests/light_field", "tests/scan", "tests/particles"),
-    *("tests/signals", "tests/series", "tests/command", "tests/widgets"),
-    *("tests/browser", "tests/test_documented_co", "notebooks", "tests", ""),
+    *("tests/signals", "tests/series", "tests/command", "tests/widgets", "tests/training"),
+    *("tests/browser", "tests/test_documented_co", "notebooks", "tests/multiview"),
+    *("hyperspy_stereo/datasets", "hyperspy_stereo/signals", "tests/test_", "tests", ""),
 )
 
 
@@ -31,6 +33,7 @@ def pytest_configure():
     # Imports and numba's compiler make millions of objects that stay, and Python would search them
     # for garbage after every 700 new ones.
     gc.set_threshold(20_000)
+    progress.CLOCK_DELAY_SECONDS = 3600  # what a test prints must not depend on its speed
 
 
 def pytest_collection_finish():
@@ -53,6 +56,12 @@ def pytest_xdist_make_scheduler(config, log):
     class ByFolder(LoadScopeScheduling):
         def _split_scope(self, nodeid):
             return "/".join(nodeid.partition("::")[0].split("/")[:2])
+
+        def _reschedule(self, node):
+            # A process must know its next test. By default it reserves two, and with them whole
+            # folders or notebooks, which an idle process then cannot take.
+            if not self.workqueue or self._pending_of(self.assigned_work[node]) < 2:
+                super()._reschedule(node)
 
     return ByFolder(config, log)
 
@@ -107,6 +116,12 @@ def reports_without_figures(monkeypatch):
     """For tests that read only the text of reports: the figures take seconds."""
     for name in ("scene_html", "figures_html", "overview_html", "indexed_pattern_html"):
         monkeypatch.setattr(f"hyperspy_stereo.plotting.report.page.{name}", lambda _: "")
+
+
+@pytest.fixture
+def jobs_without_figures(reports_without_figures, monkeypatch):
+    """For tests of the command that open none of its PNG files."""
+    monkeypatch.setattr("hyperspy_stereo.command.outputs.save_figure", lambda figure, path: None)
 
 
 @pytest.fixture(scope="session")

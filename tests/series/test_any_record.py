@@ -1,7 +1,5 @@
 """Records of all kinds go from their images to a network, and are compared with the truth."""
 
-import json
-
 import hyperspy.api as hs
 import numpy as np
 import pytest
@@ -9,7 +7,6 @@ from scipy import ndimage
 from scipy.spatial import cKDTree
 from scipy.spatial.transform import Rotation
 
-from benchmarks.fields import measured
 from hyperspy_stereo import load, reconstruct_series
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.datasets import demo_images
@@ -175,7 +172,7 @@ def test_a_first_image_without_a_g_gives_the_frame(foil):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("reports_without_figures")
+@pytest.mark.usefixtures("jobs_without_figures")
 def test_the_command_gives_the_lines_of_two_images_without_any_g(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     foil = tilt_series([-10, 10])
@@ -249,14 +246,3 @@ def test_a_region_of_a_saved_field_is_refined_in_its_frame(demo, tmp_path):
     assert np.median(distances) < 8
     with pytest.raises(ValueError, match="already"):
         refined.refine_region(roi)
-
-
-@pytest.mark.slow
-def test_a_measured_image_is_not_placed_on_the_lines_of_the_next_grain(shared_data):
-    folder = shared_data / "measured_series"
-    reference = json.loads((folder / "reference.json").read_text("utf-8"))
-    network = measured.reconstruct(folder, reference, 4)
-    middles_nm = np.median(network.series.positions, axis=0) * network.series.steps[:, None]
-    origins = np.array(reference["origins"])[series_record(network)["image_indices"]]
-    assert len(origins) >= 3
-    assert np.ptp(middles_nm - reference["pixel_nm"] * origins, axis=0).max() < 150

@@ -12,7 +12,7 @@ from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork, reconstruct
 from hyperspy_stereo.command.__main__ import main
 from hyperspy_stereo.datasets import simulate_image_trial
 from hyperspy_stereo.warning_classes import warnings_of
-from tests.command.test_series_demo import fraction_with_true_vector
+from tests.command.whole_jobs import fraction_with_true_vector
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
 
@@ -39,7 +39,8 @@ def test_a_wrong_setting_of_a_trial_is_refused_by_name(setting):
 
 
 @pytest.mark.slow
-def test_the_command_makes_a_network_with_vectors_of_six_finer_images(trial, tmp_path, capsys):
+@pytest.mark.usefixtures("jobs_without_figures")
+def test_the_command_fits_six_finer_images_of_a_measured_thickness(trial, tmp_path, capsys):
     images, notes, truth = trial
     names = [f"{letter}.hspy" for letter in "abcdef"]
     for image, name in zip(images, names, strict=True):
@@ -50,12 +51,14 @@ def test_the_command_makes_a_network_with_vectors_of_six_finer_images(trial, tmp
     table.assign(g_azimuth=notes["g_azimuth"]).to_csv(tmp_path / "notes.csv", index=False)
 
     options = f"--crystal=Ni --alpha=10 --holder-axis={notes['holder_axis']}".split()
+    options.append(f"--thickness={THICKNESS}")
     assert not main(["series", *options, f"--notes={tmp_path}/notes.csv", f"--out={tmp_path}/out"])
     assert "passed: left-out images" in capsys.readouterr().out
     (saved,) = (tmp_path / "out").glob("*.npz")
     network = DislocationNetwork.load(saved)
     assert list(network.metadata.Stereo.Series.binning) == [2] * 6
-    assert network.foil_thickness == pytest.approx(THICKNESS, rel=0.2)
+    assert network.foil_thickness == pytest.approx(THICKNESS)
+    assert network.metadata.Stereo.Series.thickness_nm == pytest.approx(THICKNESS, rel=0.2)
     truth = replace(truth, step=STEP / 2, scan_shape=(2 * SIDE, 2 * SIDE))
     score = truth.score(network)
     assert score.found > 0.6 and score.right > 0.5
@@ -88,6 +91,8 @@ def test_scans_with_a_narrow_disc_ask_for_notes_and_are_summed_with_them(trial):
         scan.metadata.set_item("Acquisition_instrument.TEM.beam_energy", 200)
     with pytest.raises(ValueError, match="g_azimuth and holder_angles"):
         reconstruct_series(scans, "Ni", 10, defocus_sign=1)
+    notes["foil_thickness"] = THICKNESS, 5
     of_scans, of_images = (reconstruct_series(each, "Ni", **notes) for each in (scans, images))
+    assert (of_scans.foil_thickness, of_scans.foil_thickness_error) == (THICKNESS, 5)
     distances, _ = cKDTree(of_images.points).query(of_scans.points)
     assert np.median(distances) < STEP

@@ -4,7 +4,7 @@ import json
 import warnings
 from copy import copy, deepcopy
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
 from unittest.mock import Mock
 
 import numpy as np
@@ -101,23 +101,6 @@ def test_three_areas_get_their_lines_vectors_and_thickness():
     assert scores.correct.sum() >= 0.8 * scores.given.sum() > 8
     errors = [network.foil_thickness / true_thickness(truths[0]) - 1 for network, truths in areas]
     assert np.median(np.abs(errors)) < 0.05
-
-
-def test_an_interrupted_series_goes_on_and_takes_a_measured_thickness(monkeypatch):
-    given, truth = scans()[:2], recorded()[1][0]
-    monkeypatch.setattr(scan_steps, "thread_count", lambda: 2)
-    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr(joining, "fit_jointly", Mock(side_effect=KeyboardInterrupt))
-        reconstruct_series(given, "Ni", truth["alpha_mrad"], 1)
-    assert not given[0].metadata.has_item("Stereo.Disc")
-
-    for step in ("calibrate_disc", "_calibrate_missing_angles", "reconstruct"):
-        monkeypatch.setattr(type(given[0]), step, Mock(side_effect=AssertionError(step)))
-    thickness = 1.15 * true_thickness(truth)
-    network = reconstruct_series(given, "Ni", truth["alpha_mrad"], 1, foil_thickness=(thickness, 5))
-    assert given[0].metadata.has_item("Stereo.Crystal")
-    assert (network.foil_thickness, network.foil_thickness_error) == (thickness, 5)
-    assert network.metadata.Stereo.Series.thickness_nm == pytest.approx(thickness, rel=0.07)
 
 
 def test_the_scans_share_the_camera_and_the_indices():
@@ -278,11 +261,34 @@ def test_another_grain_is_refused_by_name_and_no_scan_is_changed():
     np.testing.assert_equal(state(), before)
 
 
-def test_a_rotated_scan_is_joined_and_shows_the_mirrored_camera():
+@pytest.fixture(scope="module")
+def resumed():
+    """Two scans, of which the second is rotated, whose series is interrupted and then goes on."""
     (first, second, _), truths = recorded()
     given = [as_signal(first, truths[0]), as_signal(np.rot90(second, -1).copy(), truths[1])]
-    with pytest.warns(UserWarning, match=r"scans\[1\] has a scan rotation of .* which it keeps"):
-        network = reconstruct_series(given, "Ni", truths[0]["alpha_mrad"], 1)
+    reconstruct = partial(reconstruct_series, given, "Ni", truths[0]["alpha_mrad"], 1)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(scan_steps, "thread_count", lambda: 2)
+        with patch.context() as interruption, pytest.raises(KeyboardInterrupt):
+            interruption.setattr(joining, "fit_jointly", Mock(side_effect=KeyboardInterrupt))
+            reconstruct()
+        was_restored = not given[0].metadata.has_item("Stereo.Disc")
+
+        for step in ("calibrate_disc", "_calibrate_missing_angles", "reconstruct"):
+            patch.setattr(type(given[0]), step, Mock(side_effect=AssertionError(f"{step} again")))
+        with pytest.warns(UserWarning, match=r"scans\[1\] has a scan rotation .* which it keeps"):
+            return reconstruct(), given, was_restored
+
+
+def test_an_interrupted_series_restores_its_scans_and_repeats_no_step(resumed):
+    _, given, was_restored = resumed
+    assert was_restored
+    assert given[0].metadata.has_item("Stereo.Crystal")
+
+
+def test_a_rotated_scan_is_joined_and_shows_the_mirrored_camera(resumed):
+    network, given, _ = resumed
+    _, truths = recorded()
     assert series_scores(network, truths[:2])["right"] > 0.9
     for scan, offset in zip(given, (0, 90), strict=True):
         stereo = scan.metadata.Stereo
@@ -290,7 +296,8 @@ def test_a_rotated_scan_is_joined_and_shows_the_mirrored_camera():
         assert abs(wrapped(stereo.scan_rotation - truths[0]["rotation_deg"] - offset)) < 8
 
 
-def test_the_command_leaves_out_a_scan_that_cannot_be_used(tmp_path, capsys):
+@pytest.mark.usefixtures("reports_without_figures")
+def test_the_command_leaves_out_an_unusable_scan_and_takes_a_thickness(tmp_path, capsys):
     given, truth = scans(), recorded()[1][0]
     given[1].data = np.ones_like(given[1].data)
     files = [str(tmp_path / f"{name}.hspy") for name in "abc"]
@@ -300,12 +307,15 @@ def test_the_command_leaves_out_a_scan_that_cannot_be_used(tmp_path, capsys):
     assert main(["series", *files, *options, "--g", "200", "--out", str(tmp_path)]) == 2
     assert "once for each scan" in capsys.readouterr().err
     options += ["--flip", "yes", "--rotation", str(truth["rotation_deg"])]
-    options += ["--min-probability", "0.8"]
+    thickness = 1.15 * true_thickness(truth)
+    options += ["--min-probability", "0.8", "--thickness", str(thickness)]
     assert main(["series", *files, *options, "--out", str(tmp_path / "out")]) == 0
     assert "scans[1] (b.hspy) is left out" in capsys.readouterr().err
     network = load(tmp_path / "out" / "network.npz")
     assert network.provenance["Stereo"]["sources"] == ["a.hspy", "c.hspy"]
     assert network.metadata.Stereo.Series.min_probability == 0.8
+    assert network.foil_thickness == pytest.approx(thickness)
+    assert network.metadata.Stereo.Series.thickness_nm == pytest.approx(thickness, rel=0.07)
     assert network.metadata.Stereo.Series.scan_rotation == [truth["rotation_deg"]] * 2
     assert len(pd.read_csv(tmp_path / "out" / "contrast.csv")) == network.n_lines
     assert (tmp_path / "out" / "scans.png").stat().st_size > 10_000
