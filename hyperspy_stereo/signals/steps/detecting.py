@@ -205,7 +205,7 @@ def _warn(
     boundaries: np.ndarray | None,
     threshold: float,
     groups: ViewGroups | None,
-    stacklevel: int = 4,
+    stacklevel: int = 5,
 ) -> None:
     """Say which views should not be trusted, and why; each reason once."""
     if groups is not None:
