@@ -55,8 +55,8 @@ def demo_comparison() -> None:
     with tempfile.TemporaryDirectory() as folder:
         demo.main(["--out", folder])
         shutil.copy(Path(folder) / "comparison.png", HERE / "demo.png")
-        demo.main(["--images", "--out", folder])
-        shutil.copy(Path(folder) / "comparison.png", HERE / "images.png")
+        demo.main(["--field", "--out", folder])
+        shutil.copy(Path(folder) / "comparison.png", HERE / "field.png")
         demo.main(["--series", "--out", folder])
         shutil.copy(Path(folder) / "comparison.png", HERE / "series.png")
         shutil.copy(Path(folder) / "agreement.png", HERE)

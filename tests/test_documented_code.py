@@ -17,31 +17,19 @@ from tifffile import imwrite
 import hyperspy_stereo
 from benchmarks.fields.patterns import write_example_patterns
 from hyperspy_stereo import Diffraction4DStereo, Micrograph, ParticleCloud, StereoPair, datasets
-from hyperspy_stereo.crystal import FoilOrientation
-from hyperspy_stereo.datasets import demo_images, example_atoms
+from hyperspy_stereo.datasets import example_atoms
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan, uncalibrated_scan
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.provenance import sources_of
 from hyperspy_stereo.simulation import simulate_scan
 from hyperspy_stereo.simulation.files import write_dm4, write_mib
+from tests.command.whole_jobs import run_demo_once
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
-# They assume no names.
-FIRST_PAGES = (
-    "README.md",
-    "getting_started.md",
-    "files.md",
-    "series.md",
-    "metallurgy.md",
-    "images.md",
-    "patterns.md",
-    "inspector.md",
-    "evidence.md",
-)
-AFTER_GETTING_STARTED = ("series.md", "metallurgy.md", "inspector.md", "evidence.md")
-README_ROW = re.compile(r'^\|[^|]*`"(\w+)"` \|([^|]*)\|', re.MULTILINE)
-NETWORKS_OF_IMAGES = {}  # the README and a page make the same call
+BEGINNINGS = ("README.md", "getting_started.md")
+AFTER_THE_FIELD = ("metallurgy.md", "inspector.md", "evidence.md")
+NETWORKS = {}  # by their calls, which several pages share
 LINE = np.column_stack([np.linspace(40, 400, 50)] * 2 + [np.linspace(10, 110, 50)])
 PART_OF_THE_DEMO = np.s_[20:52, 70:102]  # few lines, so that they are refined quickly
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```", re.DOTALL | re.MULTILINE)
@@ -76,46 +64,21 @@ def written(scan, tmp_path_factory):
 
 
 @pytest.fixture
-def files(written, tmp_path, monkeypatch):
-    """A working directory with those files, of its own for each page."""
-    shutil.copytree(written, tmp_path, dirs_exist_ok=True)
-    monkeypatch.chdir(tmp_path)
-
-
-@pytest.fixture(scope="module")
-def series(tmp_path_factory):
-    """The folder of the demo's three scans, and what each call has made of them."""
-    folder = tmp_path_factory.mktemp("series")
-    datasets.write_example("series", folder)
-    return folder, {}
-
-
-def provide_images(monkeypatch):
-    """Write the images of the demo, which also stand for the trial of the page."""
-    *_, table = datasets.write_example("images")
-    notes = {"notes": table.name}
-    notes["holder_axis"] = demo_images.HOLDER_AXIS_DEG
-    notes["convergence_angle"] = demo_images.CONVERGENCE_ANGLE_MRAD
-    trial = None, notes, demo_images.load_demo_truth()
-    monkeypatch.setattr(datasets, "simulate_image_trial", lambda *_, **__: trial)
-    remember_calls(NETWORKS_OF_IMAGES, monkeypatch)
-
-
-def provide_series(folder, networks, monkeypatch):
-    shutil.copytree(folder, ".", dirs_exist_ok=True)
-    remember_calls(networks, monkeypatch)
-
-
-def remember_calls(networks, monkeypatch):
-    """A call that this page or another has made with the same files is not made again."""
+def series_fitted_once(tmp_path_factory, monkeypatch):
+    """A call that another page or the demo makes with the same files is not made again."""
     reconstruct = hyperspy_stereo.reconstruct_series
+    demo_files = [[f"nickel_{letter}.hspy"] for letter in "abc"]
+    call_of_demo = demo_files, "Ni", {"convergence_angle": 55, "defocus_sign": 1}
 
-    def reconstruct_once(scans=None, crystal=None, *arguments, **options):
+    def reconstruct_once(scans, crystal, **options):
         files = [sources_of(scan) for scan in scans] if isinstance(scans, list) else scans
-        call = repr((files, crystal, arguments, sorted(options.items())))
-        if call not in networks:
-            networks[call] = reconstruct(scans, crystal, *arguments, **options)
-        return copy.deepcopy(networks[call])
+        call = files, crystal, options
+        if call == call_of_demo:
+            folder, _ = run_demo_once("series", tmp_path_factory)
+            return hyperspy_stereo.load(folder / "network.npz")
+        if repr(call) not in NETWORKS:
+            NETWORKS[repr(call)] = reconstruct(scans, crystal, **options)
+        return copy.deepcopy(NETWORKS[repr(call)])
 
     monkeypatch.setattr(hyperspy_stereo, "reconstruct_series", reconstruct_once)
 
@@ -161,9 +124,24 @@ def small(monkeypatch):
 
 
 @pytest.fixture
-def names(said):
-    """What the text of a page says is there already, for this page to change."""
-    return copy.deepcopy(said)
+def names(page, request, series_fitted_once, tmp_path, monkeypatch):
+    """Enter a folder with the files that a page assumes, and return the names that it assumes."""
+    monkeypatch.chdir(tmp_path)
+    assumed = {}
+    if page.name in BEGINNINGS:  # the demos draw the reports of the same data
+        request.getfixturevalue("reports_without_figures")
+    elif page.name == "patterns.md":
+        write_example_patterns(tmp_path)
+    elif page.name == "series.md":
+        datasets.write_example("series")
+    elif page.name in AFTER_THE_FIELD:
+        exec(blocks(ROOT / "docs" / "getting_started.md", "python")[0], assumed)
+    elif page.name != "images.md":  # which writes its own files
+        shutil.copytree(request.getfixturevalue("written"), tmp_path, dirs_exist_ok=True)
+        request.getfixturevalue("small")
+        if page.name != "files.md":
+            assumed = copy.deepcopy(request.getfixturevalue("said"))
+    return assumed
 
 
 @pytest.fixture(scope="module")
@@ -184,7 +162,6 @@ def said(scan):
         "labels": [label(image < 150) for image in segment_images()],
         "si": Signal1D(np.ones((40, 40, 20))),
         "s": s,
-        "networks": under_three_reflections(),
         "lines": detected.reconstruct(),
         "movie": Micrograph(segment_images()),
         "dark_field": dark_field,
@@ -219,20 +196,6 @@ def interleaved_tilts():
     return StereoPair(chords).set_incidence(tilts, "tilt")
 
 
-def under_three_reflections():
-    """Arcs in nickel, each visible where its g·b is not zero."""
-    rng, along = np.random.default_rng(0), np.linspace(-1, 1, 60)[:, None]
-    vectors = [(1, 1, 0), (1, -1, 0), (1, 0, 1), (1, 0, -1), (0, 1, 1), (0, 1, -1)] * 2
-    arcs = [rng.normal(0, 90, 3) + rng.normal(0, 40, 3) * along + 20 * along**2 for _ in vectors]
-    networks = []
-    for zone, g in [((2, 5, 7), (1, 1, -1)), ((3, 3, 7), (2, -2, 0)), ((0, 3, 7), (2, 0, 0))]:
-        matrix = FoilOrientation("Ni", zone, g, azimuth=90).matrix
-        seen = [arc @ matrix.T for arc, b in zip(arcs, vectors, strict=True) if np.dot(g, b)]
-        index = np.repeat(np.arange(len(seen)), 60)
-        networks.append(DislocationNetwork(np.vstack(seen), index, units="nm"))
-    return networks
-
-
 def segment_images():
     """Dark balls at known depths, as four segments see them 3 degrees apart."""
     rng = np.random.default_rng(1)
@@ -260,22 +223,12 @@ def test_every_block_is_of_a_language_that_is_run():
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::UserWarning")
 @pytest.mark.parametrize("page", [p for p in PAGES if blocks(p, "python")], ids=lambda p: p.name)
-def test_python_blocks_run(page, files, names, small, request, monkeypatch):
+def test_python_blocks_run(page, names):
     import matplotlib.pyplot as plt
 
-    if page.name == "images.md":
-        provide_images(monkeypatch)
-    elif page.name == "patterns.md":
-        write_example_patterns(Path())
-    elif page.name == "README.md":
-        datasets.write_example("scan")
-    elif page.name in ("getting_started.md", *AFTER_GETTING_STARTED):
-        provide_series(*request.getfixturevalue("series"), monkeypatch)
-    if page.name in FIRST_PAGES:
-        names = {}
-    if page.name in AFTER_GETTING_STARTED:
-        exec("".join(blocks(ROOT / "docs" / "getting_started.md", "python")[:3]), names)
     for number, text in enumerate(blocks(page, "python"), 1):
+        if page.name == "README.md":  # each of its examples stands alone
+            names.clear()
         if text.startswith(">>>"):
             parser, runner = (
                 doctest.DocTestParser(),
@@ -290,19 +243,39 @@ def test_python_blocks_run(page, files, names, small, request, monkeypatch):
     plt.close("all")
 
 
+def reconstruct_pair(left, right):
+    pair = StereoPair.from_images(left, right, stereo_angle=8)
+    return pair.align().detect_dislocations().reconstruct()
+
+
+def reconstruct_scan(scan):
+    return scan.reconstruct(convergence_angle=60, defocus_sign=1)
+
+
+def reconstruct_particles(*segments):
+    views = StereoPair.from_segments(list(segments), stereo_angle=3, azimuths=[45, 135, 225, 315])
+    return views.detect_particles().reconstruct()
+
+
+def reconstruct_atoms(image):
+    columns = image.detect_columns()
+    return columns.count_atoms("Pt", convergence_angle=21, detector_angles=(60, 160)).lift()
+
+
 @pytest.mark.slow
 @pytest.mark.usefixtures("reports_without_figures")
-@pytest.mark.parametrize("kind", ["pair", "images", "scan", "series", "particles", "atoms"])
-def test_each_row_of_the_readme_leads_to_its_result(kind, tmp_path, request, monkeypatch):
+@pytest.mark.parametrize(
+    ("kind", "reconstruct"),
+    [
+        ("pair", reconstruct_pair),
+        ("scan", reconstruct_scan),
+        ("particles", reconstruct_particles),
+        ("atoms", reconstruct_atoms),
+    ],
+)
+def test_the_examples_without_a_demo_lead_to_a_result(kind, reconstruct, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    if kind == "series":
-        remember_calls(request.getfixturevalue("series")[1], monkeypatch)
-    elif kind == "images":
-        remember_calls(NETWORKS_OF_IMAGES, monkeypatch)
-    readme, names = ROOT / "README.md", {}
-    exec(blocks(readme, "python")[1].replace('"scan"', repr(kind)), names)
-    cell = dict(README_ROW.findall(readme.read_text("utf-8")))[kind]
-    result = eval(cell.strip("` "), names)
+    result = reconstruct(*map(hyperspy_stereo.load, datasets.write_example(kind)))
     assert len(result.points) > 30
     assert result.units == "nm"
     result.plot()
@@ -310,20 +283,20 @@ def test_each_row_of_the_readme_leads_to_its_result(kind, tmp_path, request, mon
     assert len(hyperspy_stereo.load(result.save("result.csv")).points) == len(result.points)
 
 
-def test_getting_started_calibrates_only_what_a_file_lacks(tmp_path):
+def test_the_page_on_files_calibrates_only_what_a_file_lacks(tmp_path):
     counts = np.ones((2, 2, 8, 8), np.uint16)
     write_mib(tmp_path / "bare.mib", counts, (2, 2))
     scans = [
         hyperspy_stereo.load(tmp_path / "bare.mib"),
         uncalibrated_scan(counts, "", 2.5, 300, 50),
     ]
-    exec(blocks(ROOT / "docs" / "getting_started.md", "python")[1], {"scans": scans})
+    exec(blocks(ROOT / "docs" / "files.md", "python")[1], {"scans": scans})
     assert [scan.axes_manager[0].scale for scan in scans] == [4.0, 2.5]
     assert [scan.metadata.Acquisition_instrument.TEM.beam_energy for scan in scans] == [200, 300]
 
 
 def test_an_unknown_example_names_the_known_ones(tmp_path):
-    with pytest.raises(ValueError, match="'images', 'pair'"):
+    with pytest.raises(ValueError, match="'field', 'images', .*'pair'"):
         datasets.write_example("tomogram", tmp_path)
 
 
@@ -333,5 +306,7 @@ def test_pictures_in_3d_end_their_block(page):
     for text in blocks(page, "python"):
         if not text.startswith(">>>"):
             before = [ast.unparse(step) for step in ast.parse(text).body[:-1]]
-            lost = [step for step in before if re.match(r"(lines|cloud|crystal)\.plot\(", step)]
+            lost = [
+                step for step in before if re.match(r"(lines|network|cloud|crystal)\.plot\(", step)
+            ]
             assert lost == []

@@ -13,7 +13,7 @@ from matplotlib.lines import Line2D
 from hyperspy_stereo.crystallography.evidence_table.choosing import choose_examples, group_columns
 from hyperspy_stereo.crystallography.evidence_table.rows import collect_rows
 from hyperspy_stereo.lines.series.record import reflection_labels
-from hyperspy_stereo.lines.series.verdicts import EXTINCT, line_verdicts
+from hyperspy_stereo.lines.series.verdicts import Verdict, line_verdicts
 from hyperspy_stereo.plotting.annotated.lines import g_text
 from hyperspy_stereo.plotting.annotated.scans import draw_scan
 from hyperspy_stereo.plotting.evidence.crops import crop_line
@@ -28,7 +28,7 @@ from hyperspy_stereo.plotting.style import new_figure, plain_style
 if TYPE_CHECKING:
     from hyperspy_stereo.lines.network import DislocationNetwork
 
-CAMERA = Camera(azimuth=14, elevation=64)
+CAMERA = Camera(azimuth=14, elevation=68)
 SCENE_SHAPE = 730, 1180  # px
 TUBE_RADIUS_NM = 5.0
 N_EXAMPLES = 2  # lines whose evidence is shown
@@ -46,15 +46,16 @@ def field_comparison_figure(
     assert network.series is not None
     examples = _choose_vanishing(network)
     figure = new_figure(13, 8.4, layout="constrained")
-    panels = figure.subfigures(2, 2, width_ratios=(5, 8), height_ratios=(5.2, 3.2), hspace=0.05)
-    recorded, in_3d, evidence, from_side = panels.flat
+    grid = figure.add_gridspec(2, 2, width_ratios=(5, 8), height_ratios=(5.2, 3.2), hspace=0.05)
+    panels = [figure.add_subfigure(grid[cell]) for cell in range(4)]
+    recorded, in_3d, evidence, from_side = panels
     titles = (
         f"One of {len(network.series.images)} simulated micrographs, and its pattern",
         "The network that is found in them",
         "The evidence for its vectors",
         "From the side; the true lines are grey",
     )
-    for panel, title in zip(panels.flat, titles, strict=True):
+    for panel, title in zip(panels, titles, strict=True):
         panel.suptitle(title, size=TITLE_PT)
 
     with rc_context({"font.size": FONT_PT}):
@@ -72,7 +73,7 @@ def field_comparison_figure(
 def _choose_vanishing(network: DislocationNetwork) -> list[int]:
     """Return lines that vanish in some image, and that no image shows end-on."""
     assert network.series is not None
-    vanishes = np.isin(line_verdicts(network), EXTINCT).any(axis=1)
+    vanishes = (line_verdicts(network) == Verdict.INVISIBLE).any(axis=1)
     paths = network.split_by_line(network.series.positions)  # each (points, images, 2)
     extents = [np.ptp(path, axis=0).max(axis=1).min() for path in paths]
     candidates = choose_examples(network, N_CANDIDATES)
@@ -86,7 +87,7 @@ def _draw_network(panel: SubFigure, network: DislocationNetwork) -> None:
     ax = panel.add_subplot()
     draw_scene(scene, ax, SCENE_SHAPE)
     handles = [
-        Line2D([], [], color=colour, lw=4, label=vector_text(name))
+        Line2D([], [], color=colour, lw=4, label=vector_text(name) if "[" in name else name)
         for name, colour in scene.scalar.legend
     ]
     ax.legend(handles=handles, loc="upper left", frameon=False, handlelength=1, labelspacing=0.3)
