@@ -30,6 +30,7 @@ NUMBER_CLEARANCE, LINE_CLEARANCE = 3.0, 0.9
 MIN_NUMBER_CLEARANCE = 1.5  # nearer numbers would touch
 LETTER_SIZE = np.array([0.21, 0.42])  # width and height in the name of an axis of length 1
 NAME_GAPS = np.array([0.1, 0.35, 0.7])  # between such an axis and its name
+MIN_NAME_SPACING = 1.4  # in sizes of a name; a small view shrinks the axes, but not their names
 
 
 class LineLabels(Artist):
@@ -193,9 +194,8 @@ def place_axis_names(tips: np.ndarray, names: Sequence[str]) -> np.ndarray:
         to_edge = 1 / np.abs(directions / half_size).max(axis=1)
         candidates = tips[axis] + (to_edge + gaps)[:, None] * directions
         covers_axis = (np.abs(candidates[:, None] - on_axes) < half_size).all(axis=2).any(axis=1)
-        covers_name = (
-            (np.abs(candidates[:, None] - centres) < 2 * half_size).all(axis=2).any(axis=1)
-        )
+        spacings = np.abs(candidates[:, None] - centres) / (2 * half_size)
+        covers_name = (spacings < MIN_NAME_SPACING).all(axis=2).any(axis=1)
         detours = gaps + np.abs(turns) / (2 * np.pi)
         centres[axis] = candidates[np.lexsort([detours, covers_axis, covers_name])[0]]
     return centres
