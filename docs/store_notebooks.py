@@ -18,17 +18,18 @@ from PIL import Image
 
 WIDGET = "application/vnd.jupyter.widget-view+json"
 COPY_OF_A_WIDGET = "stereo-copy"  # the class of the page that stands in for a live view
-SOURCE_OF_A_WARNING = re.compile(r"^\S+\.py:\d+: (?=\w*Warning: )", re.MULTILINE)
+WARNING_WITH_SOURCE = re.compile(r"(?:\S+\.py:\d+: )?(\w*Warning: .*\n)(?:  \S.*\n)?")
 PICTURE = re.compile(r'<img [^>]*src="data:image/png;base64,([^"]+)"')
 MAX_PNG_BYTES = 24_000
-OVERWRITTEN = re.compile(r"[^\n]*\r(?!\n)")  # earlier states of a progress bar
+OVERWRITTEN = re.compile(r"[^\n]*\r(?!\n)")  # earlier states of a progress bar or a clock
 MAX_SIZE_PX = (960, 560)
+MAX_PORTRAIT_SIZE_PX = (560, 960)
 JPEG_QUALITY = 68
 CELL_TIMEOUT_S = 600
 
 
 def execute(notebook: nbformat.NotebookNode) -> None:
-    """Run all cells in an empty folder."""
+    """Run the cells in an empty folder, except those with the tag "skip-execution"."""
     os.environ.pop("MPLBACKEND", None)  # the kernel then shows figures inline
     with tempfile.TemporaryDirectory() as folder:
         resources = {"metadata": {"path": folder}}
@@ -38,19 +39,24 @@ def execute(notebook: nbformat.NotebookNode) -> None:
 
 
 def compress_picture(output: nbformat.NotebookNode) -> None:
-    """Replace a large PNG of an output by a small JPEG."""
-    png = base64.b64decode(output.data.get("image/png", ""))
-    if len(png) <= MAX_PNG_BYTES:
+    """Reduce the PNG of an output to 256 colours, or to a small JPEG if it is large."""
+    if "image/png" not in output.data:
         return
+    png = base64.b64decode(output.data["image/png"])
     transparent = Image.open(io.BytesIO(png)).convert("RGBA")
     white = Image.new("RGBA", transparent.size, "white")
     picture = Image.alpha_composite(white, transparent).convert("RGB")
-    picture.thumbnail(MAX_SIZE_PX, Image.Resampling.LANCZOS)
-    jpeg = io.BytesIO()
-    picture.save(jpeg, "JPEG", quality=JPEG_QUALITY, optimize=True)
+    compressed = io.BytesIO()
+    if len(png) <= MAX_PNG_BYTES:
+        picture.quantize().save(compressed, "PNG", optimize=True)
+        output.data["image/png"] = base64.b64encode(compressed.getvalue()).decode("ascii")
+        return
+    max_size = MAX_PORTRAIT_SIZE_PX if picture.height > picture.width else MAX_SIZE_PX
+    picture.thumbnail(max_size, Image.Resampling.LANCZOS)
+    picture.save(compressed, "JPEG", quality=JPEG_QUALITY, optimize=True)
     del output.data["image/png"]
     output.metadata.pop("image/png", None)
-    output.data["image/jpeg"] = base64.b64encode(jpeg.getvalue()).decode("ascii")
+    output.data["image/jpeg"] = base64.b64encode(compressed.getvalue()).decode("ascii")
 
 
 def is_embedded_page(output: nbformat.NotebookNode) -> bool:
@@ -82,12 +88,13 @@ def lighten(notebook: nbformat.NotebookNode) -> None:
         cell.outputs = [output for output in cell.outputs if not is_progress_widget(output)]
         for output in cell.outputs:
             if output.get("name") == "stderr":
-                output.text = SOURCE_OF_A_WARNING.sub("", output.text)
-            if output.get("name") == "stdout":
+                output.text = WARNING_WITH_SOURCE.sub(r"\1", output.text)
+            if "text" in output:
                 output.text = OVERWRITTEN.sub("", output.text)
             if "data" in output:
                 output.data.pop(WIDGET, None)
                 compress_picture(output)
+        cell.outputs = [output for output in cell.outputs if output.get("text") != ""]
 
 
 def main() -> None:
