@@ -4,7 +4,7 @@ import pytest
 from headless_chromium import difference, first_coloured, saturation, settled
 from served_lab import CELL, ROOT, run_all
 
-NOTEBOOK = ROOT / "notebooks" / "01_from_scan_to_lines.ipynb"
+NOTEBOOK = ROOT / "notebooks" / "01_from_micrographs.ipynb"
 # Notices that these versions of JupyterLab and its extensions always write.
 # anywidget complains of a figure that takes more than 2 s, as on a busy machine; that it came and
 # turns is what the first test checks.
@@ -37,9 +37,11 @@ def outputs(page, word: str) -> str:
 
 def test_the_first_notebook_runs_and_its_network_turns(page, pictures):
     run_all(page, SECONDS)
-    median = float(outputs(page, "truth.score(").split("error:")[1].split("nm")[0])
-    assert median < 6.5  # as for the demo
-    number = page.ask(f"{CELL}.findIndex(c => c.model.sharedModel.source === 'lines.plot()')")
+    score = outputs(page, "truth.score(")
+    assert float(score.split("%")[0]) > 85  # of the length is found at its depth
+    assert float(score.split("error:")[1].split("nm")[0]) < 6.5
+    shows_network = "c.model.sharedModel.source.startsWith('network.plot(')"
+    number = page.ask(f"{CELL}.findIndex(c => {shows_network})")
     page.ask(f"(book.content.activeCellIndex = {number}, book.content.scrollToItem({number}), 0)")
     page.until(SCENE, 30)
     box = page.box(SCENE)
