@@ -17,7 +17,6 @@ import pytest
 from distributed import Client
 from tifffile import imwrite
 
-from benchmarks.evaluation import command as evaluation
 from hyperspy_stereo import load
 from hyperspy_stereo.command.__main__ import main as run_command
 from hyperspy_stereo.datasets import stereo_pair
@@ -26,6 +25,8 @@ from hyperspy_stereo.simulation.files import write_dm4, write_mib
 from hyperspy_stereo.training import export
 from hyperspy_stereo.training.__main__ import main as run_training
 from hyperspy_stereo.training.config import CONFIGS
+from hyperspy_stereo.training.evaluation import command as evaluation
+from hyperspy_stereo.training.recipe import shards
 from hyperspy_stereo.training.recipe.labels import labelled_pair, write_labelled
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -66,13 +67,14 @@ def test_the_installation_finds_all_it_needs():
     """`make fresh` installs in earnest, and runs the demo."""
     install, demo = commands(DOCS / "index.md")
     assert install[:4] == ["python", "-m", "pip", "install"]
-    assert demo == ["hyperspy-stereo", "demo", "--images"]
+    assert demo == ["hyperspy-stereo", "demo", "--field"]
     trial = [sys.executable, *install[1:], "--dry-run", "--no-index", "--no-build-isolation"]
     done = subprocess.run(trial, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert "does not provide the extra" not in done.stderr
 
 
+@pytest.mark.usefixtures("jobs_without_figures")
 def test_jobs_and_batches(tmp_path, monkeypatch):
     page = DOCS / "command_line.md"
     monkeypatch.chdir(tmp_path)
@@ -84,10 +86,12 @@ def test_jobs_and_batches(tmp_path, monkeypatch):
     table = re.findall(r"^\| ((?:name|grain_\d) .*)\|$", page.read_text("utf-8"), re.MULTILINE)
     Path("jobs.csv").write_text("\n".join(row.replace("|", ",") for row in table))
 
+    demo, *jobs = commands(page)
+    assert demo == ["hyperspy-stereo", "demo", "--out", "demo"]  # which test_main_job.py runs
     settings = {"processes": False, "n_workers": 1, "threads_per_worker": 1}
     with Client(**settings, dashboard_address=None, set_as_default=False) as client:
         client.write_scheduler_file("scheduler.json")
-        for program, *arguments in commands(page):
+        for program, *arguments in jobs:
             assert program == "hyperspy-stereo"
             assert run_command(smaller(arguments)) == 0, arguments
             out = Path(arguments[arguments.index("--out") + 1])
@@ -109,10 +113,12 @@ def test_longer_training(tmp_path, monkeypatch):
     config["validation"] |= {"physical": 2, "crude": 2, "side": 192}
     config["data"] |= {"batch": 2, "size": 128}
     Path("mine.json").write_text(json.dumps(config))
+    monkeypatch.setattr(shards, "SHARD_SCENES", 2)  # --count is rounded up to whole shards
     monkeypatch.setattr(export, "export_detector", partial(export.export_detector, scenes=4))
     small_pairs = [replace(evaluation.POINT_PAIRS[0], side=192)]
     monkeypatch.setattr(evaluation, "FROZEN_PAIRS", small_pairs)
     monkeypatch.setattr(evaluation, "POINT_PAIRS", small_pairs)
+    monkeypatch.setattr("hyperspy_stereo.training.evaluation.detection.SIDE", 192)
 
     more = {"shards": ["--side", "192", "--workers", "1"], "evaluate": ["--workers", "1"]}
     for words in commands(page):
