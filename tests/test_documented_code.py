@@ -296,7 +296,7 @@ def test_the_page_on_files_calibrates_only_what_a_file_lacks(tmp_path):
 
 
 def test_an_unknown_example_names_the_known_ones(tmp_path):
-    with pytest.raises(ValueError, match="'field', 'images', .*'pair'"):
+    with pytest.raises(ValueError, match=r"'field', 'images', .*'pair'"):
         datasets.write_example("tomogram", tmp_path)
 
 
