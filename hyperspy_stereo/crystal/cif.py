@@ -11,12 +11,17 @@ from typing import Any, NamedTuple
 import numpy as np
 import spglib
 from diffpy.structure import Structure
-from diffpy.structure.parsers.p_cif import P_cif, getSymOp
+from diffpy.structure.parsers.p_cif import P_cif
 from diffpy.structure.spacegroupmod import SpaceGroup, SymOp
-from diffpy.structure.spacegroups import FindSpaceGroup, GetSpaceGroup, IsSpaceGroupIdentifier
 from diffpy.structure.structureerrors import StructureFormatError
 from diffsims.utils.lobato_scattering_params import ATOMIC_SCATTERING_PARAMS_LOBATO as ELEMENTS
 
+from hyperspy_stereo.crystal.diffpy_names import (
+    find_space_group,
+    get_space_group,
+    get_symop,
+    is_space_group_identifier,
+)
 from hyperspy_stereo.files.text_table import decoded
 
 N_HALL_SYMBOLS = 530  # the settings of all space groups
@@ -84,23 +89,23 @@ def _read_operations(block: Any) -> list[SymOp]:
     for text in texts:
         if not OPERATION.fullmatch(text):  # diffpy would evaluate it as Python
             raise ValueError(f"{text!r} is no operation of symmetry, such as '-x, y+1/2, z'")
-    return [getSymOp(text) for text in texts]
+    return [get_symop(text) for text in texts]
 
 
 def _find_settings(block: Any, operations: list[SymOp]) -> list[SpaceGroup]:
     """Return the setting of the listed operations, else that of the symbol, else the number's."""
     if len(operations) > 1:
         with suppress(ValueError):
-            return [FindSpaceGroup(operations)]
+            return [find_space_group(operations)]
     symbol = _first_entry(block, SYMBOL_KEYS).strip()
     names = _first_entry(block, NUMBER_KEYS), SYMBOL_SUFFIX.sub("", symbol).replace("_", "")
-    groups = [GetSpaceGroup(name) for name in names if IsSpaceGroupIdentifier(name)]
+    groups = [get_space_group(name) for name in names if is_space_group_identifier(name)]
     if not groups and len(operations) != 1:
         raise ValueError(
             "it names no known space group, and needs _space_group_IT_number, the number in the "
             "International Tables"
         )
-    groups = [group for group in groups if group.number != 1] or [GetSpaceGroup(1)]
+    groups = [group for group in groups if group.number != 1] or [get_space_group(1)]
     # diffpy counts the settings of a group by thousands.
     is_same_group = groups[0].number % 1000 == groups[-1].number % 1000
     group = groups[-1] if is_same_group else groups[0]

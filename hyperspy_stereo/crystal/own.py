@@ -180,7 +180,9 @@ def crystal_from_phase(phase: Phase) -> Crystal:
     >>> [family.kind for family in crystal_from_phase(iron).burgers]
     ['1/2<111>', '<100>']
     """
-    cell = phase.structure.lattice.abcABG()
+    from hyperspy_stereo.crystal.diffpy_names import cell_parameters
+
+    cell = cell_parameters(phase.structure.lattice)
     if phase.space_group is None:
         raise ValueError(
             f"the phase {phase.name!r} has no space group: make it with Phase(name, "
@@ -260,13 +262,13 @@ def crystal_from_lattice(
     >>> [family.kind for family in titanium.burgers]
     ['1/3<11-20>', '<0001>', '1/3<11-23>']
     """
-    from diffpy.structure.spacegroups import GetSpaceGroup
+    from hyperspy_stereo.crystal.diffpy_names import get_space_group
 
     try:
         if isinstance(space_group, str) and not space_group.strip().isdigit():
-            group = GetSpaceGroup(space_group.replace("_", "").strip())
+            group = get_space_group(space_group.replace("_", "").strip())
         else:
-            group = GetSpaceGroup(int(space_group))
+            group = get_space_group(int(space_group))
     except (ValueError, TypeError) as error:
         raise ValueError(
             f"space_group={space_group!r}: give its number, 1 to 230, or its symbol such as "
@@ -284,20 +286,21 @@ def crystal_from_lattice(
 
 @lru_cache(maxsize=16)
 def _read_cif(path: Path, _changed: int) -> tuple[Crystal, str]:
-    from diffpy.structure.spacegroups import GetSpaceGroup
-
     from hyperspy_stereo.crystal.cif import read_cif
+    from hyperspy_stereo.crystal.diffpy_names import cell_parameters, get_space_group
 
     atoms, settings, lists_identity_only = read_cif(path)
 
     def build(group: SpaceGroup) -> tuple[Crystal, str]:
         try:
-            return _crystal(path.stem, atoms.lattice.abcABG(), group, atoms, list(atoms.xyz))
+            return _crystal(
+                path.stem, cell_parameters(atoms.lattice), group, atoms, list(atoms.xyz)
+            )
         except ValueError as error:
             raise ValueError(f"{path.name}: {error}") from None
 
     if lists_identity_only:
-        made, note = build(GetSpaceGroup(1))
+        made, note = build(get_space_group(1))
         if settings[0].number % 1000 in (1, made.space_group):  # else it lacks some atoms
             return made, note
     options = [build(group) for group in settings]

@@ -3,11 +3,11 @@
 import numpy as np
 import pytest
 from diffpy.structure import Atom, Lattice, Structure
-from diffpy.structure.spacegroups import GetSpaceGroup
 from orix.crystal_map import Phase
 
 from hyperspy_stereo import DislocationNetwork
 from hyperspy_stereo.crystal.burgers import slip_systems
+from hyperspy_stereo.crystal.diffpy_names import get_space_group
 from hyperspy_stereo.crystal.structure import face_centred_cubic
 from hyperspy_stereo.simulation import (
     FoilOrientation,
@@ -144,7 +144,7 @@ def test_a_file_may_use_the_other_origin_of_its_space_group(tmp_path):
     # silicon with the origin at the centre of symmetry, as most databases have it
     origin = np.full(3, 1 / 8)
     lines = ["data_Si", "_space_group_IT_number 227", "loop_", "_space_group_symop_operation_xyz"]
-    for operation in GetSpaceGroup(227).iter_symops():
+    for operation in get_space_group(227).iter_symops():
         shift = (operation.R @ origin + operation.t - origin) % 1
         rows = [
             "".join(f"{int(sign):+d}*{axis}" for sign, axis in zip(row, "xyz", strict=True) if sign)
