@@ -153,13 +153,13 @@ def _compress_fast(arrays: dict[str, Any]) -> bytes:
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w") as archive:
         for name, array in arrays.items():
-            stream = io.BytesIO()
-            np.save(stream, array)
-            sample = stream.getvalue()[-SAMPLE_BYTES:]
+            array_buffer = io.BytesIO()
+            np.save(array_buffer, array)
+            sample = array_buffer.getvalue()[-SAMPLE_BYTES:]
             shrinks = len(zlib.compress(sample, 1)) < MAX_COMPRESSED_FRACTION * len(sample)
             method = zipfile.ZIP_DEFLATED if shrinks else zipfile.ZIP_STORED
             member = zipfile.ZipInfo(f"{name}.npy")  # without the time of day
-            archive.writestr(member, stream.getvalue(), method, compresslevel=1)
+            archive.writestr(member, array_buffer.getvalue(), method, compresslevel=1)
     return buffer.getvalue()
 
 
