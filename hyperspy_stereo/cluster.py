@@ -49,6 +49,22 @@ def computed(*collections: Any) -> tuple:
     return dask.compute(*collections, traverse=False, scheduler=scheduler)
 
 
+def choose_reading_scheduler(image: Any) -> str | None:
+    """Return the scheduler that reads a lazy image here, unless a cluster has its data already.
+
+    Some readers, such as that of TIFF, keep their file open, which cannot be sent to a worker.
+    """
+    distributed = sys.modules.get("distributed")
+    return "threads" if distributed and not distributed.futures_of(image) else None
+
+
+def read_locally(image: Any) -> Any:
+    """Return the pixels of an image that may be lazy; see `choose_reading_scheduler`."""
+    if not hasattr(image, "dask"):
+        return image
+    return image.compute(scheduler=choose_reading_scheduler(image))
+
+
 def as_finished(
     function: Callable[[Item], Result], items: Iterable[Item], client: Any
 ) -> Iterator[tuple[int, Result | Exception]]:

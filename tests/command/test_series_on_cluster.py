@@ -1,12 +1,17 @@
 """Series of pairs and of scans run frame by frame on the active cluster."""
 
+import hyperspy.api as hs
 import numpy as np
 import pytest
 from distributed import Client, get_task_stream
+from tifffile import imwrite
 
 from hyperspy_stereo import Diffraction4DStereo, StereoPair
 from hyperspy_stereo.cluster import as_finished, worker_number
 from hyperspy_stereo.datasets import stereo_pair
+from hyperspy_stereo.signals.series.images.patterns import open_patterns
+from hyperspy_stereo.signals.series.images.pixels import image_of
+from hyperspy_stereo.signals.series.logbook.opening import open_recording
 from hyperspy_stereo.simulation import simulate_scan
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -59,3 +64,16 @@ def test_a_job_leaves_the_settings_of_its_worker_as_they_were(client):
     ((_, during),) = as_finished(settings, [0], client)
     assert during[0] == "synchronous" != before[0] and during[1] == 0
     assert client.submit(settings, 0, pure=False).result() == before
+
+
+@pytest.mark.slow
+def test_images_frames_and_patterns_are_read_beside_a_cluster(client, tmp_path):
+    image = np.random.default_rng(0).uniform(1, 2, (64, 64)).astype(np.float32)
+    imwrite(tmp_path / "image.tif", image)
+    imwrite(tmp_path / "frames.tif", np.stack([image, image]))
+    with Client(client.scheduler.address):
+        persisted = hs.signals.Signal2D(image).as_lazy()
+        persisted.data = persisted.data.persist()
+        for source in (tmp_path / "image.tif", tmp_path / "frames.tif", persisted):
+            np.testing.assert_allclose(image_of(open_recording(source)), image, rtol=1e-5)
+            np.testing.assert_allclose(open_patterns([source])[0].data, image, rtol=1e-5)

@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 from hyperspy.signals import Signal2D
 
+from hyperspy_stereo.cluster import choose_reading_scheduler
 from hyperspy_stereo.crystal.extinction import electron_wavelength
 from hyperspy_stereo.files.pictures import has_channels
 from hyperspy_stereo.geometry.pixel_size import METRES, length_name
@@ -118,5 +119,5 @@ def _open(entry: Any, number: int) -> Signal2D:
         )
     if signal._lazy:
         signal = signal.deepcopy()
-        signal.compute(show_progressbar=False)
+        signal.compute(show_progressbar=False, scheduler=choose_reading_scheduler(signal.data))
     return signal

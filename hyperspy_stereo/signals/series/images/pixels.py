@@ -8,6 +8,7 @@ import numpy as np
 from hyperspy.signals import Signal2D
 from scipy import ndimage as ndi
 
+from hyperspy_stereo.cluster import read_locally
 from hyperspy_stereo.files.axes import is_reciprocal, pixel_along
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.fingerprint import image_fingerprint
@@ -41,7 +42,7 @@ def image_of(signal: Signal2D, detector_radius: float = 1.0) -> np.ndarray:
     """
     if not is_image(signal):
         return _summed(signal, detector_radius)
-    data = np.asarray(signal.data)
+    data = np.asarray(read_locally(signal.data))
     grey = _grey(data) if data.dtype.names else data
     return checks.image_array(grey, "It").astype(np.float32)
 

@@ -10,6 +10,7 @@ from scipy.signal import unit_impulse
 from skimage.filters import difference_of_gaussians, window
 from skimage.registration import phase_cross_correlation
 
+from hyperspy_stereo.cluster import read_locally
 from hyperspy_stereo.multiview.preparing import binned
 
 COMPARED_SIDE_PX = 256
@@ -25,14 +26,14 @@ def average_frames(frames: Any) -> np.ndarray | None:
 
     The frames may be lazy, and are read one at a time.
     """
-    total = np.array(frames[0], np.float32)
+    total = np.array(read_locally(frames[0]), np.float32)
     counts = np.ones(total.shape, np.float32)
     binning = max(1, min(total.shape) // COMPARED_SIDE_PX)
     first = binned(total, binning).copy()
     taper = window(TAPER, first.shape)
     reference = taper * _details(first)
     for index in range(1, len(frames)):
-        frame = np.asarray(frames[index], np.float32)
+        frame = np.asarray(read_locally(frames[index]), np.float32)
         drift, *_ = phase_cross_correlation(
             reference,
             taper * _details(binned(frame, binning)),

@@ -10,6 +10,7 @@ from typing import Any
 
 from hyperspy.signals import BaseSignal, Signal2D
 
+from hyperspy_stereo.cluster import choose_reading_scheduler
 from hyperspy_stereo.files.axes import restore_pixel_sizes
 from hyperspy_stereo.image.modes import has_dark_lines
 from hyperspy_stereo.provenance import name_sources, sources_of
@@ -139,7 +140,7 @@ def _choose_frame(stack: Signal2D, frame: int | None) -> Signal2D:
         stacklevel=3,
     )
     if image._lazy:
-        image.compute(show_progressbar=False)
+        image.compute(show_progressbar=False, scheduler=choose_reading_scheduler(image.data))
     image.data = mean
     return image
 
