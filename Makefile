@@ -16,17 +16,18 @@ ONE_THREAD := OMP_NUM_THREADS=1 NUMBA_NUM_THREADS=1
 # notebook and test process compiles HyperSpy and pyxem again, which takes several seconds.
 unexport PYTHONDONTWRITEBYTECODE
 
-# The whole network from the six images of the package: make demo
+# A whole field from the micrographs of the package: make demo
 # The user's own files: make demo LEFT=a.dm4 RIGHT=b.dm4 ANGLE=8
 #                   or: make demo SCAN=scan.mib VACUUM=vacuum.mib ALPHA=60
 # One simulated scan, with its match and Burgers vectors: make demo REFINE=1
+# A small area from six images, with the fit of their contrast: make demo IMAGES=1
 # The whole network from three simulated scans: make demo SERIES=1
 DEMO := $(if $(LEFT),--left "$(LEFT)") $(if $(RIGHT),--right "$(RIGHT)") \
 	$(if $(ANGLE),--angle "$(ANGLE)") $(if $(SCAN),--scan "$(SCAN)") \
 	$(if $(VACUUM),--vacuum "$(VACUUM)") $(if $(ALPHA),--alpha "$(ALPHA)") \
 	$(if $(SHAPE),--shape "$(SHAPE)") $(if $(PIXEL),--pixel "$(PIXEL)") \
 	$(if $(DEFOCUS_SIGN),--defocus-sign "$(DEFOCUS_SIGN)") $(if $(METHOD),--method "$(METHOD)") \
-	$(if $(REFINE),--crystal Ni) $(if $(SERIES),--series)
+	$(if $(REFINE),--crystal Ni) $(if $(IMAGES),--images) $(if $(SERIES),--series)
 
 .PHONY: setup demo check test style types pages package-tests slow-tests slow-package-tests notebook-tests lab docs lint fresh lowest newest windows clean
 
@@ -55,14 +56,14 @@ $(READY): $(INSTALLED)
 	touch $@
 
 demo: $(INSTALLED)
-	$(PY) -m hyperspy_stereo.demo --out demo $(or $(strip $(DEMO)),--images) $(if $(DEVICE),--device "$(DEVICE)")
+	$(PY) -m hyperspy_stereo.demo --out demo $(or $(strip $(DEMO)),--field) $(if $(DEVICE),--device "$(DEVICE)")
 
 # Before each commit: the first test of every file stands for the others.
 check: style types
 	$(ONE_THREAD) $(PY) -m pytest -q -n $(PROCESSES) --no-loadscope-reorder \
 		--quick -m "not slow" --ignore=tests/browser tests
 
-# All tests that are quick, and one small series; the types are checked side by side with them.
+# All tests that are quick, and one whole field; the types are checked side by side with them.
 test: style
 	$(MAKE) --no-print-directory --jobs=2 types package-tests
 
@@ -117,11 +118,11 @@ lint: $(READY)
 fresh:
 	PYTHON=$(PYTHON) .ci/fresh
 
-# The same with the lowest versions that are allowed, without a browser.
+# A first session with the lowest versions that are allowed.
 lowest:
 	PYTHON=$(PYTHON) .ci/lowest
 
-# The wheel and its demo under the newest Python that the dependencies allow.
+# The wheel with the newest Python and libraries; it fails if the package calls what they deprecate.
 newest:
 	.ci/newest
 

@@ -3,6 +3,8 @@
 Run in an empty folder by the Python of the environment in question.
 """
 
+from pathlib import Path
+
 import hyperspy.api as hs
 import matplotlib
 import numpy as np
@@ -12,7 +14,7 @@ import hyperspy_stereo
 from hyperspy_stereo import DislocationNetwork, ParticleCloud, StereoPair
 from hyperspy_stereo.crystal.frame import CrystalFrame
 from hyperspy_stereo.crystal.orientation import FoilOrientation
-from hyperspy_stereo.simulation import simulate_scan
+from hyperspy_stereo.simulation import crystal, crystal_from_lattice, simulate_scan
 from hyperspy_stereo.simulation.files import write_mib
 from hyperspy_stereo.simulation.particles import particle_views, segment_incidence
 from hyperspy_stereo.topology.weights import save_weights, shipped_weights
@@ -63,6 +65,19 @@ foil = FoilOrientation("TiAl", zone_axis=(1, 1, 0), g=(0, 0, 2), azimuth=90)
 lines.in_crystal(foil).plot_stereogram()
 Image.fromarray(np.zeros((64, 64), "u1")).save("packed.tif", compression="tiff_lzw")
 assert hyperspy_stereo.load("packed.tif", lazy=False).data.shape == (64, 64)
+
+# Crystals from files that name their space group or list its operations, and from a lattice.
+rows = ["data_crystal", *(f"_cell_length_{edge} 5.43" for edge in "abc")]
+rows += [f"_cell_angle_{angle} 90" for angle in ("alpha", "beta", "gamma")]
+rows += ["loop_ _atom_site_label", *(f"_atom_site_fract_{axis}" for axis in "xyz"), "Si 0 0 0"]
+for number, symmetry in {
+    227: "_space_group_name_H-M_alt 'F d -3 m :1'",
+    221: "loop_ _space_group_symop_operation_xyz x,y,z",
+    2: "loop_ _space_group_symop_operation_xyz x,y,z -x,-y,-z",
+}.items():
+    Path(f"{number}.cif").write_text("\n".join([*rows, symmetry]), "utf-8")
+    assert crystal(f"{number}.cif").space_group == number, symmetry
+assert crystal_from_lattice((0.295, 0.295, 0.468, 90, 90, 120), "P63/mmc").space_group == 194
 
 # The files of simulation programs, and the weights of a score.
 nickel = FoilOrientation("Ni", zone_axis=(0, 0, 1), g=(2, 0, 0))

@@ -13,24 +13,44 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 
+env:
+  UV_SYSTEM_PYTHON: "1"
+  UV_TORCH_BACKEND: cpu
+  OMP_NUM_THREADS: "1"
+  NUMBA_NUM_THREADS: "1"
+
 jobs:
+  style:
+    name: Style, imports and types
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: python -m pip install -c constraints.txt uv
+      - run: uv pip install -c constraints.txt -e ".[tests,docs,lab]"
+      - run: ruff check .
+      - run: ruff format --check .
+      - run: lint-imports
+      - run: mypy
+
   test:
-    name: ${{ matrix.os }}, ${{ matrix.resolution }} dependencies
+    name: ${{ matrix.os }}, Python ${{ matrix.python }}, ${{ matrix.resolution }} dependencies
     runs-on: ${{ matrix.os }}
     timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
         include:
-          - { os: ubuntu-latest, resolution: pinned }
-          - { os: windows-latest, resolution: pinned }
-          - { os: macos-latest, resolution: pinned }
-          - { os: ubuntu-latest, resolution: lowest }
-    env:
-      UV_SYSTEM_PYTHON: "1"
-      UV_TORCH_BACKEND: cpu
-      OMP_NUM_THREADS: "1"
-      NUMBA_NUM_THREADS: "1"
+          - { os: ubuntu-latest, python: "3.11", resolution: pinned }
+          - { os: windows-latest, python: "3.11", resolution: pinned }
+          - { os: macos-latest, python: "3.11", resolution: pinned }
+          - { os: ubuntu-latest, python: "3.11", resolution: lowest }
+          - { os: ubuntu-latest, python: "3.14", resolution: newest }
     defaults:
       run:
         shell: bash
@@ -40,7 +60,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: ${{ matrix.python }}
       - run: python -m pip install -c constraints.txt uv
       - name: Install the pinned versions
         if: matrix.resolution == 'pinned'
@@ -50,11 +70,14 @@ jobs:
         run: |
           uv pip install --resolution lowest-direct -r pyproject.toml
           uv pip install --no-deps .
+      - name: Install the newest versions
+        if: matrix.resolution == 'newest'
+        run: uv pip install .
       # It also lets orix compile its functions, which two test processes must not do at once.
       - name: Run the demos
         run: |
+          hyperspy-stereo demo --field
           hyperspy-stereo demo --crystal Ni
-          hyperspy-stereo demo --images
           hyperspy-stereo demo --series
       - name: Run the tests
         if: matrix.resolution == 'pinned'
@@ -69,3 +92,10 @@ jobs:
         if: matrix.resolution == 'lowest'
         working-directory: ${{ runner.temp }}
         run: python "$GITHUB_WORKSPACE/.ci/first_session.py"
+      - name: Run the main jobs, and fail on deprecated calls
+        if: matrix.resolution == 'newest'
+        working-directory: ${{ runner.temp }}
+        run: |
+          ci="$GITHUB_WORKSPACE/.ci"
+          python "$ci/without_deprecations.py" "$(command -v hyperspy-stereo)" demo --field
+          python "$ci/without_deprecations.py" "$ci/first_session.py"
