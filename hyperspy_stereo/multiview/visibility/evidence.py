@@ -43,6 +43,9 @@ N_ROUNDS = 4  # of weighing the vectors and correcting the law
 MAX_COUNTED_TILTS = 2  # of one reflection; further ones make its evidence no stronger
 CONFIDENCE_LIMITS = 0.02, 0.98
 MAX_PROBABILITY = 0.98  # a thousand examples cannot support more
+# The cues would otherwise count a poor segment against its vector twice. Given vectors exceed both.
+MIN_DECIDEDNESS = 0.58
+MIN_LINE_PROBABILITY = 0.25
 CHANGE_SIGMA_POINTS = 3.0  # of a stretch that may prefer another vector than its segment
 
 
@@ -80,7 +83,8 @@ class Evidence(NamedTuple):
 
 def weigh_cues(cues: np.ndarray, weights: np.ndarray) -> np.ndarray:
     """Return the probability (M,) of one true line; a logistic link promises too much near 60 %."""
-    return -MAX_PROBABILITY * np.expm1(-np.exp(cues @ weights))
+    probability = -MAX_PROBABILITY * np.expm1(-np.exp(cues @ weights))
+    return probability.clip(MIN_LINE_PROBABILITY)
 
 
 class MeasuredField:
@@ -161,7 +165,7 @@ class MeasuredField:
         regrets = segments.mean(of_stretches.max(axis=0) - of_stretches)
         cues = np.broadcast_arrays(
             1.0,
-            of_either_sign.max(axis=0),
+            of_either_sign.max(axis=0).clip(MIN_DECIDEDNESS),
             (of_either_sign * glide.T).sum(axis=0),
             (of_either_sign * np.sqrt(regrets)).sum(axis=0),
             np.log(segments.mean(self._sigmas)),
