@@ -1,14 +1,12 @@
 """Thirty corrections by mouse on a large image, a new kernel, and the saved notebook."""
 
-import json
-
 import numpy as np
 import pytest
-from headless_chromium import difference, first_coloured, settled
+from headless_chromium import difference, first_coloured, settled, wait_for
 from served_lab import CELL, printed, run
 
 START = """
-import json, time, warnings
+import json
 import numpy as np
 from hyperspy_stereo import DislocationNetwork, StereoPair
 from hyperspy_stereo.geometry.views import incidence_pair
@@ -23,13 +21,7 @@ dark = np.nan_to_num([drawn_along(v.points, v.confidence, v.line, (1024, 1024))
                       for v in lines.views])
 images = np.random.default_rng(0).poisson(900 - 500 * gaussian_filter(dark, (0, 1, 1)))
 pair = StereoPair.from_images(*images, 6, "tiltless")
-editor, seconds = lines.edit(pair, "edits.json"), []
-def timed(*arguments, plain=editor._try):
-    start = time.process_time()
-    plain(*arguments)
-    editor.figure.canvas.draw()
-    seconds.append(time.process_time() - start)
-editor._try = timed
+editor = lines.edit(pair, "edits.json")
 editor
 """
 # Middles of the lines that are on the screen, as fractions of the canvas.
@@ -40,7 +32,7 @@ print(json.dumps(at[((at > 0.05) & (at < 0.95)).all(axis=1)].tolist()))
 """
 STATE = """
 lit = len(editor._canvas.highlight.get_xdata())
-print(json.dumps([editor.lines.n_lines, len(editor.history), lit, sorted(seconds)]))
+print(json.dumps([editor.lines.n_lines, len(editor.history), lit]))
 """
 CELLS = [START, PLACES, STATE]
 CANVAS = "document.querySelector('.jupyter-matplotlib-canvas-div')"
@@ -68,21 +60,21 @@ def test_thirty_corrections_keep_the_camera_and_outlive_the_kernel(lab, browser,
     places = np.array(printed(page, CELLS.index(PLACES)))
     assert 30 < len(places) < 90
 
-    copy = f"{CELL}[0].model.outputs.get(0).data['text/html']"
+    outputs = f"{CELL}[0].model.outputs.toJSON()"  # a slow step prints its clock before the copy
+    copy = f"{outputs}.flatMap(o => o.data?.['text/html'] ?? []).join('')"
     first_copy = page.ask(copy)
     box = np.array(page.box(CANVAS))
     for place in box[:2] + places[:30] * box[2:]:
         page.click(tuple(place))
     page.until(f"{STATUS}.some(e => e.textContent.startsWith('114 lines'))", 120)
     page._mouse("mouseMoved", tuple(box[:2] + places[-1] * box[2:]), 0)
-    after = settled(page, page.box(SCENE))
+    wait_for(lambda: printed(page, CELLS.index(STATE))[2] == 70, 40, "the line under the mouse")
+    scene = page.box(SCENE)
+    wait_for(lambda: difference(before, settled(page, scene)) > 0.002, 40, "fewer lines in 3D")
     page.picture(None, pictures / "editor_large.png")
-    assert difference(before, after) > 0.002
     assert page.ask(f"first_canvas === {SCENE} && first_canvas.isConnected")
     assert page.ask(CAMERA) == pytest.approx(camera, abs=1e-3)
-    *counts, lit, seconds = printed(page, CELLS.index(STATE))
-    assert counts == [114, 30] and lit == 70
-    (pictures / "editor_seconds.json").write_text(json.dumps(seconds))
+    assert printed(page, CELLS.index(STATE))[:2] == [114, 30]
     page.until(f"{copy}.includes('30 corrections')")
     assert page.ask(copy) != first_copy
 

@@ -1,7 +1,7 @@
 """By mouse, a false join is cut and a junction closed; then a fit, and the notebook reopened."""
 
 import numpy as np
-from headless_chromium import difference, first_coloured, settled
+from headless_chromium import difference, first_coloured, settled, wait_for
 from inspector_page import (
     IMAGE,
     LAPTOP,
@@ -98,7 +98,8 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
 
     page.click(on_screen(page, IMAGE, places["joined"]))
     wait_for_text(page, "Line 0:")
-    assert difference(before, settled(page, page.box(SCENE))) > 0.001
+    scene = page.box(SCENE)
+    wait_for(lambda: difference(before, settled(page, scene)) > 0.001, 40, "the selection in 3D")
     page.box(WHOLE)
     page.picture(None, pictures / "inspector_false_join.png")
     (jump,) = printed(page, CELLS.index(PLACES))["jumps"]
@@ -143,9 +144,10 @@ def test_a_false_join_is_cut_and_the_corrections_outlive_the_kernel(lab, browser
     assert state["junctions"] == 1
     assert places_of_panes(page) == panes
     page.click(on_screen(page, f"{TABLE}.options[3]"))
-    assert printed(page, CELLS.index(PLACES))["selected"] == 3
+    wait_for(lambda: printed(page, CELLS.index(PLACES))["selected"] == 3, 40, "line 3 selected")
     assert state["is_refined"]
-    copy = f"{CELL}[0].model.outputs.get(0).data['text/html']"
+    outputs = f"{CELL}[0].model.outputs.toJSON()"  # a slow step prints its clock before the copy
+    copy = f"{outputs}.flatMap(o => o.data?.['text/html'] ?? []).join('')"
     page.until(f"{copy}.includes('4 corrections')")
     settled(page, page.box(SCENE))
     page.box(WHOLE)

@@ -5,13 +5,13 @@ start.
 """
 
 import json
-import time
 from urllib.parse import urlsplit
 
 import nbformat
 import numpy as np
 import pytest
 from headless_chromium import difference, first_coloured, saturation, settled, wait_for
+from inspector_page import HINTS, wait_for_text
 from served_lab import CELL, FIND, run
 
 # There is no display, so the last two backends fail to load; the live views must work regardless.
@@ -139,6 +139,7 @@ def execute(page, *cells: str) -> str:
 
 def printed(page, cell: str):
     """Run a cell, and read the JSON that it prints."""
+    page.ask(f"{CELL}[{CELLS.index(cell)}].model.clearExecution()")  # or an earlier run would count
     outputs = f"{execute(page, cell)}.model.sharedModel.outputs"
     return json.loads(page.ask(f"[].concat({outputs}[0].text).join('')"))
 
@@ -159,22 +160,25 @@ def press(page, name: str) -> None:
 
 def test_dragging_a_detector_changes_the_pair_and_the_printed_angle(page, pictures):
     execute(page, BACKEND, SCAN, EXPLORE)
-    page.until(f"{FIGURE} && {ANGLE}")
+    page.until(f"{FIGURE}?.clientWidth > 300 && {ANGLE}")
     detector, middle = printed(page, PLACES)
     box = page.box(FIGURE)
+    first_coloured(page, box)
     before = settled(page, box, path=pictures / "detectors_before.png")
     text = page.ask(ANGLE)
     at = [np.array(box[:2]) + np.array(p) * box[2:] for p in (detector, middle)]
     page.drag(at[0], at[0] + 0.45 * (at[1] - at[0]))
     angle = float(text.split("stereo angle ")[1].split("°")[0])
     page.until(f"parseFloat({ANGLE}.split('stereo angle ')[1]) < {0.75 * angle}")
-    time.sleep(1)  # the last picture is on its way
-    after = settled(page, box, path=pictures / "detectors_after.png")
-    now = page.ask(ANGLE)
-    assert "virtual_stereo(positions=" in now
+    page.until(f"{ANGLE}.includes('virtual_stereo(positions=')")
     # Right of the pattern: the anaglyph and the two views.
     views = slice(int(0.37 * before.shape[1]), None)
-    assert difference(before[:, views], after[:, views]) > 0.05
+
+    def have_views_changed():
+        after = settled(page, box, path=pictures / "detectors_after.png")
+        return difference(before[:, views], after[:, views]) > 0.05
+
+    wait_for(have_views_changed, 40, "the views of the moved detector")
     assert saturation(before[:, views]) > 0.02
 
 
@@ -186,9 +190,9 @@ def test_the_3d_picture_is_coloured_and_turns(page, pictures):
     before = settled(page, box, path=pictures / "scene_before.png")
     x, y, width, height = box
     page.drag((x + 0.6 * width, y + 0.5 * height), (x + 0.4 * width, y + 0.4 * height))
-    after = settled(page, box, path=pictures / "scene_after.png")
+    path = pictures / "scene_after.png"
+    wait_for(lambda: difference(before, settled(page, box, path)) > 0.05, 40, "the lines to rotate")
     assert saturation(before) > 0.03
-    assert difference(before, after) > 0.05
 
 
 def test_two_clicks_on_lines_measure_between_them(page, pictures):
@@ -250,6 +254,7 @@ def test_lines_are_deleted_and_drawn_with_the_mouse(page, pictures):
     def use(tool: str, points: list, status: str) -> None:
         """Choose a tool, click on the view, and wait for the status line."""
         press(page, tool)
+        wait_for_text(page, HINTS[tool])
         box = np.array(page.box(canvas))
         for point in points:
             page.click(tuple(box[:2] + np.array(point) * box[2:]))

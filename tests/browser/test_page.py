@@ -3,7 +3,7 @@
 import time
 
 import numpy as np
-from headless_chromium import difference, first_coloured, saturation
+from headless_chromium import difference, first_coloured, saturation, wait_for
 
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.lines.measuring import measure_points, with_error
@@ -37,8 +37,7 @@ def test_a_saved_page_needs_no_network(browser, pictures, tmp_path):
         assert saturation(before) > 0.01
         x, y, width, height = box
         page.drag((x + 0.6 * width, y + 0.5 * height), (x + 0.4 * width, y + 0.4 * height))
-        time.sleep(0.3)
-        assert difference(before, page.picture()) > 0.02
+        wait_for(lambda: difference(before, page.picture()) > 0.02, 40, "the lines to rotate")
         numbers = page.ask("niceTicks(-0.098, 0.097).map(([_, text]) => text)")
         assert numbers[3] == "0"
         # Two clicks on lines measure what Python measures.
