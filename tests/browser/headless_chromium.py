@@ -13,6 +13,7 @@ from pathlib import Path
 import numpy as np
 
 NAMES = ("chromium", "chromium-browser", "google-chrome", "chrome")
+ANSWER_SECONDS = 180
 FLAGS = (
     "--headless=new",
     "--no-sandbox",
@@ -77,7 +78,7 @@ class Page:
 
         # The validation would go through each screenshot byte by byte, in Python.
         self.socket = websocket.create_connection(
-            url, timeout=90, suppress_origin=True, skip_utf8_validation=True
+            url, timeout=ANSWER_SECONDS, suppress_origin=True, skip_utf8_validation=True
         )
         self.number = 0
         self.errors: list[str] = []
@@ -95,13 +96,15 @@ class Page:
         """Call a method of the protocol and return its result."""
         self.number += 1
         self.socket.send(json.dumps({"id": self.number, "method": method, "params": params}))
-        while True:
+        deadline = time.monotonic() + ANSWER_SECONDS  # events restart the timeout of the socket
+        while time.monotonic() < deadline:
             message = json.loads(self.socket.recv())
             if message.get("id") == self.number:
                 if "error" in message:
                     raise RuntimeError(f"{method}: {message['error']}")
                 return message["result"]
             self._note(message)
+        raise TimeoutError(f"no answer within {ANSWER_SECONDS} s: {method} {params}")
 
     def _note(self, message: dict) -> None:
         params = message.get("params", {})

@@ -16,6 +16,10 @@ import nbformat
 from headless_chromium import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
+SETTINGS = {
+    "apputils-extension/notification": {"fetchNews": "false"},
+    "docmanager-extension/plugin": {"autosave": False},  # it can collide with a test that saves
+}
 FIND = "[...jupyterapp.shell.widgets('main')].find(w => w.content?.widgets)"
 CELL = "book.content.widgets"
 EXECUTE = """(async code => {
@@ -39,9 +43,10 @@ class Lab:
     def __init__(self, home: Path) -> None:
         self.folder = home / "notebooks"
         self.folder.mkdir()
-        news = home / "settings" / "@jupyterlab" / "apputils-extension"
-        news.mkdir(parents=True)
-        (news / "notification.jupyterlab-settings").write_text('{"fetchNews": "false"}')
+        for plugin, settings in SETTINGS.items():
+            path = home / "settings" / "@jupyterlab" / f"{plugin}.jupyterlab-settings"
+            path.parent.mkdir(parents=True)
+            path.write_text(json.dumps(settings))
         with socket.socket() as free:
             free.bind(("127.0.0.1", 0))
             port = free.getsockname()[1]
@@ -95,8 +100,7 @@ class Lab:
     def reopen(self, page, name: str) -> None:
         """Open a notebook of the served folder as it was saved, and wait for its kernel."""
         page.open(f"{self.address}/doc/tree/{name}")
-        page.until(f"window.jupyterapp && (window.book = {FIND})", 120)
-        wait_for(lambda: _is_on_screen(page), 60, f"{name} is shown")
+        wait_for_notebook(page)
         page.until("book.sessionContext?.session?.kernel?.status === 'idle'", 60)
 
     def close(self) -> None:
@@ -136,6 +140,12 @@ def run_all(page, seconds: float) -> None:
     done = f"{code}.every(m => m.executionState === 'idle' && m.executionCount > 0)"
     page.until(f"{failed} || {done}", seconds)
     assert page.ask(f"{failed}?.ename + ': ' + {failed}?.evalue") == "undefined: undefined"
+
+
+def wait_for_notebook(page) -> None:
+    """Wait until a page shows its notebook, which scripts then know as `book`."""
+    page.until(f"window.jupyterapp && (window.book = {FIND})", 120)
+    wait_for(lambda: _is_on_screen(page), 60, "the notebook on screen")
 
 
 def _is_on_screen(page) -> bool:

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 from headless_chromium import difference, first_coloured, saturation, settled, wait_for
 from inspector_page import HINTS, wait_for_text
-from served_lab import CELL, FIND, run
+from served_lab import CELL, run, wait_for_notebook
 
 # There is no display, so the last two backends fail to load; the live views must work regardless.
 BACKEND = """
@@ -293,7 +293,7 @@ def saved(page, lab):
 def test_it_turns_when_it_is_opened_the_next_day(saved, page, lab, pictures):
     page.ask("delete window.jupyterapp")
     page.open(f"{lab.address}/doc/tree/{saved.name}?reset")
-    page.until(f"window.jupyterapp && (window.book = {FIND})", 60)
+    wait_for_notebook(page)
     page.until(COPY_DRAWN, 60)
     box = page.box(COPY)
     first_coloured(page, box)

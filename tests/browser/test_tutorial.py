@@ -1,7 +1,7 @@
 """The first notebook as it comes, run as a whole in a served JupyterLab, and its network turned."""
 
 import pytest
-from headless_chromium import difference, first_coloured, saturation, settled
+from headless_chromium import difference, first_coloured, saturation, settled, wait_for
 from served_lab import CELL, ROOT, run_all
 
 NOTEBOOK = ROOT / "notebooks" / "01_from_micrographs.ipynb"
@@ -49,6 +49,7 @@ def test_the_first_notebook_runs_and_its_network_turns(page, pictures):
     before = settled(page, box, path=pictures / "tutorial_before.png")
     x, y, width, height = box
     page.drag((x + 0.6 * width, y + 0.5 * height), (x + 0.4 * width, y + 0.4 * height))
+    wait_for(lambda: difference(before, page.picture(box)) > 0.03, 40, "the network to rotate")
     after = settled(page, box, path=pictures / "tutorial_after.png")
     page.picture(path=pictures / "tutorial_page.png")
     assert saturation(before) > 0.01
