@@ -474,7 +474,7 @@ def test_corrections_of_format_3_regain_their_series(tmp_path):
     del content["edits"][0]["scan"]
     for name, lines in (("start", copy(network)), ("corrected", copy(corrected))):
         lines.series = lines.field_map = None
-        content[name] = edit_file._text_of(lines)
+        content[name] = json.loads(edit_file._text_of(lines))
     path.write_text(json.dumps(content))
     assert_same_series(first.inspect(corrected, path).lines, corrected)
 
