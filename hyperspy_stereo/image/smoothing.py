@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 
 
 def gaussian(image: np.ndarray, sigma: float, truncate: float = 4.0) -> np.ndarray:
@@ -19,7 +19,7 @@ def gaussian(image: np.ndarray, sigma: float, truncate: float = 4.0) -> np.ndarr
     return _columns(vertical.T.copy(), weights).T.copy()
 
 
-@compiled(nogil=True, fastmath=True)
+@compiled_part(fastmath=True)
 def _four(total, rows, at, weights, k):
     """Add the rows k to k + 3 above and below."""
     a, b = at - k, at + k

@@ -17,7 +17,7 @@ from functools import lru_cache
 import numpy as np
 from scipy.ndimage import gaussian_filter1d
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.lines.fit.reprojection import Reprojection
 from hyperspy_stereo.lines.fit.strips import Strips
 
@@ -57,7 +57,11 @@ def compared(
     rows, lever = geometry.rows, geometry.lever
     shape = strips.values.shape
     used, flat = strips.seen.copy(), (shape[0], -1)
-    shared = _in_common(
+    row_sums = tuple(np.empty((3, rows.max() + 1, shape[1] * shape[2]), np.float32))
+    line_sums = tuple(np.empty((5, shape[2]), np.float32))
+    gain = np.empty((shape[0], shape[2]), np.float32)
+    residual, slope = np.empty((2, *shape), np.float32)
+    _in_common(
         strips.values.reshape(flat),
         strips.slopes.reshape(flat),
         used.reshape(flat),
@@ -65,14 +69,16 @@ def compared(
         geometry.arms if shared_slope else np.zeros(0),
         window,
         kernel,
+        row_sums,
+        line_sums,
+        (gain, residual.reshape(flat), slope.reshape(flat)),
     )
-    gain = shared[1]
-    profile, residual, slope = (shared[k].reshape(-1, *shape[1:]) for k in (0, 2, 3))
+    profile = row_sums[0].reshape(-1, *shape[1:])
     if geometry.azimuth_error and rows.any():
         shown = window[:, None] * used.max(axis=0)
         change = pattern_change(profile, geometry.row_incidence, shown, spacing)
         residual -= used * geometry.drift(geometry.azimuth_error)[:, None, None] * change[rows]
-    weight, noise = _weighted(residual, used, lever, window, kernel)
+    weight, noise = _estimate_weights(residual, used, lever, window, kernel)
     return Comparison(profile, gain, residual, slope, weight, noise)
 
 
@@ -85,7 +91,7 @@ def _weights(width: int, sigma: float) -> tuple[np.ndarray, np.ndarray]:
     return np.exp(-0.5 * across**2).astype(np.float32), (kernel / kernel.sum()).astype(np.float32)
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _smooth(sums, kernel, padded):
     """Smooth sums (n,) along a line in place; `padded` is room to work in."""
     reach, length = len(kernel) // 2, len(sums)
@@ -100,7 +106,7 @@ def _smooth(sums, kernel, padded):
         sums[i] = total
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _row_means(values, used, rows, mean, count):
     """Mean (R, D n) of each row of views (V, D n) where they are used, and their number."""
     mean[:], count[:] = 0, 0
@@ -116,14 +122,14 @@ def _row_means(values, used, rows, mean, count):
 
 
 @compiled(nogil=True, fastmath=True, error_model="numpy")
-def _in_common(values, slopes, used, rows, arms, window, kernel):
+def _in_common(values, slopes, used, rows, arms, window, kernel, row_sums, line_sums, out):
     """Pattern of each row, contrast of each view, and what is left over; changes `used`."""
     views, width = len(values), len(window)
     length, zero, one = values.shape[1] // width, np.float32(0), np.float32(1)
-    profile, count, steeper = np.zeros((3, rows.max() + 1, values.shape[1]), np.float32)
-    residual, slope = np.empty((2, *values.shape), np.float32)
-    gain, padded = np.empty((views, length), np.float32), np.empty(length + len(kernel), np.float32)
-    mass, level, middle, power, alike = np.zeros((5, length), np.float32)
+    profile, count, steeper = row_sums
+    mass, level, middle, power, alike = line_sums
+    gain, residual, slope = out
+    padded = np.empty(length + len(kernel), np.float32)
     for v in range(views):
         use = used[v]
         mass[:] = 0
@@ -183,14 +189,33 @@ def _in_common(values, slopes, used, rows, arms, window, kernel):
             arm = np.float32(arms[v])
             for i in range(len(use)):
                 steep[i] = use[i] * arm * common[i]
-    return profile, gain, residual, slope
+
+
+def _estimate_weights(
+    residual: np.ndarray,
+    used: np.ndarray,
+    lever: np.ndarray,
+    window: np.ndarray,
+    kernel: np.ndarray,
+) -> tuple[np.ndarray, np.ndarray]:
+    """Weight of each pixel, and the noise along the line in the direction of a change of depth."""
+    _, width, length = residual.shape
+    spread, moved = np.zeros((2, width, length), np.float32)
+    mass, power = np.zeros((2, length), np.float32)
+    _sum_residual_power(residual, used, lever, window, kernel, spread, moved, mass, power)
+    variance = power / (mass + np.float32(1e-9))
+    # A quiet place may be quiet by chance.
+    median = float(np.sort(variance)[length // 2])
+    variance = np.maximum(variance, np.float32(max(0.09 * median, 1e-12)))
+    noise = np.sqrt(variance)
+    weight = np.empty(residual.shape, np.float32)
+    _fill_huber_weights(residual, used, window, spread, variance, noise, weight)
+    return weight, noise
 
 
 @compiled(nogil=True, fastmath=True, error_model="numpy")
-def _weighted(residual, used, lever, window, kernel):
-    """Weight of each pixel, and the noise along the line in the direction of a change of depth."""
+def _sum_residual_power(residual, used, lever, window, kernel, spread, moved, mass, power):
     views, width, length = residual.shape
-    spread, moved = np.zeros((2, width, length), np.float32)
     for v in range(views):
         arm = np.float32(lever[v])
         for d in range(width):
@@ -198,7 +223,6 @@ def _weighted(residual, used, lever, window, kernel):
             for i in range(length):
                 wide[i] += use[i] * arm * arm
                 total[i] += use[i] * arm * left[i]
-    mass, power = np.zeros((2, length), np.float32)
     for d in range(width):
         for i in range(length):
             # Those that see a pixel must have some of the parallax of all views.
@@ -208,12 +232,11 @@ def _weighted(residual, used, lever, window, kernel):
     padded = np.empty(length + len(kernel), np.float32)
     _smooth(power, kernel, padded)
     _smooth(mass, kernel, padded)
-    variance = power / (mass + np.float32(1e-9))
-    # A quiet place may be quiet by chance.
-    least = np.float32(max(0.09 * np.sort(variance)[length // 2], 1e-12))
-    for i in range(length):
-        variance[i] = max(variance[i], least)
-    noise, weight = np.sqrt(variance), np.zeros(residual.shape, np.float32)
+
+
+@compiled(nogil=True, fastmath=True, error_model="numpy")
+def _fill_huber_weights(residual, used, window, spread, variance, noise, weight):
+    views, width, length = residual.shape
     for v in range(views):
         for d in range(width):
             left, use, wide, out, w = residual[v, d], used[v, d], spread[d], weight[v, d], window[d]
@@ -221,7 +244,6 @@ def _weighted(residual, used, lever, window, kernel):
                 far = max(abs(left[i]), np.float32(HUBER) * noise[i])
                 out[i] = w * np.float32(HUBER) * noise[i] / (variance[i] * far) * use[i]
                 out[i] = out[i] if wide[i] > np.float32(0.3) else np.float32(0)
-    return weight, noise
 
 
 @compiled(nogil=True, fastmath=True, error_model="numpy")

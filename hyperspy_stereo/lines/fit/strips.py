@@ -149,26 +149,26 @@ def strips_along(
     frame = (seen.plane, seen.parallax, seen.offset)
     # numba would compile the kernel again for each combination of memory layouts.
     geometry = [np.ascontiguousarray(array) for array in (*line, *frame)]
-    out = _read(
+    shape = len(there), 2 * HALF_WIDTH + 1, len(line[0])
+    out = tuple(np.zeros((3, *shape), np.float32))
+    _read(
         coefficients,
         there,
         *geometry,
         np.ascontiguousarray(along, np.float32),
-        hidden.nearest,
-        hidden.farthest,
-        hidden.tolerance,
+        (hidden.nearest, hidden.farthest, hidden.tolerance),
+        out,
     )
     return Strips(*out)
 
 
 @compiled(nogil=True, fastmath=True, error_model="numpy")
-def _read(
-    coefficients, there, base, normal, depth, plane, parallax, offset, towards, low, high, tolerance
-):
-    views, height, width = there.shape
+def _read(coefficients, there, base, normal, depth, plane, parallax, offset, towards, hidden, out):
+    low, high, tolerance = hidden
+    values, slopes, seen = out
+    _, height, width = there.shape
     size, stride = coefficients.shape[1:]
     flat = coefficients.reshape(-1)
-    values, slopes, seen = np.zeros((3, views, 2 * HALF_WIDTH + 1, len(base)), np.float32)
     third, two_thirds, half = np.float32(1 / 6), np.float32(2 / 3), np.float32(0.5)
     one, two, more = np.float32(1), np.float32(2), np.float32(1.5)
     for v, d, i in np.ndindex(values.shape):
@@ -221,7 +221,6 @@ def _read(
             down += a3 * (b0 * flat[a] + b1 * flat[b] + b2 * flat[c] + b3 * flat[e])
             slope += towards[v, 1] * down
         slopes[v, d, i] = slope
-    return values, slopes, seen
 
 
 def lines_on_pixels(

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from scipy.ndimage import uniform_filter
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.image.limits import LARGE_PIXELS
 from hyperspy_stereo.image.smoothing import gaussian
 from hyperspy_stereo.neural.weights import file_of, load_weights, stamp_of
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 _MOST_PARTS = 16  # different parts of a pixel that shifts along a row may have
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _corner(x, y, height, width):
     """Column and row of the first of four pixels about a point, and the weights of all four."""
     c, r = min(int(x), width - 2), min(int(y), height - 2)
@@ -31,7 +31,7 @@ def _corner(x, y, height, width):
     return c, r, (1 - u) * (1 - v), u * (1 - v), (1 - u) * v, u * v
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _scale(out, square):
     factor = 1 / np.sqrt(max(square, np.float32(1e-12)))
     for k in range(out.size):
@@ -39,7 +39,7 @@ def _scale(out, square):
 
 
 # Two loops for two orders in memory, so that each is compiled for its own.
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _at(rows, x, y, out):
     """Unit vector between pixels, bilinear; the field is given as (H, C, W)."""
     height, channels, width = rows.shape
@@ -52,7 +52,7 @@ def _at(rows, x, y, out):
     _scale(out[:channels], square)
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _at_pixel(pixels, x, y, out):
     """As `_at`; the field is given as (H, W, C)."""
     height, width, channels = pixels.shape
@@ -88,7 +88,7 @@ def _cosines(ref, other, points, shifts):
     return out
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _between(upper, lower, v, first, out):
     """Row between two rows, from a column on."""
     w, n = 1 - v, out.shape[1]
@@ -98,7 +98,7 @@ def _between(upper, lower, v, first, out):
             row[c] = w * a[c] + v * b[c]
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _products(row, here, dot, square, mixed):
     """Products of each column of a row with a vector, with itself, and with the next column."""
     n = row.shape[1]
@@ -118,7 +118,7 @@ def _products(row, here, dot, square, mixed):
             mixed[i] += (a[i] * a[i + 1] + b[i] * b[i + 1]) + (c[i] * c[i + 1] + d[i] * d[i + 1])
 
 
-@compiled(nogil=True, fastmath=True, error_model="numpy")
+@compiled_part(fastmath=True, error_model="numpy")
 def _interpolated(u, dot, square, mixed, out):
     """Cosines a fraction of a pixel beyond each column, from `_products`."""
     w, two = 1 - u, 2 * u * (1 - u)

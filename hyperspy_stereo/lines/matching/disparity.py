@@ -10,7 +10,7 @@ from itertools import pairwise
 import numpy as np
 from scipy.ndimage import uniform_filter1d
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.lines.matches import MatchSettings
 from hyperspy_stereo.lines.matching.appearance import Appearance, Described, similarity_volume
 from hyperspy_stereo.lines.matching.bands import (
@@ -34,7 +34,7 @@ CERTAIN_LOSS, USUAL_CHANCES = 60.0, 100_000
 NO_HIT = 2.5  # px; a line farther away than this is not met
 
 
-@compiled(nogil=True, fastmath=True)
+@compiled_part(fastmath=True)
 def _step(carried, cost, slope, reach, jump, padded):
     """What a point passes on to the next: its costs, and those of the step from label to label."""
     n = carried.size
@@ -54,12 +54,11 @@ def _step(carried, cost, slope, reach, jump, padded):
         carried[d] = min(carried[d] - low, jump)
 
 
-@compiled(nogil=True, fastmath=True)
-def _chain(cost, first, last, passes, slope, reach, jump, out):
+@compiled_part(fastmath=True)
+def _chain(cost, first, last, passes, slope, reach, jump, padded, carried, out):
     """Min-marginals of one chain, messages first from its front and then from its end."""
     n = cost.shape[1]
-    padded = np.full(n + 2 * reach, np.float32(1e30))
-    carried = np.zeros(n, np.float32)
+    carried[:] = 0
     for _ in range(passes):
         for i in range(first, last + 1):
             for d in range(n):
@@ -79,12 +78,10 @@ def _chain(cost, first, last, passes, slope, reach, jump, out):
 
 
 @compiled(nogil=True, fastmath=True)
-def _all_chains(cost, bounds, closed, slope, reach, jump):
-    out = np.empty_like(cost)
+def _all_chains(cost, bounds, closed, slope, reach, jump, padded, carried, out):
     for k in range(bounds.size - 1):
         passes = 3 if closed[k] else 1
-        _chain(cost, bounds[k], bounds[k + 1] - 1, passes, slope, reach, jump, out)
-    return out
+        _chain(cost, bounds[k], bounds[k + 1] - 1, passes, slope, reach, jump, padded, carried, out)
 
 
 def chain_marginals(
@@ -101,14 +98,23 @@ def chain_marginals(
     """
     if cost.size == 0:
         return np.zeros_like(cost, np.float32)
-    return _all_chains(
+    n_labels = cost.shape[1]
+    reach = max(min(int(reach), n_labels - 1), 1)
+    padded = np.full(n_labels + 2 * reach, 1e30, np.float32)
+    carried = np.empty(n_labels, np.float32)
+    marginals = np.empty(cost.shape, np.float32)
+    _all_chains(
         np.ascontiguousarray(cost, np.float32),
         np.asarray(bounds, np.int64),
         np.asarray(closed, bool),
         np.float32(slope),
-        max(min(int(reach), cost.shape[1] - 1), 1),
+        reach,
         np.asarray(jump, np.float32),
+        padded,
+        carried,
+        marginals,
     )
+    return marginals
 
 
 @dataclass(frozen=True)
@@ -177,16 +183,21 @@ def candidate_map(chains: Chains, shape: tuple[int, int]) -> tuple[np.ndarray, n
     index[y, x] = np.arange(len(chains))
     # The reach has to exceed NO_HIT + 0.71 (half a pixel's diagonal) + 1 (half a piece of line) +
     # 0.71 (where in its pixel the point lies): then every pixel with candidates has a nearest
-    # point, and `_candidates` a row for it.
-    return _candidates(_nearest(index, 7), chains.points, chains.tangent)
+    # point, and `candidates` a row for it.
+    reach = 7
+    nearest = np.full(shape, -1, np.int32)
+    squared_distances = np.full(shape, reach**2 + 1, np.int32)
+    _spread_indices(index, reach, squared_distances, nearest)
+    slot = np.full(shape, -1, np.int32)
+    candidates = np.full((np.count_nonzero(nearest >= 0), 5), -1, np.int32)
+    n_rows = _list_candidates(nearest, chains.points, chains.tangent, slot, candidates)
+    return slot, candidates[:n_rows].copy()
 
 
 @compiled(nogil=True)
-def _nearest(index, reach):
+def _spread_indices(index, reach, least, out):
     """Spread each index to the pixels around it; of two as near the one further left, or up."""
     height, width = index.shape
-    out = np.full(index.shape, -1, np.int32)
-    least = np.full(index.shape, reach * reach + 1, np.int32)
     for c in range(width):
         for r in range(height):
             if index[r, c] < 0:
@@ -197,10 +208,9 @@ def _nearest(index, reach):
                     if away < least[y, x]:
                         least[y, x] = away
                         out[y, x] = index[r, c]
-    return out
 
 
-@compiled(nogil=True)
+@compiled_part()
 def _squared_distance(dx, dy, u, v):
     """Squared distance of a point from a piece of line, 2 px long, of direction u, v."""
     across = dx * v - dy * u
@@ -209,10 +219,8 @@ def _squared_distance(dx, dy, u, v):
 
 
 @compiled(nogil=True)
-def _candidates(nearest, xy, uv):
+def _list_candidates(nearest, xy, uv, slot, found):
     height, width = nearest.shape
-    slot = np.full(nearest.shape, -1, np.int32)
-    found = np.full(((nearest >= 0).sum(), 5), -1, np.int32)
     # Within half a pixel's diagonal of a place where the line is met.
     most = (NO_HIT + 0.71) ** 2
     n = 0
@@ -240,16 +248,14 @@ def _candidates(nearest, xy, uv):
             if count > 0:
                 slot[r, c] = n
                 n += 1
-    return slot, found[:n].copy()
+    return n
 
 
 @compiled(nogil=True, error_model="numpy")
-def _geometry(ours, slot, candidates, theirs, shifts, weights, caps):
+def _geometry(ours, slot, candidates, theirs, shifts, weights, caps, cost, hit):
     """Costs and hits; points are x, y, tangent, log of contrast."""
     height, width = slot.shape
     n, n_labels = ours.shape[0], shifts.shape[0]
-    cost = np.empty((n, n_labels), np.float32)
-    hit = np.full((n, n_labels), -1, np.int32)
     w_distance, w_angle, w_contrast = weights
     c_distance, c_angle, c_contrast = caps
     worst = w_distance + w_angle + w_contrast
@@ -281,7 +287,6 @@ def _geometry(ours, slot, candidates, theirs, shifts, weights, caps):
                 if best_j < 0 or value < best:
                     best, best_j = value, j
             cost[i, k], hit[i, k] = best, best_j
-    return cost, hit
 
 
 @compiled(nogil=True)
@@ -414,7 +419,9 @@ def solve_labels(
             other, baseline = permissive[o], np.asarray(offsets[o] - offsets[v], float)
             shifts = labels[:, None] * baseline
             theirs = np.column_stack([other.chains.points, other.chains.tangent, other.contrast])
-            cost, hit = _geometry(ours, other.slot, other.candidates, theirs, shifts, weights, caps)
+            cost = np.empty((len(ours), len(labels)), np.float32)
+            hit: np.ndarray = np.full(cost.shape, -1, np.int32)
+            _geometry(ours, other.slot, other.candidates, theirs, shifts, weights, caps, cost, hit)
             here, there = appearances[v], appearances[o]
             if here is not None and there is not None and len(ref.chains):
                 alike = similarity_volume(here, there, ref.chains.points, shifts)
@@ -506,7 +513,8 @@ def estimate_range(
         for view, marginals, used in _pieces(parts[0], solved):
             grouped = np.minimum.reduceat(marginals, firsts, axis=1) if group > 1 else marginals
             # No line has more than 40 against a range: it may have no counterpart at all.
-            _add_cost(grouped[::5], 40.0, cost)
+            sampled = np.ascontiguousarray(grouped[::5])
+            _add_cost(sampled, sampled.min(axis=1), 40.0, cost)
             n_pieces += 1
             if used is not None:
                 witnesses[view].append((grouped.copy(), used))
@@ -557,12 +565,9 @@ def _pieces(
 
 
 @compiled(nogil=True)
-def _add_cost(marginals, most, cost):
+def _add_cost(marginals, least, most, cost):
     """Add what a line loses if its disparities lie between the labels i and j, to cost[i, j]."""
     points, labels = marginals.shape
-    least = np.empty(points)
-    for p in range(points):
-        least[p] = marginals[p].min()
     here = np.empty(points)
     for i in range(labels):
         here[:] = np.inf

@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from itertools import pairwise
 
 import numpy as np
+from numpy.lib.stride_tricks import sliding_window_view
 from scipy import ndimage
 from skimage.morphology import skeletonize
 
-from hyperspy_stereo.compiled import compiled
+from hyperspy_stereo.compiled import compiled, compiled_part
 from hyperspy_stereo.image.smoothing import gaussian, squared_distance
 
 
@@ -103,10 +104,12 @@ def trace_branches(mask: np.ndarray, spur: float = 7.0) -> Branches:
     """Skeletonise a mask, prune its spurs twice, and walk along what is left."""
     thin = skeletonize(np.pad(np.asarray(mask, bool), 1))
     for attempt in range(3):
-        nodes, pieces, n_pieces = _parts(thin)
+        nodes, pieces, n_pieces = _label_skeleton(thin)
         flat, sizes = _order_pieces(pieces, n_pieces)
         bounds = np.concatenate([[0], np.cumsum(sizes)])
-        ends, closed = _ends(flat, bounds, nodes)
+        ends = np.empty((n_pieces, 2), np.int64)
+        closed = np.empty(n_pieces, bool)
+        _find_ends(flat, bounds, nodes, ends, closed)
         # Spurs are short and lead from a junction of three or more to nowhere.
         degree = np.bincount(ends[ends >= 0], minlength=1)
         short = ((ends < 0).sum(1) == 1) & (sizes < spur) & (degree[ends.max(1)] >= 3)
@@ -123,46 +126,20 @@ def trace_branches(mask: np.ndarray, spur: float = 7.0) -> Branches:
     return Branches([points[a:b] for a, b in pairwise(bounds)], ends, closed, centres - 1.0)
 
 
-@compiled(nogil=True)
-def _parts(thin):
-    """Junctions and what lies between them, as 8-connected components in raster order."""
-    height, width = thin.shape
-    # 0 background, 1 line, 2 junction
-    kind = np.zeros((height, width), np.uint8)
-    for r in range(1, height - 1):
-        for c in range(1, width - 1):
-            if thin[r, c]:
-                around = 0
-                for i in range(r - 1, r + 2):
-                    for j in range(c - 1, c + 2):
-                        around += thin[i, j]
-                kind[r, c] = 2 if around > 3 else 1
-    found = np.zeros((2, height, width), np.int32)
-    number = np.zeros(2, np.int64)
-    stack = np.empty((height * width, 2), np.int32)
-    for r in range(1, height - 1):
-        for c in range(1, width - 1):
-            if kind[r, c] == 0 or found[kind[r, c] - 1, r, c] > 0:
-                continue
-            sort = kind[r, c]
-            part = found[sort - 1]
-            number[sort - 1] += 1
-            part[r, c] = number[sort - 1]
-            stack[0, 0], stack[0, 1] = r, c
-            top = 1
-            while top > 0:
-                top -= 1
-                y, x = stack[top]
-                for i in range(y - 1, y + 2):
-                    for j in range(x - 1, x + 2):
-                        if kind[i, j] == sort and part[i, j] == 0:
-                            part[i, j] = number[sort - 1]
-                            stack[top, 0], stack[top, 1] = i, j
-                            top += 1
-    return found[1], found[0], number[0]
+def _label_skeleton(skeleton: np.ndarray) -> tuple[np.ndarray, np.ndarray, int]:
+    """Return the labels of junctions, those of the pieces between them, and how many pieces."""
+    rows, columns = np.nonzero(skeleton)
+    neighbourhoods = sliding_window_view(skeleton, (3, 3))[rows - 1, columns - 1]
+    n_neighbours = neighbourhoods.sum(axis=(1, 2)) - 1
+    is_junction = np.zeros_like(skeleton)
+    is_junction[rows, columns] = n_neighbours > 2
+    connectivity = np.ones((3, 3), bool)
+    junctions, _ = ndimage.label(is_junction, connectivity)
+    pieces, n_pieces = ndimage.label(skeleton & ~is_junction, connectivity)
+    return junctions, pieces, n_pieces
 
 
-@compiled(nogil=True)
+@compiled_part()
 def _lowest(nodes, pixel, but):
     """Number of a junction next to a pixel, the lowest that is not ``but``; -1 for none."""
     r, c = pixel // nodes.shape[1], pixel % nodes.shape[1]
@@ -176,11 +153,9 @@ def _lowest(nodes, pixel, but):
 
 
 @compiled(nogil=True)
-def _ends(flat, bounds, nodes):
+def _find_ends(flat, bounds, nodes, ends, closed):
     """Junctions at the ends of walks, two different ones if possible; and which are rings."""
     width = nodes.shape[1]
-    ends = np.full((bounds.size - 1, 2), -1, np.int64)
-    closed = np.zeros(bounds.size - 1, np.bool_)
     for k in range(bounds.size - 1):
         first, last = flat[bounds[k]], flat[bounds[k + 1] - 1]
         a = _lowest(nodes, first, -1)
@@ -190,22 +165,27 @@ def _ends(flat, bounds, nodes):
         ends[k, 0], ends[k, 1] = a, b
         near = abs(first // width - last // width) <= 1 and abs(first % width - last % width) <= 1
         closed[k] = a < 0 and b < 0 and bounds[k + 1] - bounds[k] > 8 and near
-    return ends, closed
+
+
+def _order_pieces(pieces: np.ndarray, n_pieces: int) -> tuple[np.ndarray, np.ndarray]:
+    """Pixels of each 8-connected piece in walking order (flat indices, sizes)."""
+    start = np.full(n_pieces + 1, -1, np.int64)
+    is_end = np.zeros(n_pieces + 1, bool)
+    visited = np.zeros(pieces.shape, bool)
+    flat = np.empty(np.count_nonzero(pieces), np.int64)
+    sizes = np.zeros(n_pieces, np.int64)
+    _walk_pieces(pieces, start, is_end, visited, flat, sizes)
+    return flat[: sizes.sum()], sizes
 
 
 @compiled(nogil=True)
-def _order_pieces(pieces, n_pieces):
-    """Pixels of each 8-connected piece in walking order (flat indices, sizes)."""
+def _walk_pieces(pieces, start, is_end, visited, flat, sizes):
     height, width = pieces.shape
-    counts = np.zeros(n_pieces + 1, np.int64)
-    start = np.full(n_pieces + 1, -1, np.int64)
-    is_end = np.zeros(n_pieces + 1, np.bool_)
     for r in range(height):
         for c in range(width):
             k = pieces[r, c]
             if k == 0:
                 continue
-            counts[k] += 1
             around = 0
             for i in range(max(r - 1, 0), min(r + 2, height)):
                 for j in range(max(c - 1, 0), min(c + 2, width)):
@@ -214,27 +194,23 @@ def _order_pieces(pieces, n_pieces):
             if start[k] < 0 or (around <= 2 and not is_end[k]):
                 start[k] = r * width + c
                 is_end[k] = around <= 2
-    flat = np.empty(counts.sum(), np.int64)
-    seen = np.zeros((height, width), np.bool_)
     n = 0
-    sizes = np.zeros(n_pieces, np.int64)
-    for k in range(1, n_pieces + 1):
+    for k in range(1, len(start)):
         r, c = start[k] // width, start[k] % width
         first = n
         while r >= 0:
-            seen[r, c] = True
+            visited[r, c] = True
             flat[n] = r * width + c
             n += 1
             nr, nc, best = -1, -1, 3
             for i in range(max(r - 1, 0), min(r + 2, height)):
                 for j in range(max(c - 1, 0), min(c + 2, width)):
-                    if pieces[i, j] == k and not seen[i, j]:
+                    if pieces[i, j] == k and not visited[i, j]:
                         away = abs(i - r) + abs(j - c)
                         if away < best:
                             nr, nc, best = i, j, away
             r, c = nr, nc
         sizes[k - 1] = n - first
-    return flat[:n], sizes
 
 
 @dataclass(frozen=True)
@@ -439,11 +415,12 @@ def _smooth(
         half = np.exp(-0.5 / sigma**2 * x**2)
         kernels.append((x, half / (2 * half.sum() - half[0])))
     (_, even), (x, weights) = kernels
-    xy, slope = _filtered(raw, bounds, closed, even, weights * (-x / 3.0**2))
+    xy, slope = np.empty((2, *raw.shape))
+    _filter_lines(raw, bounds, closed, even, weights * (-x / 3.0**2), xy, slope)
     return xy, slope / np.maximum(np.hypot(slope[:, 0], slope[:, 1]), 1e-9)[:, None]
 
 
-@compiled(nogil=True)
+@compiled_part()
 def _beyond(raw, a, b, closed, i, axis):
     """Coordinate of a point of a line, or of what continues it: its other end or reflection."""
     # A ring of one point is its own neighbour; with a pad of 0 the next line would be read.
@@ -459,9 +436,8 @@ def _beyond(raw, a, b, closed, i, axis):
 
 
 @compiled(nogil=True)
-def _filtered(raw, bounds, closed, even, odd):
+def _filter_lines(raw, bounds, closed, even, odd, xy, slope):
     """Lines under a symmetric and an antisymmetric kernel, whose halves are given."""
-    xy, slope = np.empty_like(raw), np.empty_like(raw)
     for line in range(bounds.size - 1):
         a, b, ring = bounds[line], bounds[line + 1], closed[line]
         for i in range(a, b):
@@ -476,4 +452,3 @@ def _filtered(raw, bounds, closed, even, odd):
                     before = _beyond(raw, a, b, ring, i - k, axis)
                     total += (before - _beyond(raw, a, b, ring, i + k, axis)) * odd[k]
                 slope[i, axis] = total
-    return xy, slope
