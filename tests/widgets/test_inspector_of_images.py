@@ -318,6 +318,15 @@ def test_both_parts_of_a_cut_line_keep_its_verdicts_and_their_vector(editor):
     np.testing.assert_array_equal(verdicts_by_hand(editor.lines), before)
 
 
+def test_a_vector_by_hand_is_not_lost_in_silence(editor):
+    for line in (1, 2):
+        editor.set_vector(middle_of(editor, line), "1/2[-101]")
+    with pytest.warns(ImageQualityWarning) as caught:
+        editor.delete(middle_of(editor, 2)).cut(middle_of(editor, 0)).cut(middle_of(editor, 1))
+    (message,) = [str(each.message) for each in caught if "loses" in str(each.message)]
+    assert message.startswith("Line 1 loses the Burgers vector that you have set")
+
+
 def test_a_joined_line_keeps_the_verdicts_that_agree_also_in_its_file(network, images, tmp_path):
     editor = network.inspect(images, tmp_path / "edits.json")
     at = middle_of(editor, 0)

@@ -1,4 +1,4 @@
-"""Which verdicts by hand still hold after a line was cut, joined or dragged."""
+"""Which verdicts and vectors by hand still hold after a line was cut, joined or dragged."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hyperspy_stereo.light_field.by_hand.change import Change
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.lines.record.labels import labels_of
 from hyperspy_stereo.lines.series.names import name_recording
-from hyperspy_stereo.lines.series.record import NO_VERDICT, series_of
+from hyperspy_stereo.lines.series.record import NO_VERDICT, Choice, choices_of, series_of
 from hyperspy_stereo.lines.series.verdicts import EXTINCT, SHOWN, verdicts_by_hand
 from hyperspy_stereo.warning_classes import ImageQualityWarning
 
@@ -53,6 +53,21 @@ def carry_verdicts(
                 stacklevel=4,
             )
     return by_hand
+
+
+def warn_of_lost_vectors(before: DislocationNetwork, change: Change) -> None:
+    """Warn if a change takes from a line the Burgers vector that was set by hand."""
+    is_deletion = all(trace is None for trace in change.traces.values())
+    if before.series is None or change.is_extension or is_deletion:
+        return
+    lines_by_hand = before.line_index[choices_of(before.series) == Choice.HAND]
+    for line in np.intersect1d(lines_by_hand, list(change.traces)):
+        warnings.warn(
+            f"Line {labels_of(before)[line]} loses the Burgers vector that you have set, because "
+            "the line has changed. Set the vector again, or call undo().",
+            ImageQualityWarning,
+            stacklevel=4,
+        )
 
 
 def _is_shifted(

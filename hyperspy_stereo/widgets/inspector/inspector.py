@@ -26,7 +26,7 @@ from hyperspy_stereo.plotting.annotated.section import draw_section
 from hyperspy_stereo.plotting.style import OKABE_ITO, SELECTED, new_figure, plain_style, png_of
 from hyperspy_stereo.provenance import variable_name
 from hyperspy_stereo.series.by_hand import overruling, vectors
-from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts
+from hyperspy_stereo.series.by_hand.kept_verdicts import carry_verdicts, warn_of_lost_vectors
 from hyperspy_stereo.series.result.new_lines import judge_new_lines
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.steps.reading import ScanReading
@@ -313,6 +313,7 @@ class Inspector(Editor):
             change = self._other_scan.in_first_scan(change)
         lines = changed_network(self.lines, change)
         by_hand = None if lines.series is None else carry_verdicts(self.lines, lines, change)
+        warn_of_lost_vectors(self.lines, change)
         log.added_to(lines, "edit")
         if by_hand is not None and lines.burgers is not None:
             judge_new_lines(lines)
