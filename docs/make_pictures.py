@@ -143,7 +143,7 @@ PAIRS = {  # seeds that no network was trained on
 
 def detection() -> None:
     """The same views by the ridge filter and by the network, next to the truth."""
-    rows = {"the scan of the demo": _demo_view()}
+    rows = {"simulated scan of nickel": _demo_view()}
     rows |= {title: _pair_view(seed, crystal) for seed, (crystal, title) in PAIRS.items()}
     figure, axes = plt.subplots(len(rows), 4, figsize=(13, 3.25 * len(rows)), layout="constrained")
     heads = "left view", "ridge filter", "U-Net", "truth"
