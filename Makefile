@@ -47,12 +47,12 @@ $(INSTALLED): pyproject.toml constraints.txt
 # Also the tools for tests, manual and notebooks.
 $(READY): $(INSTALLED)
 	$(INSTALL) --no-compile -e ".[tests,docs,lab]"
-	@# orix compiles three functions when first used; two processes that do so at once spoil its
-	@# cache, and every later import crashes (numba issue 10128)
-	$(PY) -c "from orix.quaternion import Rotation as R; from orix.vector import Vector3d as V; \
+	@# Python compiles these libraries once here, and not in each test process. orix compiles three
+	@# functions when first used; two processes that do so at once spoil its cache, and every later
+	@# import crashes (numba issue 10128).
+	$(PY) -W ignore -c "import hyperspy_stereo.signals.scan, torch, matplotlib.pyplot, ipywidgets; \
+		from orix.quaternion import Rotation as R; from orix.vector import Vector3d as V; \
 		~R.identity() * R.identity() * V.xvector()"
-	@# pyxem has more of orix compiled when it is first imported, and Python compiles these libraries.
-	$(PY) -W ignore -c "import pyxem.signals, torch, matplotlib.pyplot, ipywidgets, pandas"
 	touch $@
 
 demo: $(INSTALLED)

@@ -22,7 +22,7 @@ MIN_ESTIMATING_FRACTION = 0.2  # of a job; before that, imports and compiling de
 REDRAW_SECONDS = 0.5
 COMPILING = "Compiling (first call only)"
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
-CLOCK_DELAY_SECONDS = 3.0  # before a step that has no bar shows a clock
+CLOCK_DELAY_SECONDS = 1.5  # before a step that has no bar shows a clock
 
 _running: ContextVar[Stages | None] = ContextVar("stages", default=None)
 _watcher: ContextVar[Callable[[str, float], None] | None] = ContextVar("watcher", default=None)
@@ -123,7 +123,7 @@ def running_clock(activity: str, show: bool = True) -> Iterator[None]:
 
     token = _has_clock.set(True)
     try:
-        with _redrawing(draw):
+        with _redrawing(draw), _watching_compiler(lambda _: None):
             yield
     finally:
         _has_clock.reset(token)
@@ -141,13 +141,15 @@ def _find_drawn_bars() -> list[tqdm]:
 class _WhileCompiling(event.Listener):
     """Says when a job waits for numba, which compiles one function and its parts at a time."""
 
-    def __init__(self, job: Stages) -> None:
-        self._job, self._depth, self._was_collecting = job, 0, False
+    def __init__(self, describe: Callable[[str | None], None]) -> None:
+        self._describe = describe
+        self._depth = 0
+        self._was_collecting = False
 
     def on_start(self, _: event.Event) -> None:
         self._depth += 1
         if self._depth == 1:
-            self._job.describe(COMPILING)
+            self._describe(COMPILING)
             # Its many small objects would have all those of PyTorch and HyperSpy searched again.
             self._was_collecting = gc.isenabled()
             gc.disable()
@@ -156,7 +158,7 @@ class _WhileCompiling(event.Listener):
         self._depth = max(self._depth - 1, 0)  # another thread may have begun before the job
         if self._depth == 0:
             self.let_collect()
-            self._job.describe()
+            self._describe(None)
 
     def let_collect(self) -> None:
         """Let the garbage collector run again, if this has stopped it."""
@@ -166,21 +168,31 @@ class _WhileCompiling(event.Listener):
 
 
 @contextmanager
+def _watching_compiler(describe: Callable[[str | None], None]) -> Iterator[None]:
+    """Pause the garbage collector whenever numba compiles, and `describe` that activity."""
+    listener = _WhileCompiling(describe)
+    try:
+        with event.install_listener("numba:compile", listener):
+            yield
+    finally:
+        listener.let_collect()
+
+
+@contextmanager
 def stages(
     names: Sequence[str], result: str, show: bool, durations: Sequence[float] | None = None
 ) -> Iterator[Stages]:
     """Show a bar for the stages of some names, which ends with the name of their `result`."""
     job = Stages(names, show, durations)
-    token, listener = _running.set(job), _WhileCompiling(job)
+    token = _running.set(job)
     redrawing = _redrawing(job._bar.refresh) if show else nullcontext()
     try:
-        with event.install_listener("numba:compile", listener), redrawing:
+        with _watching_compiler(job.describe), redrawing:
             yield job
         job._bar.n = job._starts[-1]
         job._bar.bar_format = BAR_FORMAT
         job._bar.set_description_str(result, refresh=False)
     finally:
-        listener.let_collect()
         _running.reset(token)
         job._bar.close()
 

@@ -3,6 +3,7 @@
 import gc
 import os
 from dataclasses import astuple, dataclass
+from functools import lru_cache
 from pathlib import Path
 
 import joblib
@@ -11,6 +12,7 @@ import pytest
 
 from hyperspy_stereo import geometry as g
 from hyperspy_stereo import progress
+from hyperspy_stereo.compiled import deferred_compilation
 from hyperspy_stereo.lines import DislocationNetwork
 
 os.environ.setdefault("MPLBACKEND", "agg")
@@ -34,6 +36,12 @@ def pytest_configure():
     # for garbage after every 700 new ones.
     gc.set_threshold(20_000)
     progress.CLOCK_DELAY_SECONDS = 3600  # what a test prints must not depend on its speed
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    with deferred_compilation():  # some tests import orix before the package does
+        return (yield)
 
 
 def pytest_collection_finish():
@@ -83,6 +91,17 @@ def patterns_indexed_once():
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(indexing, "index_pattern", index_once)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def demo_scan_drawn_once():
+    """Many tests load the demo's scan, and its noise takes a second to draw."""
+    from hyperspy_stereo.datasets import demo_scan
+
+    draw_once = lru_cache(maxsize=2)(demo_scan._draw_counts)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(demo_scan, "_draw_counts", lambda seed: draw_once(seed).copy())
         yield
 
 

@@ -27,11 +27,7 @@ def load_demo_scan(seed: int = 0) -> tuple[Diffraction4DStereo, TrueFoil]:
     with np.load(FILE) as file:
         stored = dict(file)
     settings = json.loads(str(stored["settings"]))
-    # The file holds the principal components of the square root of the expected counts.
-    loadings = stored["loadings"].astype(np.float32)
-    factors = stored["factors"].astype(np.float32)
-    amplitude = stored["mean"] + np.tensordot(loadings, factors, axes=(0, 0))
-    counts = np.random.default_rng(seed).poisson(amplitude**2).astype(np.uint16)
+    counts = _draw_counts(seed)
 
     known = [settings[name] for name in ("step", "beam_energy", "convergence_angle")]
     scan = uncalibrated_scan(counts, "simulated nickel foil", *known)
@@ -45,6 +41,16 @@ def load_demo_scan(seed: int = 0) -> tuple[Diffraction4DStereo, TrueFoil]:
         is_visible=stored["is_visible"],
     )
     return scan, truth
+
+
+def _draw_counts(seed: int) -> np.ndarray:
+    """Return the counts of the scan, with the noise of a seed."""
+    # The file holds the principal components of the square root of the expected counts.
+    with np.load(FILE) as file:
+        loadings = file["loadings"].astype(np.float32)
+        factors = file["factors"].astype(np.float32)
+        amplitude = file["mean"] + np.tensordot(loadings, factors, axes=(0, 0))
+    return np.random.default_rng(seed).poisson(amplitude**2).astype(np.uint16)
 
 
 def uncalibrated_scan(

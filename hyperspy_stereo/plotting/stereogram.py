@@ -10,6 +10,7 @@ import numpy as np
 from matplotlib.collections import LineCollection
 from matplotlib.colors import to_rgba
 
+from hyperspy_stereo.compiled import deferred_compilation
 from hyperspy_stereo.crystal.indices import direction_label
 from hyperspy_stereo.crystallography.lines import UNDETERMINED
 from hyperspy_stereo.plotting.network_charts import stereographic
@@ -62,8 +63,9 @@ def plot_stereogram(
     >>> plot_stereogram(network.in_crystal(foil)).name
     'stereographic'
     """
-    import orix.plot  # noqa: F401 - registers the projection
-    from orix.vector import Vector3d
+    with deferred_compilation():
+        import orix.plot  # noqa: F401 - registers the projection
+        from orix.vector import Vector3d
 
     if not len(lines):
         raise ValueError(

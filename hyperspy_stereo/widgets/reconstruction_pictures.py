@@ -9,6 +9,7 @@ import numpy as np
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
+from hyperspy_stereo.compiled import deferred_compilation
 from hyperspy_stereo.lines.network import drawn_along
 from hyperspy_stereo.plotting import overlay
 from hyperspy_stereo.plotting.network_scene import for_both_eyes
@@ -94,7 +95,8 @@ def _panels(shape: tuple[int, int], *titles: str) -> tuple[Figure, Axes, Axes]:
 @plain_style
 def crystal_page(crystal: CrystalLines) -> tuple[bytes, str]:
     """Stereogram as PNG, and a table of directions, planes and Burgers vectors in HTML."""
-    import orix.plot  # noqa: F401 - registers the projection
+    with deferred_compilation():
+        import orix.plot  # noqa: F401 - registers the projection
 
     candidates = crystal.burgers_candidates()
     names = sorted(set(candidates.candidate[candidates.left == 1]))
