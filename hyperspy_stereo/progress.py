@@ -22,6 +22,7 @@ MIN_ESTIMATING_FRACTION = 0.2  # of a job; before that, imports and compiling de
 REDRAW_SECONDS = 0.5
 COMPILING = "Compiling (first call only)"
 DELAY_SECONDS = 2.0  # before a loop that is no part of a job shows its own bar
+DASK_BAR_CHARACTERS = 72
 CLOCK_DELAY_SECONDS = 1.5  # before a step that has no bar shows a clock
 
 _running: ContextVar[Stages | None] = ContextVar("stages", default=None)
@@ -221,16 +222,26 @@ def counted(
         job.advance(end / ends[-1])
 
 
+class _ErasingOutput:
+    """The standard output for a bar, whose row is erased where the bar would end it."""
+
+    def write(self, text: str) -> None:
+        sys.stdout.write(text.replace("\n", f"\r{' ' * DASK_BAR_CHARACTERS}\r"))
+
+    def flush(self) -> None:
+        sys.stdout.flush()
+
+
 @contextmanager
 def dask_bar(delay: float) -> Iterator[None]:
-    """Show dask's own bar for each computation that takes longer than a `delay` in seconds."""
+    """Show dask's own bar during each computation that takes longer than a `delay` in seconds."""
     from dask.callbacks import Callback
     from dask.diagnostics import ProgressBar
 
     pausing_clock = Callback(
         start=lambda _: _dask_draws.set(), finish=lambda *_: _dask_draws.clear()
     )
-    with ProgressBar(minimum=delay), pausing_clock:
+    with ProgressBar(minimum=delay, out=_ErasingOutput()), pausing_clock:
         yield
 
 
