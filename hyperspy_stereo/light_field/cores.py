@@ -8,6 +8,7 @@ from typing import Any
 import numpy as np
 from scipy import ndimage
 
+from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
 from hyperspy_stereo.light_field.calibration import Calibration, calibration_from_text
 from hyperspy_stereo.threads import in_threads
 
@@ -23,6 +24,7 @@ MAX_VACUUM, MAX_OTHER_GRAIN = 0.5, 0.85
 MIN_VACUUM_FRACTION = 0.005  # of a field that reaches the edge of the foil
 # The U-Net is unsure even of plain fringes. Few foils without a fault exceed this anywhere.
 MIN_FAULT_PROBABILITY = 0.15
+MAX_PROJECTED_VOXELS = 2**21  # at once; each takes over a hundred bytes
 MIN_REGION_FRACTION = 0.15  # less is the doubt of the network, and no part of the volume
 
 
@@ -68,6 +70,11 @@ class CoreVolume:
         How much of each pixel is vacuum, another grain, and under a planar fault.
     calibration_text : str
         The `calibration` of the weights, as a file keeps it.
+    azimuth : float
+        Direction of the volume's x, along the Kikuchi band, in the views; degrees.
+    n_segments : int
+        Number of the detectors of a coarse light field, whose electrons cannot be split into
+        `halves`; 0 for a whole light field.
     """
 
     probability: np.ndarray
@@ -86,6 +93,8 @@ class CoreVolume:
     spots: np.ndarray | None = None
     regions: np.ndarray | None = None
     calibration_text: str = ""
+    azimuth: float = 0.0
+    n_segments: int = 0
 
     @property
     def stored(self) -> dict[str, Any]:
@@ -150,18 +159,38 @@ class CoreVolume:
         """Return depths in bins of `probability` as positions among the planes."""
         return (bins + 0.5) / self.bins_per_plane - 0.5
 
+    @property
+    def to_views(self) -> np.ndarray:
+        """The affine map (2, 3) from x and y in the volume to those in the views, px."""
+        cos, sin = np.cos(np.deg2rad(self.azimuth)), np.sin(np.deg2rad(self.azimuth))
+        linear = self.binning * np.array([[cos, -sin], [sin, cos]])
+        return np.column_stack([linear, linear @ (0.5, 0.5) - 0.5 + self.origin])
+
+    def placed(self, to_views: np.ndarray) -> CoreVolume:
+        """Return the volume of rotated images in the views that `to_views` (2, 3) leads back to."""
+        x, y = to_views @ (-0.5, -0.5, 1) + 0.5
+        azimuth = np.degrees(np.arctan2(to_views[1, 0], to_views[0, 0]))
+        return replace(self, origin=(float(x), float(y)), azimuth=float(azimuth))
+
+    def likely_points(self, min_probability: float) -> np.ndarray:
+        """Return the pixels that have a core, each at its likeliest depth, as `in_views` does."""
+        y, x = np.nonzero(self.probability.sum(axis=0) > min_probability)
+        return self.in_views(np.column_stack([x, y, self.probability[:, y, x].argmax(axis=0)]))
+
     def in_views(self, voxels: np.ndarray) -> np.ndarray:
         """Return x, y and depth (n, 3) in px of the views for x, y and bin (n, 3) of the volume."""
-        xy = (voxels[:, :2] + 0.5) * self.binning - 0.5 + self.origin
+        xy = apply_affine(self.to_views, voxels[:, :2])
         depth = self.first_depth + voxels[:, 2] * self.bin_depth
         return np.column_stack([xy, depth * self.binning])
 
     def voxels_at(self, xy: np.ndarray) -> np.ndarray:
         """Return x and y (n, 2) in the volume for those in the views, px."""
-        return (xy - self.origin + 0.5) / self.binning - 0.5
+        return apply_affine(invert_affine(self.to_views), xy)
 
     def cropped(self, corner: np.ndarray, size: np.ndarray) -> CoreVolume:
         """Return the volume of a part of the views; its `corner` and `size` are x and y in px."""
+        if self.azimuth:
+            return self._cleared_around(corner, size)
         start = corner - self.origin
         first = np.ceil(start / self.binning - 1e-6).astype(int)
         last = np.floor((start + size) / self.binning + 1e-6).astype(int)
@@ -169,24 +198,41 @@ class CoreVolume:
         arrays = {name: value[part] for name, value in vars(self).items() if np.ndim(value) > 2}
         return replace(self, **arrays, origin=tuple(first * self.binning - start))
 
+    def _cleared_around(self, corner: np.ndarray, size: np.ndarray) -> CoreVolume:
+        """Crop a volume that is rotated against its views, by clearing all other pixels."""
+        y, x = np.indices(self.faces.shape[1:])
+        from_corner = apply_affine(self.to_views, np.dstack([x, y])) + 0.5 - corner
+        is_kept = ((from_corner > 0) & (from_corner < size)).all(axis=2)
+        arrays = {name: value * is_kept for name, value in vars(self).items() if np.ndim(value) > 2}
+        return replace(self, **arrays, origin=tuple(self.origin - corner))
+
     def projections(self, incidence: np.ndarray, shape: tuple[int, int]) -> np.ndarray:
         """Return the probability (V, H, W) of a core in views of `incidence`, in disc radii."""
-        depth, row, column = np.nonzero(self.probability > 1e-3)
-        values = self.probability[depth, row, column]
-        points = self.in_views(np.column_stack([column, row, depth]))
+        images = np.zeros((len(incidence), *shape), np.float32)
+        n_bins = max(MAX_PROJECTED_VOXELS // max(self.probability[0].size, 1), 1)
+        for first in range(0, len(self.probability), n_bins):
+            self._project_bins(slice(first, first + n_bins), incidence, images)
+        if self.binning > 1:
+            images = ndimage.gaussian_filter(images, self.binning / 2, axes=(1, 2))
+            images *= self.binning**2
+        return images.clip(0, 1, out=images)
+
+    def _project_bins(self, bins: slice, incidence: np.ndarray, images: np.ndarray) -> None:
+        """Add the cores in some bins to the images (V, H, W) of views."""
+        depth, row, column = np.nonzero(self.probability[bins] > 1e-3)
+        values = self.probability[bins][depth, row, column]
+        points = self.in_views(np.column_stack([column, row, bins.start + depth]))
         x, y, z = np.ascontiguousarray(points.T)
 
-        def projection(direction: np.ndarray) -> np.ndarray:
-            image = _spread_bilinearly(x - z * direction[0], y - z * direction[1], values, shape)
-            if self.binning > 1:
-                image = ndimage.gaussian_filter(image, self.binning / 2) * self.binning**2
-            return image.clip(0, 1)
+        def project(view: int) -> None:
+            u, v = incidence[view]
+            images[view] += _spread_bilinearly(x - z * u, y - z * v, values, images.shape[1:])
 
-        return np.reshape(in_threads(projection, incidence), (-1, *shape))
+        in_threads(project, range(len(incidence)))
 
 
 def _spread_bilinearly(
-    x: np.ndarray, y: np.ndarray, values: np.ndarray, shape: tuple[int, int]
+    x: np.ndarray, y: np.ndarray, values: np.ndarray, shape: tuple[int, ...]
 ) -> np.ndarray:
     """Return the image of some values, each shared by the four pixels around its position."""
     height, width = shape

@@ -53,17 +53,12 @@ class LightField:
         cls, views: Tensor, inside: Tensor, weight: Tensor, incidence: Tensor
     ) -> LightField:
         """Make a light field from `views` (R, C, H, W) whose brightness is comparable."""
-        down, right = (_background_factor(size) for size in inside.shape)
-
-        def smoothed(images: Tensor) -> Tensor:
-            return torch.from_numpy(down.T @ (down @ (images.numpy() @ right.T)) @ right)
-
-        coverage = smoothed(inside).clamp(min=1e-3)
+        coverage = smooth_to_background(inside).clamp(min=1e-3)
         contrast, backgrounds = torch.empty_like(views), torch.empty_like(views[:, 0])
         brightness = torch.empty_like(weight)
         fraction = weight / weight.sum(dim=1, keepdim=True).clamp(min=1e-12)
         for row, row_views in enumerate(views):
-            background = smoothed(row_views * inside).div_(coverage)
+            background = smooth_to_background(row_views * inside).div_(coverage)
             brightness[row] = background.mean(dim=(1, 2)).abs() + 1e-12
             background.clamp_(min=MIN_BACKGROUND * brightness[row, :, None, None])
             torch.div(row_views, background, out=contrast[row]).sub_(1).mul_(inside)
@@ -83,16 +78,12 @@ class LightField:
 
     def window(self, top: int, left: int, height: int, width: int) -> LightField:
         """Return a part of all views; it may reach beyond them, where nothing is inside."""
-
-        def cut(images: Tensor) -> Tensor:
-            rows, columns = self.shape
-            part = images[..., max(top, 0) : top + height, max(left, 0) : left + width]
-            before = max(-left, 0), max(-top, 0)
-            after = max(left + width - columns, 0), max(top + height - rows, 0)
-            return torch.nn.functional.pad(part, (before[0], after[0], before[1], after[1]))
-
+        area = top, left, height, width
         return replace(
-            self, contrast=cut(self.contrast), levels=cut(self.levels), inside=cut(self.inside)
+            self,
+            contrast=cut_window(self.contrast, *area),
+            levels=cut_window(self.levels, *area),
+            inside=cut_window(self.inside, *area),
         )
 
     def refocused(self, depth: float) -> LightField:
@@ -101,17 +92,7 @@ class LightField:
 
     def shifted(self, shifts: Tensor) -> LightField:
         """Return the light field with each view moved by its x and y (R, C, 2), px."""
-        height, width = self.shape
-        room = math.ceil(float(shifts.abs().max())) + 2
-        size = [next_fast_len(n + room, real=True) for n in self.shape]
-        ky = torch.fft.fftfreq(size[0])
-        kx = torch.fft.rfftfreq(size[1])
-        contrast = torch.empty_like(self.contrast)
-        for row, shift in enumerate(shifts):
-            ramp = _phase_ramp(shift[:, 1], ky)[:, :, None] * _phase_ramp(shift[:, 0], kx)[:, None]
-            spectrum = torch.fft.rfft2(self.contrast[row], s=size) * ramp
-            contrast[row] = torch.fft.irfft2(spectrum, s=size)[:, :height, :width]
-        return replace(self, contrast=contrast)
+        return replace(self, contrast=shift_images(self.contrast, shifts))
 
     def mirrored(self, x: bool, y: bool) -> LightField:
         """Return the light field of the specimen mirrored along x, y or both; depths stay."""
@@ -147,6 +128,36 @@ class LightField:
             weight=self.weight[:, columns],
             incidence=self.incidence[:, columns],
         )
+
+
+def cut_window(images: Tensor, top: int, left: int, height: int, width: int) -> Tensor:
+    """Return a part of some images (..., H, W), which is 0 where it reaches beyond them."""
+    rows, columns = images.shape[-2:]
+    part = images[..., max(top, 0) : top + height, max(left, 0) : left + width]
+    before = max(-left, 0), max(-top, 0)
+    after = max(left + width - columns, 0), max(top + height - rows, 0)
+    return torch.nn.functional.pad(part, (before[0], after[0], before[1], after[1]))
+
+
+def shift_images(images: Tensor, shifts: Tensor) -> Tensor:
+    """Return images (R, C, H, W), each moved by its x and y (R, C, 2), px."""
+    height, width = images.shape[2:]
+    room = math.ceil(float(shifts.abs().max())) + 2
+    size = [next_fast_len(n + room, real=True) for n in (height, width)]
+    ky = torch.fft.fftfreq(size[0])
+    kx = torch.fft.rfftfreq(size[1])
+    shifted = torch.empty_like(images)
+    for row, shift in enumerate(shifts):
+        ramp = _phase_ramp(shift[:, 1], ky)[:, :, None] * _phase_ramp(shift[:, 0], kx)[:, None]
+        spectrum = torch.fft.rfft2(images[row], s=size) * ramp
+        shifted[row] = torch.fft.irfft2(spectrum, s=size)[:, :height, :width]
+    return shifted
+
+
+def smooth_to_background(images: Tensor) -> Tensor:
+    """Blur images (..., H, W) by `BACKGROUND_SIGMA_PX`; outside they are 0."""
+    down, right = (_background_factor(size) for size in images.shape[-2:])
+    return torch.from_numpy(down.T @ (down @ (images.numpy() @ right.T)) @ right)
 
 
 @lru_cache(maxsize=4)

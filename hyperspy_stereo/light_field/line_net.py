@@ -146,7 +146,9 @@ class _Block(nn.Module):
 class LineNet(nn.Module):
     """From features (B, N_FEATURES, H / 2, W / 2) and settings (B, N_SETTINGS) to a `Reading`."""
 
-    def __init__(self, widths: Sequence[int] = (80, 128, 128)) -> None:
+    def __init__(
+        self, widths: Sequence[int] = (80, 128, 128), n_settings: int = N_SETTINGS
+    ) -> None:
         super().__init__()
         fine, middle, coarse = widths
         self.widths = fine, middle, coarse
@@ -155,9 +157,12 @@ class LineNet(nn.Module):
             "components": N_COMPONENTS,
             "regions": list(REGIONS),
         }
+        self.n_settings = n_settings
+        if self.reads_segments:
+            self.architecture["settings"] = n_settings
         self.knows_specimens = True  # whether its spots and regions were trained
         self.settings = nn.Sequential(
-            nn.Linear(N_SETTINGS, 64), nn.SiLU(), nn.Linear(64, 2 * fine + middle + coarse)
+            nn.Linear(n_settings, 64), nn.SiLU(), nn.Linear(64, 2 * fine + middle + coarse)
         )
         self.stem = nn.Linear(N_FEATURES, 2 * fine)
         self.fine_in = nn.Sequential(_Block(fine))
@@ -180,6 +185,11 @@ class LineNet(nn.Module):
         self._initialise()
         self.to(memory_format=torch.channels_last)  # type: ignore[call-overload]
 
+    @property
+    def reads_segments(self) -> bool:
+        """Whether it takes the further settings that describe a segmented detector."""
+        return self.n_settings > N_SETTINGS
+
     @torch.no_grad()
     def _initialise(self) -> None:
         heads = self.pixel_head, self.face_head, self.scan_head, self.spot_head, self.region_head
@@ -195,14 +205,14 @@ class LineNet(nn.Module):
         components[..., 2] = -1.0
 
     def completed(self, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
-        """Return weights from before there were spots and regions, in the shapes of this network.
+        """Return weights that lack spots, regions or some settings, in the shapes of this network.
 
         They give the same lines, as the settings that they lack get no weight.
         """
         own = self.state_dict()
         heads = {name: own[name] for name in own if name.startswith(("spot_head", "region_head"))}
         known = state["settings.0.weight"]
-        first_layer = functional.pad(known, (0, N_SETTINGS - known.shape[1]))
+        first_layer = functional.pad(known, (0, self.n_settings - known.shape[1]))
         return {**heads, **state, "settings.0.weight": first_layer}
 
     def forward(self, features: Tensor, settings: Tensor) -> Reading:
@@ -231,7 +241,7 @@ class LineNet(nn.Module):
 
 def trained_network(state: Mapping[str, Tensor], architecture: Mapping, name: str) -> LineNet:
     """Return the network of some weights; `name` is what an error calls them."""
-    network = LineNet(architecture["widths"])
+    network = LineNet(architecture["widths"], architecture.get("settings", N_SETTINGS))
     network.knows_specimens = "regions" in architecture
     restore(network, state if network.knows_specimens else network.completed(state), name)
     return network

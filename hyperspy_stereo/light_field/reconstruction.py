@@ -114,6 +114,8 @@ def lines_from_cores(
             lines.append(line)
     _meet_at_junctions(lines, _rules_for(cores).face_bins)
     lines += rings
+    if cores.n_segments:
+        del tally[UNCONFIRMED]
 
     def joined(name: str) -> np.ndarray:
         return np.concatenate([getattr(line, name) for line in lines] or [np.zeros(0)])
@@ -158,8 +160,7 @@ def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
     """Return all lines of a volume, however short or faint."""
     directions, bins_per_px = directions_of(cores, tan_angle), tan_angle / cores.bin_depth
     paths = _whole_paths(cores, directions, bins_per_px)
-    by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
-    by_both = ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
+    by_both = _shown_by_both_halves(cores)
     from_edge = ndimage.distance_transform_edt(np.pad(cores.searched, 1))[1:-1, 1:-1]
     tolerance = RIGHT_DEPTH * cores.thickness / cores.bin_depth
     lines = []
@@ -183,6 +184,14 @@ def _traced_lines(cores: CoreVolume, tan_angle: float) -> list[_Line]:
         )
         lines.append(line if section.sign(depth) >= 0 else line.reversed())
     return sorted(lines, key=lambda line: -line.presence.sum())
+
+
+def _shown_by_both_halves(cores: CoreVolume) -> np.ndarray:
+    """Return where (planes, h, w) both halves of the electrons show a core; segments have none."""
+    if cores.n_segments:
+        return np.ones(cores.halves.shape[1:], bool)
+    by_halves = ndimage.convolve1d(cores.halves, np.ones(3), axis=1, mode="constant")
+    return ndimage.maximum_filter(by_halves, (1, 1, 3, 3)).min(axis=0) > HALF_PROBABILITY
 
 
 def _whole_paths(cores: CoreVolume, directions: np.ndarray, bins_per_px: float) -> list[np.ndarray]:

@@ -8,7 +8,12 @@ from functools import cached_property
 import numpy as np
 from scipy import ndimage
 
-from hyperspy_stereo.geometry.affine import affine_scale, apply_affine, invert_affine
+from hyperspy_stereo.geometry.affine import (
+    affine_scale,
+    apply_affine,
+    compose_affine,
+    invert_affine,
+)
 from hyperspy_stereo.light_field.cores import FAULT, INCLUSION, MAX_VACUUM, CoreVolume
 from hyperspy_stereo.light_field.depths import Section
 from hyperspy_stereo.light_field.tracing import SIGN_GRADIENT, directions_of
@@ -48,10 +53,7 @@ class ScanCores:
     ) -> ScanCores:
         """Place a volume by the map of its views' pixels to those of a scan, `step` apart."""
         tan_angle = np.tan(convergence_angle / 1000)
-        to_voxels = invert_affine(to_scan) / (step, step, 1)
-        to_voxels[:, 2] += 0.5 - np.array(cores.origin)
-        to_voxels /= cores.binning
-        to_voxels[:, 2] -= 0.5
+        to_voxels = invert_affine(compose_affine(to_scan, cores.to_views)) / (step, step, 1)
         parallax = cores.first_depth + cores.bin_depth * np.arange(len(cores.probability))
         depths = parallax * cores.binning * step * affine_scale(to_scan) / tan_angle
         return cls(cores, directions_of(cores, tan_angle), to_voxels, depths)

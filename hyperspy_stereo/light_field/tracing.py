@@ -43,14 +43,16 @@ def directions_of(cores: CoreVolume, tan_angle: float) -> np.ndarray:
     vectors to multiply the tangent with: for the slope in bins per px, and for the logit of
     g.b > 0. `tan_angle` is that of the disc's rim.
     """
-    directions = np.zeros((6, *cores.halves.shape[1:]), np.float32)
-    flatness = 1 - cores.orientation[STEEPNESS].astype(np.float32).clip(0, MAX_STEEPNESS)
-    directions[:2] = cores.orientation[DOUBLE_ANGLE] / np.sqrt(flatness)
-    directions[SIGN_GRADIENT] = cores.orientation[SIGNED_DIRECTION]
-    directions[DEPTH_GRADIENT] = (
-        cores.orientation[DIP] / (2 * flatness) * tan_angle / cores.bin_depth
-    )
-    return np.ascontiguousarray(directions.transpose(2, 3, 1, 0))
+    _, n_planes, height, width = cores.halves.shape
+    directions = np.zeros((height, width, n_planes, 6), np.float32)
+    # Plane by plane, as a second array of this size would double the memory of a large field.
+    for number, plane in enumerate(directions.transpose(2, 3, 0, 1)):
+        orientation = cores.orientation[:, number]
+        flatness = 1 - orientation[STEEPNESS].astype(np.float32).clip(0, MAX_STEEPNESS)
+        plane[:2] = orientation[DOUBLE_ANGLE] / np.sqrt(flatness)
+        plane[SIGN_GRADIENT] = orientation[SIGNED_DIRECTION]
+        plane[DEPTH_GRADIENT] = orientation[DIP] / (2 * flatness) * tan_angle / cores.bin_depth
+    return directions
 
 
 def trace_ridges(probability: np.ndarray, directions: np.ndarray) -> list[np.ndarray]:

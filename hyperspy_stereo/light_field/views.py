@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, replace
+from typing import TypeVar, cast
 
 import numpy as np
 import torch
 from torch.nn import functional
 
 from hyperspy_stereo.light_field.field import LightField
+from hyperspy_stereo.light_field.segments.field import SegmentField
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.scan.refocusing.lens import Lens, measure_lens
 
@@ -17,6 +19,8 @@ SURVEY_PX = 96  # side of the windows in which noise and lens are measured
 MAX_BINNING, MIN_BINNED_PX = 8, 48
 # Interpolation and shared detector pixels make views smoother than their counts alone would.
 ELECTRONS_PER_WEIGHT = 0.45
+
+AnyField = TypeVar("AnyField", bound=LightField | SegmentField)
 
 
 @dataclass(frozen=True, eq=False)
@@ -49,9 +53,9 @@ def focused_field(views: Views, binning: int) -> tuple[LightField, Lens]:
     return field.shifted(shifts + lens.defocus * field.incidence), lens
 
 
-def can_be_binned(field: LightField, binning: int) -> bool:
-    """Return whether a light field of this `binning` may be binned by 2 once more."""
-    return 2 * binning <= MAX_BINNING and min(field.shape) >= 2 * MIN_BINNED_PX
+def can_be_binned(shape: tuple[int, int], binning: int) -> bool:
+    """Return whether a light field of this shape and `binning` may be binned by 2 once more."""
+    return 2 * binning <= MAX_BINNING and min(shape) >= 2 * MIN_BINNED_PX
 
 
 def electrons_of(field: LightField) -> float:
@@ -59,9 +63,9 @@ def electrons_of(field: LightField) -> float:
     return ELECTRONS_PER_WEIGHT * float(field.weight.sum())
 
 
-def brightness_of(views: Views, binning: int) -> np.ndarray:
-    """Return the counts (h, w) of all views together."""
-    total = torch.from_numpy(views.counts.sum(axis=0, dtype=np.float32))
+def brightness_of(counts: np.ndarray, binning: int) -> np.ndarray:
+    """Return the counts (h, w) of all views (V, H, W) together."""
+    total = torch.from_numpy(counts.sum(axis=0, dtype=np.float32))
     return functional.avg_pool2d(total[None], binning)[0].numpy()
 
 
@@ -102,14 +106,15 @@ def _noise_per_count(field: LightField) -> float:
     return max(float(usable.median()), least) if len(usable) else least
 
 
-def survey_windows(field: LightField, margin: int, size: int = SURVEY_PX) -> list[LightField]:
+def survey_windows(field: AnyField, margin: int, size: int = SURVEY_PX) -> list[AnyField]:
     """Return the middle of a light field, and of a large one four windows around it."""
     side = size + 2 * margin
     centres = [(0.5, 0.5)]
     if max(field.shape) > 2 * SURVEY_PX:
         centres += [(0.2, 0.5), (0.8, 0.5), (0.5, 0.2), (0.5, 0.8)]
     height, width = field.shape
-    return [
+    windows = [
         field.window(int(y * height) - side // 2, int(x * width) - side // 2, side, side)
         for y, x in centres
     ]
+    return cast(list[AnyField], windows)

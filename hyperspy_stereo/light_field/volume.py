@@ -33,6 +33,9 @@ from hyperspy_stereo.light_field.line_net import (
     Spots,
 )
 from hyperspy_stereo.light_field.regions import false_vacuum, whole_other_grain
+from hyperspy_stereo.light_field.segments.field import SegmentField
+from hyperspy_stereo.light_field.segments.focusing import Segments, focus_segments
+from hyperspy_stereo.light_field.segments.rows import segment_input
 from hyperspy_stereo.light_field.views import (
     SURVEY_PX,
     Views,
@@ -44,6 +47,7 @@ from hyperspy_stereo.light_field.views import (
 )
 from hyperspy_stereo.progress import counted
 from hyperspy_stereo.scan.light_field import N_ROWS
+from hyperspy_stereo.scan.refocusing.lens import Lens
 from hyperspy_stereo.threads import in_threads
 
 TILE_PX, TILE_OVERLAP_PX = 144, 16  # what one pass decides, and what it sees beyond on each side
@@ -58,11 +62,14 @@ MIN_MIRRORED_LOGIT = 4.0  # by which the other sign of the depth must fit the co
 # test. A result then still warns, but is read upside down only from this logit.
 NEAR_FOCUS_NM, SURE_MIRRORED_LOGIT = 60.0, 12.0
 BINS_PER_FOIL, BINS_PER_PLANE, MAX_PLANES = 22, 4, 28
+LARGE_FIELD_PIXELS = 1100**2  # segments with more, once rotated, get half as many planes
 MIN_BIN_PX = 0.03
 MIN_CRYSTAL = 1e-3  # weight of a pixel in vacuum; it counts where a tile has nothing else
 MIN_PRESENCE = 0.01  # below it the depth of a pixel is not worked out
 # The order of `Mixture.direction` in `CoreVolume.orientation`.
 ORIENTATION_CHANNELS = [0, 1, 5, 6, 2, 3, 4]
+
+Field = LightField | SegmentField
 
 
 @dataclass(frozen=True, eq=False)
@@ -115,7 +122,7 @@ class _Tile:
 
 
 def find_cores(
-    views: Views,
+    views: Views | Segments,
     network: LineNet,
     optics: Optics,
     binning: int = 1,
@@ -128,36 +135,52 @@ def find_cores(
     `stretch` is that of the weights' `Calibration`.
     """
     while True:
-        field, lens = focused_field(views, binning)
+        field, lens = _focus(views, binning)
         step = None if optics.step is None else binning * optics.step
         binned_optics = replace(optics, step=step, defocus=lens.defocus, spherical=lens.spherical)
         logit, is_mirrored, middle, thickness = _survey(field, network, binned_optics)
-        if thickness < MAX_THICKNESS_PX or not can_be_binned(field, binning):
+        if thickness < MAX_THICKNESS_PX or not can_be_binned(field.shape, binning):
             break
         binning *= 2
     if is_mirrored:  # the network knows foils as they lie in a microscope
         field, binned_optics = field.inverted(), binned_optics.inverted()
     areas = [area for area in _tile_areas(field.shape) if field.inside[area].any()]
     progress = counted(areas, "Tiles", show_progressbar)
-    tiles = [_read_tile(field, network, binned_optics, area, middle) for area in progress]
-    tiles = [tile.stretched(*stretch) for tile in tiles]
-    cores = _volume_of(tiles, field, brightness_of(views, binning), binned_optics.defocus)
+    tiles = [
+        _read_tile(field, network, binned_optics, area, middle).stretched(*stretch)
+        for area in progress
+    ]
+    cores = _volume_of(tiles, field, brightness_of(views.counts, binning), binned_optics.defocus)
     if not network.knows_specimens:
         cores = replace(cores, spots=None, regions=None)
-    central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)
+    if isinstance(field, SegmentField):
+        cores = replace(cores, n_segments=len(field.contrast))
+    else:
+        central_rows = slice(N_ROWS // 2 - 4, N_ROWS // 2 + 4)
+        cores = replace(cores, unevenness=float(field.unevenness[central_rows].mean()))
     return replace(
         _mirrored_in_depth(cores) if is_mirrored else cores,
         is_mirrored=logit > MIN_MIRRORED_LOGIT,
         binning=binning,
         spherical=lens.spherical,
         spherical_error=lens.spherical_error,
-        unevenness=float(field.unevenness[central_rows].mean()),
     )
 
 
-def _survey(
-    field: LightField, network: LineNet, optics: Optics
-) -> tuple[float, bool, float, float]:
+def _focus(views: Views | Segments, binning: int) -> tuple[Field, Lens]:
+    if isinstance(views, Segments):
+        return focus_segments(views, binning)
+    return focused_field(views, binning)
+
+
+def field_input(field: Field, plane: float, optics: Optics, margin: int) -> tuple[Tensor, Tensor]:
+    """Return the features and the settings that the network reads of one plane of a field."""
+    if isinstance(field, SegmentField):
+        return segment_input(field, plane, optics, margin)
+    return network_input(field, plane, optics, margin)
+
+
+def _survey(field: Field, network: LineNet, optics: Optics) -> tuple[float, bool, float, float]:
     """Return the logit that depths are mirrored, and whether to read them so.
 
     Also return the middle and the thickness of the foil as it is then read.
@@ -217,7 +240,7 @@ def _tile_areas(shape: tuple[int, int]) -> list[tuple[slice, slice]]:
 
 
 def _read_tile(
-    field: LightField, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
+    field: Field, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
 ) -> _Tile:
     """Read one part of a light field, on a plane in the middle of the foil there."""
     inside = field.inside[area]
@@ -233,18 +256,22 @@ def _read_tile(
     window = field.window(top, left, height + 2 * margin, width + 2 * margin)
     mirrors = MIRRORS if field.inside.sum() <= SMALL_SCAN_PIXELS else MIRRORS[:2]
     wanted = [(window, mirror) for mirror in mirrors]
-    wanted += [(window.half(0), MIRRORS[1]), (window.half(1), MIRRORS[2])]
+    if isinstance(window, LightField):
+        wanted += [(window.half(0), MIRRORS[1]), (window.half(1), MIRRORS[2])]
     readings = _read(network, wanted, plane, optics)
-    mixtures = [Mixture(*(part[kept] for part in reading.mixture)) for reading in readings]
+    mixtures = [Mixture(*(part[kept].clone() for part in reading.mixture)) for reading in readings]
+    n_whole = len(mirrors)
     faces, spots, regions = (
-        torch.stack([getattr(reading, name)[:, *kept] for reading in readings[:-2]]).mean(dim=0)
+        torch.stack([getattr(reading, name)[:, *kept] for reading in readings[:n_whole]]).mean(
+            dim=0
+        )
         for name in ("faces", "spots", "regions")
     )
-    return _Tile(area, mixtures[:-2], mixtures[-2:], faces, spots, regions)
+    return _Tile(area, mixtures[:n_whole], mixtures[n_whole:], faces, spots, regions)
 
 
 def _middle_of_foil(
-    field: LightField, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
+    field: Field, network: LineNet, optics: Optics, area: tuple[slice, slice], plane: float
 ) -> float:
     """Return the depth between the faces in the middle of a tile, as read on some `plane`."""
     corner = torch.tensor([side.start for side in area])
@@ -263,16 +290,16 @@ def _middle_of_foil(
 
 def _read(
     network: LineNet,
-    wanted: Sequence[tuple[LightField, tuple[bool, bool]]],
+    wanted: Sequence[tuple[Field, tuple[bool, bool]]],
     plane: float,
     optics: Optics,
 ) -> list[_Reading]:
     """Run the network on light fields, each in a mirror; they lose their margin."""
     device, margin = next(network.parameters()).device, _margin_for(plane)
 
-    def read(job: tuple[LightField, tuple[bool, bool]]) -> _Reading:
+    def read(job: tuple[Field, tuple[bool, bool]]) -> _Reading:
         field, (x, y) = job
-        features, settings = network_input(field.mirrored(x, y), plane, optics, margin)
+        features, settings = field_input(field.mirrored(x, y), plane, optics, margin)
         output = network(features[None].to(device), settings[None].to(device))
         axes = [1] * x + [0] * y
         mixture = Mixture.of(output.pixels[0].cpu().flip(axes))
@@ -304,7 +331,7 @@ def _enlarged(cells: Tensor) -> Tensor:
 
 
 def _volume_of(
-    tiles: list[_Tile], field: LightField, brightness: np.ndarray, defocus: float
+    tiles: list[_Tile], field: Field, brightness: np.ndarray, defocus: float
 ) -> CoreVolume:
     """Return the volume of all tiles, in bins that divide a foil of any thickness finely."""
     faces, spots, regions = (torch.zeros(n, *field.shape) for n in (2, N_PER_SPOT, len(REGIONS)))
@@ -322,24 +349,25 @@ def _volume_of(
     thickness = float((bottom - top).mean().abs())
     first, last = float(top.min()) - thickness / 4, float(bottom.max()) + thickness / 4
     spacing = BINS_PER_PLANE * max(thickness / BINS_PER_FOIL, MIN_BIN_PX)
-    spacing = max(spacing, (last - first) / MAX_PLANES)
+    is_large = isinstance(field, SegmentField) and field.inside.numel() > LARGE_FIELD_PIXELS
+    spacing = max(spacing, (last - first) / (MAX_PLANES // 2 if is_large else MAX_PLANES))
     n_planes = max(math.ceil((last - first) / spacing), 2)
     edges = first + spacing * torch.arange(n_planes * BINS_PER_PLANE + 1) / BINS_PER_PLANE
 
     whole = torch.zeros(len(edges) - 1, *field.shape)
-    halves = torch.zeros(2, n_planes, *field.shape)
+    halves = torch.zeros(2, n_planes, *field.shape, dtype=None if tiles[0].halves else torch.uint8)
     orientation = torch.zeros(N_DIRECTION, n_planes, *field.shape, dtype=torch.float16)
     for tile in tiles:
         inside = searched[tile.area]
         whole[:, *tile.area], orientation[:, :, *tile.area] = _binned(tile.whole, inside, edges)
-        for half, mixture in zip(halves, tile.halves, strict=True):
+        for half, mixture in zip(halves, tile.halves, strict=False):
             half[:, *tile.area] = _binned([mixture], inside, edges[::BINS_PER_PLANE], 1)[0]
     return CoreVolume(
         whole.numpy(),
         halves.numpy(),
         first_depth=defocus + first + spacing / BINS_PER_PLANE / 2,
         binning=1,
-        electrons=electrons_of(field),
+        electrons=field.electrons if isinstance(field, SegmentField) else electrons_of(field),
         orientation=orientation[ORIENTATION_CHANNELS].numpy(),
         plane_spacing=spacing,
         faces=((faces + defocus) * field.inside).numpy(),
@@ -349,7 +377,7 @@ def _volume_of(
 
 
 def _correct_regions(
-    regions: np.ndarray, field: LightField, brightness: np.ndarray, has_core: np.ndarray
+    regions: np.ndarray, field: Field, brightness: np.ndarray, has_core: np.ndarray
 ) -> None:
     """Take away vacuum that is not bright, and complete a second grain, in place."""
     vacuum, other_grain, _ = regions

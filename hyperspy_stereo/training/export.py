@@ -14,7 +14,6 @@ import pandas as pd
 import torch
 
 from hyperspy_stereo.files.writing import write_file
-from hyperspy_stereo.light_field.line_net import LineNet
 from hyperspy_stereo.lines.matching.appearance import NAME, descriptor_network
 from hyperspy_stereo.neural.weights import FOLDER, check_target, file_of
 from hyperspy_stereo.training.columns.calibration import calibrate as calibrate_columns
@@ -27,6 +26,7 @@ from hyperspy_stereo.training.detector.validation import calibrate_second_look, 
 from hyperspy_stereo.training.engine import CHECKPOINT, load_state
 from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION
 from hyperspy_stereo.training.light_field.train import LightFieldConfig, legs_of
+from hyperspy_stereo.training.light_field.train import build as build_light_field
 from hyperspy_stereo.training.matcher.train import MatcherConfig
 from hyperspy_stereo.training.particles.train import ParticlesConfig
 from hyperspy_stereo.training.particles.train import build as build_particles
@@ -243,7 +243,7 @@ def export_light_field(
     legs = legs_of(config, folder)
     last = max((number for number, leg in enumerate(legs) if leg.weights.exists()), default=0)
     earlier, leg = legs[:last], legs[last]
-    model = LineNet(config.widths)
+    model = build_light_field(dataclasses.replace(config, start=""))
     state, info = _read_run(
         leg.folder, config, snapshot, model, name, "light_field", model.architecture
     )
@@ -266,7 +266,8 @@ def export_light_field(
     specimens = leg.seeds.stop - legs[0].seeds.start
     others = config.validation_specimens
     to = to or FOLDER / "light_field"
-    return _write(to, halved, info, specimens=specimens, others=others, start=start, legs=last + 1)
+    values = {"specimens": specimens, "others": others, "start": start, "legs": last + 1}
+    return _write(to, halved, info, "segments" if config.segments else None, **values)
 
 
 def export_particles(
@@ -359,8 +360,10 @@ def _checked_path(to: str | Path | None, name: str, kind: str) -> Path:
     return path
 
 
-def _write(to: str | Path | None, state: dict, info: dict, **values: Any) -> Path:
-    """Write weights, what is known about them, and their model card from ``cards/<kind>.md``."""
+def _write(
+    to: str | Path | None, state: dict, info: dict, card_name: str | None = None, /, **values: Any
+) -> Path:
+    """Write weights, what is known about them, and a model card, by default that of their kind."""
     path = save_weights(_checked_path(to, info["name"], info["kind"]), state, info)
     info = read_info(path, info["kind"])
     statistics = ("running_mean", "running_var", "num_batches_tracked")
@@ -374,7 +377,7 @@ def _write(to: str | Path | None, state: dict, info: dict, **values: Any) -> Pat
         "minutes": f"{info['training']['seconds'] / 60:.0f}",
         "scores": "\n".join(["| score | value |", "|---|---|", *rows]),
     }
-    card = Path(__file__).parent / "cards" / f"{info['kind']}.md"
+    card = Path(__file__).parent / "cards" / f"{card_name or info['kind']}.md"
     text = Template(card.read_text(encoding="utf-8")).substitute(known | values)
     write_file(path.with_suffix(".md"), text)
     return path

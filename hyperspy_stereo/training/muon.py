@@ -6,7 +6,7 @@ no convolutions, and computes in bfloat16, which most processors only emulate.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 import torch
 from torch import Tensor
@@ -18,10 +18,20 @@ DAMPING = 1e-4  # of the mean squared singular value: directions below it are no
 
 
 class Muon(torch.optim.Optimizer):
-    """Muon for weights with two or more dimensions, Adam for the others."""
+    """Muon for weights with two or more dimensions, Adam for the others.
 
-    def __init__(self, params: Iterable, lr: float, weight_decay: float) -> None:
+    `rate_factors` let some parameters learn faster than the rest.
+    """
+
+    def __init__(
+        self,
+        params: Iterable,
+        lr: float,
+        weight_decay: float,
+        rate_factors: Mapping[Tensor, float] | None = None,
+    ) -> None:
         super().__init__(params, {"lr": lr, "weight_decay": weight_decay})
+        self._rate_factors = rate_factors or {}
 
     @torch.no_grad()
     def step(self, closure: None = None) -> None:  # type: ignore[override]
@@ -38,7 +48,7 @@ class Muon(torch.optim.Optimizer):
                     squares.lerp_(gradient**2, 1 - SQUARES_DECAY)
                     update = BIAS_RATE * (momentum / (squares.sqrt() + 1e-8)).clamp(-1, 1)
                 parameter.mul_(1 - group["lr"] * group["weight_decay"])
-                parameter.sub_(update, alpha=group["lr"])
+                parameter.sub_(update, alpha=group["lr"] * self._rate_factors.get(parameter, 1.0))
 
 
 def orthogonalised(update: Tensor) -> Tensor:

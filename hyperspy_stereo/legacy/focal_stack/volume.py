@@ -48,7 +48,7 @@ def find_cores(
     while True:
         field, lens = focused_field(views, binning)
         top, bottom = _depth_range(field, network)
-        if bottom - top < MAX_PLANES - 2.5 or not can_be_binned(field, binning):
+        if bottom - top < MAX_PLANES - 2.5 or not can_be_binned(field.shape, binning):
             break
         binning *= 2
     n_planes = int(np.clip(2 * math.ceil(0.55 * (bottom - top) + 0.8), MIN_PLANES, MAX_PLANES))

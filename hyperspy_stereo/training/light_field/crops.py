@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
 from pathlib import Path
@@ -12,8 +12,9 @@ import torch
 
 from hyperspy_stereo.compiled import compiled
 from hyperspy_stereo.light_field.cores import FAULT, OTHER_GRAIN
-from hyperspy_stereo.light_field.features import N_SETTINGS, Optics, network_input
+from hyperspy_stereo.light_field.features import Optics
 from hyperspy_stereo.light_field.field import LightField, blurred
+from hyperspy_stereo.light_field.volume import Field, field_input
 from hyperspy_stereo.scan.light_field import N_COLUMNS, N_ROWS
 from hyperspy_stereo.simulation.specimens.deformed import log_uniform
 from hyperspy_stereo.training.light_field.conditions import SCENE_SHAPE
@@ -65,7 +66,7 @@ class Crops:
 
     It is drawn from the `first` of them, and from `per_step` more with every step. `pictures` is a
     folder of micrographs, which are laid on some foils like computed textures. If there are
-    `earlier_seeds`, most crops are of those.
+    `earlier_seeds`, most crops are of those. `draw_crop` stands in for `random_crop`.
     """
 
     store: SceneStore
@@ -76,6 +77,7 @@ class Crops:
     seed: int = 0
     pictures: Path | None = None
     earlier_seeds: range = range(0)
+    draw_crop: Callable[..., dict[str, torch.Tensor]] | None = None
 
     def __call__(self, step: int) -> dict[str, torch.Tensor]:
         rng = np.random.default_rng([self.seed, step])
@@ -86,7 +88,8 @@ class Crops:
         if self.earlier_seeds:
             seeds = [self._reviewed_instead_of(seed, rng) for seed in seeds]
         scenes = (self.store.load(seed) for seed in seeds)
-        batch = stacked([random_crop(rng, scene, self.pictures) for scene in scenes])
+        draw_crop = self.draw_crop or random_crop
+        batch = stacked([draw_crop(rng, scene, self.pictures) for scene in scenes])
         if self.earlier_seeds:
             batch["has_regions"][:, FAULT] *= REVIEWED_FAULT_WEIGHT
         return batch
@@ -131,10 +134,20 @@ def random_crop(
     `loops` are rows of `Scene.cores` and `Scene.loops`. `faces`, `regions` and `inverted` are those
     of a `Reading`; the first two count where `has_faces` and `has_regions`.
     """
-    scene, edges = _magnified(rng, scene)
+    scene, edges = magnify_scene(rng, scene)
     is_amorphous = rng.random() < AMORPHOUS_FRACTION
-    scene = _disturbed(rng, _amorphous(scene) if is_amorphous else scene, is_amorphous, pictures)
-    field = _exposed(rng, scene, edges)
+    scene = disturb_scene(rng, scene, is_amorphous, pictures)
+    return label_crop(rng, _exposed(rng, scene, edges), scene, is_amorphous)
+
+
+def label_crop(
+    rng: np.random.Generator,
+    field: Field,
+    scene: Scene,
+    is_amorphous: bool,
+    far_plane_fraction: float = 0.15,
+) -> dict[str, torch.Tensor]:
+    """Return the crop of an exposed field, in a random mirror and on a random plane."""
     flip_x, flip_y = (rng.random(2) < 0.5).tolist()
     field, scene = field.mirrored(flip_x, flip_y), _with_mirrored_labels(scene, flip_x, flip_y)
 
@@ -142,9 +155,10 @@ def random_crop(
     is_inverted = rng.random() < INVERTED_FRACTION
     if is_inverted:
         field, optics = field.inverted(), optics.inverted()
-    plane = rng.normal(0, 0.45) if rng.random() < 0.85 else rng.uniform(-2.5, 2.5)
-    features, settings = network_input(field, plane, optics, MARGIN)
-    settings += torch.from_numpy(rng.normal(0, SETTINGS_NOISE, N_SETTINGS)).float()
+    is_near = rng.random() < 1 - far_plane_fraction
+    plane = rng.normal(0, 0.45) if is_near else rng.uniform(-2.5, 2.5)
+    features, settings = field_input(field, plane, optics, MARGIN)
+    settings += torch.from_numpy(rng.normal(0, SETTINGS_NOISE, len(settings))).float()
 
     visible = field.inside[MARGIN:-MARGIN, MARGIN:-MARGIN].numpy() > 0.5
     targets = _targets(rng, scene, plane, visible, is_inverted)
@@ -158,11 +172,17 @@ def _exposed(rng: np.random.Generator, scene: Scene, edges: np.ndarray) -> Light
     """Return the light field of a scene with noise, missing views, and the edges of a scan."""
     area = scene.area * _recorded_views(rng, scene.incidence)
     views, weight = _with_noise(rng, torch.from_numpy(scene.views), area)
-    edges, inside = np.vstack([edges, _rotated_edges(rng)]), torch.ones(SCENE_SHAPE)
-    _clear_beyond(inside.numpy()[None], edges, np.zeros((1, 2), np.float32))
+    edges, inside = add_scan_edges(rng, edges)
     field = LightField.from_views(views, inside, weight, torch.from_numpy(scene.incidence))
-    _clear_beyond(field.contrast.flatten(0, 1).numpy(), edges, scene.shifts.reshape(-1, 2))
+    clear_beyond(field.contrast.flatten(0, 1).numpy(), edges, scene.shifts.reshape(-1, 2))
     return field.half(int(rng.integers(2))) if rng.random() < 0.05 else field
+
+
+def add_scan_edges(rng: np.random.Generator, edges: np.ndarray) -> tuple[np.ndarray, torch.Tensor]:
+    """Return the edges of a scene with those of a rotated scan, and the pixels inside all."""
+    edges, inside = np.vstack([edges, _rotated_edges(rng)]), torch.ones(SCENE_SHAPE)
+    clear_beyond(inside.numpy()[None], edges, np.zeros((1, 2), np.float32))
+    return edges, inside
 
 
 def _stated_optics(rng: np.random.Generator, scene: Scene) -> Optics:
@@ -230,7 +250,7 @@ def _drawn(table: np.ndarray, sigma: float, min_separation: float) -> np.ndarray
     return np.array([presence, 1 - faintness, crossing])
 
 
-def _magnified(rng: np.random.Generator, scene: Scene) -> tuple[Scene, np.ndarray]:
+def magnify_scene(rng: np.random.Generator, scene: Scene) -> tuple[Scene, np.ndarray]:
     """Return a scene as a scan of another step and place shows it, and where that scan ends.
 
     The edges (4, 3) are normals and distances from the middle, px. Each row of views also gets
@@ -244,8 +264,8 @@ def _magnified(rng: np.random.Generator, scene: Scene) -> tuple[Scene, np.ndarra
         for n, centre, shift in zip(size, middle, offset, strict=True)
     )
     level = scene.views.mean(axis=(2, 3), keepdims=True)
-    brightness = rng.lognormal(0, BRIGHTNESS_SCATTER, (N_ROWS, 1, 1, 1)).astype(np.float32)
-    contrast = rng.lognormal(0, CONTRAST_SCATTER, (N_ROWS, 1, 1, 1)).astype(np.float32)
+    brightness = rng.lognormal(0, BRIGHTNESS_SCATTER, (len(level), 1, 1, 1)).astype(np.float32)
+    contrast = rng.lognormal(0, CONTRAST_SCATTER, (len(level), 1, 1, 1)).astype(np.float32)
     contrast *= log_uniform(rng, *CONTRAST_FACTORS)
     views = down @ (scene.views.reshape(-1, size[0]) @ right.T).reshape(scene.views.shape)
     views *= brightness * contrast
@@ -276,10 +296,12 @@ def _amorphous(scene: Scene) -> Scene:
     return replace(scene, views=np.ones_like(scene.views), regions=0 * scene.regions, **tables)
 
 
-def _disturbed(
+def disturb_scene(
     rng: np.random.Generator, scene: Scene, is_amorphous: bool, pictures: Path | None
 ) -> Scene:
     """Return a scene with what else a specimen may show."""
+    if is_amorphous:
+        scene = _amorphous(scene)
     views, incidence = torch.from_numpy(scene.views), torch.from_numpy(scene.incidence)
     if scene.regions[:FAULT].max() < 0.1 and rng.random() < LEVELLED_FRACTION:
         views = views / views.mean(dim=(2, 3), keepdim=True)
@@ -370,7 +392,7 @@ def _rotated_edges(rng: np.random.Generator) -> np.ndarray:
 
 
 @compiled(fastmath=True)
-def _clear_beyond(images, edges, shifts):
+def clear_beyond(images, edges, shifts):
     """Set images (n, H, W) to 0 beyond the edges of the scan, which each has moved by its shift."""
     _, height, width = images.shape
     for n in range(len(images)):

@@ -26,6 +26,7 @@ LOSS_WEIGHTS = {
     "regions": 1.8,
 }
 USUAL_CORES = 700.0  # the weight of all samples of a crop; crops with more lines count more
+FEW_CORES = 50.0  # a crop with this weight tells its common offset only by half
 USUAL_LOOPS = 150.0  # the same for loops; one counts like 7 px of line
 
 
@@ -33,10 +34,30 @@ def loss(network: torch.nn.Module, batch: Batch) -> dict[str, torch.Tensor]:
     """Return the weighted `loss`, its parts, and the fraction of cores at the `right` depth."""
     reading = network(batch["features"], batch["settings"])
     with torch.autocast(batch["features"].device.type, enabled=False):
+        if "free_offset" in batch:
+            batch = _with_common_offset(reading, batch)
         parts = _image_losses(reading, batch) | _line_losses(reading, batch)
         parts |= _foil_losses(reading, batch) | _spot_losses(reading, batch)
     weighted = [weight * parts[name] for name, weight in LOSS_WEIGHTS.items()]
     return {"loss": torch.stack(weighted).sum(), **parts}
+
+
+@torch.no_grad()
+def _with_common_offset(reading: Reading, batch: Batch) -> Batch:
+    """Return a batch whose true depths follow the fraction `free_offset` of each crop's mean error.
+
+    Segments tell differences of depth much better than the distance from the focus. As an error of
+    each pixel, that distance would teach vague depths.
+    """
+    samples, loops = batch["samples"].clone(), batch["loops"].clone()
+    mixture = Mixture.of(_at_samples(reading.pixels, samples))
+    error = (mixture.log_weight.exp() * mixture.depth).sum(dim=-1) - samples[..., DEPTH]
+    weight = samples[..., WEIGHT]
+    offset = batch["free_offset"] * (weight * error).sum(dim=1) / (weight.sum(dim=1) + FEW_CORES)
+    samples[..., DEPTH] += offset[:, None]
+    loops[..., DEPTH] += offset[:, None]
+    faces = batch["faces"] + offset[:, None, None, None]
+    return {**batch, "samples": samples, "loops": loops, "faces": faces}
 
 
 def _image_losses(reading: Reading, batch: Batch) -> dict[str, torch.Tensor]:

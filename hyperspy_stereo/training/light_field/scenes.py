@@ -46,6 +46,8 @@ N_SLICES, SLICE_LIMITS_NM = 38, (2.8, 4.5)  # of a foil
 COLUMN_WIDTH = 2 * USED_RADIUS / N_COLUMNS  # disc radii; one incidence stands for each column
 STEPS_PER_PITCH = 1.6  # incidences across the band from one row of views to the next
 DRIFTING_FRACTION, DRIFT_PER_ROW_PX = 0.2, 0.05
+# Of a scene of the whole disc, in disc radii. Diffracted beams also reach segments beyond the rim.
+DISC_SCENE_RADIUS, DISC_SCENE_STEPS = 1.25, (2 / N_COLUMNS, 0.05)
 
 
 @dataclass(frozen=True, eq=False)
@@ -67,18 +69,16 @@ class Scene:
     regions: np.ndarray  # (3, H, W), the fraction of each of the `REGIONS`
     voltage: float  # kV
     band_width: float  # mrad
+    band_centre: float = 0.0  # disc radii along y
 
 
 def render_scene(seed: int) -> Scene:
     """Return the views of one random specimen."""
     rng = np.random.default_rng([66, SCENE_VERSION, seed])
     conditions = random_conditions(rng)
-    microscope, specimen = conditions.microscope, conditions.foil.specimen
+    microscope = conditions.microscope
     cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
-    is_drawn = conditions.contrast == "drawn"
-    of_grains = [excited_reflections(grain, microscope) for grain in conditions.foil.grains]
-    if conditions.contrast != "many beams":
-        of_grains = [reflections.two_beams() for reflections in of_grains]
+    of_grains = _reflections_of_grains(conditions)
     reflections = of_grains[0]
     pitch = row_pitch(microscope.convergence_angle)
     steps = COLUMN_WIDTH * cone, pitch * cone / STEPS_PER_PITCH
@@ -86,7 +86,7 @@ def render_scene(seed: int) -> Scene:
     band_error = rng.normal(0, 0.4 if rng.random() < 0.75 else 1.5) * pitch
     band_centre = reflections.band_centre / cone + band_error
     weights, area, incidence = _detectors(rng, lattice, cone, band_centre, pitch)
-    views = _diffracted_views(rng, conditions, of_grains, lattice, weights)
+    views = _diffracted_views(rng, conditions, of_grains, lattice, weights, weights.sum(axis=1) > 0)
     views[area == 0] = 1
 
     # The calibration misses the astigmatism, and errs in the rotation and in the lens.
@@ -106,10 +106,68 @@ def render_scene(seed: int) -> Scene:
         shifts += np.outer(shifts @ slow_axis, rng.normal(0, DRIFT_PER_ROW_PX, 2))
     shade_dirt(views, conditions.foil, _rays(conditions, incidence * cone), step)
     _blur_within_columns(rng, views, incidence, defocus, spherical)
-    views = _refocused(rng, views, shifts)
+    views = refocus_views(rng, views, shifts)
+    scene = _complete_scene(rng, conditions, reflections, views, area, incidence, band_centre)
+    return replace(
+        scene, shifts=shifts.reshape(scene.shifts.shape), spherical=spherical + spherical_error
+    )
 
+
+def render_disc_scene(seed: int) -> Scene:
+    """Return the images of one random specimen for all directions in and around the disc.
+
+    The image of any segment is a sum of them. So they are not refocused, their rows are even, and
+    their `area` is the brightness of the probe, from 0 to 1.
+    """
+    rng = np.random.default_rng([122, SCENE_VERSION, seed])
+    conditions = random_conditions(rng)
+    cone, step = 1e-3 * conditions.microscope.convergence_angle, conditions.microscope.pixel_size
+    of_grains = _reflections_of_grains(conditions)
+    steps = DISC_SCENE_STEPS[0] * cone, DISC_SCENE_STEPS[1] * cone
+    lattice = IncidenceLattice.over_probe(
+        of_grains[0], cone, 0.01 * cone, steps, DISC_SCENE_RADIUS * cone
+    )
+    directions = lattice.directions / cone
+    points = np.lexsort(directions.round(3).T)
+    points = points[np.abs(directions[points, 0]) < 1]
+    incidence, aperture = directions[points], lattice.aperture[points]
+    weights = sparse.csr_array(np.eye(len(directions))[points])
+    views = _diffracted_views(rng, conditions, of_grains, lattice, weights, aperture > 0.5)
+    shade_dirt(views, conditions.foil, _rays(conditions, incidence * cone), step)
+
+    # Spots and drawn lines are laid out in focus, and then moved to where the probe sees them.
+    band_centre = of_grains[0].band_centre / cone
+    blank = np.ones_like(views)
+    scene = _complete_scene(rng, conditions, of_grains[0], blank, aperture, incidence, band_centre)
+    radius_squared = (incidence**2).sum(axis=1, keepdims=True)
+    shifts = incidence * (scene.defocus + scene.spherical * radius_squared)
+    views *= refocus_views(rng, scene.views.reshape(views.shape), -shifts)
+    return replace(scene, views=(views / views[aperture > 0.5].mean()).reshape(scene.views.shape))
+
+
+def _reflections_of_grains(conditions: Conditions) -> list[Reflections]:
+    grains = conditions.foil.grains
+    of_grains = [excited_reflections(grain, conditions.microscope) for grain in grains]
+    if conditions.contrast == "many beams":
+        return of_grains
+    return [reflections.two_beams() for reflections in of_grains]
+
+
+def _complete_scene(
+    rng: np.random.Generator,
+    conditions: Conditions,
+    reflections: Reflections,
+    views: np.ndarray,
+    area: np.ndarray,
+    incidence: np.ndarray,
+    band_centre: float,
+) -> Scene:
+    """Add spots and drawn lines to refocused views (V, H, W), and label them."""
+    microscope, specimen = conditions.microscope, conditions.foil.specimen
+    cone, step = 1e-3 * microscope.convergence_angle, microscope.pixel_size
+    is_drawn = conditions.contrast == "drawn"
     # To the views of a row, astigmatism is a change of focus: as an error it teaches vague depths.
-    apparent_shift = 0.0 if is_drawn else astigmatism[0]
+    apparent_shift = 0.0 if is_drawn else conditions.astigmatism[0] * cone / step
     cores = core_labels(conditions.foil, step, cone)
     loops = loop_labels(conditions.foil, step, cone)
     for points in (*cores, loops):
@@ -123,21 +181,22 @@ def render_scene(seed: int) -> Scene:
     y, x = step * np.indices(SCENE_SHAPE)
     faces = (np.array(conditions.foil.faces_at(x, y)) - specimen.thickness / 2) * cone / step
     return Scene(
-        (views / views[area > 0].mean()).reshape(N_ROWS, N_COLUMNS, *SCENE_SHAPE),
-        area.reshape(N_ROWS, N_COLUMNS),
-        incidence.reshape(N_ROWS, N_COLUMNS, 2),
-        shifts.reshape(N_ROWS, N_COLUMNS, 2),
+        (views / views[area > 0].mean()).reshape(-1, N_COLUMNS, *SCENE_SHAPE),
+        area.reshape(-1, N_COLUMNS),
+        incidence.reshape(-1, N_COLUMNS, 2),
+        np.zeros_like(incidence).reshape(-1, N_COLUMNS, 2),
         np.concatenate([np.zeros((0, N_CORE_COLUMNS)), *cores]),
         faces + apparent_shift,
         step,
         microscope.convergence_angle,
-        defocus,
-        spherical + spherical_error,
+        conditions.defocus * cone / step,
+        conditions.spherical * cone**3 / step,
         loops,
         inclusion_labels(conditions.foil, step, cone),
         region_labels(conditions.foil, SCENE_SHAPE, step),
         microscope.voltage,
         1e3 * reflections.band_width,
+        band_centre,
     )
 
 
@@ -189,6 +248,7 @@ def _diffracted_views(
     reflections: list[Reflections],
     lattice: IncidenceLattice,
     weights: sparse.csr_array,
+    is_in_disc: np.ndarray,
 ) -> np.ndarray:
     """Return the views (V, H, W) as the scan records them; vacuum is 1."""
     foil, step = conditions.foil, conditions.microscope.pixel_size
@@ -198,7 +258,7 @@ def _diffracted_views(
     height = float(np.clip(foil.specimen.thickness / N_SLICES, *SLICE_LIMITS_NM))
     views = foil_signals(foil, reflections, lattice, rays, weights, (SCENE_SHAPE, step, height))
     # Some of what is absorbed comes back as an even background, more of it in a wide disc.
-    lost = 1 - views[weights.sum(axis=1) > 0].mean(axis=0)
+    lost = 1 - views[is_in_disc].mean(axis=0)
     returning = rng.uniform(0, 0.6) * min(conditions.microscope.convergence_angle / 55, 1)
     return np.maximum(views + np.float32(returning) * lost, 0.01)
 
@@ -219,7 +279,7 @@ def _blur_within_columns(
         view[:] = ndimage.gaussian_filter(view, sigma * (sigma > 0.25), mode="nearest", truncate=3)
 
 
-def _refocused(rng: np.random.Generator, views: np.ndarray, shifts: np.ndarray) -> np.ndarray:
+def refocus_views(rng: np.random.Generator, views: np.ndarray, shifts: np.ndarray) -> np.ndarray:
     """Move views by `shifts` (V, 2) px, as an uneven scan of any direction shows them."""
     height, width = SCENE_SHAPE
     y, x = np.indices(SCENE_SHAPE, np.float32)
@@ -288,5 +348,6 @@ def _add_spots(
         )
         shadow = np.ones_like(views)
         shade_spots(shadow, replace(specimen, spots=spots), incidence * cone, microscope)
-        by_row = 1 + rng.uniform(0, 0.4) * rng.uniform(-1, 1, N_ROWS).repeat(N_COLUMNS)
+        n_rows = len(views) // N_COLUMNS
+        by_row = 1 + rng.uniform(0, 0.4) * rng.uniform(-1, 1, n_rows).repeat(N_COLUMNS)
         views *= 1 + (shadow - 1) * by_row[:, None, None]

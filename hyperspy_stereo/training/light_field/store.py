@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -17,16 +18,17 @@ from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION, Scene, re
 
 @dataclass(frozen=True)
 class SceneStore:
-    """The scenes in `folder`; each version has its own folder in it."""
+    """The scenes that `render` gives, in `folder`; each version has its own folder in it."""
 
     folder: Path
+    render: Callable[[int], Scene] = render_scene
 
     def draw(self, seed: int) -> None:
         """Render and save the scene of one specimen, unless it is there."""
         if self._path(seed).exists():
             return
         self._path(seed).parent.mkdir(parents=True, exist_ok=True)
-        scene = render_scene(seed)
+        scene = self.render(seed)
         arrays = {
             name: np.array(value, np.float32, order="C") for name, value in vars(scene).items()
         }
@@ -41,8 +43,7 @@ class SceneStore:
         # PyTorch converts half precision several times faster than NumPy.
         tensors = {name: value.float() for name, value in load_file(self._path(seed)).items()}
         tensors["views"] += 1
-        names = [field.name for field in fields(Scene)]
-        arrays: dict[str, Any] = {name: tensors[name].numpy()[()] for name in names}
+        arrays: dict[str, Any] = {name: value.numpy()[()] for name, value in tensors.items()}
         return Scene(**arrays)
 
     def labels(self, seed: int, name: str) -> np.ndarray:

@@ -6,14 +6,18 @@ import json
 import multiprocessing
 import os
 import warnings
+from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 import numba
 import numpy as np
 import torch
 
+from hyperspy_stereo.light_field.features import N_SETTINGS
 from hyperspy_stereo.light_field.line_net import LineNet, trained_network
+from hyperspy_stereo.light_field.segments.rows import N_SEGMENT_SETTINGS
 from hyperspy_stereo.neural.weights import load_weights, read_info, restore
 from hyperspy_stereo.training.config import EngineSettings, load_config, save_config
 from hyperspy_stereo.training.engine import (
@@ -25,7 +29,8 @@ from hyperspy_stereo.training.engine import (
 )
 from hyperspy_stereo.training.light_field.crops import Crops, random_crop, stacked
 from hyperspy_stereo.training.light_field.losses import loss
-from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION
+from hyperspy_stereo.training.light_field.scenes import SCENE_VERSION, render_disc_scene
+from hyperspy_stereo.training.light_field.segment_crops import random_segment_crop
 from hyperspy_stereo.training.light_field.store import SceneStore
 from hyperspy_stereo.training.muon import Muon
 from hyperspy_stereo.training.winograd import use_winograd
@@ -33,6 +38,7 @@ from hyperspy_stereo.training.winograd import use_winograd
 VALIDATION_SEED = 90_000  # of the first specimen; those of training begin at 0
 VALIDATION_BATCH = 8
 GROWING_FRACTION = 0.8  # of a further leg, during which specimens are added
+NEW_INPUT_RATE = 5.0  # relative; at that rate the other layers would forget what lines look like
 SIMULATOR_NICENESS = 10  # so that it leaves the core to the training that it works ahead of
 
 
@@ -67,6 +73,8 @@ class LightFieldConfig:
         The specimens follow on those that these weights have seen.
     oriented : bool
         Has no effect: the network always learns the direction of lines and the sign of g.b.
+    segments : bool
+        Whether the network learns to read segmented detectors, instead of whole light fields.
     """
 
     engine: EngineSettings
@@ -81,6 +89,7 @@ class LightFieldConfig:
     validation_specimens: int = 64
     start: str = ""
     oriented: bool = True
+    segments: bool = False
 
     def __post_init__(self) -> None:
         if len(self.further_steps) != len(self.further_specimens):
@@ -93,12 +102,12 @@ class LightFieldConfig:
 def build(config: LightFieldConfig) -> LineNet:
     """Return the network as training begins with it."""
     torch.manual_seed(config.engine.seed)
-    network = LineNet(config.widths)
+    network = LineNet(config.widths, N_SEGMENT_SETTINGS if config.segments else N_SETTINGS)
     if config.start:
         state, info = load_weights(config.start, "light_field")
         if "components" in info["architecture"]:
             trained = trained_network(state, info["architecture"], config.start)
-            restore(network, trained.state_dict(), config.start)
+            restore(network, network.completed(trained.state_dict()), config.start)
         else:
             warnings.warn(
                 f"The weights {config.start!r} are those of the earlier 3D U-Net, so training "
@@ -135,7 +144,7 @@ def legs_of(config: LightFieldConfig, out: str | Path) -> list[Leg]:
     """Return the legs of a training: the first in `out`, the others in folders within it."""
     lengths = config.engine.steps, *config.further_steps
     totals = config.specimens, *config.further_specimens
-    first_seed = start = _first_seed(config.start)
+    first_seed = start = _first_seed(config.start, config.segments)
     legs: list[Leg] = []
     for number, (steps, total) in enumerate(zip(lengths, totals, strict=True)):
         # A leg that adds no specimens takes those of the one before.
@@ -154,9 +163,12 @@ def legs_of(config: LightFieldConfig, out: str | Path) -> list[Leg]:
     return legs
 
 
-def _first_seed(start: str) -> int:
+def _first_seed(start: str, of_segments: bool) -> int:
     """Return the first seed of this version of the scenes that some weights have not seen."""
-    training = read_info(start, "light_field").get("training", {}) if start else {}
+    info = read_info(start, "light_field") if start else {}
+    if of_segments != ("settings" in info.get("architecture", {})):  # their scenes are others
+        return 0
+    training = info.get("training", {})
     return training["next_seed"] if training.get("scene_version") == SCENE_VERSION else 0
 
 
@@ -174,7 +186,11 @@ def run(
     config = load_config(config_path, LightFieldConfig)
     check_folder(config, out, resume)
     save_config(config, Path(out) / "config.json")
-    store, network = SceneStore(Path(data) / "light_field"), build(config)
+    store, draw_crop = SceneStore(Path(data) / "light_field"), random_crop
+    if config.segments:
+        store = SceneStore(Path(data) / "segments", render_disc_scene)
+        draw_crop = random_segment_crop
+    network = build(config)
     use_winograd(network)
     pictures = None if textures is None else Path(textures)
     legs = legs_of(config, out)
@@ -182,27 +198,32 @@ def run(
     seeds = [seed for leg in legs[first:] for seed in (*leg.earlier_seeds, *leg.seeds)]
     with multiprocessing.get_context("spawn").Pool(1, _start_simulator) as pool:
         pool.map_async(store.draw, seeds, chunksize=1)
-        validation = Validation(store, config.validation_specimens)
+        validation = Validation(store, config.validation_specimens, draw_crop)
         for number, leg in enumerate(legs[first:], first):
             is_begun = resume and (leg.folder / CHECKPOINT).exists()
             if number > 0 and not is_begun:
                 network.load_state_dict(load_state(legs[number - 1].weights)[0])
             specimens = leg.seeds, config.first_specimens, leg.specimens_per_step
+            crops = Crops(store, config.batch, *specimens, leg.engine.seed, pictures)
             result = train(
                 network,
-                Crops(
-                    store, config.batch, *specimens, leg.engine.seed, pictures, leg.earlier_seeds
-                ),
+                replace(crops, earlier_seeds=leg.earlier_seeds, draw_crop=draw_crop),
                 loss,
                 leg.engine,
                 leg.folder,
                 validate=validation,
                 resume=is_begun,
-                optimizer=Muon,
+                optimizer=partial(Muon, rate_factors=_rate_factors(network)),
             )
             if result.reason != "finished":
                 break
     return result
+
+
+def _rate_factors(network: LineNet) -> dict[torch.Tensor, float]:
+    """Return which parameters learn faster: for segments, the layers whose input is new."""
+    first_layers = [*network.stem.parameters(), *network.settings.parameters()]
+    return dict.fromkeys(first_layers, NEW_INPUT_RATE) if network.reads_segments else {}
 
 
 def _leg_to_resume(legs: list[Leg]) -> int:
@@ -221,9 +242,11 @@ def _start_simulator() -> None:
 class Validation:
     """The loss on fixed crops of specimens that training never sees."""
 
-    def __init__(self, store: SceneStore, n_specimens: int) -> None:
+    def __init__(
+        self, store: SceneStore, n_specimens: int, draw_crop: Callable = random_crop
+    ) -> None:
         seeds = range(VALIDATION_SEED, VALIDATION_SEED + n_specimens)
-        crops = [random_crop(np.random.default_rng(seed), store.load(seed)) for seed in seeds]
+        crops = [draw_crop(np.random.default_rng(seed), store.load(seed)) for seed in seeds]
         self.batches = [
             stacked(crops[first : first + VALIDATION_BATCH])
             for first in range(0, len(crops), VALIDATION_BATCH)
