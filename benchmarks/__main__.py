@@ -21,6 +21,8 @@ SUBJECTS = {
     "lines": ["planes", "joint-fit", "real-pairs", "reflections", "junctions"],
     "scans": [
         "light-field",
+        "few-views",
+        "few-views-cost",
         "mixed-field",
         "fringes",
         "orientation",

@@ -33,6 +33,7 @@ from hyperspy_stereo.plotting import (
     plot_truth,
     stretch,
 )
+from hyperspy_stereo.plotting.overlay import plot_on_refocused
 from hyperspy_stereo.plotting.style import OKABE_ITO
 from hyperspy_stereo.simulation.imaging.microscope import ScanNoise
 from hyperspy_stereo.simulation.particles import (
@@ -377,6 +378,26 @@ def _demo_view() -> tuple:
     return pair.data[0], _both(pair), label, 10 / truth.step
 
 
+def segments() -> None:
+    """Two of sixteen segments, the lines from all of them, and those of the whole scan."""
+    scan = load_demo_scan()[0].calibrate_disc().calibrate_kikuchi()
+    views = scan.calibrate_rotation(defocus_sign=1).virtual_stereo(segments=16)
+    results = {
+        "lines from 16 segments": views.detect_dislocations().reconstruct(),
+        "lines from the whole scan": scan.reconstruct(),
+    }
+    figure, axes = plt.subplots(1, 4, figsize=(12.5, 3.3), layout="constrained")
+    for ax, number in zip(axes, (4, 9), strict=False):
+        ax.imshow(stretch(views.data[number]), cmap="gray")
+        ax.set_title(f"segment {number}")
+        ax.set_axis_off()
+    limits = tuple(np.quantile(results["lines from the whole scan"].points[:, 2], [0, 1]))
+    for ax, (title, lines) in zip(axes[2:], results.items(), strict=True):
+        plot_on_refocused(lines, ax, 2.0, depth_limits=limits, colour_bar=ax is axes[-1])
+        ax.set_title(title)
+    figure.savefig(HERE / "segments.png", dpi=90)
+
+
 def _both(pair) -> list[np.ndarray]:
     """What the ridge filter and the network call a line in the left view."""
     with warnings.catch_warnings():
@@ -404,6 +425,7 @@ if __name__ == "__main__":
         disc,
         gallery,
         detection,
+        segments,
     )
     for make in (*pages, particles, atoms, regions, low_dose, time_series, topology):
         make()

@@ -20,6 +20,7 @@ class Doubt(StrEnum):
     ONE_ZONE = auto()
     NEW_INDICES = auto()
     POORLY_TRACED = auto()
+    NEARLY_FLAT = auto()
     LINES_REFUTED = auto()
     JOINS_CONTRADICTED = auto()
     VECTOR_CONTRADICTED = auto()

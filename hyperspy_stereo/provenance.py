@@ -46,6 +46,8 @@ NOT_SETTINGS = (
     "Bragg",
     "structure",
     "Cores",
+    "Volume",
+    "Apertures",
     "Centres",
     "Particles",
     "Table",

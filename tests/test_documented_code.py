@@ -21,6 +21,8 @@ from hyperspy_stereo.datasets import example_atoms
 from hyperspy_stereo.datasets.demo_scan import load_demo_scan, uncalibrated_scan
 from hyperspy_stereo.lines import DislocationNetwork
 from hyperspy_stereo.provenance import sources_of
+from hyperspy_stereo.scan.detectors import segment_masks
+from hyperspy_stereo.scan.disc import Disc
 from hyperspy_stereo.simulation import simulate_scan
 from hyperspy_stereo.simulation.files import write_dm4, write_mib
 from tests.command.whole_jobs import run_demo_once
@@ -56,6 +58,10 @@ def written(scan, tmp_path_factory):
     for name, image in zip("ab", tilted_images(), strict=True):
         write_dm4(folder / f"{name}.dm4", image, 1.0)
     write_dm4(folder / "image.dm4", segment_images()[0], 1.0)
+    disc = Disc(tuple(scan.disc_centre), scan.disc_radius, 0.5)
+    masks = segment_masks(scan.stack.shape[2:], disc, 8, start=45 - scan.scan_rotation)
+    for number, mask in enumerate(masks):
+        write_dm4(folder / f"segment_{number}.dm4", np.tensordot(scan.stack, mask), scan.pixel_size)
     particle, _ = example_atoms("HRTEM", dose=200)
     write_dm4(folder / "particle.dm4", particle.data, 0.025, voltage=300.0, mode="TEM")
     for number, pattern in enumerate(scan.stack[0, :48]):

@@ -96,6 +96,16 @@ def test_depths_agree_with_the_truth(network, truth):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("detectors", [{"layout": "pair"}, {"segments": 16}])
+def test_clear_lines_with_much_parallax_are_matched(signal, truth, detectors):
+    lines = signal.virtual_stereo(**detectors).detect_dislocations().reconstruct()
+    assert lines.metadata.Stereo.Detection.method == "unet"
+    assert not lines.metadata.has_item("Stereo.doubts.nearly_flat")
+    error = depth_errors(lines.points_in_scan, truth.lines, truth.pixel_size)
+    assert np.nanmedian(np.abs(error - np.nanmedian(error))) < 8
+
+
+@pytest.mark.slow
 def test_wrong_sign_of_rotation_mirrors_depth(signal, truth, network):
     rotation = signal.metadata.Stereo.scan_rotation + 180
     mirrored = signal.virtual_stereo(rotation=rotation).detect_dislocations().reconstruct()

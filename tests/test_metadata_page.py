@@ -15,6 +15,7 @@ WHOLE = {
     "Alignment",
     "Particles",
     "Table",
+    "Volume",
     "view_grid",
     "grid",
 }  # nodes that the page names as one
@@ -41,6 +42,10 @@ def lines():
     return scan().virtual_stereo().detect_dislocations()
 
 
+def matched_lines():
+    return scan().virtual_stereo().detect_dislocations("unet")
+
+
 def series():
     signal, _ = example_tilt_series()
     return signal.inav[1:4].align()
@@ -57,7 +62,7 @@ def atoms():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("made", [scan, lines, series, particles, atoms])
+@pytest.mark.parametrize("made", [scan, lines, matched_lines, series, particles, atoms])
 def test_each_entry_is_on_the_page(made):
     named = set(re.findall(r"`(?:\w+\.)*(\w+)`", PAGE.read_text("utf-8")))
     found = remembered(made().metadata.Stereo.as_dictionary())

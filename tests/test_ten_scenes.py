@@ -136,7 +136,7 @@ def scan_through_slits(noise):
         "Kikuchi line, degrees": found.kikuchi_azimuth,
         "scan rotation, degrees": found.scan_rotation,
         "stereo angle, degrees": pair.stereo_angle,
-        **lines_found(pair.detect_dislocations().reconstruct(), truth),
+        **lines_found(pair.detect_dislocations("unet").reconstruct(), truth),
     }
 
 

@@ -194,7 +194,7 @@ def match(pair):
     """Lines of two views, or of a band, as matched."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        return pair.detect_dislocations(show_progressbar=False).reconstruct(refine=None)
+        return pair.detect_dislocations("unet", show_progressbar=False).reconstruct(refine=None)
 
 
 def signs_and_errors(matched, more, lines, pixel_size) -> tuple[np.ndarray, np.ndarray]:
@@ -272,7 +272,7 @@ def speed() -> str:
     _, (pair, _), *_ = recorded(1, DEVELOPMENT, False, 512, 3)
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        maps = pair.detect_dislocations(show_progressbar=False)
+        maps = pair.detect_dislocations("unet", show_progressbar=False)
         matched = maps.reconstruct(refine=None)
     lines = [line / matched.pixel_size for line in matched.lines]
     sigma = np.split(matched.sigma, np.flatnonzero(np.diff(matched.line_index)) + 1)

@@ -14,7 +14,9 @@ from __future__ import annotations
 import argparse
 import json
 import warnings
+from collections.abc import Callable, Iterable
 from dataclasses import asdict, replace
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
@@ -27,7 +29,7 @@ from benchmarks.scans.proving_ground import FOLDER, as_signal, load_scan, scan_p
 from benchmarks.scans.refinement import judged, nominal_foil
 from benchmarks.scans.series_fit import fitted_areas, fitted_to_series
 from benchmarks.scans.series_ground import series_paths
-from hyperspy_stereo import DislocationNetwork
+from hyperspy_stereo import Diffraction4DStereo, DislocationNetwork
 from hyperspy_stereo.files.writing import write_file
 from hyperspy_stereo.light_field import reconstruction
 from hyperspy_stereo.light_field.calibration import Calibration, calibration_from_text
@@ -49,13 +51,15 @@ RIDGE = 1e-3  # leaves a feature without a factor if the weights give it no valu
 # if this fraction of its points is.
 MAX_DEPTH_ERROR, MIN_ON_LINES = 0.25, 0.7
 
+Job = tuple[Callable, Diffraction4DStereo, dict]  # what gives the lines, their scan and its truth
+
 
 def fitted_to_depths(paths: list[Path], known: Calibration) -> Calibration:
     """Return a calibration by whose stretch lines and faces spread as far as the true ones."""
     spreads, thickness_ratios = [], []
     for path in tqdm(paths, "Depths"):
         signal, truth = load_scan(path)
-        lines, cores = _lines_and_cores(signal, truth)
+        lines, cores = _lines_and_cores(partial(_reconstructed, signal, truth))
         if lines is None:
             continue
         thickness_ratios.append(_thickness_ratio(cores, signal, truth))
@@ -73,12 +77,27 @@ def fitted_to_depths(paths: list[Path], known: Calibration) -> Calibration:
 
 def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
     """Return a calibration with sigma, the estimates and the thickness of `s.reconstruct()`."""
-    features, scores, errors, thickness_ratios, has_edge = [], [], [], [], []
-    for path in tqdm(paths, "Tracing"):
+
+    def job(path: Path, is_faint: bool) -> Job:
         signal, truth = load_scan(path)
+        if is_faint:
+            counts = np.random.default_rng(0).binomial(signal.data, FAINT_FRACTION)
+            signal = as_signal(counts, truth)
+        return partial(_reconstructed, signal, truth), signal, truth
+
+    jobs = (job(path, False) for path in tqdm(paths, "Tracing"))
+    return fitted_to_results(jobs, (job(path, True) for path in paths[::4]), known)
+
+
+def fitted_to_results(
+    jobs: Iterable[Job], faint_jobs: Iterable[Job], known: Calibration
+) -> Calibration:
+    """Return a calibration for the lines of some jobs; faint ones serve only the estimates."""
+    features, scores, errors, thickness_ratios, has_edge = [], [], [], [], []
+    for reconstruct, signal, truth in jobs:
         with mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality:
-            lines, cores = _lines_and_cores(signal, truth)
-        if lines is None:
+            lines, cores = _lines_and_cores(reconstruct)
+        if lines is None or cores is None:
             continue
         features.append(quality.estimate.call_args.args[0])
         scores.append(line_scores(lines, truth))
@@ -88,11 +107,9 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
 
     lengths = [each["length"] for each in scores]
 
-    for path in tqdm(paths[::4], "At a low dose"):
-        signal, truth = load_scan(path)
-        counts = np.random.default_rng(0).binomial(signal.data, FAINT_FRACTION)
+    for reconstruct, _, truth in faint_jobs:
         with mock.patch.object(reconstruction, "Quality", wraps=reconstruction.Quality) as quality:
-            lines = _reconstructed(as_signal(counts, truth), truth)
+            lines = reconstruct()
         if lines is not None:
             features.append(quality.estimate.call_args.args[0])
             scores.append(line_scores(lines, truth))
@@ -115,9 +132,9 @@ def fitted_to_tracing(paths: list[Path], known: Calibration) -> Calibration:
     )
 
 
-def _lines_and_cores(signal, truth: dict) -> tuple[DislocationNetwork | None, CoreVolume | None]:
+def _lines_and_cores(reconstruct: Callable) -> tuple[DislocationNetwork | None, CoreVolume | None]:
     with mock.patch.object(reconstruction, "find_loops", wraps=reconstruction.find_loops) as read:
-        lines = _reconstructed(signal, truth)
+        lines = reconstruct()
     return lines, read.call_args.args[0] if read.called else None
 
 

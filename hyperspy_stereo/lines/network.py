@@ -432,7 +432,8 @@ class DislocationNetwork(Calibrated, WithProvenance):
         if self.refocused_image is not None:
             warnings.warn(
                 "This editor shows two views of the light field, and takes the depth of a drawn "
-                "line from them alone. s.inspect(lines) uses the whole scan.",
+                "line from them alone. s.inspect(lines) uses the whole scan, and "
+                "lines.inspect(views) all segments.",
                 ImageQualityWarning,
                 stacklevel=2,
             )
@@ -441,15 +442,17 @@ class DislocationNetwork(Calibrated, WithProvenance):
 
     def inspect(
         self,
-        scans: Sequence[Diffraction4DStereo | Signal2D],
+        scans: Sequence[Diffraction4DStereo | Signal2D] | ViewStack,
         path: str | Path | None = None,
         show_progressbar: bool | None = None,
     ) -> SeriesInspector:
         """Correct the lines of a series on all its scans or images, and decide their vectors.
 
+        Lines from a segmented detector are corrected on the `StereoPair` of its segments.
+
         Parameters
         ----------
-        scans : list of Diffraction4DStereo or of Signal2D
+        scans : list of Diffraction4DStereo or of Signal2D, or StereoPair
             The scans or the images that ``reconstruct_series`` got, in any order. They may be
             loaded anew.
         path : str or Path, optional
@@ -464,11 +467,11 @@ class DislocationNetwork(Calibrated, WithProvenance):
         Raises
         ------
         ValueError
-            If the lines are not those of a series, or one of its scans or images is missing.
+            If the lines are neither of a series nor of segments, or a scan or image is missing.
         """
-        from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
+        from hyperspy_stereo.widgets.inspector.opening import open_inspector
 
-        return SeriesInspector(scans, self, path, show_progressbar)
+        return open_inspector(scans, self, path, show_progressbar)
 
     # Density ---------------------------------------------------------------------------------
 

@@ -36,6 +36,7 @@ from hyperspy_stereo.lines.series.record import (
 )
 from hyperspy_stereo.lines.series.verdicts import fits_no_candidate
 from hyperspy_stereo.lines.threading_foil import reliable_surfaces
+from hyperspy_stereo.provenance import is_from_light_field
 from hyperspy_stereo.summaries import (
     format_explained,
     format_interval,
@@ -52,6 +53,7 @@ CONFIRMED, UNCONFIRMED = "kept", "kept, unconfirmed"
 TOO_SMALL = "too small to tell"  # spots that may be loops; each counts as one point
 SHARED_ROW_CHARACTERS, MAX_ROW_CHARACTERS = 66, 86
 U_NET_FACES = "as the U-Net sees the faces"
+SOURCES_OF_DEPTH = {"scan": "all {n_views} views of the scan", "segments": "{n_views} detectors"}
 FINDINGS = {
     "vacuum": "vacuum ({:.0%})",
     "other_grain": "a second grain ({:.0%})",
@@ -114,6 +116,8 @@ def summary_figures(network: DislocationNetwork) -> list[tuple[str, str]]:
         figures.append(("density", "lines lie in one layer: set_foil_thickness(...) first"))
     stereo = network.provenance.get("Stereo", {})
     estimates = stereo.get("Reconstruction", {})
+    if is_from_light_field(stereo) and "read" in (detection := stereo["Detection"]):
+        figures.append(("depths from", SOURCES_OF_DEPTH[detection["read"]].format(**detection)))
     if findings := estimates.get("findings"):
         met = [text.format(findings[name]) for name, text in FINDINGS.items() if name in findings]
         figures.append(("also in the field", "; ".join(met)))

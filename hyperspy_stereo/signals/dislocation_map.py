@@ -17,8 +17,11 @@ from hyperspy_stereo.image.ridge_detector import STRICT
 from hyperspy_stereo.provenance import record_of, variable_name
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.steps.detecting import as_map, bears_text, in_memory, warn_of_views
+from hyperspy_stereo.signals.steps.few_views.detecting import compute_map, is_deferred
+from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_matched_flat
+from hyperspy_stereo.signals.steps.few_views.maps import shown_cores, trace_volume, without_volume
 from hyperspy_stereo.signals.steps.overview import describe_scan
-from hyperspy_stereo.signals.view_stack import ViewStack
+from hyperspy_stereo.signals.view_stack import VOLUME, VOLUME_FRAME, ViewStack
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
     WarningLog,
@@ -109,6 +112,7 @@ class DislocationMap(ViewStack):
     _signal_type = "DislocationMap"
     _alias_signal_types = ["dislocation_map"]  # noqa: RUF012 (HyperSpy's own form)
     _special_types = {"DislocationMap": ("Stereo.Detection.Cores", "LightFieldMap")}  # noqa: RUF012
+    _frames = (*ViewStack._frames, VOLUME_FRAME)
     _additional_slicing_targets = [  # noqa: RUF012
         *ViewStack._additional_slicing_targets,
         "metadata.Stereo.Detection.images",
@@ -230,6 +234,10 @@ class DislocationMap(ViewStack):
     ) -> DislocationNetwork:
         """Match the lines of all views and turn them into 3D.
 
+        Where ``detect_dislocations()`` has read all views at once, the lines have their depths
+        already, and are traced as by ``reconstruct()`` of a scan. They are matched only if the map
+        was edited, or `disparity_range` or `refine` is given.
+
         Parameters
         ----------
         disparity_range : (float, float), optional
@@ -284,13 +292,22 @@ class DislocationMap(ViewStack):
         confidence, min_length = _checks.line_limits(min_confidence, min_length, foil_thickness)
         disparity_range = checked_settings(disparity_range, refine)
         log = WarningLog()
-        with _checks.clock("Matching the lines", show_progressbar):
-            network, settings = self._specialised()._trace_lines(
-                confidence, min_length, disparity_range, refine, show_progressbar
-            )
-        describe_scan(self, network)
+        with _checks.clock("Tracing the lines", show_progressbar):
+            maps = compute_map(self, show_progressbar) if is_deferred(self) else self
+            cores = None
+            if maps.metadata.has_item(VOLUME):
+                asks_for_matching = disparity_range is not None or refine != "auto"
+                cores = None if asks_for_matching else shown_cores(maps)
+                maps = without_volume(maps) if cores is None else maps
+            if cores is None:
+                network, settings = maps._specialised()._trace_lines(
+                    confidence, min_length, disparity_range, refine, show_progressbar
+                )
+            else:
+                network, settings = trace_volume(maps, cores, confidence, min_length)
+        describe_scan(maps, network)
         settings = {"min_confidence": confidence, "min_length": min_length, **settings}
-        network.provenance = record_of(self.metadata, settings, log.messages)
+        network.provenance = record_of(maps.metadata, settings, log.messages)
         return network if foil_thickness is None else network.set_foil_thickness(foil_thickness)
 
     def _trace_lines(
@@ -316,6 +333,7 @@ class DislocationMap(ViewStack):
         views = detected_views(maps, probability, maps.attached("images"))
         show = _checks.wanted(show_progressbar)
         lines = reconstruct_lines(views, disparity_range, min_confidence, min_length, refine, show)
+        warn_if_matched_flat(maps, lines)
         if views.images is not None and bears_text(self):
             is_blank = np.any([blank_margins(image) for image in views.images], axis=0)
             lines.foil_fraction = 1 - float(is_blank.mean())
@@ -403,7 +421,8 @@ class DislocationMap(ViewStack):
         """
         from hyperspy_stereo.widgets.line_editor import line_editor
 
-        maps = in_memory(self) if self._lazy else self
+        maps = compute_map(self, None) if is_deferred(self) else self
+        maps = in_memory(maps) if maps._lazy else maps
         images = maps.attached("images")
         if images is None:
             raise ValueError(
@@ -499,6 +518,24 @@ class DislocationMap(ViewStack):
 
 class LazyDislocationMap(LazySignal2D, DislocationMap):
     """Lazy twin of :class:`DislocationMap`."""
+
+    def compute(
+        self, close_file: bool = False, show_progressbar: bool | None = None, **kwargs: Any
+    ) -> None:
+        """Compute the map in place as HyperSpy does, with any depths that are found with it."""
+        if is_deferred(self):
+            computed = compute_map(self, show_progressbar)
+            self.data = computed.as_lazy().data
+            self.metadata.Stereo, self._origin = computed.metadata.Stereo, None
+            show_progressbar = False
+        super().compute(close_file, show_progressbar, **kwargs)
+
+    def save(self, *args: Any, **options: Any) -> None:
+        """Save the map as HyperSpy does, with any depths that are found with it."""
+        if is_deferred(self):
+            compute_map(self, None).save(*args, **options)
+        else:
+            super().save(*args, **options)
 
 
 def _probabilities(array: np.ndarray) -> np.ndarray:

@@ -6,7 +6,7 @@ from typing import Any
 
 from hyperspy.signals import LazySignal2D
 
-from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD
+from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, DEFAULT_METHOD
 from hyperspy_stereo.signals.stereo_pair import StereoPair
 from hyperspy_stereo.signals.view_stack import ViewStack
 
@@ -40,7 +40,7 @@ class LightField(StereoPair):
     def _detect_lines(
         self, method: str, settings: dict[str, Any], show_progressbar: bool | None
     ) -> ViewStack:
-        if method != DEFAULT_METHOD or not self.has_all_views():
+        if method not in (AUTOMATIC, DEFAULT_METHOD) or not self.has_all_views():
             return super()._detect_lines(method, settings, show_progressbar)
         # The steps make light fields, so they import this module.
         from hyperspy_stereo.signals.steps import light_field

@@ -48,28 +48,14 @@ class LightFieldMap(DislocationMap):
 
     def _cores(self) -> CoreVolume:
         """Return the part of the volume that this map covers."""
-        from hyperspy_stereo.signals.steps.core_networks import stored_cores
-
         to_volume = self._frame(*CORES_FRAME)
         if to_volume is None or not self._is_unscaled():
             raise ValueError(
                 "This map was binned or mirrored after its lines were found in the light field. Do "
                 "that to the scan or to its views, then call detect_dislocations()."
             )
-        stored = self.metadata.get_item(CORES).as_dictionary()
-        del stored["transform"], stored["grid"]
-        if (written := stored.pop("format", 1)) > light_field.CORES_FORMAT:
-            raise ValueError(
-                f"This map has a volume of format {written}, and this version reads up to "
-                f"{light_field.CORES_FORMAT}: update hyperspy_stereo."
-            )
-        # A file returns numbers as NumPy's scalars, which would change the precision of arrays.
-        arrays = {name: np.asarray(value) for name, value in stored.items()}
-        values: dict[str, Any] = {
-            name: array if array.ndim else array.item() for name, array in arrays.items()
-        }
         size = np.array(self.axes_manager.signal_shape)
-        return stored_cores(values).cropped(to_volume[:, 2], size)
+        return light_field.stored_volume(self, CORES).cropped(to_volume[:, 2], size)
 
     def _trace_lines(
         self,

@@ -30,6 +30,8 @@ from hyperspy_stereo.signals.renewal.scan_basis import Basis
 from hyperspy_stereo.signals.saving import SafeSaving
 from hyperspy_stereo.signals.steps import calibrating, light_field, projecting
 from hyperspy_stereo.signals.steps.denoising import denoised_scan
+from hyperspy_stereo.signals.steps.few_views.apertures import write_virtual_apertures
+from hyperspy_stereo.signals.steps.few_views.whole_scan import link_to_scan
 from hyperspy_stereo.signals.steps.overview import describe_scan, scan_overview
 from hyperspy_stereo.signals.steps.refocusing import refocused
 from hyperspy_stereo.signals.stereo_pair import StereoPair
@@ -533,7 +535,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         Disc, Kikuchi band and scan rotation are calibrated first where they are not yet, and stay
         in the metadata. The rest is what
-        ``virtual_stereo("light field").detect_dislocations().reconstruct()`` does step by step.
+        ``virtual_stereo().detect_dislocations().reconstruct()`` does step by step.
 
         Parameters
         ----------
@@ -821,7 +823,7 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
     def virtual_stereo(
         self,
-        layout: Layout = "pair",
+        layout: Layout | None = None,
         n_views: int | None = None,
         radius: float | None = None,
         shape: str = "auto",
@@ -836,7 +838,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
 
         Parameters
         ----------
-        layout : {"pair", "line", "band", "disc", "light field"}
+        layout : {"pair", "line", "band", "disc", "light field"}, optional
+            By default the views of "pair", which then stand for the whole scan: unless they are
+            changed, or detectors are chosen below, their dislocations are found in all views.
+            They keep the scan alive for that.
             "pair": two detectors far apart along the Kikuchi line, where contrast is the same.
             "line": `n_views` along it. "band": small detectors in rows within 0.25 disc radii of
             it, whose lines must agree. "disc": the whole disc. "light field": up to 16 rows of 8
@@ -892,9 +897,10 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
         if masks is not None and np.ndim(masks) == 2:
             return projecting.single_image(self, np.asarray(masks))
         renewing.renew(self, show_progressbar)
+        choices = (n_views, radius, positions, segments, masks)
+        has_own_detectors = shape != "auto" or any(value is not None for value in choices)
         if layout == LAYOUT:
-            fixed = (n_views, radius, positions, segments, masks)
-            if shape != "auto" or any(value is not None for value in fixed):
+            if has_own_detectors:
                 raise ValueError(
                     "The light field has detectors of its own: leave out n_views, radius, shape, "
                     "positions, segments and masks, or choose another layout."
@@ -917,10 +923,15 @@ class Diffraction4DStereo(SafeSaving, ElectronDiffraction2D):
             masks = segment_masks(self.data.shape[2:], disc, segments)
             details, kikuchi = {"shape": "segment", "segments": segments}, None
         else:
+            chosen = "pair" if layout is None else layout
             masks, details, kikuchi = projecting.round_detectors(
-                self, layout, n_views, radius, shape, direction, positions, show_progressbar
+                self, chosen, n_views, radius, shape, direction, positions, show_progressbar
             )
-        views = projecting.virtual_views(self, masks, details, kikuchi, rotation, flip, axes)
+        detectors = masks, details, kikuchi, rotation, flip
+        views = projecting.virtual_views(self, *detectors, axes)
+        write_virtual_apertures(views, self, details)
+        if layout is None and direction == "auto" and not has_own_detectors:
+            link_to_scan(views, self, rotation, detectors)
         return log.added_to(views, "virtual_stereo")
 
     def interactive_stereo(

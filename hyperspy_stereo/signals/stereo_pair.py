@@ -17,10 +17,14 @@ from hyperspy_stereo.image.limits import check_size
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.series.stage import warn_of_other_tilt
 from hyperspy_stereo.signals.steps import tomograms
-from hyperspy_stereo.signals.steps.detecting import DEFAULT_METHOD, detected
+from hyperspy_stereo.signals.steps.detecting import AUTOMATIC, detected
+from hyperspy_stereo.signals.steps.few_views.apertures import write_sectors
+from hyperspy_stereo.signals.steps.few_views.origins import set_source, source_of
 from hyperspy_stereo.signals.steps.segments import (
-    segment_angles,
+    drop_dark_segments,
+    sector_angles,
     segment_incidence,
+    segment_sectors,
     with_same_contrast,
 )
 from hyperspy_stereo.signals.steps.stacking import as_list, stacked
@@ -123,6 +127,7 @@ class StereoPair(ViewStack):
         """Make a stack of views from the images of the segments of an annular detector.
 
         Give either `convergence_angle`, `inner` and `outer`, or the `stereo_angle` that follows.
+        Dislocations get much better depths from the radii, with `kikuchi` and a pixel size.
 
         Parameters
         ----------
@@ -141,15 +146,14 @@ class StereoPair(ViewStack):
         width : float, optional
             Degrees that a segment spans. By default neighbours in a ring touch.
         kikuchi : float, optional
-            Azimuth of the Kikuchi line in degrees in the image's axes: that of g plus 90. Only
-            segments along it show dislocations with the same contrast, and only these are used
-            for them; particles use all. By default found from the images.
+            Azimuth of the Kikuchi line in degrees in the image's axes: that of g plus 90.
+            Particles do not need it. By default it is found from the images.
 
         Raises
         ------
         TypeError, ValueError
             As for :meth:`from_images`, and if azimuths and images do not pair up, the directions
-            are given twice or not at all, or a segment lies outside the bright-field disc.
+            are given twice or not at all, or fewer than two segments lie in the bright-field disc.
 
         Examples
         --------
@@ -176,8 +180,12 @@ class StereoPair(ViewStack):
                 kikuchi=kikuchi,
             )
             return over_time(lambda *frames: each(frames, *settings), items)
+        sectors = None
         if stereo_angle is None:
-            stereo_angle = segment_angles(azimuths, convergence_angle, inner, outer, width)
+            sectors = segment_sectors(azimuths, convergence_angle, inner, outer, width)
+            items, sectors = drop_dark_segments(items, sectors)
+            disc_radius = float(np.mean(np.asarray(convergence_angle, float)))
+            stereo_angle, azimuths = sector_angles(sectors, disc_radius), sectors[:, 0].tolist()
         elif any(radius is not None for radius in (convergence_angle, inner, outer, width)):
             raise ValueError(
                 "give either stereo_angle or convergence_angle, inner and outer: it follows from "
@@ -186,9 +194,18 @@ class StereoPair(ViewStack):
         incidence = segment_incidence(stereo_angle, azimuths, len(items))
         named = {f"images[{i}]": item for i, item in enumerate(items)}
         views = StereoPair(**stacked(named, pixel_size, units)).set_incidence(incidence, "tiltless")
+        if sectors is not None:
+            write_sectors(views, sectors, disc_radius)
         if kikuchi is not None:
             views._write_kikuchi(checks.real_number(kikuchi, "kikuchi", "degrees"))
         return log.recorded_in(views, "from_segments")
+
+    def as_lazy(self, *args: Any, **kwargs: Any) -> LazyStereoPair:
+        """Return lazy views as HyperSpy does; a pair still stands for its scan."""
+        lazy = super().as_lazy(*args, **kwargs)
+        if (source := source_of(self)) is not None:
+            set_source(lazy, source)
+        return lazy
 
     def align(self, tilt_axis: float | None = None, min_inliers: int = 8) -> StereoPair:
         """Register images of a tilted specimen and rotate the tilt axis to the vertical.
@@ -327,7 +344,7 @@ class StereoPair(ViewStack):
 
     def detect_dislocations(
         self,
-        method: str = DEFAULT_METHOD,
+        method: str = AUTOMATIC,
         weights: str | os.PathLike | None = None,
         show_progressbar: bool | None = None,
         **settings: object,
@@ -336,12 +353,13 @@ class StereoPair(ViewStack):
 
         Parameters
         ----------
-        method : {"unet", "ridge"}
-            "unet": a trained network, which also tells boundaries from lines; it takes dark and
-            bright lines of any usual width. "ridge": oriented line filters with automatic scale
-            and threshold; needs no weights.
+        method : {"auto", "unet", "ridge"}
+            "unet": a trained network reads each view, and also tells boundaries from lines; it
+            takes dark and bright lines of any usual width. "ridge": oriented line filters with
+            automatic scale and threshold; needs no weights. "auto": views of one exposure are read
+            all at once where that is more accurate (see the notes), and others by "unet".
         weights : str or path, optional
-            For "unet": the name of shipped weights or a ``.safetensors`` file of your own.
+            The name of shipped weights or a ``.safetensors`` file of your own.
         show_progressbar : bool, optional
             Whether to show a bar after two seconds. By default HyperSpy's preference.
         **settings
@@ -375,9 +393,13 @@ class StereoPair(ViewStack):
         single views out before, not after. Each row of views along the Kikuchi line shows other
         lines, and ``reconstruct()`` keeps what several rows agree on.
 
-        Of the segments of an annular detector only those along the Kikuchi line show dislocations
-        alike. The map then has two views, the means of the segments at either end of that line; a
-        warning and ``metadata.Stereo.Segments`` say which these are, and which are left out.
+        With "auto", the unchanged pair of ``virtual_stereo()`` stands for the light field of its
+        scan. Segments of known radii, and the layout "pair", are read as a coarse light field.
+        Either way the map has two views and the depths of their lines, but no boundaries. An
+        option of "unet" chooses that method instead.
+
+        The two views in a map of segments are the means of those at either end of the Kikuchi
+        line; ``metadata.Stereo.Segments`` says which. "unet" and "ridge" use no others, and warn.
 
         Examples
         --------
@@ -404,6 +426,11 @@ class StereoPair(ViewStack):
     def _detect_lines(
         self, method: str, settings: dict[str, Any], show_progressbar: bool | None
     ) -> ViewStack:
+        if method == AUTOMATIC:
+            # The steps make light fields, so they import this module.
+            from hyperspy_stereo.signals.steps.few_views.detecting import detect_lines
+
+            return detect_lines(self, settings, show_progressbar)
         return detected(with_same_contrast(self), method, settings, show_progressbar)
 
     def detect_particles(
@@ -647,3 +674,10 @@ class StereoPair(ViewStack):
 
 class LazyStereoPair(LazySignal2D, StereoPair):
     """Lazy twin of :class:`StereoPair`: its views are a dask graph until computed."""
+
+    def compute(self, *args: Any, **kwargs: Any) -> None:
+        """Compute the views in place as HyperSpy does; a pair still stands for its scan."""
+        source = source_of(self)
+        super().compute(*args, **kwargs)
+        if source is not None:
+            set_source(self, source)

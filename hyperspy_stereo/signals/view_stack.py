@@ -19,6 +19,7 @@ from hyperspy_stereo.scan.groups import outer_views
 from hyperspy_stereo.scan.rectified import inside_scan
 from hyperspy_stereo.signals import checks
 from hyperspy_stereo.signals.saving import SafeSaving
+from hyperspy_stereo.signals.steps.few_views.origins import Origin
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
     WarningLog,
@@ -81,6 +82,13 @@ SEEN_FROM = "Stereo.Detection.seen_from"
 KIKUCHI = "Stereo.kikuchi_direction"
 # In the metadata of tilted views that were cropped or binned: x of the tilt axis, px.
 AXIS_COLUMN = "Stereo.tilt_axis_column"
+# In the metadata of segments and virtual pairs, in disc radii: for each view x and y of the middle
+# of its detector with two sizes, and x and y of the point of the band that is nearest the centre.
+APERTURES = "Stereo.Apertures"
+OUTLINES, BAND_CENTRE = f"{APERTURES}.outlines", f"{APERTURES}.band_centre"
+# In the metadata of a map of two views: the volume of cores that it shows.
+VOLUME = "Stereo.Detection.Volume"
+VOLUME_FRAME = f"{VOLUME}.transform", f"{VOLUME}.grid"
 
 
 class ViewStack(SafeSaving, Signal2D):
@@ -104,6 +112,7 @@ class ViewStack(SafeSaving, Signal2D):
     _special_types: dict[str, tuple[str, str]] = {}  # noqa: RUF012
     """For a signal type: an entry of the metadata, and the subclass that then does the work.
     Files of version 0.2 have light fields and their maps under the general types."""
+    _origin: Origin | None = None
 
     def __init__(self, *args: Any, **kwds: Any) -> None:
         if args and isinstance(args[0], BaseSignal):  # with its calibration and metadata
@@ -114,6 +123,11 @@ class ViewStack(SafeSaving, Signal2D):
         for axis in self.axes_manager.signal_axes:
             if axis.is_uniform:
                 calibrate(axis)
+
+    def __deepcopy__(self, memo: dict) -> ViewStack:
+        copy = super().__deepcopy__(memo)
+        copy._origin = self._origin
+        return copy
 
     def _specialised(self) -> Any:
         """Return this signal, or the same as the subclass that its metadata call for."""
@@ -250,6 +264,8 @@ class ViewStack(SafeSaving, Signal2D):
         stereo_angle(rows)
         self.metadata.set_item("Stereo.geometry", check_geometry(known or "tiltless"))
         self._write_incidence(rows)
+        if self.metadata.has_item(APERTURES):  # they would contradict the new directions
+            del self.metadata.Stereo.Apertures
         return log.recorded_in(self, "set_incidence")
 
     def _write_incidence(self, rows: np.ndarray) -> None:
@@ -370,17 +386,23 @@ class ViewStack(SafeSaving, Signal2D):
         mirrored = [isinstance(t, slice) and (t.step or 1) < 0 for t in image[::-1]]
         signs = np.where(mirrored, -1.0, 1.0) if len(mirrored) == 2 else 1.0
         views = taken[0] if n_navigation else slice(None)
+        for rows in directions.values():
+            rows[:, :2] *= signs
         (result if out is None else out)._write_directions(
-            {name: np.atleast_2d((signs * rows)[views]) for name, rows in directions.items()}
+            {name: np.atleast_2d(rows[views]) for name, rows in directions.items()}
         )
         return result
 
     def _directions(self) -> dict[str, np.ndarray]:
-        """What the metadata hold one row of for each view (theta_x, theta_y in mrad), by name."""
+        """Return copies of the metadata that have a row for each view, which begins with x, y."""
         if self.axes_manager.navigation_dimension > 1:
             return {}
-        known = {name: self.metadata.get_item(name) for name in (INCIDENCE, SEEN_FROM, KIKUCHI)}
-        rows = {n: np.asarray(v, float).reshape(-1, 2) for n, v in known.items() if v is not None}
+        n_columns = {INCIDENCE: 2, SEEN_FROM: 2, KIKUCHI: 2, BAND_CENTRE: 2, OUTLINES: 4}
+        rows = {
+            name: np.array(values, float).reshape(-1, count)
+            for name, count in n_columns.items()
+            if (values := self.metadata.get_item(name)) is not None
+        }
         return {name: each for name, each in rows.items() if len(each) == self.n_views}
 
     def _write_directions(self, directions: dict[str, np.ndarray]) -> None:
@@ -554,7 +576,7 @@ def _incidence_of_tilts(tilts: np.ndarray, geometry: str) -> np.ndarray:
 
 def _without_directions(signal):
     """Drop incidences and transform, which belong to image axes that were exchanged."""
-    directions = ("incidence", "angle", "kikuchi_direction")
+    directions = ("incidence", "angle", "kikuchi_direction", "Apertures")
     for name in (*directions, "view_transform", "view_grid", "tilt_axis_column"):
         if signal.metadata.has_item(f"Stereo.{name}"):
             delattr(signal.metadata.Stereo, name)

@@ -15,6 +15,7 @@ from hyperspy_stereo.crystal.own import crystal_from_lattice
 from hyperspy_stereo.crystal.structure import PRESETS
 from hyperspy_stereo.crystal.structure import crystal as look_up
 from hyperspy_stereo.plotting.style import png_of
+from hyperspy_stereo.provenance import is_from_light_field
 from hyperspy_stereo.signals.light_field import LightField
 from hyperspy_stereo.signals.steps.display import displayed_views, pixel_scale
 from hyperspy_stereo.widgets.cell_output import LastingPanel, in_red
@@ -313,7 +314,7 @@ class ReconstructionPanel(LastingPanel):
             self._show_picture(step, png_of(aligned_figure(result)))
         elif step == "detect":
             self._show_picture(step, png_of(detected_figure(result, self.steps.reads_light_field)))
-        elif step == "match" and self.steps.reads_light_field:
+        elif step == "match" and is_from_light_field(result.provenance["Stereo"]):
             self._show_picture(step, png_of(traced_figure(result, self.steps.result("align"))))
         elif step == "match":
             maps = self.steps.result("detect")

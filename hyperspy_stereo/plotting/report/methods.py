@@ -37,6 +37,7 @@ WORKS = {
 DETECTORS = {
     "unet": "detected in each view by a U-Net",
     "light field": "located in three dimensions by a U-Net that reads the refocused views",
+    "projected": "located by a U-Net that reads the refocused views, and projected into two views",
     "ridge": "detected in each view by a ridge filter",
     "matched": "detected in each view by matched filters",
     "refocused": "located in the refocused volume of all views, and fitted to them",
@@ -174,10 +175,11 @@ def _views(result: Any, stereo: dict[str, Any]) -> list[str]:
         else:
             where = "along a Kikuchi band" if _is_along_band(stereo) else "in the disc"
             how = f"formed by virtual detectors {where}, without tilting [tiltless]"
-        sentences.append(
-            f"The {len(result.incidence)} views, spanning {stereo_angle(result.incidence):.3g}°, "
-            f"with {'uncalibrated pixels' if result.units == 'px' else pixels}, were {how}."
-        )
+        views = f"{len(result.incidence)} views, spanning {stereo_angle(result.incidence):.3g}°"
+        if is_from_light_field(stereo) and "n_views" in stereo["Detection"]:
+            views = f"{stereo['Detection']['n_views']} views"  # of which the result keeps two
+        pixels = "uncalibrated pixels" if result.units == "px" else pixels
+        sentences.append(f"The {views}, with {pixels}, were {how}.")
     if (residual := stereo.get("Alignment", {}).get("residual")) is not None:
         sentences.append(f"The views were registered to a residual of {residual:.2g} px.")
     if (steps := stereo.get("Denoising", {}).get("steps")) is not None:
@@ -209,6 +211,11 @@ def _detection(stereo: dict[str, Any], things: str) -> list[str]:
         sentences.append(f"{things} were {how}" + (f" ({', '.join(details)})." if details else "."))
         if detection["method"] == "light field":
             sentences.append("The U-Net had been trained on simulated scans.")
+        if detection.get("read") == "segments":
+            sentences.append(
+                "Its input was estimated from the detectors by a Wiener filter, for a Kikuchi band "
+                f"at {detection['band_azimuth']:.0f}° in the images."
+            )
     if "spherical_aberration" in detection:
         sentences.append("The spherical aberration was measured from the parallax, and corrected.")
     if (bending := stereo.get("Detector", {}).get("bending")) is not None:
@@ -276,9 +283,12 @@ def _selection(stereo: dict[str, Any], units: str) -> list[str]:
     if "Series" in stereo:  # the estimates are those of the first scan alone
         return [f"{traced}."]
     if "estimated_recall" in settings:
+        halves = (
+            "Points that two halves of the electrons did not both show got half the confidence."
+        )
         return [
             f"{traced}.",
-            "Points that two halves of the electrons did not both show got half the confidence.",
+            *([] if stereo["Detection"].get("read") == "segments" else [halves]),
             f"By a calibration on simulated scans, {settings['estimated_recall']:.0%} of the "
             "visible length was estimated to be found at its depth, and "
             f"{settings['estimated_precision']:.0%} of the traced points to be right.",

@@ -77,7 +77,7 @@ def keep(stack: np.ndarray | Array, disc: KeptDisc) -> None:
         return
     if _kept.pop(id(stack), None) is None:
         weakref.finalize(stack, _kept.pop, id(stack), None)
-    _kept[id(stack)] = _version(stack), disc
+    _kept[id(stack)] = version_of(stack), disc
     while _bytes_kept() > memory_limit():
         _kept.pop(next(iter(_kept)), None)
 
@@ -87,7 +87,7 @@ def kept_disc(stack: np.ndarray | Array) -> KeptDisc | None:
     if isinstance(stack, np.ndarray) or id(stack) not in _kept:
         return None
     version, disc = _kept[id(stack)]
-    if version == _version(stack) and _bytes_kept() <= memory_limit():
+    if version == version_of(stack) and _bytes_kept() <= memory_limit():
         return disc
     del _kept[id(stack)]
     return None
@@ -147,8 +147,8 @@ def assembled(blocks: list[tuple[Area, np.ndarray]]) -> np.ndarray:
     return whole
 
 
-def _version(stack: Array) -> tuple:
-    """An assignment renames the array, but a file that is written anew does not."""
+def version_of(stack: Array) -> tuple:
+    """Return what changes with an assignment to a lazy scan, or when its file is written anew."""
     return stack.name, file_stamps(stack)
 
 

@@ -437,6 +437,7 @@ def _judge_network(network: DislocationNetwork, remarks: Remarks) -> None:
         is_poor = warn_if_poor(network)
     if not is_poor:
         remarks.withdraw(Doubt.POORLY_TRACED)
+        remarks.withdraw(Doubt.NEARLY_FLAT)
 
 
 def _join(

@@ -21,6 +21,7 @@ from hyperspy_stereo.light_field.features import Optics
 from hyperspy_stereo.light_field.line_net import LineNet, trained_network
 from hyperspy_stereo.light_field.quality import Quality
 from hyperspy_stereo.light_field.reconstruction import lines_from_cores
+from hyperspy_stereo.light_field.segments.focusing import Segments
 from hyperspy_stereo.light_field.views import Views
 from hyperspy_stereo.lines.network import DislocationNetwork
 from hyperspy_stereo.neural.device import check_3d_convolutions
@@ -53,7 +54,7 @@ def _cached_network(path: Path, stamp: tuple[int, ...], device: str) -> tuple[Ne
 
 
 def find_cores(
-    views: Views,
+    views: Views | Segments,
     network: Network,
     optics: Optics,
     binning: int,
@@ -61,7 +62,13 @@ def find_cores(
     stretch: tuple[float, float],
 ) -> CoreVolume:
     """Return the probability of a core in every voxel."""
+    if isinstance(views, Views) and isinstance(network, LineNet) and network.reads_segments:
+        raise ValueError(
+            "These weights read the images of segments, and not a whole light field. Leave weights "
+            "out, or give them to virtual_stereo(segments=...).detect_dislocations()."
+        )
     if isinstance(network, CoreNet):
+        assert isinstance(views, Views)  # segments are given only to weights that read them
         return focal_stack.find_cores(views, network, binning, show_progressbar)
     return volume.find_cores(views, network, optics, binning, show_progressbar, stretch)
 

@@ -23,7 +23,7 @@ from hyperspy_stereo.image.ridge_detector import PERMISSIVE, STRICT, ridge_proba
 from hyperspy_stereo.scan.groups import ViewGroups, view_groups
 from hyperspy_stereo.signals import checks as _checks
 from hyperspy_stereo.signals.checks import progress
-from hyperspy_stereo.signals.view_stack import RECORDED, ViewStack
+from hyperspy_stereo.signals.view_stack import APERTURES, RECORDED, ViewStack
 from hyperspy_stereo.threads import shared_threads
 from hyperspy_stereo.warning_classes import (
     ImageQualityWarning,
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from dask.array import Array
 
 
-DEFAULT_METHOD = "unet"
+AUTOMATIC, DEFAULT_METHOD = "auto", "unet"  # the second is for views that are read one by one
 OPTIONS = {
     "unet": (
         "augment",
@@ -119,7 +119,10 @@ def _in_blocks(both: Callable, *views: np.ndarray | Array) -> Array:
 
 def bears_text(views: ViewStack) -> bool:
     """Whether views may bear strips, bars and text: images may, views of a scan do not."""
-    return not views.metadata.has_item("Stereo.scan_shape")
+    is_recorded = views.metadata.has_item(APERTURES) and not views.metadata.has_item(
+        "Stereo.Detector"
+    )
+    return is_recorded or not views.metadata.has_item("Stereo.scan_shape")
 
 
 def rows_without_strips(views: np.ndarray, stacklevel: int = 4) -> slice:

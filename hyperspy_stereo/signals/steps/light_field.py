@@ -13,7 +13,7 @@ import numpy as np
 from scipy import ndimage
 
 from hyperspy_stereo.doubts import Doubt
-from hyperspy_stereo.geometry.affine import apply_affine, invert_affine
+from hyperspy_stereo.geometry.affine import apply_affine, as_affine, invert_affine
 from hyperspy_stereo.geometry.pixel_size import METRES
 from hyperspy_stereo.image.sampling import shifted_linearly
 from hyperspy_stereo.light_field.cores import (
@@ -39,17 +39,22 @@ from hyperspy_stereo.signals.scan_state import (
 )
 from hyperspy_stereo.signals.steps import projecting
 from hyperspy_stereo.signals.steps.detecting import as_map, in_memory
+from hyperspy_stereo.signals.steps.few_views.flat_results import warn_if_traced_flat
 from hyperspy_stereo.signals.view_stack import ViewStack, grid_of
 from hyperspy_stereo.warning_classes import CalibrationWarning, ImageQualityWarning
 
 if TYPE_CHECKING:
     from hyperspy.signals import Signal2D
 
+    from hyperspy_stereo.light_field.segments.focusing import Segments
+    from hyperspy_stereo.light_field.views import Views
     from hyperspy_stereo.lines.network import DislocationNetwork
 
 GRID, CORES = "Stereo.Detector.grid", "Stereo.Detection.Cores"
-CORES_FORMAT = 3  # the first had no number, and 2 no spots, regions or calibration
+# The first had no number, 2 no spots, regions or calibration, and 3 nothing of segments.
+CORES_FORMAT = 4
 BAND_WIDTH, BENDING = "Stereo.Detector.band_width", "Stereo.Detector.bending"
+ATTACHED_IMAGES = "Stereo.Detection.images"
 THRESHOLD = 0.5
 MIN_STEP_NM, BINNED_STEP_NM = 1.4, 2.0  # finer scans are binned to about the second
 MAX_STEP_NM, ANGLES_MRAD = 10.0, (15.0, 120.0)  # a little beyond what was trained
@@ -67,11 +72,7 @@ def detect_cores(
 
     The volume is kept with the `scan`, if one is given, for the next step that has the same views.
     """
-    from hyperspy_stereo.light_field.calibration import calibration_from_text
-    from hyperspy_stereo.light_field.features import Optics
     from hyperspy_stereo.light_field.views import Views
-    from hyperspy_stereo.neural.device import device_for_volumes
-    from hyperspy_stereo.signals.steps import core_networks
     from hyperspy_stereo.signals.steps.denoising import warn_if_denoised
 
     if unknown := sorted(set(settings) - {"weights", "device"}):
@@ -93,9 +94,6 @@ def detect_cores(
             stacklevel=5,
         )
     warn_if_denoised(views, "the lines will seem surer than they are")
-    device = device_for_volumes(settings.get("device"))
-    weights = settings.get("weights", core_networks.DEFAULT_WEIGHTS)
-    network, info = core_networks.load_network(weights, device)
     with checks.progress(show_progressbar):
         counts = np.asarray(views._recorded()).reshape(-1, *shape)
     for view in counts:
@@ -105,9 +103,29 @@ def detect_cores(
         counts,
         np.asarray(detector.grid, int),
         np.asarray(detector.area, float),
-        _in_disc_radii(views),
+        in_disc_radii(views),
         np.ones(shape, bool) if inside is None else inside,
     )
+    return read_cores(views, arrays, settings, show_progressbar, scan)
+
+
+def read_cores(
+    views: ViewStack,
+    arrays: Views | Segments,
+    settings: dict[str, Any],
+    show_progressbar: bool | None,
+    scan: Signal2D | None = None,
+) -> tuple[CoreVolume, dict[str, Any]]:
+    """Return what `detect_cores` does, for the `arrays` of a light field or of segments."""
+    from hyperspy_stereo.light_field.calibration import calibration_from_text
+    from hyperspy_stereo.light_field.features import Optics
+    from hyperspy_stereo.neural.device import device_for_volumes
+    from hyperspy_stereo.signals.steps import core_networks
+
+    device = device_for_volumes(settings.get("device"))
+    weights = settings.get("weights", core_networks.DEFAULT_WEIGHTS)
+    network, info = core_networks.load_network(weights, device)
+    shape = views.axes_manager.signal_shape
     pixel_size, units = views._image_axes()
     step_nm = pixel_size * METRES[units] * 1e9 if units in METRES else None
     angle, band_width = (views.metadata.get_item(name) for name in (CONVERGENCE_ANGLE, BAND_WIDTH))
@@ -161,7 +179,7 @@ def detected_map(
     if views._lazy:
         views = in_memory(views, show_progressbar)
     cores, record = detect_cores(views, settings, show_progressbar)
-    maps = cores.projections(_in_disc_radii(views), views.axes_manager.signal_shape[::-1])
+    maps = cores.projections(in_disc_radii(views), views.axes_manager.signal_shape[::-1])
     result = as_map(views, maps, None, record)
     result.metadata.set_item(
         CORES, {**cores.stored, "grid": grid_of(result), "format": CORES_FORMAT}
@@ -170,12 +188,37 @@ def detected_map(
     return result
 
 
+def stored_volume(maps: ViewStack, node: str) -> CoreVolume:
+    """Return the whole volume that a map keeps in a node of its metadata."""
+    from hyperspy_stereo.signals.steps.core_networks import stored_cores
+
+    stored = maps.metadata.get_item(node).as_dictionary()
+    del stored["transform"], stored["grid"]
+    stored.pop("Images", None)
+    if (written := stored.pop("format", 1)) > CORES_FORMAT:
+        raise ValueError(
+            f"This map has a volume of format {written}, and this version reads up to "
+            f"{CORES_FORMAT}: update hyperspy_stereo."
+        )
+    # A file returns numbers as NumPy's scalars, which would change the precision of arrays.
+    arrays = {name: np.asarray(value) for name, value in stored.items()}
+    values: dict[str, Any] = {
+        name: array if array.ndim else array.item() for name, array in arrays.items()
+    }
+    return stored_cores(values)
+
+
 def traced_network(
-    views: ViewStack, cores: CoreVolume, min_confidence: float, min_length: float | None
+    views: ViewStack,
+    cores: CoreVolume,
+    min_confidence: float,
+    min_length: float | None,
+    source: SourceImages | None = None,
 ) -> tuple[DislocationNetwork, dict[str, Any]]:
     """Trace the lines of a volume in the frame of `views`, and warn if they are poor.
 
     Also return what to record: the limits by which a line was kept, and the estimated scores.
+    The lines keep the images `source`, or else those of the views.
     """
     from hyperspy_stereo.light_field.findings import findings_of, warnings_for
     from hyperspy_stereo.light_field.quality import causes_of_poor_result
@@ -188,7 +231,10 @@ def traced_network(
     network, quality, record = core_networks.trace_lines(
         cores, views.view_geometry, angle, min_confidence, min_length
     )
-    network.source_images = _source_images(views, cores, network, angle)
+    has_images = not views.metadata.has_item(CORES) or views.metadata.has_item(ATTACHED_IMAGES)
+    if source is None and has_images:
+        source = keep_images(views, cores, network.points / network.pixel_size)
+    network.source_images = source
     if cores.regions is not None:
         _describe_field(network, cores, angle)
     if findings := findings_of(cores, float(views.metadata.get_item(BENDING, default=0.0))):
@@ -196,6 +242,14 @@ def traced_network(
     for message in warnings_for(findings):
         warnings.warn(message, ImageQualityWarning, stacklevel=3)
     if quality is None:
+        if cores.n_segments:
+            warnings.warn(
+                f"No lines were found in the images of these {cores.n_segments} detectors, which "
+                "miss faint ones. If there should be some, check the direction of the Kikuchi "
+                "band, raise the dose, or use all views of a 4D scan.",
+                ImageQualityWarning,
+                stacklevel=3,
+            )
         return network, record
     thickness = float(cores.thickness * _thickness_per_px(network, cores, angle))
     record |= {
@@ -204,15 +258,18 @@ def traced_network(
         "length_error": cores.calibration.length_error,
     }
     record |= {"estimated_recall": quality.recall, "estimated_precision": quality.precision}
-    if quality.is_poor:
+    causes = causes_of_poor_result(cores, quality)
+    # Segments seldom reach what is asked of a whole scan; their summary has the estimate.
+    if quality.is_poor and not cores.n_segments:
         warnings.warn(
             Doubt.POORLY_TRACED.flag(
                 f"Only {quality.recall:.0%} of the visible length is estimated to be found at its "
-                f"depth. {' '.join(causes_of_poor_result(cores, quality))}"
+                f"depth. {' '.join(causes)}"
             ),
             ImageQualityWarning,
             stacklevel=3,
         )
+    warn_if_traced_flat(views, quality.recall, cores.n_segments, causes)
     if cores.is_mirrored:
         warnings.warn(
             Doubt.DEPTHS_MIRRORED.flag(
@@ -244,33 +301,44 @@ def without_calibration(
     return lines.keep(np.zeros(len(lines.points), bool)) if lines.n_lines else lines
 
 
-def _source_images(
-    views: ViewStack, cores: CoreVolume, network: DislocationNetwork, angle: float
-) -> SourceImages | None:
-    """Return two views and the refocused image of a light field or its map, for the network."""
+def keep_images(
+    views: ViewStack,
+    cores: CoreVolume,
+    points: np.ndarray | None = None,
+    sides: ViewStack | None = None,
+) -> SourceImages:
+    """Return two views and the refocused image of some views or their map, for the lines to keep.
+
+    The image is in focus at `points` (n, 3) in px, by default at all likely cores. The two views
+    are `sides`, by default the left and the right third of the disc.
+    """
+    angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
+    if points is None:
+        points = cores.likely_points(THRESHOLD) / (1, 1, np.tan(angle / 1000))
     is_map = views.metadata.has_item(CORES)
     counts = views._attached("images", "detect_dislocations") if is_map else views._recorded()
-    if counts is None:
-        return None
     shape = views.axes_manager.signal_shape[::-1]
-    depth = np.median(network.points[:, 2]) / network.pixel_size if network.n_lines else 0.0
+    depth = np.median(points[:, 2]) if len(points) else 0.0
     counts = np.asarray(counts).reshape(-1, *shape)
     if cores.spherical:
-        shifts = Lens(spherical=cores.binning * cores.spherical).shifts(_in_disc_radii(views))
+        shifts = Lens(spherical=cores.binning * cores.spherical).shifts(in_disc_radii(views))
         pairs = zip(counts.astype(np.float32), shifts, strict=True)
         counts = np.array([shifted_linearly(view, shift) for view, shift in pairs])
-    images, incidence = half_disc_views(counts, views.incidence, float(depth))
+    if sides is None:
+        images, incidence = half_disc_views(counts, views.incidence, float(depth))
+    else:
+        images, incidence = sides.data, sides.incidence
     lines = cores.projections(np.tan(incidence / 1000) / np.tan(angle / 1000), shape)
     inside = views._inside_scan()
     source = SourceImages.of_views(images, lines, None, incidence, inside)
 
-    points = network.points / network.pixel_size
     slopes = np.tan(views.incidence / 1000)
-    grid = np.asarray(views.metadata.get_item(GRID))
+    grid = np.asarray(views.metadata.get_item(GRID, default=()))
     rows = grid[:, 0] if len(grid) == len(counts) else np.arange(len(counts))
     chosen = source_images.views_with_dark_lines(counts, slopes, rows, points)
     sharp = source_images.refocused_image(counts[chosen], slopes[chosen], points, inside)
-    upright = source_images.in_scan_frame(sharp, network.to_scan, network.scan_shape)
+    to_scan = as_affine(views.view_transform)
+    upright = source_images.in_scan_frame(sharp, to_scan, views._scan_shape())
     return replace(source, refocused=upright)
 
 
@@ -317,7 +385,7 @@ def _voltage(views: ViewStack) -> float | None:
     )
 
 
-def _in_disc_radii(views: ViewStack) -> np.ndarray:
+def in_disc_radii(views: ViewStack) -> np.ndarray:
     angle = float(views.metadata.get_item(CONVERGENCE_ANGLE))
     return np.tan(views.incidence / 1000) / np.tan(angle / 1000)
 

@@ -152,6 +152,8 @@ def _network_settings(lines: DislocationNetwork) -> dict[str, Any]:
     detection = lines.provenance.get("Stereo", {}).get("Detection", {})
     if detection.get("method") != light_field.LAYOUT or "weights" not in detection:
         return {}
+    if detection.get("read") == "segments":  # their weights cannot read the whole scan
+        return {}
     settings, identity = {}, detection["weights"]
     weights = identity.get("file", identity["name"])
     try:

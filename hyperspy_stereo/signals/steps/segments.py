@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Iterable, Sequence
+from itertools import compress
 
 import numpy as np
 
 from hyperspy_stereo.scan.same_contrast import kikuchi_from_images, sides_alike
 from hyperspy_stereo.signals.checks import number_array, stereo_angles
 from hyperspy_stereo.signals.steps.detecting import dense_groups, plain
+from hyperspy_stereo.signals.steps.few_views.apertures import has_apertures, read_apertures
 from hyperspy_stereo.signals.view_stack import INCIDENCE, KIKUCHI, RECORDED, ViewStack
 from hyperspy_stereo.warning_classes import (
     CalibrationWarning,
@@ -17,14 +19,14 @@ from hyperspy_stereo.warning_classes import (
 )
 
 
-def segment_angles(
+def segment_sectors(
     azimuths: Sequence[float],
     convergence_angle: float | None,
     inner: float | Sequence[float] | None,
     outer: float | Sequence[float] | None,
     width: float | None,
-) -> list[float]:
-    """Stereo angle of each segment in degrees, from the radii of the probe and the detector."""
+) -> np.ndarray:
+    """Return azimuth and width in degrees, and both radii in disc radii, of each segment (V, 4)."""
     radii = {"convergence_angle": convergence_angle, "inner": inner, "outer": outer}
     missing = [name for name, value in radii.items() if value is None]
     if missing:
@@ -39,8 +41,8 @@ def segment_angles(
         raise ValueError(
             f"inner and outer are one number for all segments or one for each of the {phi.size}."
         ) from error
-    angles = []
-    for alpha, start, end in zip(*rings, strict=True):
+    sectors = []
+    for azimuth, alpha, start, end in zip(phi, *rings, strict=True):
         span = width
         if span is None:  # neighbours touch
             own = np.sort(phi[(rings[1] == start) & (rings[2] == end)] % 360)
@@ -58,17 +60,40 @@ def segment_angles(
                 f"width above 0 and up to 360 degrees; got inner={start:g}, outer={end:g}, "
                 f"convergence_angle={alpha:g}, width={span:g}."
             )
-        if start >= alpha:
+        if start >= alpha and np.count_nonzero(rings[1] < rings[0]) < 2:
             raise ValueError(
                 f"the segment from {start:g} to {end:g} mrad lies outside the bright-field disc of "
                 f"{alpha:g} mrad. The incidence of scattered electrons is not known: give the "
                 "stereo_angle, found with a specimen of known thickness."
             )
-        # The mean inclination of the rays that the segment collects: the centroid of a sector.
-        edge, half = min(end, alpha), np.radians(span) / 2
-        centroid = 2 / 3 * (edge**3 - start**3) / (edge**2 - start**2) * np.sin(half) / half
-        angles.append(float(np.rad2deg(2 * centroid / 1000)))
-    return angles
+        sectors.append((azimuth, span, start / alpha, end / alpha))
+    return np.reshape(sectors, (-1, 4))
+
+
+def drop_dark_segments(images: list, sectors: np.ndarray) -> tuple[list, np.ndarray]:
+    """Return the images and sectors that the disc reaches, and warn of the others."""
+    if len(images) != len(sectors):
+        raise ValueError(
+            f"{len(images)} images need {len(images)} azimuths (degrees), got {len(sectors)}."
+        )
+    is_lit = sectors[:, 2] < 1
+    if not is_lit.all():
+        warnings.warn(
+            f"The segments {np.flatnonzero(~is_lit).tolist()} lie outside the bright-field disc, "
+            "and are left out. With a longer camera length, the disc fills the detector.",
+            CalibrationWarning,
+            stacklevel=3,
+        )
+    return list(compress(images, is_lit)), sectors[is_lit]
+
+
+def sector_angles(sectors: np.ndarray, convergence_angle: float) -> list[float]:
+    """Return the stereo angle of each sector in degrees: twice the mean inclination of its rays."""
+    _, width, inner, outer = sectors.T
+    edge, half_width = outer.clip(max=1), np.radians(width) / 2
+    mean_radius = 2 / 3 * (edge**3 - inner**3) / (edge**2 - inner**2)
+    centroid = convergence_angle * mean_radius * np.sin(half_width) / half_width
+    return np.rad2deg(2 * centroid / 1000).tolist()
 
 
 def segment_incidence(
@@ -124,8 +149,7 @@ def with_same_contrast(views: ViewStack) -> ViewStack:
         return views
     if views.n_views == 2:
         return views
-    numbers = {"left": sides[0], "right": sides[1], "left_out": ~sides.any(axis=0)}
-    used = {name: np.flatnonzero(own).tolist() for name, own in numbers.items() if own.any()}
+    used = _numbers_by_side(sides)
     left, right, *left_out = (", ".join(map(str, own)) for own in used.values())
     warnings.warn(
         "Dislocations show the same contrast along the Kikuchi line only, which runs at "
@@ -135,6 +159,19 @@ def with_same_contrast(views: ViewStack) -> ViewStack:
         ImageQualityWarning,
         stacklevel=3,
     )
+    return average_sides(views, azimuth)
+
+
+def _numbers_by_side(sides: np.ndarray) -> dict[str, list[int]]:
+    members = {"left": sides[0], "right": sides[1], "left_out": ~sides.any(axis=0)}
+    return {name: np.flatnonzero(mask).tolist() for name, mask in members.items() if mask.any()}
+
+
+def average_sides(views: ViewStack, azimuth: float) -> ViewStack:
+    """Return the means of the views at either end of a Kikuchi line of this azimuth, degrees."""
+    if views.n_views == 2:
+        return views
+    sides = sides_alike(views.incidence, azimuth)
     means, recorded = (
         np.stack([images[np.flatnonzero(own)].mean(axis=0) for own in sides])
         for images in (views._views_array(), views._recorded())
@@ -144,10 +181,22 @@ def with_same_contrast(views: ViewStack) -> ViewStack:
     if pair.metadata.has_item(RECORDED):
         axes = list(pair.axes_manager.as_dictionary().values())
         pair.metadata.set_item(RECORDED, plain(recorded, axes))
-    pair._write_incidence(np.stack([views.incidence[own].mean(axis=0) for own in sides]))
+    # A larger segment adds more electrons to a mean, and so more of its direction.
+    areas = read_apertures(views, 0.0)[0].sum(axis=(1, 2)) if has_apertures(views) else 1.0
+    weights = sides * areas
+    pair._write_incidence(weights @ views.incidence / weights.sum(axis=1, keepdims=True))
     pair._write_kikuchi(azimuth)
-    pair.metadata.set_item("Stereo.Segments", used)
+    pair.metadata.set_item("Stereo.Segments", _numbers_by_side(sides))
     return pair
+
+
+def stated_kikuchi_azimuth(views: ViewStack) -> float | None:
+    """Return the azimuth of the Kikuchi line in some images in degrees, if it was given."""
+    direction = views.metadata.get_item(KIKUCHI)
+    if direction is None:
+        return None
+    x, y = np.asarray(direction)[0]
+    return float(np.degrees(np.arctan2(y, x)) % 180)
 
 
 def _kikuchi_azimuth(views: ViewStack) -> float | None:
@@ -156,10 +205,9 @@ def _kikuchi_azimuth(views: ViewStack) -> float | None:
     unknown = views.metadata.get_item(INCIDENCE) is None
     if unknown or views.geometry == "tilt" or shape != "segment" or dense_groups(views) is not None:
         return None
-    direction, theta = views.metadata.get_item(KIKUCHI), views.incidence
-    if direction is not None:
-        x, y = np.asarray(direction)[0]
-        return float(np.degrees(np.arctan2(y, x)) % 180)
+    if (stated := stated_kikuchi_azimuth(views)) is not None:
+        return stated
+    theta = views.incidence
     spread = np.linalg.svd(theta - theta.mean(axis=0), compute_uv=False)
     if len(theta) < 3 or spread[1] <= 0.1 * spread[0]:
         return None

@@ -42,7 +42,6 @@ class Evidence:
         self, reading: ScanReading, lines: DislocationNetwork, show_progressbar: bool | None
     ) -> None:
         scan, step = reading.scan, lines.view_geometry.scan_step
-        points = lines.view_geometry.upright(lines.points)
         if not scan.metadata.has_item("Stereo.scan_rotation"):  # the oldest files record none
             scan.calibrate_rotation(show_progressbar=False)
         with stages(STAGES, "Ready to inspect", checks.wanted(show_progressbar)) as job:
@@ -53,8 +52,13 @@ class Evidence:
             focus = focused_views(scan, cores.depths[[0, -1]] * scan_units, 1, True, False)
         self._series, self._rows = focus.series, focus.members
         self.row_incidence = focus.row_incidence
-        self.corner = np.zeros(2)
         self._px_per_depth = calibrating.parallax_per_depth(scan) * scan_units
+        self._focus_on_lines(cores, lines)
+
+    def _focus_on_lines(self, cores: ScanCores, lines: DislocationNetwork) -> None:
+        """Place the volume at the depths of the lines, and find the rows that show them best."""
+        points, step = lines.view_geometry.upright(lines.points), lines.view_geometry.scan_step
+        self.corner = np.zeros(2)
         self._offset = _depth_offset(cores, points)
         self.cores = replace(cores, depths=cores.depths + self._offset)
 

@@ -90,6 +90,7 @@ class Inspector(Editor):
     """
 
     _tools = TOOLS
+    _why_not_refined = ""  # if no lines can be refined on these recordings
 
     def __init__(
         self,

@@ -58,6 +58,17 @@ def check_same_scan(lines: DislocationNetwork, bright_field: np.ndarray, cores: 
     warnings.warn(message, AlignmentWarning, stacklevel=5)
 
 
+def check_on_cores(lines: DislocationNetwork, cores: ScanCores) -> None:
+    """Warn of lines that may be of other segments than those whose volume is given."""
+    if (fraction := _fraction_on_cores(lines, cores)) < MIN_FRACTION_ON_CORES:
+        warnings.warn(
+            f"These views show only {fraction:.0%} of the length of the lines: check that the "
+            "lines are not of another area.",
+            AlignmentWarning,
+            stacklevel=5,
+        )
+
+
 def lines_of_earlier_file(
     file: EditFile, scan: Diffraction4DStereo, lines: DislocationNetwork, progress: bool | None
 ) -> DislocationNetwork:

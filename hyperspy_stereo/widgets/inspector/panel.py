@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from hyperspy_stereo.widgets.inspector.series_inspector import SeriesInspector
 
 CLICK_TOOLS = ("cut", "join", "extend", "draw", "delete")
+REFINE_HINT = "<i>Refine</i> tests it against the scan, and finds its Burgers vector."
 SELECT_HINT = (
     "Click a line in the image, the table or 3D. In the section, drag it to another depth."
 )
@@ -127,8 +128,9 @@ class Panel:
         )
         self.tool.observe(self._chosen, "value")
         refine = widgets.Button(description="Refine", button_style="primary", layout=rigid(76))
-        refine.disabled = is_by_parallax(inspector.lines)
-        refine.tooltip = NOT_BY_CONTRAST if refine.disabled else inspector._tools["refine"].hint
+        why_not = NOT_BY_CONTRAST if is_by_parallax(inspector.lines) else inspector._why_not_refined
+        refine.disabled = bool(why_not)
+        refine.tooltip = why_not or inspector._tools["refine"].hint
         refine.on_click(self._refine)
         self.progress = widgets.FloatProgress(max=1, layout=rigid(80) | {"visibility": "hidden"})
         controls = [self.tool, *inspector._history_buttons(78), refine, self.progress]
@@ -239,7 +241,8 @@ class Panel:
     def _show_proof(self, lines: DislocationNetwork, number: int | None) -> None:
         """Show the contrast of a line that was fitted, and else what is known of it."""
         if number is None or not _has_proof(lines, number):
-            self._facts.value = "" if number is None else _facts_of(lines, number)
+            hint = "" if self._inspector._why_not_refined else REFINE_HINT
+            self._facts.value = "" if number is None else f"{_facts_of(lines, number)} {hint}"
             self._below.children = [self._facts]
             return
         figure = new_figure(WIDTH_PX / 100, PROOF_HEIGHT_PX / 100)
@@ -405,9 +408,8 @@ def _facts_of(lines: DislocationNetwork, number: int) -> str:
     """Return HTML about a line."""
     own, units = lines.line_index == number, escape(lines.units)
     depths = lines.points[own, 2]
-    facts = (
+    return (
         f"<b>Line {labels_of(lines)[number]}</b>: {lines.line_lengths[number]:.4g} {units} long, "
         f"at depths of {depths.min():.3g} to {depths.max():.3g} {units}, σ "
         f"{np.median(lines.sigma[own]):.2g} {units}, confidence {lines.confidence[own].mean():.2f}."
     )
-    return f"{facts} <i>Refine</i> tests it against the scan, and finds its Burgers vector."
