@@ -147,7 +147,7 @@ class StereoPair(ViewStack):
             Degrees that a segment spans. By default neighbours in a ring touch.
         kikuchi : float, optional
             Azimuth of the Kikuchi line in degrees in the image's axes: that of g plus 90.
-            Particles do not need it. By default it is found from the images.
+            Particles do not need it. By default it is guessed from the images, with a warning.
 
         Raises
         ------

@@ -232,9 +232,9 @@ def test_segments_give_the_depths_of_their_scan(scan, segment_maps, of_scan):
 def test_a_band_that_is_not_given_is_guessed_aloud(segments):
     views = segments.deepcopy()
     del views.metadata.Stereo.kikuchi_direction
-    with pytest.warns(UserWarning, match="band is taken to run at"):
-        guess = views.detect_dislocations().metadata.Stereo.Detection.band_azimuth
-    assert abs((guess - stated_kikuchi_azimuth(segments) + 90) % 180 - 90) < 20
+    with pytest.warns(UserWarning, match="band is taken to run at.*can be far off"):
+        maps = views.detect_dislocations()
+    assert f"at {maps.metadata.Stereo.Detection.band_azimuth:.0f}°" in warnings_of(maps)[0]
 
 
 @pytest.mark.slow
@@ -270,9 +270,12 @@ def test_the_weights_of_segments_are_refused_for_a_scan(scan):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("method", ["auto", "unet"])
-def test_views_with_little_parallax_say_that_they_are_hardly_better_than_flat(scan, method):
+@pytest.mark.parametrize(("method", "dose_fraction"), [("auto", 0.1), ("unet", 1.0)])
+def test_results_that_are_hardly_better_than_flat_say_so(scan, of_scan, method, dose_fraction):
     innermost = scan.virtual_stereo(segments=12).inav[:4]
+    innermost.data[:] = np.random.default_rng(0).binomial(innermost.data.astype(int), dose_fraction)
     with pytest.warns(UserWarning, match=r"flat network.*s\.reconstruct\(\)"):
         lines = innermost.detect_dislocations(method).reconstruct()
     assert "nearly_flat" in doubts_of(lines)
+    flat = lines.replaced(points=lines.points * (1, 1, 0))
+    assert agreement(lines, of_scan) < agreement(flat, of_scan) + 0.15

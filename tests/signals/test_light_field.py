@@ -93,8 +93,8 @@ def test_map_and_network_survive_saving(lines, maps, tmp_path):
 @pytest.mark.slow
 def test_a_map_of_a_later_format_is_refused(maps):
     later = maps.deepcopy()
-    assert later.metadata.Stereo.Detection.Cores.format == 3
-    later.metadata.Stereo.Detection.Cores.format = 4
+    assert later.metadata.Stereo.Detection.Cores.format == 4
+    later.metadata.Stereo.Detection.Cores.format = 5
     with pytest.raises(ValueError, match="update hyperspy_stereo"):
         later.reconstruct()
 

@@ -37,8 +37,8 @@ def find_readable_band(views: ViewStack) -> float | None:
         azimuth, _ = kikuchi_from_images(views._views_array(), views.incidence)
         if azimuth is not None:
             warnings.warn(
-                f"The Kikuchi band is taken to run at {azimuth:.0f}° in the images, which show "
-                "it only roughly. For surer depths, give from_segments(kikuchi=...), the azimuth "
+                f"The Kikuchi band is taken to run at {azimuth:.0f}° in the images. That guess can "
+                "be far off, which spoils the depths: give from_segments(kikuchi=...), the azimuth "
                 "of g plus 90°, or call calibrate_kikuchi() on the scan.",
                 CalibrationWarning,
                 stacklevel=6,
